@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Iterator
 
 from apimachinery import objects
@@ -16,9 +15,6 @@ from apimachinery.api import (
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.common import NONE, UNKNOWN, column, number, spec_of, status_of
-from apimachinery.objects import Object
-from apimachinery.schema.decode import Mismatch, decode_value
-from apimachinery.schema.encode import complete
 from apimachinery.scheme import Kind, Strategy
 from apiserver.kinds import autoscalingannotations, workloads
 from apiserver.kinds.autoscalingvalidation import SOURCES, validate_spec
@@ -32,17 +28,6 @@ def cpu_metric(percent: int) -> MetricSpec:
         "type": "Resource",
         "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": percent}},
     }
-
-
-def without_malformed_fields(stored: Object) -> Object:
-    """Up to 0.4.0, any JSON in an annotation of v1 was stored in its field. No client can decode that."""
-    scaler = {**stored, "spec": dict(spec_of(stored)), "status": dict(status_of(stored))}
-    for annotation, (part, name) in autoscalingannotations.FIELDS.items():
-        if value := scaler[part].pop(name, None):
-            with contextlib.suppress(Mismatch):
-                scaler[part][name] = decode_value(autoscalingannotations.type_of(annotation), value)
-    scaler["spec"].setdefault("metrics", [cpu_metric(DEFAULT_CPU_PERCENT)])
-    return complete(autoscalingannotations.DEFINITION, scaler)
 
 
 def _default(scaler: HorizontalPodAutoscaler) -> None:
@@ -142,6 +127,5 @@ KINDS = (
             status_validate_update=_validate_status,
             has_generation=False,
         ),
-        from_storage=without_malformed_fields,
     ),
 )

@@ -65,7 +65,7 @@ _ZERO_IF_ABSENT = {
 }
 
 
-def type_of(name: str) -> Type:
+def _type_of(name: str) -> Type:
     """The type of the field that an annotation stands for."""
     field = load().field(DEFINITION, FIELDS[name])
     assert field is not None
@@ -89,7 +89,7 @@ def read(annotations: Mapping[str, str], name: str) -> Any:
         value = orjson.loads(annotations.get(PREFIX + name, "null"))
         if name in _SIDES and isinstance(value, list):
             value = [_metric_to_v2(metric, _SIDES[name]) for metric in value]
-        return decode_ignoring_case(value, type_of(name))
+        return decode_ignoring_case(value, _type_of(name))
     except ValueError:
         return None
 

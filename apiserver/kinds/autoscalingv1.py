@@ -112,6 +112,6 @@ KINDS = (
             has_generation=False,
         ),
         to_storage=to_v2,
-        from_storage=lambda stored: from_v2(autoscaling.without_malformed_fields(stored)),
+        from_storage=from_v2,
     ),
 )

@@ -20,7 +20,7 @@ from apimachinery.api import (
     ResourceMetricSource,
 )
 from apimachinery.errors import Cause
-from apimachinery.kinds import common, resourcenames
+from apimachinery.kinds import checks, common, resourcenames
 from componentbase import features
 
 Source = ObjectMetricSource | ExternalMetricSource | PodsMetricSource | ResourceMetricSource
@@ -56,7 +56,7 @@ def validate_spec(spec: HorizontalPodAutoscalerSpec) -> Iterator[Cause]:
         detail = "must specify at least one Object or External metric to support scaling to zero replicas"
         yield field.forbidden("spec.metrics", detail)
     for direction in ("scaleUp", "scaleDown"):
-        if (rules := (spec.get("behavior") or {}).get(direction)) is not None:
+        if (rules := common.dig(spec, "behavior", direction)) is not None:
             yield from _scaling(rules, f"spec.behavior.{direction}")
 
 
@@ -105,8 +105,7 @@ def _policy(policy: HPAScalingPolicy, path: str) -> Iterator[Cause]:
     if policy.get("type") not in _POLICIES:
         yield field.not_supported(f"{path}.type", policy.get("type", ""), _POLICIES)
     for name in ("value", "periodSeconds"):
-        if policy.get(name, 0) <= 0:
-            yield field.invalid(f"{path}.{name}", policy.get(name, 0), "must be greater than zero")
+        yield from checks.positive(f"{path}.{name}", common.dig(policy, name) or 0)
     if policy.get("periodSeconds", 0) > _LONGEST_PERIOD:
         detail = f"must be less than or equal to {_LONGEST_PERIOD}"
         yield field.invalid(f"{path}.periodSeconds", policy["periodSeconds"], detail)
@@ -129,7 +128,7 @@ def _metric(metric: MetricSpec, path: str) -> Iterator[Cause]:
     given = [member for member in _CHECKS if metric.get(member) is not None]
     for member in given[:1]:
         source, here = common.dig(metric, member), f"{path}.{member}"
-        yield from _target(source.get("target") or {}, f"{here}.target")
+        yield from _target(source.get("target", {}), f"{here}.target")
         yield from _CHECKS[member](source, here)
     expected = SOURCES.get(kind, "")
     if expected and expected not in given:
@@ -147,7 +146,7 @@ def _target(target: MetricTarget, path: str) -> Iterator[Cause]:
     if kind not in _TARGETS:
         yield field.invalid(f"{path}.type", kind, "must be either Utilization, Value, or AverageValue")
     for name in ("value", "averageValue"):
-        if (amount := target.get(name)) is not None and quantity.parse(amount) <= quantity.ZERO:
+        if (amount := common.dig(target, name)) is not None and quantity.parse(amount) <= quantity.ZERO:
             yield field.invalid(f"{path}.{name}", amount, "must be positive")
     utilization = target.get("averageUtilization")
     if utilization is not None and utilization < 1:

@@ -8,21 +8,22 @@ from collections.abc import Iterator
 
 from apimachinery import field
 from apimachinery import objects as o
+from apimachinery.api import CronJob
 from apimachinery.cron import BadSchedule, parse
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.common import NONE, Since, column, spec_of, status_of
 from apimachinery.kinds.pod.defaults import default_template
-from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 from apiserver.kinds import workloads
-from apiserver.kinds.jobspec import default_policies, validate_job_spec
+from apiserver.kinds.jobspec import default_policies, job_spec_warnings, validate_job_spec
 
 NAME_LIMIT = 52  # a Job's name is up to eleven characters longer
 
 
-def _default_cron(cron: Object) -> None:
-    spec = common.spec_for(cron)
+def _default_cron(cron: CronJob) -> None:
+    """Upstream: `SetDefaults_CronJob`."""
+    spec = cron.setdefault("spec", {})
     spec.setdefault("concurrencyPolicy", "Allow")
     spec.setdefault("suspend", False)
     spec.setdefault("successfulJobsHistoryLimit", 3)
@@ -34,8 +35,9 @@ def _default_cron(cron: Object) -> None:
 
 
 def _validate_spec(
-    cron: Object, *, zone_in_schedule: bool = False, check_zone: bool = True
+    cron: CronJob, *, zone_in_schedule: bool = False, check_zone: bool = True
 ) -> Iterator[Cause]:
+    """Upstream: `validateCronJobSpec`."""
     spec = spec_of(cron)
     schedule, zone = spec.get("schedule", ""), spec.get("timeZone")
     if not schedule:
@@ -45,10 +47,10 @@ def _validate_spec(
     if check_zone and zone is not None:
         yield from _time_zone(zone, "spec.timeZone")
     for name in ("startingDeadlineSeconds", "successfulJobsHistoryLimit", "failedJobsHistoryLimit"):
-        yield from common.non_negative(f"spec.{name}", spec.get(name))
+        yield from common.non_negative(f"spec.{name}", common.dig(spec, name))
     policies = ("Allow", "Forbid", "Replace")
     yield from common.one_of("spec.concurrencyPolicy", spec.get("concurrencyPolicy"), policies)
-    job, path = common.dig(spec, "jobTemplate", "spec") or {}, "spec.jobTemplate.spec"
+    job, path = spec.get("jobTemplate", {}).get("spec", {}), "spec.jobTemplate.spec"
     yield from validate_job_spec(job, path)
     if job.get("selector") is not None:
         yield field.invalid(f"{path}.selector", job["selector"], "`selector` will be auto-generated")
@@ -57,9 +59,15 @@ def _validate_spec(
 
 
 def _schedule(schedule: str, zone: str | None, *, zone_in_schedule: bool) -> Iterator[Cause]:
-    """Validate a schedule. `zone_in_schedule` allows a time zone in it, for stored CronJobs."""
+    """Validate a schedule. `zone_in_schedule` allows a time zone in it, for stored CronJobs.
+
+    Upstream: `validateScheduleFormat`.
+    """
+    prefix = re.match(r"(?:CRON_)?TZ=(\S+)\s+", schedule)
+    if prefix and prefix[1] != "Local" and not _known_zone(prefix[1]):
+        yield field.invalid("spec.schedule", schedule, f"unknown time zone {prefix[1]}")
     try:
-        parse(re.sub(r"^(CRON_)?TZ=\S+\s+", "", schedule))
+        parse(schedule[prefix.end() :] if prefix else schedule)
     except BadSchedule as error:
         yield field.invalid("spec.schedule", schedule, str(error))
     if "TZ" not in schedule:
@@ -73,6 +81,7 @@ def _schedule(schedule: str, zone: str | None, *, zone_in_schedule: bool) -> Ite
 
 
 def _time_zone(zone: str, path: str) -> Iterator[Cause]:
+    """Upstream: `validateTimeZone`."""
     if not zone:
         yield field.invalid(path, zone, "timeZone must be nil or non-empty string")
         return
@@ -95,14 +104,15 @@ def _known_zone(zone: str) -> bool:
     return True
 
 
-def _validate_cron(cron: Object) -> Iterator[Cause]:
+def _validate_cron(cron: CronJob) -> Iterator[Cause]:
+    """Upstream: `ValidateCronJobCreate`."""
     yield from _validate_spec(cron)
     if len(o.name(cron)) > NAME_LIMIT:
         detail = f"must be no more than {NAME_LIMIT} characters"
         yield field.invalid("metadata.name", o.name(cron), detail)
 
 
-def _revalidate_cron(new: Object, old: Object) -> Iterator[Cause]:
+def _revalidate_cron(new: CronJob, old: CronJob) -> Iterator[Cause]:
     fresh, stored = spec_of(new), spec_of(old)
     if fresh != stored:
         yield from _validate_spec(
@@ -112,7 +122,17 @@ def _revalidate_cron(new: Object, old: Object) -> Iterator[Cause]:
         )
 
 
-def _last_schedule(cron: Object) -> Since | str:
+def _warnings(cron: CronJob, old: CronJob | None) -> Iterator[str]:
+    spec = spec_of(cron)
+    if old is None:
+        yield from workloads.name_warnings(cron)
+    if old is None or spec != spec_of(old):
+        yield from job_spec_warnings(spec["jobTemplate"]["spec"], "spec.jobTemplate.spec")
+    if "TZ" in spec.get("schedule", ""):
+        yield "cannot use TZ or CRON_TZ in spec.schedule, use timeZone instead"
+
+
+def _last_schedule(cron: CronJob) -> Since | str:
     last = status_of(cron).get("lastScheduleTime")
     return Since(last) if last else NONE
 
@@ -151,7 +171,7 @@ CRON_JOB = Kind(
         validate=_validate_cron,
         revalidate=_revalidate_cron,
         status_prepare_update=workloads.keep_spec_only,
-        warnings=workloads.warnings("spec", "jobTemplate", "spec", "template"),
+        warnings=_warnings,
     ),
 )
 

@@ -63,7 +63,7 @@ def _replacement(spec: Mapping[str, Any], path: str) -> Iterator[Cause]:
 
 def _managed_by(name: str, path: str) -> Iterator[Cause]:
     yield from common.domain_path(path, name)
-    if len(name) > 63:
+    if len(name.encode()) > 63:
         yield field.too_long(path, 63)
 
 

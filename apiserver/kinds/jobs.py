@@ -8,6 +8,7 @@ from typing import Any
 
 from apimachinery import field, meta, selectors
 from apimachinery import objects as o
+from apimachinery.api import Job, PodTemplateSpec
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.common import Since, column, spec_of, status_of
@@ -15,7 +16,7 @@ from apimachinery.kinds.pod.defaults import default_template
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 from apiserver.kinds import workloads
-from apiserver.kinds.jobspec import default_policies, validate_job_spec
+from apiserver.kinds.jobspec import default_policies, job_spec_warnings, validate_job_spec
 from apiserver.kinds.jobstatus import has, validate_status
 from componentbase import features
 
@@ -32,8 +33,9 @@ _UID_LABELS = ("controller-uid", "batch.kubernetes.io/controller-uid")
 _NAME_LABELS = ("job-name", "batch.kubernetes.io/job-name")
 
 
-def _default(job: Object) -> None:
-    spec = common.spec_for(job)
+def _default(job: Job) -> None:
+    """Upstream: `SetDefaults_Job`."""
+    spec = job.setdefault("spec", {})
     default_template(spec.setdefault("template", {}))
     if "completions" not in spec and "parallelism" not in spec:
         spec["completions"] = 1
@@ -49,14 +51,14 @@ def _default(job: Object) -> None:
         _default_labels(job)
 
 
-def _default_labels(job: Object) -> None:
+def _default_labels(job: Job) -> None:
     """A Job without labels gets the labels of its pods."""
     labels = common.dig(job, "spec", "template", "metadata", "labels")
     if labels and not o.labels(job) and not any(map(meta.label_value, labels.values())):
         job.setdefault("metadata", {})["labels"] = dict(labels)
 
 
-def _own_labels(job: Object) -> dict[str, str]:
+def _own_labels(job: Job) -> dict[str, str]:
     """The labels that identify the pods of this Job."""
     return {
         **dict.fromkeys(_UID_LABELS, o.uid(job)),
@@ -64,8 +66,11 @@ def _own_labels(job: Object) -> dict[str, str]:
     }
 
 
-def _prepare_create(job: Object) -> None:
-    """Add the Job's uid to its selector and to the labels of its pods, unless `manualSelector` is set."""
+def _prepare_create(job: Job) -> None:
+    """Add the Job's uid to its selector and to the labels of its pods, unless `manualSelector` is set.
+
+    Upstream: `generateSelector`.
+    """
     job["status"] = {}
     spec = spec_of(job)
     if not spec.get("manualSelector"):
@@ -77,7 +82,8 @@ def _prepare_create(job: Object) -> None:
     _default_labels(job)
 
 
-def _validate_spec(job: Object) -> Iterator[Cause]:
+def _validate_spec(job: Job) -> Iterator[Cause]:
+    """Upstream: `ValidateJobSpec`."""
     spec = spec_of(job)
     yield from validate_job_spec(spec, "spec")
     selector = spec.get("selector")
@@ -90,25 +96,31 @@ def _validate_spec(job: Object) -> Iterator[Cause]:
     yield from _name_fits_index(job)
 
 
-def _validate(job: Object) -> Iterator[Cause]:
-    if not spec_of(job).get("manualSelector"):
+def _validate(job: Job) -> Iterator[Cause]:
+    """Upstream: `ValidateJob`."""
+    if "selector" in spec_of(job) and not spec_of(job).get("manualSelector"):
         yield from _generated_selector(job)
     yield from _validate_spec(job)
 
 
-def _generated_selector(job: Object) -> Iterator[Cause]:
-    """Refuse a selector or labels that differ from the generated ones."""
+def _generated_selector(job: Job) -> Iterator[Cause]:
+    """Refuse a selector or labels that differ from the generated ones.
+
+    Upstream: `validateGeneratedSelector`.
+    """
     spec, own = spec_of(job), _own_labels(job)
     labels = common.dig(spec, "template", "metadata", "labels") or {}
     for key, value in own.items():
-        if labels.get(key) != value:
+        if key not in labels:
+            yield field.required(f"spec.template.metadata.labels[{key}]", f"must be '{value}'")
+        elif labels[key] != value:
             yield field.invalid(f"spec.template.metadata.labels[{key}]", labels, f"must be '{value}'")
     selector = spec.get("selector")
     if workloads.is_selector(selector) and not selectors.label_selector_from(selector).matches(own):
         yield field.invalid("spec.selector", selector, "`selector` not auto-generated")
 
 
-def _name_fits_index(job: Object) -> Iterator[Cause]:
+def _name_fits_index(job: Job) -> Iterator[Cause]:
     """The pods of an indexed Job have its name and their index. The longest of these names must be valid."""
     spec, name = spec_of(job), o.name(job)
     completions = spec.get("completions") or 0
@@ -118,10 +130,18 @@ def _name_fits_index(job: Object) -> Iterator[Cause]:
         yield field.invalid("metadata.name", name, detail)
 
 
+def _warnings(job: Job, old: Job | None) -> Iterator[str]:
+    if old is None:
+        yield from workloads.name_warnings(job)
+    if old is None or spec_of(job) != spec_of(old):
+        yield from job_spec_warnings(spec_of(job), "spec")
+
+
 # -- updates ------------------------------------------------------------------------------------------------
 
 
-def _validate_changes(new: Object, old: Object) -> Iterator[Cause]:
+def _validate_changes(new: Job, old: Job) -> Iterator[Cause]:
+    """Upstream: `ValidateJobSpecUpdate`."""
     fresh, stored = spec_of(new), spec_of(old)
     completions = fresh.get("completions")
     if fresh.get("completionMode") != "Indexed":
@@ -134,8 +154,11 @@ def _validate_changes(new: Object, old: Object) -> Iterator[Cause]:
     yield from _template_changes(fresh["template"], stored["template"], old)
 
 
-def _template_changes(new: Object, old: Object, job: Object) -> Iterator[Cause]:
-    """While a Job is suspended, the scheduling fields and the resources of its template can change."""
+def _template_changes(new: PodTemplateSpec, old: o.AnyObject, job: Job) -> Iterator[Cause]:
+    """While a Job is suspended, the scheduling fields and the resources of its template can change.
+
+    Upstream: `validatePodTemplateUpdate`.
+    """
     if not spec_of(job).get("suspend"):
         yield from common.immutable("spec.template", new, old)
         return
@@ -151,7 +174,7 @@ def _template_changes(new: Object, old: Object, job: Object) -> Iterator[Cause]:
         return
     before, after = copy.deepcopy(old.get("spec") or {}), new.get("spec") or {}
     for kind in ("containers", "initContainers"):
-        resources = {item.get("name"): item.get("resources") for item in after.get(kind) or ()}
+        resources = {item.get("name"): item.get("resources") for item in common.dig(after, kind) or ()}
         for item in before.get(kind) or ():
             item["resources"] = resources.get(item.get("name"))
     yield from common.immutable("spec.template.spec", after, before)
@@ -177,18 +200,20 @@ def _with_directives(old: Mapping[str, Any], new: Mapping[str, Any]) -> Object:
 # -- printing -----------------------------------------------------------------------------------------------
 
 
-def _status(job: Object) -> str:
-    for condition, shown in (("Complete", "Complete"), ("Failed", "Failed")):
+def _status(job: Job) -> str:
+    """Upstream: `printJob`."""
+    for condition in ("Complete", "Failed"):
         if has(job, condition):
-            return shown
+            return condition
     if o.is_terminating(job):
         return "Terminating"
-    if has(job, "Suspended"):
-        return "Suspended"
-    return "FailureTarget" if has(job, "FailureTarget") else "Running"
+    for condition in ("Suspended", "FailureTarget", "SuccessCriteriaMet"):
+        if has(job, condition):
+            return condition
+    return "Running"
 
 
-def _completions(job: Object) -> str:
+def _completions(job: Job) -> str:
     spec, done = spec_of(job), status_of(job).get("succeeded", 0)
     if spec.get("completions") is not None:
         return f"{done}/{spec['completions']}"
@@ -196,14 +221,14 @@ def _completions(job: Object) -> str:
     return f"{done}/1 of {parallel}" if parallel > 1 else f"{done}/1"
 
 
-def _duration(job: Object) -> Since | str:
+def _duration(job: Job) -> Since | str:
     status = status_of(job)
     if not status.get("startTime"):
         return ""
     return Since(status["startTime"], until=status.get("completionTime"))
 
 
-def _fields(job: Object) -> Mapping[str, str]:
+def _fields(job: Job) -> Mapping[str, str]:
     return {"status.successful": str(status_of(job).get("succeeded", 0))}
 
 
@@ -230,11 +255,11 @@ JOB = Kind(
         prepare_create=_prepare_create,
         prepare_update=common.keep_status,
         validate=_validate,
-        revalidate=workloads.on_change(_validate_spec),
+        revalidate=workloads.on_change(_validate),
         validate_update=_validate_changes,
         status_prepare_update=workloads.keep_spec_only,
         status_validate_update=validate_status,
-        warnings=workloads.warnings(),
+        warnings=_warnings,
         fields=_fields,
         default_propagation="Orphan",
         delete_warning=(

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
 
 from apimachinery import field
+from apimachinery.api import JobSpec
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.pod.spec import validate_template
-from apimachinery.objects import Object
+from apimachinery.kinds.pod.warnings import template_warnings
 from apiserver.kinds import jobpolicies
 
 RESTART_POLICIES = ("OnFailure", "Never")
@@ -18,22 +18,27 @@ MAX_PARALLEL = 100_000
 # Jobs with more than _MANY indexes have lower limits for parallelism and failures.
 _MANY, _MANY_PARALLEL, _MANY_FAILED = 100_000, 10_000, 10_000
 _COUNTS = (
-    *("parallelism", "completions", "activeDeadlineSeconds", "backoffLimit", "ttlSecondsAfterFinished"),
-    *("backoffLimitPerIndex", "maxFailedIndexes"),
+    "parallelism",
+    "completions",
+    "activeDeadlineSeconds",
+    "backoffLimit",
+    "ttlSecondsAfterFinished",
+    "backoffLimitPerIndex",
+    "maxFailedIndexes",
 )
 
 
-def default_policies(spec: Object) -> None:
+def default_policies(spec: JobSpec) -> None:
     """Set the default status "True" in the patterns for pod conditions."""
     for rule in (spec.get("podFailurePolicy") or {}).get("rules") or ():
         for pattern in rule.get("onPodConditions") or ():
             pattern.setdefault("status", "True")
 
 
-def validate_job_spec(spec: Mapping[str, Any], path: str) -> Iterator[Cause]:
-    """The rules for the spec of a Job, also in a CronJob."""
+def validate_job_spec(spec: JobSpec, path: str) -> Iterator[Cause]:
+    """The rules for the spec of a Job, also in a CronJob. Upstream: `validateJobSpec`."""
     for name in _COUNTS:
-        yield from common.non_negative(f"{path}.{name}", spec.get(name))
+        yield from common.non_negative(f"{path}.{name}", common.dig(spec, name))
     mode = spec.get("completionMode")
     if mode is not None and mode not in MODES:
         yield field.not_supported(f"{path}.completionMode", mode, MODES)
@@ -44,7 +49,7 @@ def validate_job_spec(spec: Mapping[str, Any], path: str) -> Iterator[Cause]:
     yield from _restart_policy(spec, f"{path}.template.spec.restartPolicy")
 
 
-def _indexed(spec: Mapping[str, Any], path: str) -> Iterator[Cause]:
+def _indexed(spec: JobSpec, path: str) -> Iterator[Cause]:
     completions, parallelism = spec.get("completions"), spec.get("parallelism") or 0
     if completions is None:
         yield field.required(f"{path}.completions", "when completion mode is Indexed")
@@ -66,7 +71,7 @@ def _indexed(spec: Mapping[str, Any], path: str) -> Iterator[Cause]:
         yield field.invalid(f"{path}.maxFailedIndexes", failed, text)
 
 
-def _restart_policy(spec: Mapping[str, Any], path: str) -> Iterator[Cause]:
+def _restart_policy(spec: JobSpec, path: str) -> Iterator[Cause]:
     """The restart policy must be OnFailure or Never, because other pods never complete."""
     policy = common.dig(spec, "template", "spec", "restartPolicy")
     if policy in ("Always", None, ""):
@@ -76,3 +81,15 @@ def _restart_policy(spec: Mapping[str, Any], path: str) -> Iterator[Cause]:
     elif spec.get("podFailurePolicy") is not None and policy != "Never":
         detail = 'only "Never" is supported when podFailurePolicy is specified'
         yield field.invalid(path, policy, detail)
+
+
+def job_spec_warnings(spec: JobSpec, path: str) -> Iterator[str]:
+    """Upstream: `WarningsForJobSpec`."""
+    is_large = spec.get("completions", 0) > _MANY and spec.get("parallelism", 0) > _MANY_PARALLEL
+    if is_large and spec.get("completionMode") == "Indexed":
+        yield (
+            f"{path}: In Indexed Jobs with a number of completions higher than 10^5 and a parallelism higher "
+            "than 10^4, Kubernetes might not be able to track completedIndexes when a big number of indexes "
+            "fail"
+        )
+    yield from template_warnings(spec.get("template", {}), f"{path}.template")

@@ -2,30 +2,31 @@
 consistent and cannot go back.
 
 A rule runs only if one of its members has changed, so old statuses are accepted.
+Upstream: `ValidateJobStatusUpdate`, with the options of `getStatusValidationOptions`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from typing import Any, NamedTuple
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
 
-from apimachinery import field
+from apimachinery import field, objects
+from apimachinery.api import Job, JobStatus, UncountedTerminatedPods
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.common import spec_of, status_of
-from apimachinery.objects import Object
 from apiserver.kinds.jobpolicies import count_indexes, overlap
 
 _COUNTS = ("active", "succeeded", "failed", "ready", "terminating")
 
 
-def has(job: Mapping[str, Any], condition: str) -> bool:
+def has(job: Job, condition: str) -> bool:
     """True if the Job has this condition with the status "True"."""
     conditions = status_of(job).get("conditions") or ()
     return any(item.get("type") == condition and item.get("status") == "True" for item in conditions)
 
 
-def is_finished(job: Mapping[str, Any]) -> bool:
+def is_finished(job: Job) -> bool:
     return has(job, "Complete") or has(job, "Failed")
 
 
@@ -59,10 +60,10 @@ _PAIRS = (
 )
 
 
-def validate_status(new: Object, old: Object) -> Iterator[Cause]:
+def validate_status(new: Job, old: Job) -> Iterator[Cause]:
     status, stored = status_of(new), status_of(old)
     for name in _COUNTS:
-        yield from common.non_negative(f"status.{name}", status.get(name))
+        yield from common.non_negative(f"status.{name}", _count(status, name))
     yield from _uncounted(status.get("uncountedTerminatedPods") or {})
     yield from _conditions(new, old)
     yield from _times(new, old)
@@ -71,14 +72,18 @@ def validate_status(new: Object, old: Object) -> Iterator[Cause]:
     indexed = spec_of(new).get("completionMode") == "Indexed"
     resizes = indexed and spec_of(new).get("completions") == spec_of(new).get("parallelism")
     for name in ("failed", "succeeded"):
-        if status.get(name, 0) < stored.get(name, 0) and not (name == "succeeded" and resizes):
-            yield field.invalid(f"status.{name}", status.get(name, 0), f"cannot decrease the {name} counter")
+        if _count(status, name) < _count(stored, name) and not (name == "succeeded" and resizes):
+            yield field.invalid(f"status.{name}", _count(status, name), f"cannot decrease the {name} counter")
 
 
-def _uncounted(pods: Mapping[str, Any]) -> Iterator[Cause]:
+def _count(status: JobStatus, name: str) -> int:
+    return common.dig(status, name) or 0
+
+
+def _uncounted(pods: UncountedTerminatedPods) -> Iterator[Cause]:
     seen: set[str] = set()
     for kind in ("succeeded", "failed"):
-        for at, uid in enumerate(pods.get(kind) or ()):
+        for at, uid in enumerate(common.dig(pods, kind) or ()):
             path = f"status.uncountedTerminatedPods.{kind}[{at}]"
             if not uid:
                 yield field.invalid(path, uid, "must not be empty")
@@ -87,7 +92,7 @@ def _uncounted(pods: Mapping[str, Any]) -> Iterator[Cause]:
             seen.add(uid)
 
 
-def _conditions(new: Object, old: Object) -> Iterator[Cause]:
+def _conditions(new: Job, old: Job) -> Iterator[Cause]:
     path = "status.conditions"
     for pair in _PAIRS:
         changed = any(has(new, name) != has(old, name) for name in (pair.one, pair.other))
@@ -98,6 +103,8 @@ def _conditions(new: Object, old: Object) -> Iterator[Cause]:
             yield _about(path, f"cannot disable the terminal {name}=True condition")
     if has(old, "SuccessCriteriaMet") and not has(new, "SuccessCriteriaMet"):
         yield _about(path, "cannot disable the SuccessCriteriaMet=True condition")
+    if has(old, "Complete") and has(new, "SuccessCriteriaMet") and not has(old, "SuccessCriteriaMet"):
+        yield _about(path, "cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions")
 
 
 def _about(path: str, detail: str) -> Cause:
@@ -105,7 +112,7 @@ def _about(path: str, detail: str) -> Cause:
     return Cause("FieldValueInvalid", f"Invalid value: {detail}", path)
 
 
-def _times(new: Object, old: Object) -> Iterator[Cause]:
+def _times(new: Job, old: Job) -> Iterator[Cause]:
     status, stored = status_of(new), status_of(old)
     start, end = status.get("startTime"), status.get("completionTime")
     changed = _changes(status, stored)
@@ -125,23 +132,25 @@ def _times(new: Object, old: Object) -> Iterator[Cause]:
     finishes = is_finished(new) and (not is_finished(old) or changed("startTime"))
     if finishes and start is None and not needs_none:
         yield field.required("status.startTime", "startTime is required for finished job")
-    if stored.get("startTime") and changed("startTime") and not suspended:
+    # The deadline of a Job counts from the time at which it resumes.
+    resumes = has(old, "Suspended") and objects.condition_status(new, "Suspended") == "False"
+    if stored.get("startTime") and changed("startTime") and not suspended and not resumes:
         detail = "field is immutable for unsuspended job once set"
         yield field.invalid("status.startTime", start, detail)
 
 
-def _changes(new: Mapping[str, Any], old: Mapping[str, Any]) -> Callable[..., bool]:
+def _changes(new: JobStatus, old: JobStatus) -> Callable[..., bool]:
     return lambda *names: any(new.get(name) != old.get(name) for name in names)
 
 
-def _numbers(new: Object, old: Object) -> Iterator[Cause]:
+def _numbers(new: Job, old: Job) -> Iterator[Cause]:
     """A finished Job has no active or terminating pods, and ready pods are also active."""
     status = status_of(new)
     changed = _changes(status, status_of(old))
     finishes = is_finished(new) != is_finished(old)
     if is_finished(new):
         for name in ("active", "terminating"):
-            if (finishes or changed(name)) and status.get(name, 0) > 0:
+            if (finishes or changed(name)) and _count(status, name) > 0:
                 yield field.invalid(f"status.{name}", status[name], f"{name}>0 is invalid for finished job")
         waiting = status.get("uncountedTerminatedPods") or {}
         if (finishes or changed("uncountedTerminatedPods")) and any(waiting.values()):
@@ -152,7 +161,7 @@ def _numbers(new: Object, old: Object) -> Iterator[Cause]:
         yield field.invalid("status.ready", ready, "cannot set more ready pods than active")
 
 
-def _indexes(new: Object, old: Object) -> Iterator[Cause]:
+def _indexes(new: Job, old: Job) -> Iterator[Cause]:
     status, spec = status_of(new), spec_of(new)
     changed = _changes(status, status_of(old))
     done, failed = status.get("completedIndexes", ""), status.get("failedIndexes")

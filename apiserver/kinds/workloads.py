@@ -16,9 +16,10 @@ from apimachinery.kinds.pod.defaults import default_template
 from apimachinery.kinds.pod.spec import validate_template
 from apimachinery.kinds.pod.warnings import template_warnings
 from apimachinery.objects import Object
+from apimachinery.scheme import OfKind
 
 HISTORY = 10  # the default revisionHistoryLimit of Deployments, DaemonSets and StatefulSets
-Rule = Callable[[Object], Iterable[Cause]]
+Rule = Callable[[OfKind], Iterable[Cause]]
 UpdateRule = Callable[[Object, Object], Iterable[Cause]]
 
 
@@ -143,20 +144,19 @@ def status_rules(
 # -- warnings -----------------------------------------------------------------------------------------------
 
 
-def warnings(*path: str, named: bool = True) -> Callable[[Object, Object | None], Iterator[str]]:
-    """Warnings about the template at a path, and (if `named`) about a name that is not a DNS label."""
-    place = path or ("spec", "template")
+def warnings(*, named: bool = True) -> Callable[[Object, Object | None], Iterator[str]]:
+    """Warnings about the template, and (if `named`) about a name that is not a DNS label."""
 
     def warn(new: Object, old: Object | None) -> Iterator[str]:
         if old is None and named:
             yield from name_warnings(new)
         if old is None or spec_of(old) != spec_of(new):
-            yield from template_warnings(common.dig(new, *place) or {}, ".".join(place))
+            yield from template_warnings(spec_of(new).get("template") or {}, "spec.template")
 
     return warn
 
 
-def name_warnings(obj: Object) -> Iterator[str]:
+def name_warnings(obj: o.AnyObject) -> Iterator[str]:
     if problems := meta.dns1123_label(o.name(obj)):
         detail = (
             "this is used in Pod names and hostnames, which can result in surprising behavior; a DNS label "

@@ -9,6 +9,7 @@ A value of the right type that breaks a rule needs no repair: updates tolerate i
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Mapping
 from typing import cast
 
@@ -16,6 +17,7 @@ from apimachinery.api import CustomResourceDefinition
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.schema.decode import decode
+from apimachinery.schema.encode import complete
 from apimachinery.scheme import Kind
 
 MAX_INT32 = 2**31 - 1
@@ -39,13 +41,13 @@ def _limit_replicas(workload: Object) -> None:
 def _drop_malformed_fields(autoscaler: Object) -> None:
     """The annotations of autoscaling/v1 became fields, whatever JSON they held."""
     for part in ("spec", "status"):
-        for name, value in list((autoscaler.get(part) or {}).items()):
-            try:
-                decode(AUTOSCALER, {part: {name: value}}, strict="Ignore")
-            except StatusError:
-                del autoscaler[part][name]
-            if value is None:
-                del autoscaler[part][name]
+        fields = autoscaler.get(part) or {}
+        autoscaler[part] = {}
+        for name, value in fields.items():
+            with contextlib.suppress(StatusError):
+                decoded, _ = decode(AUTOSCALER, {part: {name: value}}, strict="Ignore")
+                autoscaler[part] |= decoded[part]
+    complete(AUTOSCALER, autoscaler)
 
 
 def _empty_status_subresources(stored: Object) -> None:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
+from typing import cast
 
 from apimachinery import podresources, quantity
+from apimachinery.api import PodTemplateSpec
 from apimachinery.kinds.pod.handlers import PROBES
 from apimachinery.kinds.pod.placement import PREFERRED
 from apimachinery.objects import Object
@@ -33,10 +35,10 @@ def default_pod(pod: Object) -> None:
         _default_pod_resources(spec)
 
 
-def default_template(template: Object) -> None:
+def default_template(template: PodTemplateSpec) -> None:
     """Set the defaults of a pod template in a workload."""
     template.setdefault("metadata", {})
-    default_pod_spec(template.setdefault("spec", {}))
+    default_pod_spec(cast(Object, template.setdefault("spec", {})))
 
 
 def containers_of(spec: Object) -> Iterator[Object]:

@@ -57,7 +57,11 @@ def test_a_target_in_the_core_group(version: str, kind: str, expected: str) -> N
 def test_malformed_fields_of_an_earlier_release_are_left_out() -> None:
     async def test(api: Harness) -> None:
         spec = SPEC | {"behavior": None, "metrics": [{"type": 5}]}
-        stored = made(V2, spec=spec, status={"conditions": 5, "currentMetrics": [{"pods": {"current": 1}}]})
+        stored = made(
+            V2,
+            spec=spec,
+            status={"conditions": 5, "currentMetrics": [None, {"pods": {"current": {"value": 1}}}]},
+        )
         stored = with_metadata(stored, uid="1", finalizers=["example.com/a"])
         await api.store.create(f"{interface.PREFIX}{V2.resource}/default/x", codec.to_storage(stored))
         for kind in (V1, V2):

@@ -150,10 +150,13 @@ def test_defaults_fit_the_schema_and_are_stable(kind: Kind) -> None:
     "kind", [kind for kind in KINDS if "status" in kind.subresources], ids=lambda kind: kind.kind
 )
 def test_updates_keep_the_status_and_status_updates_the_spec(kind: Kind) -> None:
-    old = {**accepted(kind, made(kind)), "status": {"phase": "Old", "loadBalancer": {}}}
+    status: dict[str, object] = {"phase": "Old", "loadBalancer": {}}
+    if kind.group == "autoscaling":  # a conversion keeps only the fields of the schema
+        status = {"currentReplicas": 1, "desiredReplicas": 2}
+    old = {**accepted(kind, made(kind)), "status": copy.deepcopy(status)}
     new = {**copy.deepcopy(old), "status": {"phase": "New"}}
     kind.strategy.prepare_update(new, old)
-    assert new["status"] == {"phase": "Old", "loadBalancer": {}}
+    assert new["status"] == status
     touched = {**copy.deepcopy(old), "spec": {"touched": True}}
     kind.strategy.status_prepare_update(touched, old)
     assert touched.get("spec") == old.get("spec")

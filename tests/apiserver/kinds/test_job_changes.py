@@ -8,7 +8,7 @@ import pytest
 
 from apimachinery.kinds.pod.placement import REQUIRED
 from apimachinery.objects import Object
-from tests.apiserver.kinds.helpers import cells, kind_of, made
+from tests.apiserver.kinds.helpers import cells, kind_of, made, warned
 from tests.apiserver.kinds.podparts import pod
 from tests.apiserver.kinds.writes import refused, with_metadata, write
 
@@ -169,6 +169,26 @@ def test_status_updates(given: Object, old: Object, new: Object, expected: str) 
 
 
 @pytest.mark.parametrize(
+    ("still_suspended", "expected"), [("False", ""), ("True", "status.startTime Invalid")]
+)
+def test_a_job_that_resumes_starts_anew(still_suspended: str, expected: str) -> None:
+    status = {"startTime": LATER, "conditions": [{"type": "Suspended", "status": still_suspended}]}
+    assert (
+        refused(job() | {"status": status}, job() | {"status": started("Suspended")}, status=True) == expected
+    )
+
+
+def test_success_criteria_are_not_met_after_completion() -> None:
+    old = job() | {"status": started("Complete", completionTime=END)}
+    assert refused(job() | {"status": complete()}, old, status=True) == "status.conditions Invalid"
+
+
+def test_a_very_large_indexed_job_gets_a_warning() -> None:
+    assert warned(JOB, indexed(100_001, 10_000)) == []
+    assert "completedIndexes" in warned(JOB, indexed(100_001, 10_001))[0]
+
+
+@pytest.mark.parametrize(
     "status",
     [
         started("Failed", completionTime=END),
@@ -203,6 +223,10 @@ def cron_job(schedule: str = "@daily", **spec: Any) -> Object:
 )
 def test_time_zones_of_cron_jobs(old: Object | None, new: Object, expected: str) -> None:
     assert refused(new, old) == expected
+
+
+def test_a_stored_schedule_cannot_move_to_an_unknown_zone() -> None:
+    assert refused(cron_job("TZ=No/Where @daily"), cron_job("TZ=UTC @daily")) == "schedule Invalid"
 
 
 @pytest.mark.parametrize(
