@@ -25,7 +25,6 @@ Owner = tuple[str, str]  # namespace and name of a Service
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 BASE = f"{PREFIX}{ADDRESSES}/"
 GUESSES = 16  # random attempts before a range is searched
-LARGEST = 1 << 16  # addresses of a range that can be allocated
 LEAK_SIGHTINGS = 3
 
 
@@ -38,8 +37,9 @@ class Full(Exception):
 
 
 def usable(network: Network) -> range:
-    """The offsets that Services may use: without the network address and the broadcast address."""
-    return range(1, min(network.num_addresses, LARGEST) - 1)
+    """The offsets that Services may use: without the network address, and IPv4's broadcast address."""
+    has_broadcast = network.version == 4
+    return range(1, network.num_addresses - 1 if has_broadcast else network.num_addresses)
 
 
 def bands(places: range, kept: int) -> list[range]:
@@ -59,16 +59,25 @@ def holds(network: Network, address: str) -> bool:
 
 
 def ready_ranges(cacher: Cacher, scheme: Scheme, default: Network) -> list[Network]:
-    """The server's own range, then those of all other ready ServiceCIDRs of its family."""
+    """The server's own range, then those of all other ready ServiceCIDRs of its family.
+
+    The own range needs no ServiceCIDR, but is left out while that is being deleted. This is how
+    administrators move all Services to another range.
+    """
     kind = scheme.resource("networking.k8s.io", "v1", "servicecidrs")
     assert kind is not None
-    out = [default]
+    ready: list[Network] = []
+    terminating: list[Network] = []
     for entry in cacher.of(kind).scan():
         cidr = entry.decoded()
+        networks = [ipaddress.ip_network(text) for text in cidr["spec"]["cidrs"]]
         if is_ready(cidr):
-            given = (ipaddress.ip_network(text) for text in cidr["spec"]["cidrs"])
-            out += [network for network in given if network.version == default.version and network not in out]
-    return out
+            ready += [network for network in networks if network.version == default.version]
+        elif "deletionTimestamp" in cidr["metadata"]:
+            terminating += networks
+    if default not in terminating:
+        ready.insert(0, default)
+    return list(dict.fromkeys(ready))
 
 
 class Addresses:
@@ -93,8 +102,10 @@ class Addresses:
         """
         for network in networks:
             for places in bands(usable(network), kept=min(max(16, network.num_addresses // 16), 256)):
-                if found := await self._first(network, random.choices(places, k=GUESSES), owner, now):
+                guesses = [random.randrange(places.start, places.stop) for _ in range(GUESSES)]
+                if found := await self._first(network, guesses, owner, now):
                     return found
+                # So many misses mean that the band is almost full, and thus small enough to search.
                 held = await self.held()
                 free = [place for place in places if str(network[place]) not in held]
                 random.shuffle(free)

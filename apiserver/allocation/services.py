@@ -183,6 +183,8 @@ class DryRunTaker:
             raise Taken
 
     async def any_address(self, networks: Sequence[Network], _owner: Owner) -> str:
+        if not networks:
+            raise Full
         return str(networks[0].network_address)
 
     async def take_port(self, number: int) -> None:
@@ -317,7 +319,7 @@ class ServiceAllocator:
     async def _take_ports(self, new: Object, old: Object | None, taker: Taker) -> None:
         """Take the node ports. A port that the client names is taken even if the Service needs none."""
         spec = new["spec"]
-        may_choose = not is_balancer(spec) or spec.get("allocateLoadBalancerNodePorts") is not False
+        may_choose = _allocates_node_ports(spec)
         wanting = {
             f"spec.ports[{at}].nodePort": port
             for at, port in enumerate(spec.get("ports") or [])
@@ -411,13 +413,20 @@ def addresses_of(service: Object | None) -> set[str]:
     return {spec.get("clusterIP") or "", *(spec.get("clusterIPs") or ())} - {"", "None"}
 
 
+def _allocates_node_ports(spec: Object) -> bool:
+    """True if each port gets a node port without asking for one. A load balancer can do without."""
+    if is_balancer(spec):
+        return spec.get("allocateLoadBalancerNodePorts") is not False
+    return has_node_ports(spec)
+
+
 def inherit(spec: Object, old: Object) -> None:
     """Keep allocated values that an update leaves out (patchAllocatedValues)."""
     if "ExternalName" not in (spec.get("type"), old.get("type")):
         spec["clusterIP"] = spec.get("clusterIP") or old.get("clusterIP", "")
         if spec["clusterIP"] == old.get("clusterIP") and not spec.get("clusterIPs") and old.get("clusterIPs"):
             spec["clusterIPs"] = list(old["clusterIPs"])
-    if has_node_ports(spec) and has_node_ports(old):
+    if _allocates_node_ports(spec) and _allocates_node_ports(old):
         _inherit_ports(spec.get("ports") or [], old.get("ports") or [])
     if needs_health_port(spec) and needs_health_port(old) and not spec.get("healthCheckNodePort"):
         spec["healthCheckNodePort"] = old.get("healthCheckNodePort", 0)

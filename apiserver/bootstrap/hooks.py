@@ -42,6 +42,7 @@ Step = Callable[[], Awaitable[None]]
 
 NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
 REPAIR_SECONDS = 180.0
+SERVICE_CIDR_SECONDS = 10.0
 AT_ONCE = 8  # creations of one step
 PRIORITY_TEXT = {
     "system-node-critical": "Used for system critical pods that must not be moved from their current node.",
@@ -93,6 +94,9 @@ class Bootstrap:
             )
             tasks.create_task(
                 self._repeat("system namespaces", self._namespaces, 60.0), name="system-namespaces"
+            )
+            tasks.create_task(
+                self._repeat("service CIDR", self._service_cidr, SERVICE_CIDR_SECONDS), name="service-cidr"
             )
             tasks.create_task(self._repeat("flow control", self._flow_control, 60.0), name="flow-control")
             tasks.create_task(
@@ -244,15 +248,17 @@ class Bootstrap:
             await self._registry.update(self._call(kind, "update", "kube-system", fields["name"]), begin)
 
     async def repair(self) -> None:
-        """Compare the allocated values with the Services, and create the
-        ServiceCIDR of this server's range.
-        """
+        """Compare the allocated values with the Services."""
+        await self._service_cidr()
+        services = await self._registry.reader.list(self._kind("", "v1", "services"), "", ListOptions())
+        await self._allocator.repair([entry.decoded() for entry in services.entries])
+
+    async def _service_cidr(self) -> None:
+        """Create the ServiceCIDR of this server's range. After a change of the flag, users delete the old."""
         created = o.format_time(self._registry.settings.now())
         cidr = cidr_object(self._values.service_cluster_ip_range, created)
         if await self._ensure("networking.k8s.io", "v1", "servicecidrs", cidr):
             await self._ready(cidr)
-        services = await self._registry.reader.list(self._kind("", "v1", "services"), "", ListOptions())
-        await self._allocator.repair([entry.decoded() for entry in services.entries])
 
     async def _ready(self, cidr: Object) -> None:
         """Set the status of the new ServiceCIDR to ready. A creation cannot set the status."""

@@ -15,6 +15,7 @@ from tests.apiserver.memory import MemoryStore
 
 FIRST, LAST = 30000, 30001
 LOCAL: Object = {"type": "LoadBalancer", "externalTrafficPolicy": "Local"}
+DIRECT: Object = {"type": "LoadBalancer", "allocateLoadBalancerNodePorts": False}
 
 
 def port(number: int, node_port: int = 0, protocol: str = "TCP") -> Object:
@@ -54,7 +55,9 @@ ONE = service(port(1, FIRST))
         ([service(port(1, FIRST), port(2))], [FIRST, LAST]),
         ([service(port(1), port(1, LAST, "UDP"))], [LAST, LAST]),
         ([service(port(1, FIRST), port(1, LAST, "UDP"))], [FIRST, LAST]),
-        ([service(port(1), type="LoadBalancer", allocateLoadBalancerNodePorts=False)], [0]),
+        ([service(port(1), **DIRECT)], [0]),
+        ([ONE, service(port(1, FIRST), **DIRECT)], [FIRST]),
+        ([ONE, service(port(1), **DIRECT), service(port(1, FIRST), name="b")], [FIRST]),
         ([ONE, service(port(1))], [FIRST]),
         ([ONE, service(port(1, FIRST), port(2))], [FIRST, LAST]),
         ([ONE, service(port(1, LAST), port(1, LAST, "UDP"))], [LAST, LAST]),

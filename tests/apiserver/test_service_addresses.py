@@ -209,3 +209,32 @@ def test_the_lowest_addresses_and_ports_are_chosen_last() -> None:
         assert sorted(ports[:14]) == list(range(30016, 30030))
 
     run(body, "--service-cluster-ip-range=10.32.0.0/27", "--service-node-port-range=30000-30029")
+
+
+@pytest.mark.parametrize(
+    ("network", "last"), [("10.96.0.0/12", "10.111.255.254"), ("fd00::/64", "fd00::ffff:ffff:ffff:ffff")]
+)
+def test_all_of_a_large_range_can_be_used(network: str, last: str) -> None:
+    async def body(api: Harness) -> None:
+        await api.ok("POST", SERVICES, service("last", clusterIP=last))
+        made = await api.ok("POST", SERVICES, service("any"))
+        assert ipaddress.ip_address(made["spec"]["clusterIP"]) in ipaddress.ip_network(network)
+
+    run(body, f"--service-cluster-ip-range={network}")
+
+
+def test_the_default_range_is_not_used_while_it_is_deleted_and_then_comes_back() -> None:
+    async def body(api: Harness) -> None:
+        default = f"{ROOT}/servicecidrs/kubernetes"
+        merge = {"content-type": "application/merge-patch+json"}
+        await api.ok("PATCH", default, {"metadata": {"finalizers": ["example.com/wait"]}}, headers=merge)
+        await api.ok("DELETE", default)
+        await api.ok("POST", f"{ROOT}/servicecidrs", cidr("next", "10.40.0.0/24"))
+        await make_ready(api, "next")
+        made = await api.ok("POST", SERVICES, service("moved"))
+        assert made["spec"]["clusterIP"].startswith("10.40.0.")
+        await api.ok("PATCH", default, {"metadata": {"finalizers": None}}, headers=merge)
+        await asyncio.sleep(11)
+        assert "deletionTimestamp" not in (await api.ok("GET", default))["metadata"]
+
+    run(body)
