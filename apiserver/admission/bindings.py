@@ -84,6 +84,8 @@ class BoundPolicies(Plugin):
                 f"failed to find resource referenced by paramKind: '{wanted['apiVersion']}, "
                 f"Kind={wanted['kind']}'"
             )
+        if ref.get("namespace") and not kind.namespaced:
+            raise Unconfigured("paramRef.namespace must not be provided for a cluster-scoped `paramKind`")
         namespace = (ref.get("namespace") or call.namespace) if kind.namespaced else ""
         if kind.namespaced and not namespace:
             raise Unconfigured(

@@ -21,6 +21,10 @@ MATCH_BUDGET = BUDGET // 4  # that for the match conditions of one webhook
 _TIMES = ("creationTimestamp", "deletionTimestamp")
 
 
+class OutOfBudget(Failed):
+    """Expressions have together cost more than they may. The results of the earlier ones do not count."""
+
+
 class Budget:
     """The cost that expressions may still have. It may be a part of another budget."""
 
@@ -30,7 +34,14 @@ class Budget:
 
     @property
     def spent(self) -> bool:
-        return self._left <= 0 or (self._whole is not None and self._whole.spent)
+        """True if the costs have exceeded the budget. To use all of it is allowed."""
+        return self._left < 0 or (self._whole is not None and self._whole.spent)
+
+    def check(self) -> None:
+        if self.spent:
+            raise OutOfBudget(
+                "validation failed due to running out of cost budget, no further validation rules will be run"
+            )
 
     def spend(self, cost: int) -> None:
         self._left -= cost
@@ -98,17 +109,17 @@ class Facts:
 
     def evaluate(self, text: str, scope: Scope) -> Any:
         """The value of an expression. Raises Failed if it does not compile or fails."""
-        if self._budget.spent:
-            raise Failed(
-                "validation failed due to running out of cost budget, no further validation rules will be run"
-            )
+        self._budget.check()
         try:
             program = stored(text, scope)
         except Unusable as error:
             raise Failed(str(error)) from None
-        with libraries.deciding(self._decide):
-            found, cost = program.run(self.values)
-        self._budget.spend(cost)
+        try:
+            with libraries.deciding(self._decide):
+                found, cost = program.run(self.values)
+            self._budget.spend(cost)
+        finally:
+            self._budget.check()  # also after a failure, whose cause may be a variable that has used it up
         return found
 
     def with_params(self, params: Object | None) -> None:

@@ -241,3 +241,34 @@ def test_rules_of_bindings(spec: Object, field: str) -> None:
         assert field in {cause["field"] for cause in status["details"]["causes"]}
 
     run(body)
+
+
+BROKEN_ANNOTATION = {"auditAnnotations": [{"key": "k", "valueExpression": "string(object.data.absent)"}]}
+CLUSTER_PARAMS = {"paramKind": {"apiVersion": "v1", "kind": "Namespace"}}
+NAMESPACED_REF: Object = {
+    "paramRef": {"name": "default", "namespace": "a", "parameterNotFoundAction": "Allow"}
+}
+
+
+@pytest.mark.parametrize("failure_policy", ["Fail", "Ignore"])
+@pytest.mark.parametrize(
+    ("spec", "bound", "message"),
+    [
+        (BROKEN_ANNOTATION, binding("Warn"), "resulted in error: no such key: absent"),
+        (CLUSTER_PARAMS, binding("Warn", **NAMESPACED_REF), "paramRef.namespace must not be provided"),
+        ({"validations": [{"expression": "object.data.x == 'good'"}] * 2}, binding(), "out of cost budget"),
+    ],
+)
+def test_the_failure_policy_decides_about_a_fault(
+    monkeypatch: pytest.MonkeyPatch, spec: Object, bound: Object, message: str, failure_policy: str
+) -> None:
+    monkeypatch.setattr("apiserver.admission.policies.BUDGET", 5)  # enough for one comparison
+
+    async def body(api: Harness) -> None:
+        await install(api, policy(failurePolicy=failure_policy, **spec), bound)
+        if failure_policy == "Fail":
+            assert message in await refused(api, config_map("a", x="good"))
+        else:
+            await api.ok("POST", CONFIG_MAPS, config_map("a", x="good"))
+
+    run(body)

@@ -80,7 +80,7 @@ def test_optional_fields_of_a_review(made: Any, namespace: str, subresource: str
     assert (request["options"] is None) == (made.verb == "connect")
 
 
-@pytest.mark.parametrize(("own", "whole", "spent"), [(6, 6, False), (5, 6, True), (6, 5, True)])
+@pytest.mark.parametrize(("own", "whole", "spent"), [(5, 5, False), (4, 5, True), (5, 4, True)])
 def test_a_cost_of_five(own: int, whole: int, spent: bool) -> None:
     (budget := Budget(own, Budget(whole))).spend(5)
     assert budget.spent == spent
@@ -281,9 +281,10 @@ def test_a_denial(status: Object, code: int, end: str) -> None:
 
 def test_expressions_stop_when_their_budget_is_spent() -> None:
     facts = Facts(POD, context().authorizer, budget=Budget(1))
-    assert facts.evaluate("object.metadata.name == 'x'", webhooks.CONDITION)
-    with pytest.raises(webhooks.Failed, match="out of cost budget"):
-        facts.evaluate("true", webhooks.CONDITION)
+    assert facts.evaluate("true", webhooks.CONDITION)
+    for text in ("object.metadata.name == 'x'", "true"):  # the one that exceeds it, and all later ones
+        with pytest.raises(webhooks.Failed, match="out of cost budget"):
+            facts.evaluate(text, webhooks.CONDITION)
 
 
 def test_a_changed_object_gets_defaults_and_loses_unknown_fields() -> None:
