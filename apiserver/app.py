@@ -254,7 +254,14 @@ class Server:
         context = tls.kubelet_context(values)
         types = values.kubelet_preferred_address_types
         given = values.changed("kubelet-preferred-address-types")
-        return kubelet.NodeProxy(self.registry, self.scheme, context, types, skip_unknown_names=not given)
+        return kubelet.NodeProxy(
+            self.registry,
+            self.scheme,
+            context,
+            types,
+            insecure_context=tls.kubelet_context(values, verify=False),
+            skip_unknown_names=not given,
+        )
 
     def _key_documents(self) -> tuple[Any, Any, int]:
         issuer = self.values.service_account_issuer[0]

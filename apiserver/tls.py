@@ -61,9 +61,9 @@ def serving_context(values: Values) -> ssl.SSLContext:
     return _ServingContext(build, *pair, *ca_files)
 
 
-def kubelet_context(values: Values) -> ssl.SSLContext:
+def kubelet_context(values: Values, *, verify: bool = True) -> ssl.SSLContext:
     """The context for kubelets. As upstream, it verifies them only if it is given their CA."""
-    authority = values.kubelet_certificate_authority or None
+    authority = (values.kubelet_certificate_authority or None) if verify else None
     pair = [name for name in (values.kubelet_client_certificate, values.kubelet_client_key) if name]
 
     def build() -> ssl.SSLContext:

@@ -179,6 +179,13 @@ def _known(sent: Any) -> KnownKey:
     return KnownKey(sent.key_id, key, sent.exclude_from_oidc_discovery)
 
 
+def _grpc_target(path: str) -> str:
+    """As in Go, `@name` is an abstract socket, which has no file."""
+    if path.startswith("@"):
+        return f"unix-abstract:{path[1:]}"
+    return f"unix:{path.removeprefix('unix://')}"
+
+
 @contextlib.asynccontextmanager
 async def over_socket(path: str) -> AsyncIterator[Call]:
     """Calls the signer that listens at a Unix socket. It waits until the socket is there."""
@@ -205,8 +212,7 @@ async def over_socket(path: str) -> AsyncIterator[Call]:
         finally:
             DURATION.labels(method, code).observe(time.monotonic() - started)
 
-    target = f"unix://{path.removeprefix('unix://')}"
-    async with grpc.aio.insecure_channel(target, options=options) as channel:
+    async with grpc.aio.insecure_channel(_grpc_target(path), options=options) as channel:
         calls = {
             method: channel.unary_unary(
                 f"/{service.full_name}/{method}",

@@ -17,6 +17,7 @@ from apimachinery.kinds.common import NONE, column, spec_of, status_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 from apimachinery.table import human_duration
+from pki.csr import has_valid_signature
 
 MIN_SECONDS = 600
 STATUSES = ("False", "True", "Unknown")
@@ -91,7 +92,7 @@ def request_error(text: str) -> str:
         return "PEM block type must be CERTIFICATE REQUEST"
     try:
         request = x509.load_pem_x509_csr(data)
-        return "" if request.is_signature_valid else "x509: the signature does not match the request"
+        return "" if has_valid_signature(request) else "x509: the signature does not match the request"
     except (ValueError, UnsupportedAlgorithm) as error:
         return str(error)
 

@@ -69,8 +69,11 @@ class NodeProxy:
         context: ssl.SSLContext,
         address_types: Sequence[str],
         *,
+        insecure_context: ssl.SSLContext,
         skip_unknown_names: bool,
     ) -> None:
+        """`insecure_context` has our client certificate too, but accepts any certificate of a kubelet."""
+        self._insecure_context = insecure_context
         self._skip_unknown_names = skip_unknown_names
         self._registry = registry
         self._scheme = scheme
@@ -104,7 +107,10 @@ class NodeProxy:
             return Response(204, b"")
         fields = pod["metadata"]
         path = f"/containerLogs/{quote(fields['namespace'])}/{quote(fields['name'])}/{quote(container)}"
-        response = await self._read(await self._kubelet_of_pod(pod), path, query)
+        context = (
+            self._insecure_context if logoptions.skips_verification(request.info.query) else self._context
+        )
+        response = await self._read(await self._kubelet_of_pod(pod), path, query, context)
         return await upgrade.log(response) if upgrade else response
 
     async def stream(self, request: Request, kind: Kind) -> AnyResponse:
@@ -180,14 +186,16 @@ class NodeProxy:
             raise _from_kubelet(response.status, response.body[:4096].decode(errors="replace").strip())
         return response
 
-    async def _read(self, kubelet: _Kubelet, path: str, query: list[tuple[str, str]]) -> Stream:
+    async def _read(
+        self, kubelet: _Kubelet, path: str, query: list[tuple[str, str]], context: ssl.SSLContext
+    ) -> Stream:
         """Pass on a text from the kubelet as a stream.
         A refusal by the kubelet is returned with its own message.
         """
         import httpx
 
         client = httpx.AsyncClient(
-            verify=self._context, timeout=httpx.Timeout(CONNECT_SECONDS, read=None), trust_env=False
+            verify=context, timeout=httpx.Timeout(CONNECT_SECONDS, read=None), trust_env=False
         )
         built = client.build_request(
             "GET",

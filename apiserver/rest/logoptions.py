@@ -12,7 +12,7 @@ from apimachinery.errors import Cause
 LEAST = {"tailLines": 0, "limitBytes": 1, "sinceSeconds": 1}
 TOO_SMALL = {0: "must be greater than or equal to 0", 1: "must be greater than 0"}
 STREAMS = ("All", "Stderr", "Stdout")
-OPTIONS = (*LEAST, "sinceTime", "stream", "follow", "previous", "timestamps", "insecureSkipTLSVerifyBackend")
+OPTIONS = (*LEAST, "sinceTime", "stream", "follow", "previous", "timestamps")
 _INTEGER = re.compile(r"[+-]?\d+")
 
 
@@ -31,6 +31,12 @@ def read(pod: str, query: Mapping[str, list[str]]) -> list[tuple[str, str]]:
     if causes:
         raise errors.invalid("", "PodLogOptions", pod, causes)
     return list(given.items())
+
+
+def skips_verification(query: Mapping[str, list[str]]) -> bool:
+    """True if the client wants the log even from a kubelet whose certificate is invalid, or has expired."""
+    given = query.get("insecureSkipTLSVerifyBackend", ["false"])[0]
+    return given.lower() not in ("false", "0")
 
 
 def _number(text: str) -> int:

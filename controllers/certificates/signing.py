@@ -18,6 +18,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID, ObjectIdentifier
 from apimachinery import objects as o
 from apimachinery.api import CertificateSigningRequest
 from pki.ca import BACKDATE, certificate_pem
+from pki.csr import has_valid_signature
 from pki.signer import Signer
 
 CLIENT = "kubernetes.io/kube-apiserver-client"
@@ -76,7 +77,7 @@ def load(csr: CertificateSigningRequest) -> x509.CertificateSigningRequest:
         request = x509.load_pem_x509_csr(base64.b64decode(o.spec(csr)["request"]))
     except ValueError as error:
         raise Refused(f"unable to parse csr {o.name(csr)!r}: {error}") from error
-    if not request.is_signature_valid:
+    if not has_valid_signature(request):
         raise Refused(f"unable to verify the signature of csr {o.name(csr)!r}")
     return request
 

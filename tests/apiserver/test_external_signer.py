@@ -71,17 +71,18 @@ class Signer:
         return await getattr(self, method)(request)
 
 
-def test_tokens_are_signed_and_verified_over_a_socket(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("scheme", "mark"), [("unix", ""), ("unix-abstract", "@")])
+def test_tokens_are_signed_and_verified_over_a_socket(tmp_path: Path, scheme: str, mark: str) -> None:
     path = tmp_path / "signer.sock"
     signer = Signer()
 
     async def body() -> None:
         server = grpc.aio.server()
         services.add_ExternalJWTSignerServicer_to_server(signer, server)
-        server.add_insecure_port(f"unix://{path}")
+        server.add_insecure_port(f"{scheme}:{path}")
         await server.start()
         try:
-            async with over_socket(str(path)) as call:
+            async with over_socket(f"{mark}{path}") as call:
                 known = ExternalSigner(call)
                 await known.start()
                 async with harness(f"--service-account-issuer={ISSUER}", signer=known) as api:

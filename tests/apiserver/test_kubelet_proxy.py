@@ -164,3 +164,12 @@ def test_a_name_that_does_not_resolve_is_blamed_first(
 
     monkeypatch.setattr("apiserver.rest.kubelet.resolves", resolves)
     asyncio.run(with_node(tmp_path, test, authority="etcd-ca"))
+
+
+def test_a_client_may_ask_for_the_log_of_an_untrusted_kubelet(tmp_path: Path) -> None:
+    async def test(api: Harness, port: int) -> None:
+        for value, code in (("true", 200), ("false", 500)):
+            response = await api.call("GET", f"{PODS}/p/log?insecureSkipTLSVerifyBackend={value}")
+            assert response.status_code == code
+
+    asyncio.run(with_node(tmp_path, test, authority="front-proxy-ca"))
