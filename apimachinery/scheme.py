@@ -139,6 +139,7 @@ class Kind:
     namespaced: bool
     storage_prefix: str = ""  # below /registry/; by default the resource
     singular: str = ""  # by default the kind in lower case
+    list_kind: str = ""  # by default the kind and "List"
     short_names: tuple[str, ...] = ()
     categories: tuple[str, ...] = ()
     verbs: tuple[str, ...] = ALL_VERBS
@@ -164,13 +165,10 @@ class Kind:
     def __post_init__(self) -> None:
         object.__setattr__(self, "storage_prefix", self.storage_prefix or self.resource)
         object.__setattr__(self, "singular", self.singular or self.kind.lower())
+        object.__setattr__(self, "list_kind", self.list_kind or f"{self.kind}List")
         object.__setattr__(self, "api_version", f"{self.group}/{self.version}".removeprefix("/"))
         object.__setattr__(self, "stored_version", self.stored_version or self.api_version)
         object.__setattr__(self, "group_resource", f"{self.resource}.{self.group}".removesuffix("."))
-
-    @property
-    def list_kind(self) -> str:
-        return f"{self.kind}List"
 
 
 class Scheme:

@@ -8,6 +8,7 @@ from typing import Any
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from apiserver.extensions import approval
 from apiserver.registry.webhookclient import CallFailed, trust
 
 NAMES_ACCEPTED, ESTABLISHED, TERMINATING = "NamesAccepted", "Established", "Terminating"
@@ -23,14 +24,14 @@ def is_terminating(crd: Mapping[str, Any]) -> bool:
     return "deletionTimestamp" in crd["metadata"]
 
 
-def next_status(crd: Object, others: Iterable[Object], builtin: Iterable[str], now: float) -> Object:
+def next_status(crd: Object, others: Iterable[Object], now: float) -> Object:
     """The new status of a CRD. Names that it was given earlier stay its own.
 
-    `others` are the accepted names of the other CRDs in its group, `builtin` those of built-in kinds.
+    `others` are the accepted names of the other CRDs in its group.
     """
     status: Object = copy.deepcopy(crd.get("status") or {})
     wanted, accepted = crd["spec"]["names"], status.get("acceptedNames") or {}
-    taken = set(builtin)
+    taken: set[str] = set()
     taken_kinds: set[str] = set()
     for theirs in others:
         taken |= {name for name in _resources(theirs) if name}
@@ -38,6 +39,8 @@ def next_status(crd: Object, others: Iterable[Object], builtin: Iterable[str], n
     granted, problem = _grant(wanted, accepted, taken, taken_kinds)
     status["acceptedNames"] = granted
     conditions = status.get("conditions") or []
+    if approval.is_protected(crd["spec"]["group"]):
+        conditions = with_condition(conditions, _approved(crd), now)
     conditions = with_condition(conditions, _named(problem), now)
     if not problem and not is_true(crd, ESTABLISHED):
         conditions = with_condition(conditions, _established(crd), now)
@@ -109,6 +112,12 @@ def bundle_fault(crd: Mapping[str, Any]) -> str:
     except CallFailed as error:
         return str(error)
     return ""
+
+
+def _approved(crd: Object) -> Object:
+    state = approval.state_of(crd)
+    status = "True" if state.reason == approval.APPROVED else "False"
+    return _condition("KubernetesAPIApprovalPolicyConformant", status, state.reason, state.message)
 
 
 def _named(problem: tuple[str, str] | None) -> Object:

@@ -90,7 +90,7 @@ class CustomResources:
         self._cacher = registry.cacher
         self._scheme = scheme
         self._webhooks = WebhookClient(hooks, Backends(registry.cacher, scheme), max_response=MAX_CONVERTED)
-        self._builtin = _names_by_group(scheme)
+        self._builtin = {each.group_resource for each in scheme}
         self._installed: dict[str, Installed] = {}
         self._claims = Derived(self._cacher.of(kind), _claim)
         self._due: set[str] = set()  # the CRDs that the next pass looks at
@@ -187,7 +187,9 @@ class CustomResources:
     async def _one(self, crd: Object) -> bool:
         if not conditions.is_terminating(crd):
             await self._update_status(crd)
-        if conditions.is_true(crd, conditions.ESTABLISHED):
+        # A CRD may have the name of a built-in resource. It then has no effect, and no instances to delete.
+        is_shadowed = crd["metadata"]["name"] in self._builtin
+        if conditions.is_true(crd, conditions.ESTABLISHED) and not is_shadowed:
             await self._install(crd)
         if conditions.is_terminating(crd):
             return await self._clean_up(crd)
@@ -200,7 +202,7 @@ class CustomResources:
             claim.names for name, claim in self._claims.values.items() if claim.group == group and name != own
         ]
         now = self._registry.settings.now()
-        status = conditions.next_status(crd, others, self._builtin.get(group, ()), now)
+        status = conditions.next_status(crd, others, now)
         if status == crd.get("status"):
             return
 
@@ -301,9 +303,10 @@ class CustomResources:
         if conditions.FINALIZER not in (crd["metadata"].get("finalizers") or ()):
             return False
         installed = self._installed.get(crd["metadata"]["name"])
+        await self._report(
+            crd, "True", "InstanceDeletionInProgress", "CustomResource deletion is in progress"
+        )
         if installed is not None and await self._delete_instances(crd, installed.kinds):
-            message = "CustomResource deletion is in progress"
-            await self._report(crd, "True", "InstanceDeletionInProgress", message)
             return True
         await self._report(crd, "False", "InstanceDeletionCompleted", "removed all instances")
 
@@ -371,12 +374,3 @@ def _is_same_definition(current: Object, seen: Object) -> bool:
     """True if `current` has the UID of `seen`, and is being deleted if and only if that was."""
     same_uid: bool = current["metadata"]["uid"] == seen["metadata"]["uid"]
     return same_uid and conditions.is_terminating(current) == conditions.is_terminating(seen)
-
-
-def _names_by_group(scheme: Scheme) -> dict[str, set[str]]:
-    """The resource names of built-in kinds, by group."""
-    out: dict[str, set[str]] = {}
-    for kind in scheme:
-        names = (kind.resource, kind.singular, *kind.short_names)
-        out.setdefault(kind.group, set()).update(names)
-    return out

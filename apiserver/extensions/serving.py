@@ -105,6 +105,7 @@ def _kind(crd: Object, version: Object, converter: Converter | None) -> CustomKi
         namespaced=spec["scope"] == "Namespaced",
         storage_prefix=f"{spec['group']}/{names['plural']}",
         singular=names.get("singular") or "",
+        list_kind=names.get("listKind") or "",
         short_names=tuple(names.get("shortNames") or ()),
         categories=tuple(names.get("categories") or ()),
         served_verbs=REMAINING_VERBS if terminating else ALL_VERBS,
@@ -113,13 +114,13 @@ def _kind(crd: Object, version: Object, converter: Converter | None) -> CustomKi
         strategy=replace(strategy, prepare_create=_refuser(crd)) if terminating else strategy,
         scale=scale,
         selectable_fields=tuple(path.lstrip(".") for path in selectable),
-        to_storage=_writer(stored, None if converter or stored == api_version else schemas_of(crd)[stored]),
-        from_storage=_reader(api_version, {} if converter else schemas_of(crd), schema),
+        to_storage=_writer(stored, None if stored == api_version else schemas_of(crd)[stored]),
+        from_storage=_reader(api_version, None if converter else schemas_of(crd), schema),
         converter=converter,
         schema=schema,
         schemas=schemas_of(crd),
         stored_version=stored,
-        deprecation=_deprecation(version, api_version, names["kind"]),
+        deprecation=_deprecation(spec, version),
     )
 
 
@@ -134,17 +135,24 @@ def _refuser(crd: Object) -> Callable[[Object], None]:
     return refuse
 
 
-def _deprecation(version: Object, api_version: str, kind: str) -> str:
+def _deprecation(spec: Object, version: Object) -> str:
+    """The warning for a deprecated version. By default it recommends the best of the newer ones."""
     if not version.get("deprecated"):
         return ""
-    return str(version.get("deprecationWarning") or f"{api_version} {kind} is deprecated")
+    if "deprecationWarning" in version:
+        return str(version["deprecationWarning"])
+    group, name, kind = spec["group"], version["name"], spec["names"]["kind"]
+    current = [each["name"] for each in spec["versions"] if each.get("served") and not each.get("deprecated")]
+    best = min([name, *current], key=version_order)
+    advice = f"; use {group}/{best} {kind}" if best != name else ""
+    return f"{group}/{name} {kind} is deprecated{advice}"
 
 
 def _writer(stored: str, schema: Schema | None) -> Callable[[Object], Object]:
     """The function that prepares objects for storage.
 
     Fields that the storage version does not have are lost, in the response as well. `schema` is None if the
-    object already has the storage version, or if a webhook converts it.
+    object already has the storage version.
     """
 
     def to_storage(obj: Object) -> Object:
@@ -155,14 +163,18 @@ def _writer(stored: str, schema: Schema | None) -> Callable[[Object], Object]:
     return to_storage
 
 
-def _reader(api_version: str, schemas: Mapping[str, Schema], schema: Schema) -> Callable[[Object], Object]:
+def _reader(
+    api_version: str, schemas: Mapping[str, Schema] | None, schema: Schema
+) -> Callable[[Object], Object]:
     """The function that prepares stored objects for readers.
 
-    Defaults are those of the version in etcd.
+    Defaults are those of the version in etcd. With a webhook they are set before the conversion, and
+    `schemas` is None.
     """
 
     def from_storage(obj: Object) -> Object:
-        structural.default(obj, schemas.get(obj.get("apiVersion", ""), schema))
+        if schemas is not None:
+            structural.default(obj, schemas.get(obj.get("apiVersion", ""), schema))
         obj["apiVersion"] = api_version
         structural.prune(obj, schema)
         return obj
@@ -340,9 +352,11 @@ def convert_cell(value: Any, kind: str) -> Any:
 # -- schemas for OpenAPI ------------------------------------------------------------------------------------
 
 
-def crd_name(kind: CustomKind) -> str:
+def crd_name(kind: CustomKind, *, of_list: bool = False) -> str:
     """The name in the OpenAPI document: `com.example.stable.v1.CronTab` for the group stable.example.com."""
-    return ".".join([*reversed(kind.group.split(".")), kind.version, kind.kind])
+    return ".".join(
+        [*reversed(kind.group.split(".")), kind.version, kind.list_kind if of_list else kind.kind]
+    )
 
 
 OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
@@ -363,7 +377,7 @@ def openapi_schemas(kind: CustomKind) -> dict[str, Any]:
         },
     }
     own["x-kubernetes-group-version-kind"] = [{**gvk, "kind": kind.kind}]
-    listed = {
+    listed: Object = {
         "description": f"{kind.list_kind} is a list of {kind.kind}",
         "type": "object",
         "required": ["items"],
@@ -377,7 +391,12 @@ def openapi_schemas(kind: CustomKind) -> dict[str, Any]:
         },
         "x-kubernetes-group-version-kind": [{**gvk, "kind": kind.list_kind}],
     }
-    return {name: own, f"{name}List": listed}
+    if kind.selectable_fields:
+        for schema in (own, listed):
+            schema["x-kubernetes-selectable-fields"] = [
+                {"fieldPath": path} for path in kind.selectable_fields
+            ]
+    return {name: own, crd_name(kind, of_list=True): listed}
 
 
 def _envelope(metadata: str) -> dict[str, Any]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
-from urllib.parse import urlsplit
 
 from apimachinery import field, meta
 from apimachinery import objects as o
@@ -14,7 +13,7 @@ from apimachinery.kinds.common import spec_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 from apimachinery.table import CREATED_AT
-from apiserver.extensions import conditions, schemas, structural
+from apiserver.extensions import approval, conditions, schemas, structural
 from apiserver.extensions.conversion import REVIEWS
 from apiserver.extensions.rules import field_path
 from apiserver.extensions.validation import format_of
@@ -26,7 +25,6 @@ COLUMN_TYPES = ("boolean", "date", "integer", "number", "string")
 COLUMN_FORMATS = ("byte", "date", "date-time", "double", "float", "int32", "int64", "password")
 MAX_SELECTABLE = 8
 MAX_WARNING = 256  # bytes
-APPROVED = "api-approved.kubernetes.io"
 # Faults in members that all versions share are reported with these paths, as in Kubernetes.
 SHARED = {
     "schema": "spec.validation",
@@ -102,26 +100,16 @@ def _validate(crd: Object, old: Object | None = None) -> Iterator[Cause]:
 
 def _approved(crd: Object, old: Object | None, group: str) -> Iterator[Cause]:
     """Groups of the Kubernetes project need an annotation that says where the CRD was approved."""
-    if not group.endswith((".k8s.io", ".kubernetes.io")) and group not in ("k8s.io", "kubernetes.io"):
+    if not approval.is_protected(group):
         return
-    path, given = f"metadata.annotations[{APPROVED}]", o.annotations_of(crd).get(APPROVED, "")
-    if old is not None and _approval(o.annotations_of(old).get(APPROVED, "")) == _approval(given):
+    state = approval.state_of(crd)
+    if old is not None and approval.state_of(old).reason == state.reason:
         return
-    see = "see https://github.com/kubernetes/enhancements/pull/1111"
-    detail = f'protected groups must have approval annotation "{APPROVED}"'
-    if _approval(given) == "missing":
-        yield field.required(path, f"{detail}, {see}")
-    elif _approval(given) == "invalid":
-        yield field.invalid(
-            path, given, f'{detail} with either a URL or a reason starting with "unapproved", {see}'
-        )
-
-
-def _approval(given: str) -> str:
-    if not given or given.startswith("unapproved"):
-        return "bypassed" if given else "missing"
-    parts = urlsplit(given)
-    return "approved" if parts.scheme and parts.netloc else "invalid"
+    path = f"metadata.annotations[{approval.ANNOTATION}]"
+    if state.reason == approval.MISSING:
+        yield field.required(path, state.message)
+    elif state.reason == approval.INVALID:
+        yield field.invalid(path, o.annotations_of(crd)[approval.ANNOTATION], state.message)
 
 
 def _names(names: Mapping[str, Any], path: str) -> Iterator[Cause]:

@@ -157,10 +157,10 @@ class OpenApi:
                 others,
                 lambda: _Part({}, {name: each for one in others for name, each in one.items()}),
             ),
-            "built-in": ((), self._builtin_part),
         }
         for kind in kinds:
             wanted[kind.api_version, kind.resource] = ((kind,), partial(_part_of, kind))
+        wanted["built-in"] = ((), self._builtin_part)  # last, since a CRD can have the name of any definition
         self._v2.only(wanted)
         return [self._v2.get(key, sources, make) for key, (sources, make) in wanted.items()]
 

@@ -146,7 +146,7 @@ def _target(kind: Kind) -> Target:
     if isinstance(kind, CustomKind):
         schema = crd_name(kind)
         known = tuple(media for media in PATCHES if "strategic" not in media)
-        return Target(kind.group, kind.version, kind.kind, schema, f"{schema}List", known)
+        return Target(kind.group, kind.version, kind.kind, schema, crd_name(kind, of_list=True), known)
     schema, listed = (
         definition_of(kind.group, kind.version, name) or "" for name in (kind.kind, kind.list_kind)
     )

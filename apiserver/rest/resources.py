@@ -145,6 +145,8 @@ class Resources:
 
 
 def _scope_fits(kind: Kind, info: RequestInfo) -> bool:
+    if kind.is_custom and kind.namespaced and not info.namespace:
+        return info.verb in ("list", "watch")
     if kind.namespaced or kind.resource == "namespaces":
         return True
     return not info.namespace

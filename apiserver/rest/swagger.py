@@ -9,10 +9,12 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import lru_cache
 from typing import Any
 
 import orjson
 
+from apimachinery import yamldoc
 from apimachinery.protobuf import wire
 
 Schema = dict[str, Any]
@@ -213,8 +215,16 @@ def _named(number: int, name: str, value: bytes) -> bytes:
 
 
 def _any(value: Any) -> bytes:
-    """Any value, as YAML text (2). JSON is valid YAML."""
-    return _text(2, orjson.dumps(value).decode())
+    """Any value, as YAML text (2)."""
+    return _text(2, _to_yaml(orjson.dumps(value)))
+
+
+@lru_cache(1024)
+def _to_yaml(json: bytes) -> str:
+    """To write YAML is slow, and most values occur many times."""
+    if not json.startswith((b"[", b"{")):
+        return json.decode()  # a scalar of JSON is one of YAML too
+    return yamldoc.write(orjson.loads(json)).decode()
 
 
 def _additional(value: Any) -> bytes:

@@ -17,7 +17,7 @@ from apimachinery import errors
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.scheme import Converter, Kind
-from apiserver.storage import codec
+from apiserver.storage.entries import decode_before_conversion
 from apiserver.storage.watchcache import Entry, ResourceCache
 from componentbase.backoff import Backoff
 
@@ -162,12 +162,12 @@ class CacheConverter:
     def _needs(self, obj: Object | None) -> bool:
         return obj is not None and obj.get("apiVersion") != self._kind.api_version
 
-    @staticmethod
-    def _decode(items: Sequence[Item]) -> list[tuple[Item, Object | None]]:
+    def _decode(self, items: Sequence[Item]) -> list[tuple[Item, Object | None]]:
         out: list[tuple[Item, Object | None]] = []
         for item in items:
             try:
-                out.append((item, codec.from_storage(item.value, item.revision) if item.value else None))
+                obj = decode_before_conversion(self._kind, item.value, item.revision) if item.value else None
+                out.append((item, obj))
             except (ValueError, KeyError, TypeError) as error:
                 logger.error("cannot read stored object %s: %r", item.key, error)
         return out

@@ -35,11 +35,22 @@ def decode_stored(kind: Kind, value: bytes, revision: int) -> Object:
     return kind.from_storage(obj) if kind.from_storage else obj
 
 
+def decode_before_conversion(kind: Kind, value: bytes, revision: int) -> Object:
+    """A stored value of a kind that has a webhook.
+
+    Only the defaults of the stored version apply. If that is another one, the converter sets them.
+    """
+    obj = codec.from_storage(value, revision)
+    if obj.get("apiVersion") == kind.api_version:
+        kind.strategy.default(obj)
+    return obj
+
+
 async def decode_converted(kind: Kind, value: bytes, revision: int) -> Object:
     """A stored value as an object of this kind. Raises StatusError if the kind's webhook fails."""
     if kind.converter is None:
         return decode_stored(kind, value, revision)
-    stored = codec.from_storage(value, revision)
+    stored = decode_before_conversion(kind, value, revision)
     (obj,) = await kind.converter.convert([stored], kind.api_version)
     return kind.from_storage(obj) if kind.from_storage else obj
 

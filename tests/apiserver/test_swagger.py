@@ -102,7 +102,7 @@ def test_a_document_as_protobuf() -> None:
     assert fields(entry)[0] == (1, b"a") and fields(fields(entry)[1][1]) == [(1, b"#/definitions/x")]
     (_, extension), (_, value) = fields(found[6][1])
     assert (found[6][0], extension) == (31, b"x-kubernetes-group-version-kind")
-    assert fields(value) == [(2, b'[{"kind":"K"}]')]
+    assert fields(value) == [(2, b"- kind: K\n")]
 
 
 @pytest.mark.parametrize(
@@ -200,7 +200,7 @@ def test_older_kubectl_finds_in_protobuf_that_a_dry_run_is_known() -> None:
             ]
             if b"dryRun" in [query_name(value) for number, value in fields(patch) if number == 8]:
                 supported |= {bytes(kind) for kind in kinds}
-        assert b'{"group":"","version":"v1","kind":"ConfigMap"}' in supported and len(supported) > 40
+        assert b"group: ''\nkind: ConfigMap\nversion: v1\n" in supported and len(supported) > 40
 
     run(test)
 

@@ -292,3 +292,15 @@ def test_rules(webhook: Object, field: str, message: str) -> None:
             assert message in causes[field]
 
     run_on_virtual_time(main())
+
+
+@pytest.mark.parametrize(("storage", "mode"), [("v1", "one"), ("v2", None)])
+def test_a_read_has_only_the_defaults_of_the_stored_version(
+    tmp_path: Path, storage: str, mode: str | None
+) -> None:
+    async def body(api: Harness, hook: Webhook) -> None:
+        await api.ok("POST", V2, endpoint("e", host="a", port="1"))
+        for path in (V1, V2):
+            assert (await api.ok("GET", f"{path}/e"))["spec"].get("mode") == mode
+
+    check(tmp_path, body, storage=storage)

@@ -118,19 +118,22 @@ def test_cells_have_their_columns_type() -> None:
 def _crd(name: str, kind: str, **status: Any) -> Object:
     spec = {"names": {"plural": name, "singular": name[:-1], "kind": kind, "listKind": f"{kind}List"}}
     versions = [{"name": "v1", "storage": True}]
-    return {"metadata": {"name": name}, "spec": {**spec, "versions": versions}, "status": status}
+    return {
+        "metadata": {"name": name},
+        "spec": {"group": "example.com", **spec, "versions": versions},
+        "status": status,
+    }
 
 
 def test_a_name_once_accepted_stays_and_times_move_with_the_status_alone() -> None:
     first = _crd("as", "A")
-    first["status"] = conditions.next_status(first, [], (), 0.0)
+    first["status"] = conditions.next_status(first, [], 0.0)
     assert conditions.is_true(first, conditions.ESTABLISHED)
-    assert conditions.next_status(first, [{}], (), 99.0) == first["status"]
+    assert conditions.next_status(first, [{}], 99.0) == first["status"]
     rival = _crd("as", "B")
-    status = conditions.next_status(rival, [first["status"]["acceptedNames"]], (), 0.0)
+    status = conditions.next_status(rival, [first["status"]["acceptedNames"]], 0.0)
     reasons = {item["type"]: item["reason"] for item in status["conditions"]}
     assert reasons["NamesAccepted"] == "SingularConflict" and status["acceptedNames"]["plural"] == ""
-    assert conditions.next_status(_crd("pods", "P"), [], {"pods"}, 0.0)["acceptedNames"]["plural"] == ""
 
 
 def test_names_are_escaped_for_cel() -> None:

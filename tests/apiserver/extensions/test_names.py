@@ -1,0 +1,82 @@
+"""What the names and versions of a CRD mean for responses, conditions and OpenAPI."""
+
+from __future__ import annotations
+
+import pytest
+
+from apimachinery import objects as o
+from apiserver.extensions import approval, conditions, serving
+from tests.apiserver.extensions.crds import CRDS, GROUP, WIDGETS, condition, define, new_crd, until, widget
+from tests.apiserver.harness import Harness, run
+
+
+def test_the_list_kind_and_the_selectable_fields_are_published() -> None:
+    async def body(api: Harness) -> None:
+        crd = new_crd()
+        crd["spec"]["names"]["listKind"] = "Box"
+        await define(api, crd)
+        assert (await api.ok("GET", WIDGETS))["kind"] == "Box"
+        response = await api.call("GET", f"/openapi/v3{GROUP}/v1")
+        assert "v1.WidgetList" not in response.text
+        for name in ("Widget", "Box"):
+            schema = response.json()["components"]["schemas"][f"com.example.stable.v1.{name}"]
+            assert schema["x-kubernetes-selectable-fields"] == [{"fieldPath": "spec.color"}]
+
+    run(body)
+
+
+def test_without_its_namespace_a_custom_resource_can_only_be_listed() -> None:
+    async def body(api: Harness) -> None:
+        await define(api)
+        await api.ok("GET", f"{GROUP}/v1/widgets")
+        for method, end in (("POST", ""), ("DELETE", ""), ("POST", "/w/status")):
+            assert (await api.call(method, f"{GROUP}/v1/widgets{end}", widget())).status_code == 404
+
+    run(body)
+
+
+@pytest.mark.parametrize(
+    ("group", "annotation", "expected"),
+    [
+        ("a.k8s.io", "https://example.com/1", ("True", "ApprovedAnnotation")),
+        ("kubernetes.io", "unapproved, a trial", ("False", "UnapprovedAnnotation")),
+        ("a.k8s.io", "", ("False", "MissingAnnotation")),
+        ("a.k8s.io", "https://[", ("False", "InvalidAnnotation")),
+        ("a.x-k8s.io", "https://example.com/1", None),
+    ],
+)
+def test_the_condition_of_approval(group: str, annotation: str, expected: tuple[str, str] | None) -> None:
+    crd = new_crd()
+    crd["spec"]["group"] = group
+    crd["metadata"]["annotations"] = {approval.ANNOTATION: annotation}
+    crd["status"] = conditions.next_status(crd, [], 0.0)
+    found = o.condition(crd, "KubernetesAPIApprovalPolicyConformant")
+    assert (found and (found["status"], found["reason"])) == expected
+
+
+@pytest.mark.parametrize(
+    ("others", "advice"),
+    [(["v2beta1"], ""), (["v2", "v3", "v4alpha1"], "; use stable.example.com/v3 Widget")],
+)
+def test_a_deprecated_version_recommends_only_a_better_one(others: list[str], advice: str) -> None:
+    crd = new_crd(deprecated=True)
+    crd["spec"]["versions"] += [{"name": name, "served": True} for name in others]
+    warnings = [kind.deprecation for kind in serving.kinds_of(crd) if kind.deprecation]
+    assert warnings == [f"stable.example.com/v1 Widget is deprecated{advice}"]
+
+
+def test_a_crd_with_the_name_of_a_built_in_resource_is_established_and_has_no_effect() -> None:
+    async def body(api: Harness) -> None:
+        name, path = "priorityclasses.scheduling.k8s.io", "/apis/scheduling.k8s.io/v1/priorityclasses"
+        before = (await api.ok("GET", path))["items"]
+        crd = new_crd("priorityclasses")
+        crd["metadata"] = {"name": name, "annotations": {approval.ANNOTATION: "unapproved"}}
+        crd["spec"]["group"] = "scheduling.k8s.io"
+        await api.ok("POST", CRDS, crd)
+        await condition(api, name, "Established")
+        assert (await api.ok("GET", path))["kind"] == "PriorityClassList"
+        await api.ok("DELETE", f"{CRDS}/{name}")
+        await until(api, 404, "GET", f"{CRDS}/{name}")
+        assert before and (await api.ok("GET", path))["items"] == before
+
+    run(body)
