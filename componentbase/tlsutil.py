@@ -24,7 +24,7 @@ from componentbase.tlserrors import ServerConnection
 log = logging.getLogger(__name__)
 
 PemSource = str | Path | bytes
-RELOAD_SECONDS = 10.0  # between two looks at the files of a `ReloadingContext`
+RELOAD_SECONDS = 2.0  # between two looks at the files of a `ReloadingContext`
 
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[\w\s+/=]*-----END CERTIFICATE-----")
 

@@ -51,7 +51,7 @@ class RequestInfo:
         As in Kubernetes, it is true if it is present and neither "false" nor "0".
         """
         values = self.query.get(parameter)
-        return values is not None and values[0] not in ("false", "0")
+        return values is not None and values[0].lower() not in ("false", "0")
 
 
 def parse_query(raw: bytes) -> Query:
@@ -160,7 +160,7 @@ def _old_watch(info: RequestInfo) -> RequestInfo:
 
 
 def _truthy(values: list[str] | None) -> bool:
-    return values is not None and values[0] not in ("false", "0")
+    return values is not None and values[0].lower() not in ("false", "0")
 
 
 def _name_of_selector(query: Query) -> str:

@@ -107,9 +107,9 @@ class NodeProxy:
             return Response(204, b"")
         fields = pod["metadata"]
         path = f"/containerLogs/{quote(fields['namespace'])}/{quote(fields['name'])}/{quote(container)}"
-        context = (
-            self._insecure_context if logoptions.skips_verification(request.info.query) else self._context
-        )
+        # A client may want the log even from a kubelet whose certificate has expired.
+        is_insecure = request.info.flag("insecureSkipTLSVerifyBackend")
+        context = self._insecure_context if is_insecure else self._context
         response = await self._read(await self._kubelet_of_pod(pod), path, query, context)
         return await upgrade.log(response) if upgrade else response
 

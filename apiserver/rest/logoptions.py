@@ -33,12 +33,6 @@ def read(pod: str, query: Mapping[str, list[str]]) -> list[tuple[str, str]]:
     return list(given.items())
 
 
-def skips_verification(query: Mapping[str, list[str]]) -> bool:
-    """True if the client wants the log even from a kubelet whose certificate is invalid, or has expired."""
-    given = query.get("insecureSkipTLSVerifyBackend", ["false"])[0]
-    return given.lower() not in ("false", "0")
-
-
 def _number(text: str) -> int:
     if not _INTEGER.fullmatch(text):
         raise errors.bad_request(f'strconv.ParseInt: parsing "{text}": invalid syntax')

@@ -241,7 +241,9 @@ def _cached(http: HttpRequest, body: bytes, etag: str, media: str = JSON) -> Htt
     headers = {
         **BY_ACCEPT,
         "etag": f'"{etag}"',
-        "cache-control": "public, immutable" if http.query_params.get("hash") == etag else "no-cache",
+        "cache-control": "public, immutable"
+        if http.query_params.get("hash") == etag
+        else "no-cache, private",
     }
     if http.headers.get("if-none-match", "").strip('"') == etag:
         return HttpResponse(status_code=304, headers=headers)

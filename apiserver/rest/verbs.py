@@ -74,6 +74,8 @@ class Verbs:
     async def get(self, request: Request, kind: Kind) -> AnyResponse:
         media_type, include = _negotiate_response(request, kind)
         info = request.info
+        if info.flag("export"):  # an old client would take the whole object for one that it can create again
+            raise errors.bad_request("the export parameter, deprecated since v1.14, is no longer supported")
         entry = await self.registry.reader.get(kind, info.namespace, info.name, info.first("resourceVersion"))
         if media_type.shape == negotiate.PARTIAL_LIST:
             why = f"you requested {media_type.shape}, but the requested object is not a list"

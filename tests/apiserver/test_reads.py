@@ -375,3 +375,19 @@ def test_a_status_has_its_code_last() -> None:
         assert list(status)[-3:] == ["reason", "details", "code"]
 
     run(test)
+
+
+def test_the_removed_parameter_export_is_refused_unless_it_is_false() -> None:
+    async def body(api: Harness) -> None:
+        await api.fails(400, "BadRequest", "GET", "/api/v1/namespaces/default?export=true")
+        await api.ok("GET", "/api/v1/namespaces/default?export=False")  # as Python's client spells it
+
+    run(body)
+
+
+def test_shared_caches_may_not_keep_openapi_without_its_hash() -> None:
+    async def body(api: Harness) -> None:
+        response = await api.call("GET", "/openapi/v3/apis/scheduling.k8s.io/v1")
+        assert response.headers["cache-control"] == "no-cache, private"
+
+    run(body)

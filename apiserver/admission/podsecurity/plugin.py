@@ -13,6 +13,7 @@ from apimachinery.field import quote
 from apimachinery.objects import Object
 from apiserver.admission.base import Plugin, forbid
 from apiserver.admission.configuration import Section
+from apiserver.admission.podsecurity import metrics
 from apiserver.admission.podsecurity.checks import containers
 from apiserver.admission.podsecurity.configuration import read_defaults
 from apiserver.admission.podsecurity.policy import (
@@ -71,6 +72,7 @@ class PodSecurity(Plugin):
         defaults = self._defaults
         if call.namespace in defaults.namespaces or call.user.name in defaults.users:
             call.annotations[EXEMPT] = "namespace" if call.namespace in defaults.namespaces else "user"
+            metrics.count_exemption(call)
             return
         found = await self.context.current("", "namespaces", "", call.namespace)
         policy = policy_of(o.labels(found or {}), defaults)
@@ -83,12 +85,15 @@ class PodSecurity(Plugin):
         assert call.obj is not None
         if not policy.limits and not policy.wrong:
             call.annotations[ENFORCED] = str(Standard())
+            metrics.count_evaluation(call, "enforce", policy.enforce, allowed=True)
             return
         if (call.old is not None and not _has_new_image(call.obj, call.old)) or self._exempts(call, call.obj):
             return
         call.annotations[ENFORCED] = str(policy.enforce)
         _audit(call, policy, call.obj)
-        if message := _message(policy.enforce, call.obj):
+        message = _message(policy.enforce, call.obj)
+        metrics.count_evaluation(call, "enforce", policy.enforce, allowed=not message)
+        if message:
             raise forbid(call, f"violates {message}")
         _warn(call, policy, call.obj)
 
@@ -107,6 +112,7 @@ class PodSecurity(Plugin):
         """True if the pod's runtime class is exempt. The audit log records that."""
         if exempt := self._has_exempt_class(pod):
             call.annotations[EXEMPT] = "runtimeClass"
+            metrics.count_exemption(call)
         return exempt
 
     def _has_exempt_class(self, pod: Object) -> bool:
@@ -155,12 +161,15 @@ def _audit(call: Call, policy: Policy, pod: Object) -> None:
         listed = ", ".join(f"{cause.field}: {cause.message}" for cause in policy.wrong)
         listed = listed if len(policy.wrong) == 1 else f"[{listed}]"
         call.annotations[f"{PREFIX}error"] = f"Failed to parse policy: {listed}"
+        metrics.count_invalid_labels(call)
     if message := _message(policy.audit, pod):
+        metrics.count_evaluation(call, "audit", policy.audit, allowed=False)
         call.annotations[f"{PREFIX}audit-violations"] = f"would violate {message}"
 
 
 def _warn(call: Call, policy: Policy, pod: Object) -> None:
     if message := _message(policy.warn, pod):
+        metrics.count_evaluation(call, "warn", policy.warn, allowed=False)
         call.warn([f"would violate {message}"])
 
 

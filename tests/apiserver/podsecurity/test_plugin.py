@@ -8,6 +8,7 @@ from pathlib import Path
 import orjson
 
 from apimachinery.objects import Object
+from tests.apiserver import scraping
 from tests.apiserver.harness import DEFAULT_ACCOUNT, Harness, harness, pod, run
 
 LABEL = "pod-security.kubernetes.io/"
@@ -89,5 +90,22 @@ def test_labels_of_namespaces() -> None:
         await api.server.registry.reader.reach("")
         status = await api.fails(403, "Forbidden", "POST", PODS, pod("three"))
         assert '"restricted:latest"' in status["message"]
+
+    run(body)
+
+
+def test_decisions_are_counted() -> None:
+    async def body(api: Harness) -> None:
+        await namespace(api, **{"enforce": "baseline", "enforce-version": "v1.999"})
+        before = scraping.parse((await api.call("GET", "/metrics")).text, "pod_security_")
+        await api.ok("POST", PODS, pod("good"))
+        await api.fails(403, "Forbidden", "POST", PODS, privileged())
+        await api.ok("POST", "/apis/apps/v1/namespaces/safe/deployments", deployment())
+        added = scraping.parse((await api.call("GET", "/metrics")).text, "pod_security_") - before
+        expected = [("allow", "enforce", "pod"), ("deny", "enforce", "pod"), ("deny", "warn", "controller")]
+        assert added.total() == len(expected)
+        for decision, mode, resource in expected:
+            labels = {"decision": decision, "mode": mode, "resource": resource, "policy_version": "future"}
+            assert scraping.total(added, "pod_security_evaluations_total", **labels) == 1
 
     run(body)
