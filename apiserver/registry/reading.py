@@ -89,14 +89,26 @@ class Reader:
     async def get(self, kind: Kind, namespace: str, name: str, version: str = "") -> Entry:
         """Raises 404 if there is no such object, 503 or 504 if the cache cannot reach the version."""
         await self.reach(version)
-        await self.settled(kind)
         cache, key = self._cacher.of(kind), relative_key(kind, namespace, name)
+        if cache.converter is not None and cache.converter.is_behind and key not in cache.unreadable:
+            return await self._get_from_store(kind, namespace, name)
         if key in cache.unreadable:
             raise storageerrors.unreadable(kind, [cache.unreadable[key]])
         entry = cache.get(key)
         if entry is None:
             raise errors.not_found(kind.group, kind.resource, name)
         return entry
+
+    async def _get_from_store(self, kind: Kind, namespace: str, name: str) -> Entry:
+        """Convert only this object. The cache may wait for another one, which the webhook refuses."""
+        try:
+            stored, _ = await self._store.get(storage_key(kind, namespace, name))
+        except StorageError as error:
+            raise storageerrors.as_status(error, kind) from error
+        if stored is None:
+            raise errors.not_found(kind.group, kind.resource, name)
+        obj = await decode_converted(kind, stored.value, stored.revision)
+        return make_entry(kind, relative_key(kind, namespace, name), obj, stored.revision)
 
     async def reach(self, version: str) -> None:
         """Wait until the cache has reached `version`. "" is the most recent revision of etcd."""

@@ -2,7 +2,10 @@
 
 Changes are applied in etcd's order. While one waits for its conversion, later ones and reads of the kind
 wait too. Without a conversion, nothing waits. A failed conversion is retried after a back-off, or at once if
-a client reads. Readers get the reason of the failure.
+a client reads. Lists and watches get the reason of the failure. A get goes to etcd meanwhile.
+
+The webhook may refuse one state of one object for ever. Once that state is replaced or deleted, it is
+skipped. The log then has a gap, so the cache is reset and its watchers list again.
 """
 
 from __future__ import annotations
@@ -11,6 +14,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from apimachinery import errors
@@ -37,11 +41,15 @@ class Item(NamedTuple):
     fault: str = ""  # why the value cannot be decrypted
 
 
-class _Step(NamedTuple):
-    """One change, or (with `items`) the replacement of the whole cache."""
+@dataclass(slots=True, eq=False)
+class _Step:
+    """Items that reach the cache together."""
 
-    item: Item
-    items: Sequence[Item] | None = None
+    items: Sequence[Item]
+    first_revision: int  # the cache is complete before this one
+    last_revision: int
+    is_list: bool = False  # the items replace all entries
+    has_gaps: bool = False  # some changes between the two revisions are left out
 
 
 class CacheConverter:
@@ -56,23 +64,26 @@ class CacheConverter:
         self._wake = asyncio.Event()
         self._moved = asyncio.Condition()
         self._wanted = asyncio.Event()
-        self._done, self._failures = 0, 0
+        self._failures = 0
         self._failure: StatusError | None = None
         self.started = False
 
     def reset(self, items: Sequence[Item], revision: int) -> None:
         """Replace the cache with a list read at `revision`. The list includes all pending changes."""
         self.started = True
-        self._done += len(self._steps)
         self._steps.clear()
-        self._enqueue(_Step(Item("", None, revision), items))
+        self._enqueue(_Step(items, revision, revision, is_list=True))
 
     def change(self, item: Item) -> None:
-        self._enqueue(_Step(item))
+        self._enqueue(_Step([item], item.revision, item.revision))
+
+    @property
+    def is_behind(self) -> bool:
+        return bool(self._steps)
 
     def limit(self, revision: int) -> int:
         """The revision that the cache shows if all changes up to `revision` were enqueued."""
-        return min(revision, self._steps[0].item.revision - 1) if self._steps else revision
+        return min(revision, self._steps[0].first_revision - 1) if self._steps else revision
 
     async def wait(self, seconds: float) -> None:
         """Wait until all changes enqueued so far are applied.
@@ -80,16 +91,19 @@ class CacheConverter:
         """
         if not self._steps:
             return
-        target, failures = self._done + len(self._steps), self._failures
+        revision, failures = self._steps[-1].last_revision, self._failures
         self._wanted.set()
         try:
             async with asyncio.timeout(seconds), self._moved:
-                await self._moved.wait_for(lambda: self._done >= target or self._failures > failures)
+                await self._moved.wait_for(lambda: self._has_applied(revision) or self._failures > failures)
         except TimeoutError:
             what = f"the conversion of stored {self._kind.group_resource}"
             raise errors.timeout(f"{what} did not complete within {seconds:g}s") from None
-        if self._done < target and self._failure is not None:
+        if not self._has_applied(revision) and self._failure is not None:
             raise self._failure
+
+    def _has_applied(self, revision: int) -> bool:
+        return not self._steps or (self._steps[0].first_revision > revision and not self._steps[0].is_list)
 
     async def run(self) -> None:
         """Apply the pending changes. Runs until it is cancelled."""
@@ -102,6 +116,7 @@ class CacheConverter:
                     backoff.reset()
                 except Exception as error:
                     await self._fail(error, backoff.next())
+                    self._skip_replaced_states()
                 await self._notify()
             await self._wake.wait()
 
@@ -122,6 +137,17 @@ class CacheConverter:
         except TimeoutError:
             return
 
+    def _skip_replaced_states(self) -> None:
+        """If an object waits with several states, merge all steps into one that has only the newest."""
+        items = [item for step in self._steps for item in step.items]
+        newest = {item.key: item for item in sorted(items, key=lambda item: item.revision)}
+        if len(newest) == len(items):
+            return
+        first = self._steps[0]
+        last_revision = max(step.last_revision for step in self._steps)
+        merged = _Step([*newest.values()], first.first_revision, last_revision, first.is_list, has_gaps=True)
+        self._steps = deque([merged])
+
     async def _notify(self) -> None:
         async with self._moved:
             self._moved.notify_all()
@@ -134,8 +160,7 @@ class CacheConverter:
 
     def _apply_now(self, step: _Step) -> bool:
         """Apply a step if it needs no conversion. Returns False if it does."""
-        items = [step.item] if step.items is None else step.items
-        decoded = self._decode(items)
+        decoded = self._decode(step.items)
         if any(self._needs(obj) for _, obj in decoded):
             return False
         self._finish(step, decoded)
@@ -145,8 +170,7 @@ class CacheConverter:
         """Convert and apply a step. Raises StatusError if the conversion fails.
         If a reset has replaced the step meanwhile, its result is dropped.
         """
-        items = [step.item] if step.items is None else step.items
-        decoded = self._decode(items)
+        decoded = self._decode(step.items)
         requested = [at for at, (_, obj) in enumerate(decoded) if self._needs(obj)]
         for start in range(0, len(requested), BATCH):
             part = requested[start : start + BATCH]
@@ -156,7 +180,6 @@ class CacheConverter:
                 decoded[at] = (decoded[at][0], obj)
         if self._steps and self._steps[0] is step:
             self._steps.popleft()
-            self._done += 1
             self._finish(step, decoded)
 
     def _needs(self, obj: Object | None) -> bool:
@@ -175,8 +198,9 @@ class CacheConverter:
     def _finish(self, step: _Step, decoded: list[tuple[Item, Object | None]]) -> None:
         cache = self._cache
         entries = {item.key: self._entry(item, obj) if obj else None for item, obj in decoded}
-        if step.items is not None:
-            cache.reset({key: entry for key, entry in entries.items() if entry}, step.item.revision)
+        if step.is_list or step.has_gaps:
+            content = entries if step.is_list else {**cache.entries, **entries}
+            cache.reset({key: entry for key, entry in content.items() if entry}, step.last_revision)
             return
         for item, obj in decoded:
             if item.revision > cache.floor and (obj is None or entries[item.key] is not None):
