@@ -47,9 +47,11 @@ class EscalationCheck(Plugin):
             self._verify(call, call.obj)
 
     def _verify(self, call: Call, obj: Object) -> None:
+        # The permission is checked with the name in the URL, and a POST has none.
+        name_in_url = "" if call.verb == "create" else call.name
         if call.kind.resource in BINDINGS:
             self._binding(call, obj.get("roleRef") or {})
-        elif not self._may(call, "escalate", call.kind.resource, call.name):
+        elif not self._may(call, "escalate", call.kind.resource, name_in_url):
             self._check(call, rules_of(obj))
             # An aggregated role may get any rule later.
             gathers = any(each.get("aggregationRule") for each in (call.old or {}, obj))
