@@ -24,6 +24,8 @@ from apiserver.storage import codec
 from componentbase import tlsutil
 from componentbase.flags import Values
 
+DISCOVERY_RETRY_SECONDS = 10.0
+
 
 class Access:
     """Who a client is, and what it may do. Each `reload_` method changes nothing if it raises."""
@@ -49,11 +51,20 @@ class Access:
         self.verifier = self._verifier()
         self.authentication = self._authentication()
         self._issuers = [JwtIssuer(entry) for entry in self.authentication.get("jwt") or ()]
+        self._issuer_of_flags = flagconfig.issuer(values)
         self.tokens = self._known_tokens()
         self._current = self._authenticator()
 
     def authenticate(self, der: bytes | None, headers: Mapping[str, str], path: str = "") -> User:
         return self._current.authenticate(der, headers, path)
+
+    async def discover_issuers(self) -> None:
+        """Contact each issuer until it has responded. So the log shows a wrong URL before anybody logs in."""
+        while True:
+            issuers = [self._issuer_of_flags] if self._issuer_of_flags else self._issuers
+            if not await _undiscovered(issuers):
+                return
+            await asyncio.sleep(DISCOVERY_RETRY_SECONDS)
 
     async def reload_authorities(self) -> None:
         """Each request is checked against the CAs, so removing one affects open connections too."""
@@ -64,9 +75,12 @@ class Access:
         if document.get("anonymous") != self.authentication.get("anonymous"):
             raise ValueError("anonymous: Forbidden: changed from initial configuration file")
         issuers = await asyncio.to_thread(self._renew_issuers, document.get("jwt") or ())
+        # A typo in a URL must not lock out the users of the old configuration.
+        if failed := await _undiscovered([issuer for issuer in issuers if issuer not in self._issuers]):
+            raise ConnectionError(f"the discovery of {', '.join(failed)} has failed")
         for issuer in self._issuers:
             if issuer not in issuers:
-                issuer.metrics.remove()
+                issuer.provider.metrics.remove()
         self._issuers = issuers
         self.authentication = document
 
@@ -198,7 +212,7 @@ class Access:
         if values.enable_bootstrap_token_auth:
             found.append(statictokens.BootstrapTokens(self._find, self.settings.now).user)
         found.append(self._user_of_jwt)
-        elsewhere = (flagconfig.issuer(values), flagconfig.token_webhook(values, self.hooks))
+        elsewhere = (self._issuer_of_flags, flagconfig.token_webhook(values, self.hooks))
         return [*found, *(each.user for each in elsewhere if each is not None)]
 
     def _user_of_jwt(self, token: str) -> User | None:
@@ -206,6 +220,12 @@ class Access:
             if user := issuer.user(token):
                 return user
         return None
+
+
+async def _undiscovered(issuers: Sequence[JwtIssuer]) -> list[str]:
+    """Run the discovery of these issuers. Returns the URLs of those for which it fails."""
+    results = await asyncio.gather(*(issuer.provider.discover() for issuer in issuers))
+    return [issuer.provider.url for issuer, succeeded in zip(issuers, results, strict=True) if not succeeded]
 
 
 @lru_cache(512)

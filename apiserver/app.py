@@ -288,6 +288,7 @@ class Server:
         yield "cacher", self._run_cacher()
         yield "custom-resources", self.custom_resources.run()
         yield "reloader", self.reloader.run()
+        yield "oidc-discovery", self.access.discover_issuers()
         yield "audit", self.auditing.run()
         if self.signer is not None:
             yield "external-signer", self.signer.run()

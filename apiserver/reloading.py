@@ -55,6 +55,8 @@ class Reloader:
             except Exception as error:  # whatever is in the file, it must not stop a running server
                 logger.error("failed to reload %s", followed.what, extra={"err": error})
                 _count_reload(followed.what, "failure")
+                if isinstance(error, ConnectionError):  # the file names a server that may come up later
+                    followed.content = []
             else:
                 logger.info("reloaded %s", followed.what, extra={"files": ",".join(followed.files)})
                 _count_reload(followed.what, "success")

@@ -29,10 +29,11 @@ from apimachinery.errors import StatusError
 from apimachinery.schema import table
 from apimachinery.schema.decode import Mismatch, Path, decode_value, render
 
-Schema: TypeAlias = "str | Sequence[Schema] | Mapping[str, Schema] | MapOf | Pointer"
+Schema: TypeAlias = "str | Sequence[Schema] | Mapping[str, Schema] | MapOf | Pointer | BooleanOr"
 
 META = "io.k8s.apimachinery.pkg.apis.meta.v1."
 TYPE_META: Mapping[str, Schema] = {"apiVersion": "string", "kind": "string"}
+EXTENSIONS = "x-*"  # as the name of a field, it stands for all extensions of OpenAPI
 MAX_MESSAGE = 300  # characters; a message can quote a value
 _ZEROS = {"boolean": False, "int32": 0, "int64": 0, "number": 0, "quantity": "0", "raw": None}
 
@@ -49,6 +50,13 @@ class Pointer:
     """A field that is a pointer in Go. This matters only if it is repeated: then null removes its value."""
 
     target: Schema
+
+
+@dataclass(frozen=True, slots=True)
+class BooleanOr:
+    """A boolean, or a value of the other schema."""
+
+    other: Schema
 
 
 class Malformed(ValueError):
@@ -83,10 +91,12 @@ class _Decoder:
         """`earlier` is the value that a repeated field has so far."""
         if isinstance(schema, Pointer):
             return self.value(schema.target, sent, path, earlier)
+        if isinstance(schema, BooleanOr):
+            return sent if isinstance(sent, bool) else self.value(schema.other, sent, path)
         if isinstance(schema, str):
-            if "." in schema:
-                return self.struct(fields_of(schema), sent, path, earlier or {})
-            return _scalar(schema, sent, path)
+            if "." not in schema:
+                return _scalar(schema, sent, path)
+            schema = fields_of(schema)
         if isinstance(schema, MapOf):
             entries = {key: self.value(schema.value, item, (path, key)) for key, item in _members(sent, path)}
             return (earlier or {}) | entries
@@ -101,7 +111,9 @@ class _Decoder:
             name = self.field_name(fields, key)
             if name is None:
                 continue
-            if item is not None:
+            if name == EXTENSIONS:
+                result[key] = self.value(fields[name], item, (path, key))
+            elif item is not None:
                 result[name] = self.value(fields[name], item, (path, name), result.get(name))
             elif _can_be_nil(fields[name]):
                 result.pop(name, None)
@@ -110,6 +122,8 @@ class _Decoder:
     def field_name(self, fields: Mapping[str, Schema], key: str) -> str | None:
         if key in fields:
             return key
+        if EXTENSIONS in fields and key.startswith("x-"):
+            return EXTENSIONS
         if not self.ignore_case:
             return None
         return next((name for name in fields if name.lower() == key.lower()), None)

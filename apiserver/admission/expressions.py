@@ -156,6 +156,8 @@ class Facts:
                 check.get("subresource", ""),
                 check.get("path", ""),
                 "*",
+                check.get("fieldSelector", ""),
+                check.get("labelSelector", ""),
             )
         )
         return decision.value == "allow", reason

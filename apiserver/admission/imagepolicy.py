@@ -5,7 +5,6 @@ It is older than admission webhooks, and is configured in a file. Upstream: `adm
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import time
 from dataclasses import dataclass
@@ -13,23 +12,29 @@ from dataclasses import dataclass
 import orjson
 
 from apimachinery.objects import Object
+from apimachinery.schema.responses import META, TYPE_META, MapOf, Schema
 from apimachinery.userfiles.shapes import Field, Record, Switch, Text, Whole
 from apiserver.admission.base import Context, forbid, pod_of
 from apiserver.admission.configuration import Section
 from apiserver.admission.optional import AnyPodWrite
+from apiserver.admission.webhookcall import annotate
 from apiserver.registry.call import Call
-from apiserver.registry.webhookresponses import Overloaded, Unusable
+from apiserver.registry.webhookclient import poster
+from apiserver.registry.webhookresponses import Unusable
 from componentbase.log import V2
 from kubeclient.transport import Target, from_kubeconfig
 
 logger = logging.getLogger("apiserver.admission")
 
 AUDIT_PREFIX = "imagepolicywebhook.image-policy.k8s.io/"
-CALL_SECONDS = 30
-ATTEMPTS = 5
-MAX_RESPONSE = 1 << 20  # bytes
 KEPT_VERDICTS = 1024
 
+_REVIEW: Schema = {
+    **TYPE_META,
+    "metadata": META + "ObjectMeta",
+    "spec": {"containers": [{"image": "string"}], "annotations": MapOf("string"), "namespace": "string"},
+    "status": {"allowed": "boolean", "reason": "string", "auditAnnotations": MapOf("string")},
+}
 _POLICY = Record(
     Field("kubeConfigFile", Text()),
     # For each of these, 0 means the default and -1 none.
@@ -69,64 +74,51 @@ class ImagePolicyWebhook(AnyPodWrite):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self._settings: Settings = context.settings["ImagePolicyWebhook"]
+        self._post = poster(
+            context.hooks,
+            self._settings.backend,
+            _REVIEW,
+            first_retry_seconds=self._settings.first_retry_seconds,
+        )
         self._verdicts: dict[bytes, tuple[Object, float]] = {}  # by review: its status, and when that expires
 
     async def validate(self, call: Call) -> None:
         try:
-            verdict = await self._find_verdict(_encode_review(call))
+            verdict = await self._find_verdict(_review_of(call))
         except Unusable as error:
             self._handle_failure(call, error)
             return
-        for key, value in (verdict.get("auditAnnotations") or {}).items():
-            call.annotations[AUDIT_PREFIX + key] = str(value)
-        if verdict.get("allowed") is True:
+        for key, value in verdict.get("auditAnnotations", {}).items():
+            annotate(call, AUDIT_PREFIX + key, value)
+        if verdict.get("allowed"):
             return
         if verdict.get("reason"):
             raise forbid(call, f"image policy webhook backend denied one or more images: {verdict['reason']}")
         raise forbid(call, "one or more images rejected by webhook backend")
 
     def _handle_failure(self, call: Call, error: Unusable) -> None:
-        why = f'Post "{self._settings.backend.server}?timeout={CALL_SECONDS}s": {error}'
+        why = str(error)
         logger.log(V2, "error contacting webhook backend", extra={"err": why})
         if not self._settings.allow_on_failure:
             raise forbid(call, why)
         call.annotations[f"{AUDIT_PREFIX}failed-open"] = "true"
 
-    async def _find_verdict(self, review: bytes) -> Object:
+    async def _find_verdict(self, review: Object) -> Object:
         """The status of a review. The pods of a Deployment have equal reviews, so it is kept for a while."""
-        if review in self._verdicts:
-            kept, expiry = self._verdicts[review]
+        key = orjson.dumps(review)
+        if key in self._verdicts:
+            kept, expiry = self._verdicts[key]
             if time.monotonic() < expiry:
                 return kept
-        response = await self._post_with_retries(review)
-        verdict = response.get("status") or {}
-        if not isinstance(verdict, dict) or not isinstance(verdict.get("auditAnnotations") or {}, dict):
-            raise Unusable("the response is no ImageReview")
+        verdict: Object = (await self._post(review)).get("status", {})
         if len(self._verdicts) >= KEPT_VERDICTS:
             self._verdicts.clear()
         seconds = self._settings.allow_seconds if verdict.get("allowed") else self._settings.deny_seconds
-        self._verdicts[review] = (verdict, time.monotonic() + seconds)
+        self._verdicts[key] = (verdict, time.monotonic() + seconds)
         return verdict
 
-    async def _post_with_retries(self, review: bytes) -> Object:
-        delay = self._settings.first_retry_seconds
-        for _ in range(ATTEMPTS - 1):
-            try:
-                return await self._post(review)
-            except Overloaded:
-                await asyncio.sleep(delay)
-                delay *= 1.5
-        return await self._post(review)
 
-    async def _post(self, review: bytes) -> Object:
-        backend = self._settings.backend
-        try:
-            return await self.context.hooks.post(backend, review, seconds=CALL_SECONDS, limit=MAX_RESPONSE)
-        except TimeoutError:
-            raise Unusable("context deadline exceeded") from None
-
-
-def _encode_review(call: Call) -> bytes:
+def _review_of(call: Call) -> Object:
     pod = pod_of(call)
     if call.subresource:
         images = [container.get("image") for container in pod["spec"].get("ephemeralContainers") or ()]
@@ -138,4 +130,4 @@ def _encode_review(call: Call) -> bytes:
         if ".image-policy.k8s.io/" in key:  # with these a user can ask for an exception
             spec.setdefault("annotations", {})[key] = value
     review = {"kind": "ImageReview", "apiVersion": "imagepolicy.k8s.io/v1alpha1", "metadata": {}}
-    return orjson.dumps({**review, "spec": spec, "status": {"allowed": False}})
+    return {**review, "spec": spec, "status": {"allowed": False}}

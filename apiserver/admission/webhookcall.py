@@ -15,13 +15,14 @@ import orjson
 from apimachinery import errors, meta
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
-from apimachinery.schema import responses
 from apiserver.admission import metrics, webhookreview
 from apiserver.admission.base import Context
 from apiserver.admission.webhookrules import operation_of, review
 from apiserver.registry.backends import Backends
 from apiserver.registry.call import Call
-from apiserver.registry.webhookclient import CallFailed, WebhookClient
+from apiserver.registry.webhookclient import WebhookClient
+from apiserver.registry.webhookresponses import Unusable
+from apiserver.request import deadline
 from componentbase.log import Limited
 
 _log = Limited(logging.getLogger("apiserver.admission"))
@@ -67,7 +68,7 @@ class WebhookCaller:
         started = time.perf_counter()
         try:
             decision = await self._review(invocation.hook, call, original)
-        except CallFailed as error:
+        except Unusable as error:
             decision = self._apply_failure_policy(invocation, call, error)
         self._record(invocation.hook["name"], operation_of(call), decision, time.perf_counter() - started)
         return decision
@@ -76,10 +77,12 @@ class WebhookCaller:
         name = hook["name"]
         if call.dry_run and hook.get("sideEffects") not in ("None", "NoneOnDryRun"):
             return Decision(errors.bad_request(f'admission webhook "{name}" does not support dry run'))
-        uid = str(uuid.uuid4())
-        version = webhookreview.review_version(hook)
-        returned = await self._post(hook, review(call, uid, original, version))
-        response = webhookreview.verified_response(returned, uid, version, mutating=self._mutating)
+        sent = review(call, str(uuid.uuid4()), original, webhookreview.review_version(hook))
+        returned = await self._post(hook, sent)
+        try:
+            response = webhookreview.verified_response(returned, sent, mutating=self._mutating)
+        except Unusable as error:
+            raise Unusable(f"received invalid webhook response: {error}") from error
         for key, value in response.get("auditAnnotations", {}).items():
             annotate(call, f"{name}/{key}", value)
         call.warn([text for text in response.get("warnings", ()) if text])
@@ -88,16 +91,13 @@ class WebhookCaller:
         return Decision(patch=webhookreview.patch_of(response) if self._mutating else [])
 
     async def _post(self, hook: Object, sent: Object) -> Object:
-        seconds = hook.get("timeoutSeconds", 10)
+        seconds = deadline.at_most(hook.get("timeoutSeconds", 10))
         try:
-            document = await self._client.post(hook["clientConfig"], orjson.dumps(sent), seconds)
-            return dict(responses.decode_parsed(document, webhookreview.SCHEMA))
-        except responses.Malformed as error:
-            raise CallFailed(f"failed to call webhook: {error}") from error
-        except CallFailed as error:
-            raise CallFailed(f"failed to call webhook: {error}", error.code) from error
+            return await self._client.post(hook["clientConfig"], sent, webhookreview.SCHEMA, seconds)
+        except Unusable as error:
+            raise Unusable(f"failed to call webhook: {error}", error.code) from error
 
-    def _apply_failure_policy(self, invocation: Invocation, call: Call, error: CallFailed) -> Decision:
+    def _apply_failure_policy(self, invocation: Invocation, call: Call, error: Unusable) -> Decision:
         name = invocation.hook["name"]
         if invocation.hook.get("failurePolicy") == "Ignore":
             _log.warning(f"Failed calling webhook, failing open {name}: {error}")

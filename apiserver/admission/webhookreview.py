@@ -14,7 +14,7 @@ from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.schema import responses
 from apimachinery.schema.responses import META, TYPE_META, Malformed, MapOf, Pointer, Schema
-from apiserver.registry.webhookclient import CallFailed
+from apiserver.registry.webhookresponses import Unusable, check_type
 
 VERSIONS = ("v1", "v1beta1")
 JSON_PATCH = "JSONPatch"
@@ -53,19 +53,17 @@ def review_version(hook: Object) -> str:
     return next((name for name in hook.get("admissionReviewVersions") or () if name in VERSIONS), "v1")
 
 
-def verified_response(review: Object, uid: str, version: str, *, mutating: bool) -> Object:
-    """The response in a decoded review. Raises CallFailed."""
+def verified_response(review: Object, sent: Object, *, mutating: bool) -> Object:
+    """The response in a decoded review. Raises Unusable."""
     if "response" not in review:
-        raise _invalid("webhook response was absent")
+        raise Unusable("webhook response was absent")
     response: Object = review["response"]
-    if version == "v1beta1":  # the other checks came with v1
+    if sent["apiVersion"].endswith("/v1beta1"):  # the other checks came with v1
         return {**response, "patchType": JSON_PATCH}
+    uid = sent["request"]["uid"]
     if response.get("uid") != uid:
-        raise _invalid(f'expected response.uid="{uid}", got "{response.get("uid", "")}"')
-    expected = "admission.k8s.io/v1, Kind=AdmissionReview"
-    found = f"{review.get('apiVersion', '/')}, Kind={review.get('kind', '')}"
-    if found != expected:
-        raise _invalid(f"expected webhook response of {expected}, got {found}")
+        raise Unusable(f'expected response.uid="{uid}", got "{response.get("uid", "")}"')
+    check_type(review, sent)
     _check_patch_fields(response, mutating)
     return response
 
@@ -74,31 +72,27 @@ def _check_patch_fields(response: Object, mutating: bool) -> None:
     has_patch = bool(response.get("patch"))
     has_type = "patchType" in response
     if has_patch and not mutating:
-        raise _invalid("validating webhook may not return response.patch")
+        raise Unusable("validating webhook may not return response.patch")
     if has_type and not mutating:
-        raise _invalid("validating webhook may not return response.patchType")
+        raise Unusable("validating webhook may not return response.patchType")
     if has_patch and not has_type:
-        raise _invalid("webhook returned response.patch but not response.patchType")
+        raise Unusable("webhook returned response.patch but not response.patchType")
     if has_type and not has_patch:
-        raise _invalid("webhook returned response.patchType but not response.patch")
+        raise Unusable("webhook returned response.patchType but not response.patch")
     if response.get("patchType") == "":
-        raise _invalid('webhook returned invalid response.patchType of ""')
-
-
-def _invalid(problem: str) -> CallFailed:
-    return CallFailed(f"received invalid webhook response: {problem}")
+        raise Unusable('webhook returned invalid response.patchType of ""')
 
 
 def patch_of(response: Object) -> list[Object]:
-    """The operations of a verified response. Go writes none as `null`. Raises CallFailed."""
+    """The operations of a verified response. Go writes none as `null`. Raises Unusable."""
     if not response.get("patch"):
         return []
     try:
         operations: list[Object] = responses.decode(base64.b64decode(response["patch"]), [MapOf("raw")])
     except Malformed as error:
-        raise CallFailed(f"received undecodable patch in webhook response: {error}") from error
+        raise Unusable(f"received undecodable patch in webhook response: {error}") from error
     if operations and response["patchType"] != JSON_PATCH:
-        raise CallFailed(f'unsupported patch type "{response["patchType"]}"', 400)
+        raise Unusable(f'unsupported patch type "{response["patchType"]}"', 400)
     return operations
 
 

@@ -9,25 +9,22 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import ssl
 import time
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
-
-import orjson
 
 from apimachinery import errors
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Scheme
-from apiserver.aggregation import documents, local
+from apiserver.aggregation import local
 from apiserver.aggregation.documents import Documents, GroupVersion
-from apiserver.aggregation.remote import CHECK_SECONDS, Failed, ProxyIdentity, Remote
+from apiserver.aggregation.extension import Extension
+from apiserver.aggregation.remote import ProxyIdentity, Remote
 from apiserver.extensions.conditions import with_condition
 from apiserver.extensions.serving import GROUP as EXTENSIONS
 from apiserver.extensions.serving import RESOURCE as CRDS
-from apiserver.kinds.apiservices import AVAILABLE, GROUP, available_condition
-from apiserver.registry.backends import Address, Backends, NoBackend
+from apiserver.kinds.apiservices import GROUP, available_condition
+from apiserver.registry.backends import Backends
 from apiserver.registry.call import Call
 from apiserver.registry.registry import Registry
 from apiserver.request.info import RequestInfo
@@ -57,21 +54,8 @@ RECHECK_SECONDS, RETRY_SECONDS = 30.0, 5.0  # time until the next check, if avai
 RETRY_PASS_SECONDS = 1.0
 
 
-@dataclass(slots=True)
-class Extension:
-    """An extension API server and its last known state."""
-
-    signature: bytes  # of the APIService's UID and spec
-    remote: Remote
-    unreadable: str = ""  # why its CA bundle cannot be used
-    documents: Documents | None = None  # None until its first response
-    probed: tuple[Address, ...] | str = ""  # endpoints at the last check, or why there were none
-    due: float = 0.0  # monotonic time of the next check, and of the next write of the condition
-    condition: Object = field(default_factory=dict)  # the condition from the last check
-
-
 class Aggregator:
-    """`run()` is its one task. The other methods read only from memory."""
+    """`run()` owns a task for each running check. The other methods read only from memory."""
 
     def __init__(
         self,
@@ -117,12 +101,13 @@ class Aggregator:
             found = self._extensions.get((parts[1], parts[2])) if _is_group_version(parts) else None
         return found.remote if found else None
 
-    def versions(self) -> Mapping[GroupVersion, Documents | None]:
-        """The group versions of other servers. Documents are None if the server has never responded."""
+    def versions(self) -> Mapping[GroupVersion, Documents]:
+        """The group versions of other servers."""
         return {item: extension.documents for item, extension in self._extensions.items()}
 
     def is_fresh(self, item: GroupVersion) -> bool:
-        return self._extensions[item].remote.available
+        extension = self._extensions[item]
+        return extension.remote.available and not extension.is_stale
 
     def order(self, found: Iterable[GroupVersion]) -> dict[str, list[str]]:
         """Group -> versions in the order of discovery, including those of other servers."""
@@ -136,23 +121,27 @@ class Aggregator:
         leave = [self._cacher.of(kind).on_change(self._wake.set) for kind in (self._kind, self._crds)]
         leave += [self._cacher.of(kind).on_change(self._look_soon) for kind in self._routes if kind]
         try:
-            while True:
-                self._wake.clear()
-                self._cancel_look()
-                try:
-                    await self._register()
-                    await self._follow()
-                    delay = self._until_due()
-                except (StatusError, StorageError) as error:
-                    logger.warning("APIServices: %s", error)
-                    delay = RETRY_PASS_SECONDS
-                await self._sleep(delay)
+            async with asyncio.TaskGroup() as self._checks:
+                while True:
+                    await self._sleep(await self._reconcile())
         finally:
             self._cancel_look()
             for stop in leave:
                 stop()
             for extension in self._extensions.values():
-                await extension.remote.close()
+                await extension.close()
+
+    async def _reconcile(self) -> float | None:
+        """One pass. Returns the seconds until the next, if nothing changes."""
+        self._wake.clear()
+        self._cancel_look()
+        await self._follow()
+        try:
+            await self._register()
+        except (StatusError, StorageError) as error:
+            logger.warning("APIServices: %s", error)
+            return RETRY_PASS_SECONDS
+        return self._until_due()
 
     def _look_soon(self) -> None:
         """A Service or its endpoints have changed. Many changes lead to one pass."""
@@ -227,95 +216,47 @@ class Aggregator:
             for item in stored
         }
         wanted = {local.group_version(item): item for item in stored if item["spec"].get("service")}
-        for gone in [item for item in self._extensions if item not in wanted]:
-            await self._extensions.pop(gone).remote.close()
+        outdated = {
+            item: known
+            for item, known in self._extensions.items()
+            if item not in wanted or not known.is_for(wanted[item])
+        }
+        for item in outdated:
+            del self._extensions[item]
         for item, service in wanted.items():
-            await self._adopt(item, service)
-        # After a task group has failed, Python 3.11.2 turns each timeout of this task into a cancellation.
-        checks = (self._update_availability(item, service) for item, service in wanted.items())
-        for failure in await asyncio.gather(*checks, return_exceptions=True):
-            if failure is not None:
-                raise failure
+            if item not in self._extensions:
+                self._extensions[item] = Extension(service, self._backends, self._identity)
+            self._start_check_if_due(self._extensions[item], service)
+        for extension in outdated.values():
+            await extension.close()
 
-    async def _adopt(self, item: GroupVersion, service: Object) -> None:
-        """Create or replace the extension server if the APIService's spec is new or has changed."""
-        signature = orjson.dumps([service["metadata"].get("uid"), service["spec"]])
-        known = self._extensions.get(item)
-        if known is None or known.signature != signature:
-            try:
-                remote = Remote(service["spec"], self._backends, self._identity)
-            except (ValueError, ssl.SSLError) as error:
-                # The CA bundle is not valid, so the server cannot be verified.
-                remote = Remote({**service["spec"], "caBundle": ""}, self._backends, ProxyIdentity())
-                unreadable = f"unable to load root certificates: {error}"
-            else:
-                unreadable = ""
-            if known is not None:
-                await known.remote.close()
-            self._extensions[item] = Extension(signature, remote, unreadable)
-        condition = available_condition(service)
-        self._extensions[item].remote.available = condition is not None and condition["status"] == "True"
+    def _start_check_if_due(self, extension: Extension, service: Object) -> None:
+        """A change of the endpoints makes a check due at once."""
+        extension.service = service
+        extension.remote.available = (available_condition(service) or {}).get("status") == "True"
+        endpoints = extension.endpoints()
+        is_due = endpoints != extension.checked_endpoints or time.monotonic() >= extension.due
+        if is_due and extension.task is None:
+            extension.checked_endpoints = endpoints
+            extension.task = self._checks.create_task(self._check(extension), name=f"check-{extension.name}")
 
-    async def _update_availability(self, item: GroupVersion, service: Object) -> None:
-        """Check a server if its next check is due or its endpoints have changed. Then write the condition."""
-        extension, now = self._extensions[item], time.monotonic()
-        due = extension.due
+    async def _check(self, extension: Extension) -> None:
+        """Check a server, and write its condition. Whatever fails, it concerns only this APIService."""
+        started = time.monotonic()
+        delay = RETRY_SECONDS
         try:
-            where: tuple[Address, ...] | str = tuple(sorted(extension.remote.addresses()))
-            missing = None
-        except NoBackend as error:
-            where, missing = str(error), error
-        if where != extension.probed or now >= extension.due or not extension.condition:
-            extension.probed = where
-            if missing is not None:
-                extension.condition = _condition("False", missing.reason, str(missing))
-            else:
-                extension.condition = await self._probe(extension)
-            good = extension.condition["status"] == "True"
-            due = now + (RECHECK_SECONDS if good else RETRY_SECONDS)
-            extension.due = now  # if the condition cannot be written, check again
-        elif available_condition(service) is not None:
-            return
-        await self._report(service, extension.condition)
-        extension.due = due
-
-    async def _probe(self, extension: Extension) -> Object:
-        group, version = extension.remote.group_version
-        path = f"/apis/{group}/{version}"
-        try:
-            if extension.unreadable:
-                raise Failed(extension.unreadable)
-            async with asyncio.timeout(CHECK_SECONDS):
-                listed = await extension.remote.fetch(path)
-        except (Failed, NoBackend, TimeoutError) as error:
-            shown = f"https://{extension.remote.host}{path}"
-            why = str(error) or "context deadline exceeded"
-            return _condition(
-                "False", "FailedDiscoveryCheck", f"failing or missing response from {shown}: {why}"
-            )
-        found = await self._learn(extension, listed)
-        if found != extension.documents:
-            extension.documents = found
-        return _condition("True", "Passed", "all checks passed")
-
-    async def _learn(self, extension: Extension, listed: Object) -> Documents:
-        """The resources and OpenAPI documents of the server. Documents that it does not have stay empty."""
-        item = extension.remote.group_version
-        resources = documents.aggregated_resources(listed.get("resources") or (), item)
-        url = documents.openapi_url(await self._optional(extension, "/openapi/v3"), item)
-        known = extension.documents
-        if known is not None and url and known.openapi_v3 == url:
-            return Documents(resources, url, known.definitions)
-        swagger = await self._optional(extension, "/openapi/v2")
-        return Documents(resources, url, swagger.get("definitions") or {})
-
-    @staticmethod
-    async def _optional(extension: Extension, path: str) -> Object:
-        try:
-            async with asyncio.timeout(CHECK_SECONDS):
-                return await extension.remote.fetch(path)
-        except (Failed, NoBackend, TimeoutError):
-            return {}
+            condition = await extension.check()
+            await self._report(extension.service, condition)
+            if condition["status"] == "True" and not extension.is_stale:
+                delay = RECHECK_SECONDS
+        except (StatusError, StorageError) as error:
+            logger.warning("APIService %s: %s", extension.name, error)
+            delay = RETRY_PASS_SECONDS
+        except Exception:
+            logger.exception("APIService %s cannot be checked", extension.name)
+        extension.due = started + delay
+        extension.task = None
+        self._wake.set()
 
     async def _report(self, service: Object, condition: Object) -> None:
         held = available_condition(service) or {}
@@ -327,7 +268,7 @@ class Aggregator:
 
         async def change(stored: Object) -> Object:
             conditions = (stored.get("status") or {}).get("conditions") or []
-            if stored["metadata"]["resourceVersion"] == service["metadata"]["resourceVersion"]:
+            if stored["spec"] == service["spec"]:
                 stored["status"] = {"conditions": with_condition(conditions, condition, now)}
             return stored
 
@@ -335,9 +276,8 @@ class Aggregator:
         try:
             await self._registry.update(call, change)
         except StatusError as error:
-            if not (errors.is_not_found(error) or errors.is_conflict(error)):
+            if not errors.is_not_found(error):
                 raise
-            self._wake.set()
 
 
 def _note_availability(name: str, old_status: str, condition: Object) -> None:
@@ -349,7 +289,3 @@ def _note_availability(name: str, old_status: str, condition: Object) -> None:
 
 def _is_group_version(parts: list[str]) -> bool:
     return len(parts) == 3 and parts[0] == "apis"
-
-
-def _condition(status: str, reason: str, message: str) -> Object:
-    return {"type": AVAILABLE, "status": status, "reason": reason, "message": message}

@@ -31,7 +31,7 @@ class Rank(NamedTuple):
 CUSTOM = Rank(1000, 100)
 _GROUPS = {
     "": 18000,
-    GROUP: 17900,  # has no APIService, but is the first group
+    GROUP: 20001,  # has no APIService, and comes before the highest priority that one can have
     "apps": 17800,
     "events.k8s.io": 17750,
     "authentication.k8s.io": 17700,

@@ -5,6 +5,7 @@ It accepts these headers because of this server's front-proxy certificate.
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import contextlib
 import random
@@ -17,24 +18,21 @@ from urllib.parse import quote
 from apimachinery.objects import Object
 from apiserver.registry import webhookresponses
 from apiserver.registry.backends import Address, Backends, NoBackend, authority
+from apiserver.registry.webhookresponses import MAX_RESPONSE, Unusable
 from apiserver.request import relay
 from apiserver.request.message import TEXT, AnyResponse, Request, Response, Stream
 from apiserver.request.user import LOOPBACK, User
 from componentbase import features, tlsutil
+from kubeclient.http1 import message
 
 if TYPE_CHECKING:
     import httpx
 
 CONNECT_SECONDS, CHECK_SECONDS = 10.0, 5.0
-MAX_DOCUMENT = 16 << 20  # bytes
 _OWN = ("x-remote-user", "x-remote-group", "x-remote-uid")
 _OWN_EXTRA = "x-remote-extra-"
 IDLE = 45.0  # seconds for which a connection is kept: the next check then needs no handshake
 _RESPONSE_HOP = frozenset({"connection", "keep-alive", "transfer-encoding", "content-type", "date", "server"})
-
-
-class Failed(Exception):
-    """The error for an extension server without a usable response."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,7 +122,7 @@ class Remote:
         """
         import httpx
 
-        last: Exception = Failed("no addresses")
+        last: Exception = OSError("no addresses")
         for address in addresses:
             built = self._client.build_request(
                 method,
@@ -139,26 +137,21 @@ class Remote:
                 last = error
         raise last
 
-    async def fetch(self, path: str) -> Object:
-        """Fetch a document as this server's own user. Raises Failed and NoBackend."""
+    async def fetch(self, path: str, accept: str = "application/json") -> message.Response:
+        """GET a path as this server's own user. As upstream, no redirect is followed. Raises Unusable."""
         import httpx
 
-        headers = [
-            ("accept", "application/json"),
-            *webhookresponses.UNCOMPRESSED.items(),
-            *identity_headers(LOOPBACK),
-        ]
+        headers = [("accept", accept), *webhookresponses.UNCOMPRESSED.items(), *identity_headers(LOOPBACK)]
         try:
-            response = await self._send("GET", path, headers, b"", self.addresses())
-            if response.status_code != 200:
-                with contextlib.suppress(webhookresponses.Unusable):  # an unread body closes the connection
-                    await webhookresponses.document_of(response, MAX_DOCUMENT)
-                raise Failed(f"bad status from https://{self.host}{path}: {response.status_code}")
-            return await webhookresponses.document_of(response, MAX_DOCUMENT)
-        except webhookresponses.Unusable as error:
-            raise Failed(f"https://{self.host}{path}: {error}") from error
-        except (httpx.HTTPError, OSError) as error:
-            raise Failed(str(error) or type(error).__name__) from error
+            async with asyncio.timeout(CHECK_SECONDS):
+                response = await self._send("GET", path, headers, b"", self.addresses())
+                async with contextlib.aclosing(response):
+                    body = await webhookresponses.read(response.headers, response.aiter_raw(), MAX_RESPONSE)
+        except TimeoutError as error:
+            raise Unusable("context deadline exceeded") from error
+        except (httpx.HTTPError, httpx.InvalidURL, OSError, NoBackend) as error:
+            raise Unusable(str(error) or type(error).__name__) from error
+        return message.Response(response.status_code, response.headers, body)
 
 
 def forwarded(request: Request) -> Iterator[tuple[str, str]]:

@@ -43,6 +43,7 @@ class Attributes:
     path: str = ""
     version: str = ""
     field_selector: str = ""  # as in the request; only authorizers that are stricter without one read it
+    label_selector: str = ""
 
     @property
     def is_resource(self) -> bool:
@@ -52,6 +53,8 @@ class Attributes:
 def attributes_of(user: User, info: RequestInfo) -> Attributes:
     if not info.is_resource:
         return Attributes(user, info.verb, path=info.path)
+    # Other verbs ignore a selector, so it must not make them look narrower than they are.
+    selects = info.query and info.verb in ("list", "watch", "deletecollection")
     return Attributes(
         user,
         info.verb,
@@ -62,7 +65,8 @@ def attributes_of(user: User, info: RequestInfo) -> Attributes:
         info.subresource,
         info.path,
         info.version,
-        info.first("fieldSelector") if info.query else "",
+        info.first("fieldSelector") if selects else "",
+        info.first("labelSelector") if selects else "",
     )
 
 

@@ -15,15 +15,16 @@ from apimachinery import meta
 from apimachinery.objects import Object
 from apimachinery.userfiles import configfile
 from apiserver.auth import expressions
-from apiserver.auth.webhookauthorizer import Settings, WebhookAuthorizer, poster
+from apiserver.auth.webhookauthorizer import ACCESS_REVIEW, Settings, WebhookAuthorizer
 from apiserver.options import AUTHORIZED_TTL, UNAUTHORIZED_TTL
+from apiserver.registry.webhookclient import poster
 from apiserver.registry.webhookconnections import WebhookConnections
 from componentbase import tlsutil
 from componentbase.flags import parse_duration
 from kubeclient.transport import from_kubeconfig
 from pki.kubeconfig import KubeconfigError
 
-VERSIONS = ("apiserver.config.k8s.io/v1", "apiserver.config.k8s.io/v1beta1")
+VERSIONS = tuple(f"apiserver.config.k8s.io/{version}" for version in ("v1", "v1beta1", "v1alpha1"))
 MODES = ("Node", "RBAC", "AlwaysAllow", "AlwaysDeny")
 MAX_WEBHOOK_SECONDS = 30.0
 MAX_ISSUERS = 64
@@ -194,8 +195,9 @@ def _mapping_flaws(mappings: Mapping[str, Any], path: str) -> Iterator[str]:
         if source.get("expression") and source.get("prefix") is not None:
             yield f"{path}.{name}.prefix does not go with an expression"
     for name in ("groups", "uid"):
-        if mappings.get(name):
-            yield from _one_of(mappings[name], ("claim", "expression"), f"{path}.{name}")
+        source = mappings.get(name) or {}
+        if source.get("claim") or source.get("expression"):
+            yield from _one_of(source, ("claim", "expression"), f"{path}.{name}")
     for at, each in enumerate(mappings.get("extra") or ()):
         key = str(each.get("key") or "")
         domain, _, rest = key.partition("/")
@@ -247,19 +249,22 @@ def authorization_flaws(document: Object) -> Iterator[str]:
             yield from _webhook_flaws(webhook, f"{where}.webhook")
 
 
+def _seconds_in(duration: str) -> float:
+    """Negative for an invalid duration."""
+    try:
+        return parse_duration(duration)
+    except ValueError:
+        return -1.0
+
+
 def _webhook_flaws(webhook: Mapping[str, Any], path: str) -> Iterator[str]:
-    for name, most in (("timeout", MAX_WEBHOOK_SECONDS), ("authorizedTTL", 0.0), ("unauthorizedTTL", 0.0)):
-        text = webhook.get(name)
-        if text is None and name != "timeout":
-            continue
-        try:
-            seconds = parse_duration(str(text))
-        except ValueError:
-            seconds = -1.0
-        if seconds <= 0 or (most and seconds > most):
-            yield f"{path}.{name} must be a duration above 0s{f' and at most {most:g}s' if most else ''}"
-    if webhook.get("subjectAccessReviewVersion") != "v1":
-        yield f"{path}.subjectAccessReviewVersion must be v1"
+    if not 0 < _seconds_in(webhook.get("timeout") or "0s") <= MAX_WEBHOOK_SECONDS:
+        yield f"{path}.timeout must be a duration above 0s and at most {MAX_WEBHOOK_SECONDS:g}s"
+    for name in ("authorizedTTL", "unauthorizedTTL"):
+        if _seconds_in(webhook.get(name, "0s")) < 0:
+            yield f"{path}.{name} must be a duration of at least 0s"
+    if webhook.get("subjectAccessReviewVersion") not in ("v1", "v1beta1"):
+        yield f"{path}.subjectAccessReviewVersion must be v1 or v1beta1"
     if webhook.get("failurePolicy") not in ("NoOpinion", "Deny"):
         yield f"{path}.failurePolicy must be NoOpinion or Deny"
     connection = webhook.get("connectionInfo") or {}
@@ -280,18 +285,21 @@ def _webhook_flaws(webhook: Mapping[str, Any], path: str) -> Iterator[str]:
 def webhook_of(entry: Mapping[str, Any], connections: WebhookConnections) -> WebhookAuthorizer:
     """The authorizer for one valid entry. Raises ConfigurationError for an invalid kubeconfig."""
     webhook = entry["webhook"]
-    authorized_ttl = parse_duration(webhook.get("authorizedTTL", f"{AUTHORIZED_TTL}s"))
-    unauthorized_ttl = parse_duration(webhook.get("unauthorizedTTL", f"{UNAUTHORIZED_TTL}s"))
+    # Go cannot tell a TTL of 0s from an absent one, so both mean the default.
+    authorized_ttl = parse_duration(webhook.get("authorizedTTL", "0s")) or AUTHORIZED_TTL
+    unauthorized_ttl = parse_duration(webhook.get("unauthorizedTTL", "0s")) or UNAUTHORIZED_TTL
     settings = Settings(
         entry["name"],
         authorized_ttl if webhook.get("cacheAuthorizedRequests", True) else 0.0,
         unauthorized_ttl if webhook.get("cacheUnauthorizedRequests", True) else 0.0,
         webhook["failurePolicy"] == "Deny",
         tuple(each["expression"] for each in webhook.get("matchConditions") or ()),
+        webhook["subjectAccessReviewVersion"],
     )
     file = webhook["connectionInfo"]["kubeConfigFile"]
     try:
         target = from_kubeconfig(file)
     except (KubeconfigError, OSError) as error:
         raise ConfigurationError(f"{file}: {error}") from error
-    return WebhookAuthorizer(settings, poster(connections, target, parse_duration(str(webhook["timeout"]))))
+    seconds = parse_duration(webhook["timeout"])
+    return WebhookAuthorizer(settings, poster(connections, target, ACCESS_REVIEW, seconds))

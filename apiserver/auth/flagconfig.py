@@ -6,13 +6,12 @@ from pathlib import Path
 
 from apimachinery.objects import Object
 from apiserver.auth.oidc import JwtIssuer
-from apiserver.auth.webhookauthorizer import Settings, WebhookAuthorizer, poster
-from apiserver.auth.webhooktokens import WebhookTokens
+from apiserver.auth.webhookauthorizer import ACCESS_REVIEW, Settings, WebhookAuthorizer
+from apiserver.auth.webhooktokens import REVIEW_SCHEMA, WebhookTokens
+from apiserver.registry.webhookclient import poster
 from apiserver.registry.webhookconnections import WebhookConnections
 from componentbase.flags import Values
 from kubeclient.transport import from_kubeconfig
-
-WEBHOOK_SECONDS = 30.0
 
 
 def issuer(values: Values) -> JwtIssuer | None:
@@ -45,7 +44,7 @@ def token_webhook(values: Values, connections: WebhookConnections) -> WebhookTok
     if not file:
         return None
     return WebhookTokens(
-        poster(connections, from_kubeconfig(file), WEBHOOK_SECONDS),
+        poster(connections, from_kubeconfig(file), REVIEW_SCHEMA),
         values.authentication_token_webhook_cache_ttl,
         values.authentication_token_webhook_version,
         values.api_audiences or values.service_account_issuer,
@@ -61,4 +60,4 @@ def authorizer(values: Values, connections: WebhookConnections) -> WebhookAuthor
         version=values.authorization_webhook_version,
     )
     target = from_kubeconfig(values.authorization_webhook_config_file)
-    return WebhookAuthorizer(settings, poster(connections, target, WEBHOOK_SECONDS))
+    return WebhookAuthorizer(settings, poster(connections, target, ACCESS_REVIEW))

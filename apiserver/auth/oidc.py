@@ -1,33 +1,43 @@
 """Authenticates users by tokens of other issuers (OpenID Connect): `jwt` of the AuthenticationConfiguration.
 
-The keys of an issuer are fetched when they are first needed, and again for an unknown key.
+A token passes three steps. `oidcprovider.py` verifies its signature. Its audience and times are checked.
+Then the configuration's rules turn its claims into a user.
 """
 
 from __future__ import annotations
 
-import asyncio
 import logging
+import math
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from functools import lru_cache, partial
 from typing import Any
 
 from apimachinery.objects import Object
+from apimachinery.schema import responses
+from apimachinery.schema.responses import Malformed, MapOf, Schema
 from apiserver.auth import expressions
-from apiserver.auth.jwksmetrics import KeySetMetrics
-from apiserver.auth.pending import Pending
+from apiserver.auth.oidcprovider import Fetch, Provider, fetcher
+from apiserver.auth.reviewcache import NOT_CACHED, ReviewCache
+from apiserver.auth.tokens import CACHE_SECONDS, credential_id
 from apiserver.options import SIGNING_ALGORITHMS
-from apiserver.registry import webhookresponses
-from apiserver.request.user import EXTRA_CREDENTIAL, User, authenticated
-from componentbase import tlsutil
+from apiserver.registry.webhookresponses import Unusable
+from apiserver.request.user import User, authenticated
 
 logger = logging.getLogger("apiserver.auth")
 
-Fetch = Callable[[str], Awaitable[bytes]]
-
-AGAIN_SECONDS = 10.0  # delay between two attempts to fetch keys
-FETCH_SECONDS = 10.0
 NOT_BEFORE_LEEWAY = 60.0  # seconds by which the clock of an issuer may be ahead
-MAX_DOCUMENT = 1 << 20  # bytes
+MAX_CLAIM_PROVIDERS = 16
+GOOGLE = "accounts.google.com"  # its tokens may name it without the scheme
+
+_STANDARD_CLAIMS: Schema = {
+    "iss": "string",
+    "sub": "string",
+    "nonce": "string",
+    "at_hash": "string",
+    "_claim_names": MapOf("string"),
+    "_claim_sources": MapOf({"endpoint": "string", "access_token": "string"}),
+}
 
 
 class Refused(Exception):
@@ -46,110 +56,102 @@ class JwtIssuer:
         issuer = config["issuer"]
         self._algorithms = list(algorithms)
         self._config = config
-        self._url: str = issuer["url"]
-        self._discovery = (
-            issuer.get("discoveryURL") or f"{self._url.rstrip('/')}/.well-known/openid-configuration"
-        )
         self._fetch = fetch or fetcher(issuer.get("certificateAuthority") or "")
-        self._keys: dict[str, Any] = {}
-        self._looked = float("-inf")
-        self._fetching = asyncio.Lock()
-        self.metrics = KeySetMetrics(self._url)
+        self.provider = Provider(issuer["url"], self._fetch, issuer.get("discoveryURL", ""))
+        self._claim_provider = lru_cache(MAX_CLAIM_PROVIDERS)(partial(Provider, fetch=self._fetch))
+        self._claim_tokens: ReviewCache[str] = ReviewCache(time.monotonic)
 
     def user(self, token: str) -> User | None:
         """The token's user. None for invalid tokens and those of other issuers.
-        Raises Pending if the key must be fetched first.
+        Raises Pending if something must be fetched first.
         """
-        import jwt
-
-        try:
-            if jwt.decode(token, options={"verify_signature": False}).get("iss") != self._url:
-                return None
-            named = str(jwt.get_unverified_header(token).get("kid") or "")
-        except jwt.InvalidTokenError:
-            return None
-        # A token without a key ID may be signed with any key.
-        keys = [key for key_id, key in self._keys.items() if named in ("", key_id)]
-        if not keys:
-            if self._may_fetch():
-                raise Pending(self._wait_for_keys)
+        claims = _unverified_claims(token)
+        if _issuer_in(claims) != self.provider.url:
             return None
         try:
-            return user_of(self._verified_claims(token, keys), self._config)
-        except (jwt.InvalidTokenError, Refused, expressions.Failed) as error:
-            logger.info("a token of %s is refused: %s", self._url, error)
+            self._verify(token, claims, self.provider)
+            return user_of(claims | self._distributed_groups(claims), self._config)
+        except (Refused, expressions.Failed) as error:
+            logger.info("a token of %s is refused: %s", self.provider.url, error)
             return None
 
-    def _verified_claims(self, token: str, keys: Sequence[Any]) -> Object:
-        """Raises Refused and InvalidTokenError."""
-        import jwt
+    def _verify(self, token: str, claims: Object, provider: Provider) -> None:
+        if not provider.has_signed(token, self._algorithms):
+            raise Refused(f"no key of the issuer verifies the signature with {', '.join(self._algorithms)}")
+        audiences = self._config["issuer"]["audiences"]
+        if set(audiences).isdisjoint(_texts(claims.get("aud"))):
+            raise Refused(f"expected audience in {audiences} got {claims.get('aud')!r}")
+        times = {name: _time_in(claims, name) for name in ("exp", "nbf", "iat")}
+        if times["exp"] <= time.time():
+            raise Refused("the token has expired")
+        if times["nbf"] > time.time() + NOT_BEFORE_LEEWAY:
+            raise Refused("the token is not valid yet")
 
-        for key in keys:
-            try:
-                claims = jwt.decode(
-                    token,
-                    key,
-                    self._algorithms,
-                    audience=self._config["issuer"]["audiences"],
-                    issuer=self._url,
-                    leeway=NOT_BEFORE_LEEWAY,
-                    options={"require": ["exp", "iss"], "verify_iat": False},
-                )
-            except (jwt.InvalidSignatureError, jwt.InvalidKeyError, TypeError):
-                continue  # PyJWT raises the last two for a key of another algorithm
-            # PyJWT gives the leeway to `exp` too. Kubernetes does not.
-            if int(claims["exp"]) <= time.time():
-                raise Refused("the token has expired")
-            return claims
-        raise Refused("no key of the issuer verifies the signature")
+    def _distributed_groups(self, claims: Object) -> Object:
+        """The claim for groups, if the token has only the URL of another token with it.
 
-    def _may_fetch(self) -> bool:
-        return time.monotonic() - self._looked >= AGAIN_SECONDS
+        Issuers do that for users with many groups (OpenID Connect Core, 5.6.2).
+        """
+        name = self._config["claimMappings"].get("groups", {}).get("claim")
+        source = _claim_sources(claims).get(name, {})
+        if name in claims or not source.get("endpoint"):
+            return {}
+        token = self._claim_tokens.get(repr(source).encode(), partial(self._fetch_claim_token, source))
+        distributed = _unverified_claims(token)
+        issuer = _issuer_in(distributed)
+        if not issuer or name not in distributed:
+            raise Refused(f"{source['endpoint']} has returned no token with the claim {name}")
+        provider = self.provider if issuer == self.provider.url else self._claim_provider(issuer)
+        self._verify(token, distributed, provider)
+        return {name: distributed[name]}
 
-    async def _wait_for_keys(self) -> None:
-        """Requests that arrive during a fetch use its result."""
-        async with self._fetching:
-            if self._may_fetch():
-                try:
-                    await self._fetch_keys()
-                finally:
-                    self._looked = time.monotonic()
-
-    async def _fetch_keys(self) -> None:
-        import httpx
-        import jwt
-
+    async def _fetch_claim_token(self, source: Object) -> tuple[str, float]:
         try:
-            found = webhookresponses.parse(await self._fetch(self._discovery))
-            if found.get("issuer") != self._url:
-                raise ValueError(f"{self._discovery} is about the issuer {found.get('issuer')!r}")
-            body = await self._fetch(str(found.get("jwks_uri")))
-            keys = jwt.PyJWKSet.from_dict(webhookresponses.parse(body))
-            self._keys = {key.key_id or str(at): key.key for at, key in enumerate(keys.keys)}
-            self.metrics.fetched(body)
-        except (ValueError, OSError, jwt.PyJWTError, httpx.HTTPError, webhookresponses.Unusable) as error:
-            logger.warning("the keys of issuer %s cannot be fetched: %s", self._url, error)
-            self.metrics.failed()
+            response = await self._fetch(source["endpoint"], source.get("access_token", ""))
+        except Unusable as error:
+            logger.warning("a distributed claim of %s cannot be fetched: %s", self.provider.url, error)
+            return "", NOT_CACHED
+        return response.content.decode(errors="replace").strip(), CACHE_SECONDS
 
 
-def fetcher(authority: str) -> Fetch:
-    """Fetches JSON documents over TLS.
-    `authority` is a PEM bundle; if it is empty, the system's CAs are used.
-    """
-    import httpx
+def _unverified_claims(token: str) -> Object:
+    """Empty if the token is no JWT, or if a standard claim has the wrong type."""
+    import jwt
 
-    async def fetch(url: str) -> bytes:
-        context = tlsutil.client_context(authority.encode() or None)
-        async with (
-            asyncio.timeout(FETCH_SECONDS),
-            httpx.AsyncClient(verify=context, trust_env=False) as client,
-            client.stream("GET", url, headers=webhookresponses.UNCOMPRESSED) as response,
-        ):
-            if response.status_code != 200:
-                raise webhookresponses.Unusable(f"{url} responded with {response.status_code}")
-            return await webhookresponses.read(response.headers, response.aiter_raw(), MAX_DOCUMENT)
+    try:
+        jwt.get_unverified_header(token)
+        payload = jwt.api_jws.decode(token, options={"verify_signature": False})
+        responses.decode(payload, _STANDARD_CLAIMS)
+        claims: Object = responses.decode(payload, MapOf("raw"))
+    except (jwt.InvalidTokenError, Malformed, RecursionError):
+        return {}
+    return claims
 
-    return fetch
+
+def _issuer_in(claims: Object) -> str:
+    issuer: str = claims.get("iss") or ""
+    return f"https://{GOOGLE}" if issuer == GOOGLE else issuer
+
+
+def _time_in(claims: Object, name: str) -> float:
+    """Unix seconds, or 0 for an absent claim. Some issuers put the number in quotes."""
+    try:
+        seconds = float(str(claims.get(name, 0)))
+    except ValueError:
+        seconds = math.inf
+    if not abs(seconds) < 2**62:
+        raise Refused(f"the claim {name} is no time")
+    return seconds
+
+
+def _claim_sources(claims: Object) -> dict[str, Object]:
+    """The source of each claim that is elsewhere."""
+    standard = responses.decode_parsed(claims, _STANDARD_CLAIMS)
+    sources = standard.get("_claim_sources", {})
+    try:
+        return {claim: sources[source] for claim, source in standard.get("_claim_names", {}).items()}
+    except KeyError as error:
+        raise Refused(f"_claim_sources lacks {error}") from None
 
 
 def user_of(claims: Object, config: Mapping[str, Any]) -> User:
@@ -168,8 +170,7 @@ def user_of(claims: Object, config: Mapping[str, Any]) -> User:
         for each in mappings.get("extra") or ()
         if (found := _texts(expressions.evaluate(each["valueExpression"], "claims", claims)))
     }
-    if claims.get("jti") and isinstance(claims["jti"], str):
-        extra[EXTRA_CREDENTIAL] = [f"JTI={claims['jti']}"]
+    extra |= credential_id(claims)
     groups = tuple(_mapped_texts(mappings.get("groups") or {}, claims))
     user = User(name, groups, uid, extra)
     shown = {"username": user.name, "uid": user.uid, "groups": list(groups), "extra": extra}
@@ -213,7 +214,9 @@ def _mapped_texts(mapping: Mapping[str, Any], claims: Object) -> list[str]:
 
 def _texts(value: Any) -> list[str]:
     """The texts in a string or a list of strings. Raises Refused for other types."""
-    found: Sequence[Any] = [value] if isinstance(value, str) else value or []
+    if value is None:
+        return []
+    found = [value] if isinstance(value, str) else value
     if not isinstance(found, list) or not all(isinstance(each, str) for each in found):
         raise Refused("a claim is neither a text nor a list of texts")
     return [each for each in found if each]

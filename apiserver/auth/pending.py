@@ -6,9 +6,10 @@ other server and calls the authorizer again.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Hashable
 from contextvars import ContextVar
-from typing import Any, TypeVar, TypeVarTuple
+from typing import Any, Generic, TypeVar, TypeVarTuple
 
 from apimachinery import errors
 
@@ -26,6 +27,29 @@ class Pending(Exception):
     def __init__(self, wait: Callable[[], Awaitable[None]]) -> None:
         super().__init__("waiting for another server")
         self.wait = wait
+
+
+class SingleFlight(Generic[T]):
+    """Lets concurrent requests share one call to another server.
+
+    The first request makes the call in its own task. If it is cancelled, the next one takes over.
+    """
+
+    def __init__(self) -> None:
+        self._results: dict[Hashable, asyncio.Future[T]] = {}
+
+    async def run(self, key: Hashable, call: Callable[[], Awaitable[T]]) -> T:
+        while (result := self._results.get(key)) is not None:
+            await asyncio.wait([result])
+            if not result.cancelled():
+                return result.result()
+        result = self._results[key] = asyncio.get_running_loop().create_future()
+        try:
+            result.set_result(await call())
+            return result.result()
+        finally:
+            result.cancel()  # without effect if it is done
+            del self._results[key]
 
 
 def own_responses() -> dict[Hashable, Any]:

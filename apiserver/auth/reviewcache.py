@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Awaitable, Callable, Hashable
 from typing import Generic, TypeVar
 
@@ -10,16 +11,17 @@ from apiserver.auth.pending import Pending, own_responses
 T = TypeVar("T")
 
 MAX_ENTRIES = 4096
-FAILURE_TTL = 5.0  # the longest time for which a failed call is not repeated
+NOT_CACHED = 0.0  # the TTL of a failed call: the next request tries again
 
 
 class ReviewCache(Generic[T]):
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
-        self._entries: dict[Hashable, tuple[float, T]] = {}
+        self._entries: dict[bytes, tuple[float, T]] = {}
 
-    def get(self, key: Hashable, review: Callable[[], Awaitable[tuple[T, float]]]) -> T:
-        """The response for a key. Raises Pending if `review` must first fetch it, with its TTL."""
+    def get(self, question: bytes, review: Callable[[], Awaitable[tuple[T, float]]]) -> T:
+        """The response to a question. Raises Pending if `review` must first fetch it, with its TTL."""
+        key = hashlib.sha256(question).digest()  # the client decides how long the question is
         # The request that has waited for a response may use it, even if the TTL is zero.
         waited_for: dict[Hashable, T] = own_responses()
         if (self, key) in waited_for:
@@ -30,9 +32,11 @@ class ReviewCache(Generic[T]):
                 return response
         raise Pending(lambda: self._fetch(key, review))
 
-    async def _fetch(self, key: Hashable, review: Callable[[], Awaitable[tuple[T, float]]]) -> None:
+    async def _fetch(self, key: bytes, review: Callable[[], Awaitable[tuple[T, float]]]) -> None:
         response, ttl = await review()
         own_responses()[self, key] = response
+        if ttl == NOT_CACHED:
+            return
         if len(self._entries) >= MAX_ENTRIES:
             self._entries.clear()
         self._entries[key] = (self._clock() + ttl, response)

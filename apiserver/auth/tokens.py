@@ -65,8 +65,10 @@ def load_public_keys(path: str) -> list[PublicKey]:
             from cryptography import x509
 
             key = x509.load_pem_x509_certificate(block).public_key()
-        else:
+        elif b"PUBLIC KEY" in block:
             key = serialization.load_pem_public_key(block)
+        else:  # such as the EC PARAMETERS that `openssl ecparam` writes before a key
+            continue
         if not isinstance(key, ec.EllipticCurvePublicKey | rsa.RSAPublicKey):
             raise UnusableKey(f"{path}: only RSA and ECDSA keys are supported")
         keys.append(key)
@@ -334,10 +336,14 @@ def _read(claims: dict[str, Any], until: float) -> _Checked:
     return _Checked(until, claims, service_account(namespace, name, uid, _extra(claims, private)), bound)
 
 
+def credential_id(claims: Mapping[str, Any]) -> dict[str, list[str]]:
+    """The extra attribute that identifies a JWT in the audit log. Empty if the token has no ID."""
+    token_id = claims.get("jti")
+    return {EXTRA_CREDENTIAL: [f"JTI={token_id}"]} if token_id and isinstance(token_id, str) else {}
+
+
 def _extra(claims: Mapping[str, Any], private: Mapping[str, Any]) -> dict[str, list[str]]:
-    extra: dict[str, list[str]] = {}
-    if claims.get("jti"):
-        extra[EXTRA_CREDENTIAL] = [f"JTI={claims['jti']}"]
+    extra = credential_id(claims)
     for kind, name_key, uid_key in (("pod", EXTRA_POD, EXTRA_POD_UID), ("node", EXTRA_NODE, EXTRA_NODE_UID)):
         ref = private.get(kind)
         if ref:

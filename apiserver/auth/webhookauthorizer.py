@@ -4,31 +4,34 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
 import orjson
 
-from apimachinery.errors import StatusError
 from apimachinery.objects import Object
-from apimachinery.schema.decode import decode
 from apiserver.auth import expressions
 from apiserver.auth.authorize import Attributes, Decision, Failure
-from apiserver.auth.reviewcache import FAILURE_TTL, ReviewCache
+from apiserver.auth.reviewcache import NOT_CACHED, ReviewCache
+from apiserver.auth.selectorattributes import field_requirements, label_requirements
 from apiserver.options import AUTHORIZED_TTL, UNAUTHORIZED_TTL
-from apiserver.registry import webhookresponses
-from apiserver.registry.webhookconnections import WebhookConnections
-from kubeclient.transport import Target
+from apiserver.registry.webhookclient import Post
+from apiserver.registry.webhookresponses import TimedOut, Unusable
+from componentbase import metrics
+from componentbase.log import Limited
 
-logger = logging.getLogger("apiserver.auth")
+_log = Limited(logging.getLogger("apiserver.auth"))
 
-Post = Callable[[Object], Awaitable[Object]]
+ACCESS_REVIEW = "io.k8s.api.authorization.v1.SubjectAccessReview"
 
-MAX_RESPONSE = 1 << 20  # bytes
-
-
-class Unusable(Exception):
-    """The error for a server without a usable response."""
+_PREFIX = "apiserver_authorization_webhook"
+_LABELS = ("name", "result")
+_CALLS = metrics.counter(f"{_PREFIX}_evaluations", "Reviews by authorization webhooks.", _LABELS)
+_DURATION = metrics.histogram(f"{_PREFIX}_duration_seconds", "Time of a review, with its retries.", _LABELS)
+_FAILED_OPEN = metrics.counter(
+    f"{_PREFIX}_evaluations_fail_open",
+    "Failed reviews that left the decision to the next authorizer.",
+    _LABELS,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,13 +74,23 @@ class WebhookAuthorizer:
             "apiVersion": f"authorization.k8s.io/{version}",
             "spec": spec,
         }
+        started = time.monotonic()
         try:
-            status = status_of(await self._post(review), "io.k8s.api.authorization.v1.SubjectAccessReview")
+            status = (await self._post(review)).get("status", {})
         except Unusable as error:
-            logger.warning("authorization webhook %s: %s", self._settings.name, error)
-            return self._failure(str(error)), min(self._settings.refused_seconds, FAILURE_TTL)
+            _log.warning(f"authorization webhook {self._settings.name}: {error}")
+            self._record("timeout" if isinstance(error, TimedOut) else "error", started)
+            return self._failure(str(error)), NOT_CACHED
+        self._record("success", started)
         ttl = self._settings.allowed_seconds if status.get("allowed") else self._settings.refused_seconds
         return _decision(status), ttl
+
+    def _record(self, result: str, started: float) -> None:
+        labels = (self._settings.name, result)
+        _CALLS.labels(*labels).inc()
+        _DURATION.labels(*labels).observe(time.monotonic() - started)
+        if result != "success" and not self._settings.denies:
+            _FAILED_OPEN.labels(*labels).inc()
 
     def _failure(self, why: str) -> tuple[Decision, str]:
         return (Decision.DENY if self._settings.denies else Decision.NO_OPINION), Failure(why)
@@ -101,15 +114,6 @@ def _conditions_match(conditions: tuple[str, ...], request: Object) -> bool:
     return True
 
 
-def status_of(response: Object, definition: str) -> Object:
-    """The status in a webhook's review. Raises Unusable for a wrong type, such as "false" in quotes."""
-    try:
-        review, _ = decode(definition, {"status": response.get("status")}, strict="Ignore")
-    except StatusError as error:
-        raise Unusable(str(error)) from error
-    return review.get("status") or {}
-
-
 def _decision(status: Object) -> tuple[Decision, str]:
     if status.get("allowed") and status.get("denied"):
         # The failure policy does not apply: no later authorizer may allow what this one has denied.
@@ -126,8 +130,10 @@ def specification(wanted: Attributes) -> Object:
     if wanted.is_resource:
         names = expressions.RESOURCE_ATTRIBUTES
         matches: Object = {"resourceAttributes": {name: getattr(wanted, name) for name in names}}
-        if wanted.field_selector:
-            matches["resourceAttributes"]["fieldSelector"] = {"rawSelector": wanted.field_selector}
+        if fields := list(field_requirements(wanted.field_selector)):
+            matches["resourceAttributes"]["fieldSelector"] = {"requirements": fields}
+        if labels := list(label_requirements(wanted.label_selector)):
+            matches["resourceAttributes"]["labelSelector"] = {"requirements": labels}
     else:
         matches = {"nonResourceAttributes": {"path": wanted.path, "verb": wanted.verb}}
     matches = {name: {key: value for key, value in each.items() if value} for name, each in matches.items()}
@@ -143,17 +149,3 @@ def _with_empty_fields(spec: Object) -> Object:
         empty = dict.fromkeys(expressions.RESOURCE_ATTRIBUTES, "")
         request["resourceAttributes"] = empty | spec["resourceAttributes"]
     return request
-
-
-def poster(connections: WebhookConnections, target: Target, seconds: float) -> Post:
-    """Sends reviews to the server in a kubeconfig, with a timeout in seconds."""
-
-    async def post(review: Object) -> Object:
-        try:
-            return await connections.post(target, orjson.dumps(review), seconds=seconds, limit=MAX_RESPONSE)
-        except TimeoutError:
-            raise Unusable(f"no response within {seconds:g} s") from None
-        except webhookresponses.Unusable as error:
-            raise Unusable(str(error)) from error
-
-    return post

@@ -5,13 +5,19 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from apimachinery.objects import Object
-from apiserver.auth.reviewcache import FAILURE_TTL, ReviewCache
-from apiserver.auth.webhookauthorizer import Post, Unusable, status_of
+from apiserver.auth.pending import SingleFlight
+from apiserver.auth.reviewcache import NOT_CACHED, ReviewCache
+from apiserver.registry.webhookclient import Post
+from apiserver.registry.webhookresponses import Unusable
 from apiserver.request.user import User, authenticated
+from componentbase.log import Limited
 
-logger = logging.getLogger("apiserver.auth")
+_log = Limited(logging.getLogger("apiserver.auth"))
+
+REVIEW_SCHEMA = "io.k8s.api.authentication.v1.TokenReview"
 
 
 class WebhookTokens:
@@ -31,12 +37,14 @@ class WebhookTokens:
         self._post, self._seconds = post, seconds
         self._version, self._audiences = version, list(audiences)
         self._cache: ReviewCache[User | None] = ReviewCache(clock)
+        self._reviewing: SingleFlight[tuple[User | None, float]] = SingleFlight()
 
     def user(self, token: str) -> User | None:
         """The token's user, None if the server knows no such token.
         Raises Pending if it must be called first.
         """
-        return self._cache.get(token, lambda: self._review(token))
+        review = partial(self._review, token)
+        return self._cache.get(token.encode(), lambda: self._reviewing.run(token, review))
 
     async def _review(self, token: str) -> tuple[User | None, float]:
         spec: Object = {"token": token}
@@ -48,10 +56,12 @@ class WebhookTokens:
             "spec": spec,
         }
         try:
-            status = status_of(await self._post(review), "io.k8s.api.authentication.v1.TokenReview")
+            status = (await self._post(review)).get("status", {})
+            if status.get("error") and not status.get("authenticated"):
+                raise Unusable(status["error"])
         except Unusable as error:
-            logger.warning("the webhook for tokens: %s", error)
-            return None, min(self._seconds, FAILURE_TTL)
+            _log.warning(f"Failed to make webhook authenticator request: {error}")
+            return None, NOT_CACHED
         return self._user_in(status), self._seconds
 
     def _user_in(self, status: Object) -> User | None:

@@ -9,7 +9,8 @@ from typing import Any
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from apiserver.extensions import approval
-from apiserver.registry.webhookclient import CallFailed, trust
+from apiserver.registry.webhookclient import trust
+from apiserver.registry.webhookresponses import Unusable
 
 NAMES_ACCEPTED, ESTABLISHED, TERMINATING = "NamesAccepted", "Established", "Terminating"
 FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
@@ -109,7 +110,7 @@ def bundle_fault(crd: Mapping[str, Any]) -> str:
     webhook = (crd["spec"].get("conversion") or {}).get("webhook") or {}
     try:
         trust((webhook.get("clientConfig") or {}).get("caBundle") or "")
-    except CallFailed as error:
+    except Unusable as error:
         return str(error)
     return ""
 

@@ -10,19 +10,26 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-import orjson
-
 from apimachinery import errors, meta
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
+from apimachinery.schema import responses
 from apiserver.extensions import structural
 from apiserver.extensions.structural import Schema
-from apiserver.registry.webhookclient import CallFailed, WebhookClient
+from apiserver.registry.webhookclient import WebhookClient
+from apiserver.registry.webhookresponses import Unusable, check_type
 from apiserver.request.ids import new_uid
 
 SECONDS = 30
 GROUP = "apiextensions.k8s.io"
 REVIEWS = ("v1", "v1beta1")  # versions of ConversionReview; their content is the same
+SCHEMA: responses.Schema = {
+    **responses.TYPE_META,
+    "request": {"uid": "string", "desiredAPIVersion": "string", "objects": ["raw"]},
+    "response": responses.Pointer(
+        {"uid": "string", "convertedObjects": ["raw"], "result": responses.META + "Status"}
+    ),
+}
 
 
 class WebhookConversion:
@@ -61,77 +68,78 @@ class WebhookConversion:
                 structural.default(obj, schema)
         try:
             converted = iter(await self._call(requested, api_version))
-        except CallFailed as error:
+        except Unusable as error:
             group, _, version = requested[0]["apiVersion"].rpartition("/")
             what = f"{group}/{version}, Kind={requested[0].get('kind', '')}"
             raise failure(f"conversion webhook for {what} failed: {error}") from error
         return [obj if obj.get("apiVersion") == api_version else next(converted) for obj in objects]
 
     async def _call(self, objects: list[Object], api_version: str) -> list[Object]:
-        uid = new_uid()
         review = {
             "kind": "ConversionReview",
             "apiVersion": self._review,
-            "request": {"uid": uid, "desiredAPIVersion": api_version, "objects": objects},
+            "request": {"uid": new_uid(), "desiredAPIVersion": api_version, "objects": objects},
         }
-        response = await self._client.post(self._config, orjson.dumps(review), SECONDS)
-        return converted(response, uid, objects, api_version, self._review)
+        return converted(await self._client.post(self._config, review, SCHEMA, SECONDS), review)
 
 
 def failure(text: str) -> StatusError:
     return errors.status(500, "", text, details={})
 
 
-def converted(
-    reply: Object, uid: str, objects: list[Object], api_version: str, review: str = f"{GROUP}/{REVIEWS[0]}"
-) -> list[Object]:
-    """The objects in the response of a ConversionReview. Raises CallFailed if the response is invalid."""
-    version = reply.get("apiVersion")
-    if (reply.get("kind"), version) != ("ConversionReview", review):
-        raise CallFailed(f"expected webhook response of {review}, Kind=ConversionReview, got {version}")
-    response = reply.get("response")
-    if not isinstance(response, dict):
-        raise CallFailed("no response provided")
-    if response.get("uid") != uid:
-        raise CallFailed(f'expected response.uid="{uid}", got "{response.get("uid")}"')
-    result = response.get("result") or {}
-    if result.get("status") != "Success":
-        why = result.get("message") or f"response.result.status was '{result.get('status', '')}'"
-        raise CallFailed(str(why))
-    found = response.get("convertedObjects") or []
-    if len(found) != len(objects):
-        raise CallFailed(f"returned {len(found)} objects, expected {len(objects)}")
-    return [
-        _checked(new, old, api_version, at) for at, (new, old) in enumerate(zip(found, objects, strict=True))
-    ]
+def converted(returned: Object, sent: Object) -> list[Object]:
+    """The objects in the decoded ConversionReview that a webhook has returned. Raises Unusable."""
+    request = sent["request"]
+    has_v1_checks = sent["apiVersion"] == f"{GROUP}/v1"
+    if has_v1_checks:
+        check_type(returned, sent)
+    response = returned.get("response")
+    if response is None:
+        raise Unusable("no response provided")
+    if has_v1_checks and response.get("uid") != request["uid"]:
+        raise Unusable(f'expected response.uid="{request["uid"]}", got "{response.get("uid", "")}"')
+    result = response.get("result", {})
+    status = result.get("status", "")
+    if status != "Success":
+        raise Unusable(result.get("message") or f"response.result.status was '{status}', not 'Success'")
+    found = response.get("convertedObjects", [])
+    if len(found) != len(request["objects"]):
+        raise Unusable(f"returned {len(found)} objects, expected {len(request['objects'])}")
+    objects = []
+    for index, (new, old) in enumerate(zip(found, request["objects"], strict=True)):
+        if problem := _changed_identity(new, old, request["desiredAPIVersion"]):
+            raise Unusable(f"returned invalid converted object at index {index}: {problem}")
+        objects.append({**new, "metadata": _restored_metadata(new["metadata"], old["metadata"])})
+    return objects
 
 
-def _checked(new: Any, old: Object, api_version: str, at: int) -> Object:
-    """Check one converted object, and restore the metadata that a webhook cannot change."""
-    flaw = f"returned invalid converted object at index {at}"
+def _changed_identity(new: Any, old: Object, api_version: str) -> str:
+    """Why `new` is not the same object as `old`; "" if it is."""
     if not isinstance(new, dict) or not isinstance(new.get("metadata"), dict):
-        raise CallFailed(f"{flaw}: it is no object with metadata")
+        return "it is no object with metadata"
     if new.get("apiVersion") != api_version:
-        raise CallFailed(f"{flaw}: invalid apiVersion {new.get('apiVersion')}, expected {api_version}")
+        return f"invalid groupVersion (expected {api_version}, received {new.get('apiVersion')})"
     if new.get("kind") != old.get("kind"):
-        raise CallFailed(f"{flaw}: must have the same kind: {new.get('kind')} != {old.get('kind')}")
-    before, after = old["metadata"], new["metadata"]
-    for name in ("name", "namespace", "uid"):
-        if after.get(name) != before.get(name):
-            wrong = f"must have the same {'UID' if name == 'uid' else name}"
-            raise CallFailed(f"{flaw}: {wrong}: {after.get(name, '')} != {before.get(name, '')}")
-    kept = {name: value for name, value in before.items() if name not in ("labels", "annotations")}
-    for name in ("labels", "annotations"):
-        if after.get(name):
-            kept[name] = _texts(after[name], name)
-    causes = [*meta.validate_labels(kept.get("labels") or {}, "metadata.labels")]
-    causes += meta.validate_annotations(kept.get("annotations") or {}, "metadata.annotations")
-    if causes:
-        raise CallFailed(f"returned invalid metadata: {causes[0].field}: {causes[0].message}")
-    return {**new, "metadata": kept}
+        return f"invalid kind (expected {old.get('kind')}, received {new.get('kind')})"
+    for name in ("name", "namespace", "UID"):
+        before = old["metadata"].get(name.lower()) or ""
+        after = new["metadata"].get(name.lower()) or ""
+        if after != before:
+            return f"must have the same {name}: {before} != {after}"
+    return ""
 
 
-def _texts(given: Any, name: str) -> Mapping[str, str]:
-    if isinstance(given, dict) and all(isinstance(value, str) for value in given.values()):
-        return given
-    raise CallFailed(f"returned invalid metadata: metadata.{name} must be strings by strings")
+def _restored_metadata(returned: Object, original: Object) -> Object:
+    """The original metadata, with the webhook's labels and annotations."""
+    metadata = dict(original)
+    for name, validate in (("labels", meta.validate_labels), ("annotations", meta.validate_annotations)):
+        texts = returned.get(name)
+        if texts is None or texts == {}:
+            metadata.pop(name, None)
+        elif not isinstance(texts, dict) or not all(isinstance(value, str) for value in texts.values()):
+            raise Unusable(f"returned invalid metadata: metadata.{name} must be strings by strings")
+        elif texts != original.get(name):
+            if causes := list(validate(texts, f"metadata.{name}")):
+                raise Unusable(f"returned invalid metadata: {causes[0].field}: {causes[0].message}")
+            metadata[name] = texts
+    return metadata

@@ -1,33 +1,38 @@
-"""Calls a webhook: one POST of JSON over verified TLS, to a URL or to an endpoint of a Service.
+"""Sends a review to a webhook, and decodes the review that it returns. There are two sorts of webhooks:
 
-Error messages have the wording of client-go.
+- An API object names those for admission and conversion, by a URL or a Service. A failed call is final.
+- A kubeconfig names those for authentication, authorization and images. A failed call may be retried.
+
+Upstream: `ClientManager` and `GenericWebhook` in `util/webhook`.
 """
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import random
 import ssl
+from collections.abc import Awaitable, Callable
 from functools import lru_cache
-from urllib.parse import urlsplit
+
+import orjson
 
 from apimachinery.objects import Object
+from apimachinery.schema.responses import Schema
 from apiserver.registry.backends import Backends, NoBackend, authority
-from apiserver.registry.webhookconnections import WebhookConnections, cleaned
-from apiserver.registry.webhookresponses import Unusable
+from apiserver.registry.webhookconnections import WebhookConnections, webhook_url
+from apiserver.registry.webhookresponses import MAX_RESPONSE, Retriable, Unusable, decode_review
 from componentbase import tlsutil
+from componentbase.backoff import Backoff
 from kubeclient.transport import Target
 
-MAX_RESPONSE = 3 << 20  # bytes
+Post = Callable[[Object], Awaitable[Object]]
+"""Takes a review, and returns the webhook's. Raises Unusable."""
+
 CONTEXTS = 256
-
-
-class CallFailed(Exception):
-    """The error for a webhook without a usable response. The text is the reason."""
-
-    def __init__(self, reason: str, code: int = 503) -> None:
-        super().__init__(reason)
-        self.code = code  # as in Unusable
+CALL_SECONDS = 30.0
+ATTEMPTS = 5
+FIRST_RETRY_SECONDS = 0.5
 
 
 class WebhookClient:
@@ -41,32 +46,24 @@ class WebhookClient:
         self._connections, self._backends = connections, backends
         self._max_response = max_response
 
-    async def post(self, config: Object, body: bytes, timeout: int) -> Object:
-        """The object of the response, within `timeout` seconds. Raises CallFailed."""
-        service, query = config.get("service"), f"?timeout={timeout}s"
-        if service is None:
-            parts = urlsplit(config["url"])
-            name, host, path = "", parts.netloc, cleaned(parts.path)
-        else:
-            name = f"{service['name']}.{service['namespace']}.svc"
-            host, path = f"{name}:{service.get('port', 443)}", cleaned(service.get("path") or "")
-        failed = f'Post "https://{host}{path}{query}"'
-        try:
-            address = host if service is None else self._endpoint(service)
-            target = Target(f"https://{address}{path}{query}", trust(config.get("caBundle") or "", name))
-            return await self._connections.post(
-                target, body, seconds=timeout, limit=self._max_response, host=host
-            )
-        except NoBackend as error:
-            raise CallFailed(f"{failed}: {error.dial_error()}") from error
-        except TimeoutError as error:
-            raise CallFailed(f"{failed}: context deadline exceeded") from error
-        except Unusable as error:
-            raise CallFailed(f"{failed}: {error}", error.code) from error
-
-    def _endpoint(self, service: Object) -> str:
-        found = self._backends.addresses(service["namespace"], service["name"], service.get("port", 443))
-        return authority(random.choice(found))
+    async def post(self, config: Object, review: Object, schema: Schema, seconds: int) -> Object:
+        """Raises Unusable."""
+        url = config.get("url", "")
+        server_name = endpoint = ""
+        if service := config.get("service"):
+            server_name = f"{service['name']}.{service['namespace']}.svc"
+            port = service.get("port", 443)
+            url = f"https://{server_name}:{port}/{service.get('path', '')}"
+            try:
+                addresses = self._backends.addresses(service["namespace"], service["name"], port)
+            except NoBackend as error:
+                raise Unusable(f'Post "{webhook_url(url, seconds)}": {error.dial_error()}') from error
+            endpoint = authority(random.choice(addresses))
+        target = Target(url, trust(config.get("caBundle") or "", server_name))
+        body = await self._connections.post(
+            target, orjson.dumps(review), seconds=seconds, limit=self._max_response, endpoint=endpoint
+        )
+        return decode_review(body, schema, review)
 
 
 @lru_cache(CONTEXTS)
@@ -78,4 +75,29 @@ def trust(bundle: str, server_name: str = "") -> ssl.SSLContext:
     try:
         return tlsutil.client_context(base64.b64decode(bundle) or None, server_name=server_name)
     except (ValueError, ssl.SSLError) as error:
-        raise CallFailed(f"unable to load root certificates: {error}") from error
+        raise Unusable(f"unable to load root certificates: {error}") from error
+
+
+def poster(
+    connections: WebhookConnections,
+    target: Target,
+    schema: Schema,
+    seconds: float = CALL_SECONDS,
+    first_retry_seconds: float = FIRST_RETRY_SECONDS,
+) -> Post:
+    """Sends reviews to the server of a kubeconfig. Each attempt may take `seconds`."""
+
+    async def attempt(review: Object) -> Object:
+        body = await connections.post(target, orjson.dumps(review), seconds=seconds)
+        return decode_review(body, schema, review)
+
+    async def post(review: Object) -> Object:
+        growth = Backoff(1, float("inf"), factor=1.5)
+        for _ in range(ATTEMPTS - 1):
+            try:
+                return await attempt(review)
+            except Retriable:
+                await asyncio.sleep(first_retry_seconds * growth.next())
+        return await attempt(review)
+
+    return post

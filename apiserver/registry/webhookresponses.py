@@ -1,58 +1,52 @@
-"""Reads the responses of webhooks and extension servers. Their size is limited, to
-protect this server's memory.
+"""Reads the responses of webhooks, issuers and extension servers, as client-go's `rest.Result` does.
+
+Whatever is wrong with a response, its caller gets one exception: Unusable. The size of a response is
+limited, to protect this server's memory.
 """
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import AsyncIterable, Mapping
-from typing import TYPE_CHECKING
 
-import orjson
-
+from apimachinery.field import quote
 from apimachinery.objects import Object
+from apimachinery.schema import responses
+from apimachinery.schema.responses import META, Malformed, Schema
+from kubeclient.http1.message import Response
 
-if TYPE_CHECKING:
-    import httpx
-
+MAX_RESPONSE = 16 << 20  # bytes; a review may bring back two objects and a patch
+MAX_ERROR_PAGE = 2048  # bytes that a message quotes
+MAX_REASON = 4096  # characters
 # The limit counts received bytes. Without compression, a small body cannot expand to a large one.
 UNCOMPRESSED = {"accept-encoding": "identity"}
 
+# People search the web for these messages.
+_MESSAGES = {
+    400: "the server rejected our request for an unknown reason",
+    401: "the server has asked for the client to provide credentials",
+    404: "the server could not find the requested resource",
+    405: "the server does not allow this method on the requested resource",
+    429: "the server has received too many requests and has asked us to try again later",
+    503: "the server is currently unable to handle the request",
+}
+
 
 class Unusable(Exception):
-    """The error for a response that is not a JSON object. The text is the reason."""
+    """The error for a call without a usable response. The text is the reason."""
 
     def __init__(self, reason: str, code: int = 503) -> None:
         """`code` is the HTTP status, if that was the fault. Metrics count all other faults as 503."""
-        super().__init__(reason)
+        super().__init__(reason[:MAX_REASON])
         self.code = code
 
 
-class Overloaded(Unusable):
-    """The error for a status after which client-go tries again: 429, 500 and 504."""
+class Retriable(Unusable):
+    """A failure that may be over in a moment. Upstream: `DefaultShouldRetry`."""
 
 
-async def document_of(response: httpx.Response, limit: int) -> Object:
-    """Like `document`, and close the response. Raises httpx.HTTPError if the connection breaks."""
-    try:
-        return await document(response.headers, response.aiter_raw(), limit)
-    finally:
-        await response.aclose()
-
-
-async def document(headers: Mapping[str, str], chunks: AsyncIterable[bytes], limit: int) -> Object:
-    """Read a response of at most `limit` bytes, and return its JSON object. Raises Unusable."""
-    return parse(await read(headers, chunks, limit))
-
-
-def parse(body: bytes) -> Object:
-    """The JSON object in a body. Raises Unusable."""
-    try:
-        found = orjson.loads(body)
-    except orjson.JSONDecodeError as error:
-        raise Unusable(str(error)) from error
-    if not isinstance(found, dict):
-        raise Unusable("the response is no object")
-    return found
+class TimedOut(Unusable):
+    """The response has not come in time."""
 
 
 async def read(headers: Mapping[str, str], chunks: AsyncIterable[bytes], limit: int) -> bytes:
@@ -65,3 +59,61 @@ async def read(headers: Mapping[str, str], chunks: AsyncIterable[bytes], limit: 
             raise Unusable(f"the response is larger than {limit} bytes")
         body += chunk
     return bytes(body)
+
+
+def decode(body: bytes, schema: Schema, *, ignore_case: bool = False) -> Object:
+    """The known fields of a JSON object."""
+    try:
+        document: Object = responses.decode(body, schema, ignore_case=ignore_case)
+    except Malformed as error:
+        raise Unusable(str(error)) from error
+    return document
+
+
+def decode_review(body: bytes, schema: Schema, sent: Object) -> Object:
+    """The review that a webhook has returned. It may leave out its type, but must not name another one."""
+    review = decode(body, schema)
+    if any(review.get(name, "") not in ("", sent[name]) for name in ("apiVersion", "kind")):
+        check_type(review, sent)
+    return review
+
+
+def check_type(review: Object, sent: Object) -> None:
+    """Raises Unusable unless the review names the type that was sent."""
+    if _type_of(review) != _type_of(sent):
+        raise Unusable(f"expected webhook response of {_type_of(sent)}, got {_type_of(review)}")
+
+
+def _type_of(review: Object) -> str:
+    return f"{review.get('apiVersion') or '/'}, Kind={review.get('kind', '')}"
+
+
+def retry_after(response: Response) -> int | None:
+    """The seconds after which a busy server wants the request again."""
+    seconds = response.headers.get("retry-after", "")
+    is_busy = response.status == 429 or response.status >= 500
+    return int(seconds) if is_busy and seconds.isdecimal() and len(seconds) < 10 else None
+
+
+def error_of(response: Response) -> Unusable:
+    """The error for a response whose status is no success."""
+    code = response.status
+    # A plain 503 means that the server is down. Another call would only delay the client.
+    is_retriable = code == 429 or (code >= 500 and code != 503) or bool(retry_after(response))
+    error_type = Retriable if is_retriable else Unusable
+    return error_type(_message_of(response), code)
+
+
+def _message_of(response: Response) -> str:
+    with contextlib.suppress(Unusable):
+        status = decode(response.content, META + "Status")
+        if status.get("kind") == "Status" and status.get("message"):
+            return str(status["message"])
+    if response.status in _MESSAGES:
+        return _MESSAGES[response.status]
+    page = "unknown"
+    if response.headers.get("content-type", "text/plain").startswith("text/"):
+        page = response.content[:MAX_ERROR_PAGE].decode(errors="replace").strip()
+    if response.status >= 500:
+        return f"an error on the server ({quote(page)}) has prevented the request from succeeding"
+    return f"the server responded with the status code {response.status} ({quote(page)})"

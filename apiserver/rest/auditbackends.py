@@ -16,6 +16,7 @@ import orjson
 
 from apimachinery.objects import Object
 from apiserver import options
+from apiserver.registry.webhookresponses import Unusable
 from componentbase import metrics, tasks
 from componentbase.backoff import Backoff
 from componentbase.clock import RealClock, TimerClock
@@ -38,10 +39,6 @@ LOST = metrics.counter(
 class Backend(Protocol):
     async def process(self, events: Sequence[bytes]) -> bool:
         """True if the events are recorded, or if their loss is tolerated."""
-
-
-class Unsent(Exception):
-    """The error for a webhook that did not accept a list of events."""
 
 
 def lost(plugin: str, count: int, why: str) -> None:
@@ -101,11 +98,11 @@ def _groups(user: Object) -> str:
 class Webhook:
     """Posts lists of events. It repeats a failed call, whatever the reason, because the events would be lost.
 
-    `post` raises Unsent.
+    `post` raises Unusable. Nothing reads the body of a successful response.
     """
 
     def __init__(
-        self, post: Callable[[bytes], Awaitable[None]], delay: float, clock: TimerClock | None = None
+        self, post: Callable[[bytes], Awaitable[object]], delay: float, clock: TimerClock | None = None
     ) -> None:
         self._post, self._delay, self._clock = post, max(delay, SHORTEST), clock or RealClock()
 
@@ -116,7 +113,7 @@ class Webhook:
             try:
                 await self._post(body)
                 return True
-            except Unsent as error:
+            except Unusable as error:
                 if attempt == ATTEMPTS:
                     lost("webhook", len(events), str(error))
                     return False

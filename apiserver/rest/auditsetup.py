@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import sys
+from functools import partial
 from typing import Any
-from urllib.parse import urlsplit
 
+from apiserver.registry.webhookclient import CALL_SECONDS
+from apiserver.registry.webhookconnections import WebhookConnections
 from apiserver.rest import auditpolicy
 from apiserver.rest.audit import Audit
 from apiserver.rest.auditbackends import (
@@ -19,16 +21,12 @@ from apiserver.rest.auditbackends import (
     LogLines,
     Tolerant,
     Truncated,
-    Unsent,
     Webhook,
 )
 from apiserver.rest.auditlog import AuditLog
 from componentbase import tasks
 from componentbase.flags import Values
-from kubeclient.http1.message import ConnectionFailed, Request
-from kubeclient.transport import Target, from_kubeconfig, open_transport
-
-POST_SECONDS = 30.0
+from kubeclient.transport import from_kubeconfig
 
 
 class Auditing:
@@ -50,9 +48,12 @@ class Auditing:
             self._closing.push_async_callback(asyncio.to_thread, log.close)
             backends.append(self._limited("log", LogLines(log.write, values.audit_log_format), values))
         if values.audit_webhook_config_file:
-            sender = Sender(from_kubeconfig(values.audit_webhook_config_file))
-            self._closing.push_async_callback(sender.aclose)
-            webhook = Webhook(sender, values.audit_webhook_initial_backoff)
+            target = from_kubeconfig(values.audit_webhook_config_file)
+            # The connections of the other webhooks close at shutdown, before the last events are sent.
+            connections = WebhookConnections()
+            self._closing.push_async_callback(connections.aclose)
+            post = partial(connections.post, target, seconds=CALL_SECONDS)
+            webhook = Webhook(post, values.audit_webhook_initial_backoff)
             backends.append(self._limited("webhook", webhook, values))
         file = values.audit_policy_file
         policy = auditpolicy.load(file) if file else auditpolicy.METADATA
@@ -85,30 +86,3 @@ class Auditing:
         async with self._closing:
             await tasks.all_of(queue.run() for queue in self._queues)
             await asyncio.Event().wait()  # without queues, the file stays open until shutdown
-
-
-class Sender:
-    """Posts to the server of a kubeconfig over connections that are kept."""
-
-    def __init__(self, target: Target) -> None:
-        """Raises ValueError for a bad URL."""
-        base = urlsplit(target.server)
-        self._target, self._transport = target, open_transport(target)
-        self._path = (base.path or "/") + (f"?{base.query}" if base.query else "")
-        self._headers = [(b"Host", base.netloc.encode()), (b"Content-Type", b"application/json")]
-
-    async def __call__(self, body: bytes) -> None:
-        """Raises Unsent."""
-        headers = [*self._headers]
-        if self._target.token is not None:
-            headers.append((b"Authorization", b"Bearer " + self._target.token().encode()))
-        request = Request("POST", self._path.encode(), headers, body, POST_SECONDS)
-        try:
-            response = await self._transport.send(request)
-        except (ConnectionFailed, TimeoutError) as error:
-            raise Unsent(str(error) or type(error).__name__) from error
-        if not 200 <= response.status < 300:
-            raise Unsent(f"the server responded with {response.status}")
-
-    async def aclose(self) -> None:
-        await self._transport.aclose()

@@ -35,6 +35,7 @@ from apiserver.auth.authenticate import Authenticates
 from apiserver.auth.authorize import Decision, Union, attributes_of, refusal
 from apiserver.auth.pending import decided
 from apiserver.flowcontrol.flow import FlowControl, Place, is_long_running
+from apiserver.request.deadline import DEADLINE
 from apiserver.request.excused import EXCUSED_SECONDS
 from apiserver.request.ids import new_uid
 from apiserver.request.info import RequestInfo, parse
@@ -262,7 +263,9 @@ class LimitTime:
         if is_long_running(request.info):
             await self.app(scope, receive, send)
             return
-        limit = Limit(self.timetable, self._choose_timeout(request.info.first("timeout")))
+        seconds = self._choose_timeout(request.info.first("timeout"))
+        limit = Limit(self.timetable, seconds)
+        earlier_deadline = DEADLINE.set(time.monotonic() + seconds)
         extensions = request.extensions
         extensions[ON_DISCONNECT] = limit.expire
         try:
@@ -270,6 +273,7 @@ class LimitTime:
                 await self.app(scope, receive, send)
         finally:
             extensions.pop(ON_DISCONNECT, None)
+            DEADLINE.reset(earlier_deadline)
 
     def _choose_timeout(self, requested: str) -> float:
         """The seconds for a request. With `?timeout=`, a client can shorten them but not extend them."""

@@ -54,7 +54,7 @@ SUBRESOURCE_KINDS: Mapping[str, tuple[str, str, str, tuple[str, ...]]] = {
 class Elsewhere(Protocol):
     """The group versions that other API servers serve (aggregation/controller.py)."""
 
-    def versions(self) -> Mapping[tuple[str, str], Documents | None]: ...
+    def versions(self) -> Mapping[tuple[str, str], Documents]: ...
     def is_fresh(self, item: tuple[str, str]) -> bool: ...
     def order(self, found: Iterable[tuple[str, str]]) -> dict[str, list[str]]: ...
 
@@ -62,7 +62,7 @@ class Elsewhere(Protocol):
 class Nowhere:
     """The default for a server without extension servers."""
 
-    def versions(self) -> Mapping[tuple[str, str], Documents | None]:
+    def versions(self) -> Mapping[tuple[str, str], Documents]:
         return {}
 
     def is_fresh(self, item: tuple[str, str]) -> bool:
@@ -156,13 +156,14 @@ class Discovery:
         fresh, there = True, self.elsewhere.versions()
         if (group, version) in there:
             known, fresh = there[(group, version)], self.elsewhere.is_fresh((group, version))
-            resources = list(known.resources) if known else []
+            resources = list(known.resources)
         else:
             listed = (self.resources(group, version) or {}).get("resources", ())
             custom = any(hasattr(kind, "schema") for kind in self._scheme.kinds_of(group, version))
             # For a built-in kind, Kubernetes names the response's group and version only if they differ.
             resources = list(aggregated_resources(listed, (group, version) if custom else ("", "")))
-        return {"version": version, "resources": resources, "freshness": "Current" if fresh else "Stale"}
+        listing = {"resources": resources} if resources else {}
+        return {"version": version, **listing, "freshness": "Current" if fresh else "Stale"}
 
     def _groups(self) -> dict[str, list[str]]:
         """All groups with their versions, also those of other servers, in the order of the APIServices."""

@@ -59,8 +59,8 @@ class _Part:
     """Some paths and definitions of the v2 document, each encoded on its own."""
 
     def __init__(self, paths: Object, schemas: Object) -> None:
-        """Both are in the format of v3."""
-        self.paths = {path: swagger.linked(swagger.path_to_v2(item)) for path, item in paths.items()}
+        """The paths are in the format of v2, and the schemas in either."""
+        self.paths = {path: swagger.linked(item) for path, item in paths.items()}
         self.definitions = {name: swagger.linked(swagger.to_v2(each)) for name, each in schemas.items()}
         self.digest = _digest(b"".join((*self.paths.values(), *self.definitions.values())))
 
@@ -79,7 +79,7 @@ class OpenApi:
     """The OpenAPI documents.
 
     The index lists the v3 documents of other API servers, which serve them themselves. The v2 document
-    contains their definitions; ours take precedence.
+    contains their paths and definitions; ours take precedence.
     """
 
     def __init__(
@@ -104,7 +104,7 @@ class OpenApi:
             path = f"apis/{item[0]}/{item[1]}" if item[0] else f"api/{item[1]}"
             paths[path] = {"serverRelativeURL": f"/openapi/v3/{path}?hash={digest}"}
         for item, known in self.elsewhere.versions().items():
-            if known is not None and known.openapi_v3:
+            if known.openapi_v3:
                 paths[openapi_path(item)] = {"serverRelativeURL": known.openapi_v3}
         return orjson.dumps({"paths": paths})
 
@@ -117,7 +117,7 @@ class OpenApi:
     async def v2(self, *, protobuf: bool) -> Document:
         """The v2 document with all paths and definitions."""
         kinds = [*self._scheme]
-        others = [known.definitions for known in self.elsewhere.versions().values() if known]
+        others = [known.openapi_v2 for known in self.elsewhere.versions().values()]
         return await self._made(lambda: _joined(self._parts(kinds, others), protobuf=protobuf))
 
     async def _made(self, make: Callable[[], T]) -> T:
@@ -153,10 +153,7 @@ class OpenApi:
     def _parts(self, kinds: Sequence[Kind], others: Sequence[Mapping[str, Object]]) -> list[_Part]:
         """The parts of the v2 document. Later ones take precedence."""
         wanted: dict[Hashable, tuple[Sequence[object], Callable[[], _Part]]] = {
-            "others": (
-                others,
-                lambda: _Part({}, {name: each for one in others for name, each in one.items()}),
-            ),
+            "others": (others, partial(_part_of_others, others)),
         }
         for kind in kinds:
             wanted[kind.api_version, kind.resource] = ((kind,), partial(_part_of, kind))
@@ -166,7 +163,7 @@ class OpenApi:
 
     def _builtin_part(self) -> _Part:
         names = [name for item in self._builtin for name in openapi.definitions_of(*item)]
-        return _Part(self._extra_paths(*self._builtin), _builtin_schemas([*names, *operations.SHARED]))
+        return _from_v3(self._extra_paths(*self._builtin), _builtin_schemas([*names, *operations.SHARED]))
 
     def _extra_paths(self, *items: GroupVersion) -> Object:
         found = (
@@ -180,7 +177,20 @@ def _custom(kind: Kind) -> Object:
 
 
 def _part_of(kind: Kind) -> _Part:
-    return _Part(operations.of_kind(kind), _custom(kind))
+    return _from_v3(operations.of_kind(kind), _custom(kind))
+
+
+def _from_v3(paths: Object, schemas: Object) -> _Part:
+    return _Part({path: swagger.path_to_v2(item) for path, item in paths.items()}, schemas)
+
+
+def _part_of_others(documents: Sequence[Mapping[str, Object]]) -> _Part:
+    paths: Object = {}
+    definitions: Object = {}
+    for document in documents:
+        paths |= document.get("paths", {})
+        definitions |= document.get("definitions", {})
+    return _Part(paths, definitions)
 
 
 def _joined(parts: Sequence[_Part], *, protobuf: bool) -> Document:

@@ -54,6 +54,6 @@ class NoWebhooks(WebhookConnections):
     """A read calls a webhook if it asks for a custom resource in a version that is not stored."""
 
     async def post(
-        self, target: Target, body: bytes, *, seconds: float, limit: int, host: str = ""
-    ) -> Object:
+        self, target: Target, body: bytes, *, seconds: float, limit: int = 0, endpoint: str = ""
+    ) -> bytes:
         raise Unusable("this server is read-only, and calls no webhooks: ask for the stored version")

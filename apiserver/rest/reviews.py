@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import replace
 from typing import Any
 
 from apimachinery import errors, selectors
@@ -13,6 +14,7 @@ from apimachinery.objects import Object
 from apimachinery.schema.decode import decode
 from apiserver.auth.authorize import Attributes, Decision, Failure, Union
 from apiserver.auth.rbacauthorizer import RBAC
+from apiserver.auth.selectorattributes import label_selector_of
 from apiserver.auth.tokens import Verifier
 from apiserver.request import negotiate
 from apiserver.request.message import AnyResponse, Request, ok
@@ -150,6 +152,8 @@ class Reviews:
             status["evaluationError" if isinstance(reason, Failure) else "reason"] = reason
         if not _field_selector(resource or {})[1]:
             status["evaluationError"] = "spec.resourceAttributes.fieldSelector ignored due to parse error"
+        elif not label_selector_of((resource or {}).get("labelSelector") or {})[1]:
+            status["evaluationError"] = "spec.resourceAttributes.labelSelector ignored due to parse error"
         return ok({**review, "status": status}, 201)
 
     @staticmethod
@@ -183,7 +187,9 @@ def _attributes(user: User, spec: Mapping[str, Any]) -> Attributes:
     names = ("verb", "group", "resource", "namespace", "name", "subresource")
     verb, group, resource, namespace, name, subresource = (spec.get(key, "") for key in names)
     fields, _ = _field_selector(spec)
-    return Attributes(user, verb, group, resource or "*", namespace, name, subresource, field_selector=fields)
+    labels, _ = label_selector_of(spec.get("labelSelector") or {})
+    wanted = Attributes(user, verb, group, resource or "*", namespace, name, subresource)
+    return replace(wanted, version=spec.get("version") or "*", field_selector=fields, label_selector=labels)
 
 
 def _field_selector(attributes: Mapping[str, Any]) -> tuple[str, bool]:

@@ -209,7 +209,7 @@ def _add_flow_dumps(app: FastAPI, flow: FlowControl) -> None:
 def _add_index(app: FastAPI, health: Health, found: discovery.Discovery) -> None:
     @app.get("/")
     async def index() -> HttpResponse:
-        versions = [item for item in found.group_versions() if item[0]]
+        versions = [item for item in (*found.group_versions(), *found.elsewhere.versions()) if item[0]]
         paths = {*LISTED, *zpages.KINDS, *health.paths()} - zpages.turned_off()
         paths |= {f"/apis/{group}/{version}" for group, version in versions}
         paths |= {f"/apis/{group}" for group, _ in versions}

@@ -153,17 +153,17 @@ def _item(item: Mapping[str, Any]) -> bytes:
 
 
 def _operation(operation: Mapping[str, Any]) -> bytes:
-    texts = [_text(number, word) for name, number in _LISTS.items() for word in operation[name]]
-    parameters = [wire.delimited(8, _parameter(each)) for each in operation["parameters"]]
+    texts = [_text(number, word) for name, number in _LISTS.items() for word in operation.get(name, ())]
+    parameters = [wire.delimited(8, _parameter(each)) for each in operation.get("parameters", ())]
     responses = [
-        _named(1, code, wire.delimited(1, _text(1, each["description"]) + _response_schema(each["schema"])))
-        for code, each in operation["responses"].items()
+        _named(1, code, wire.delimited(1, _response(each)))
+        for code, each in operation.get("responses", {}).items()
     ]
     extensions = [_named(13, name, _any(value)) for name, value in operation.items() if name.startswith("x-")]
     return b"".join(
         (
             *texts,
-            _text(5, operation["operationId"]),
+            _text(5, operation.get("operationId", "")),
             *parameters,
             wire.delimited(9, b"".join(responses)),
             *extensions,
@@ -171,8 +171,11 @@ def _operation(operation: Mapping[str, Any]) -> bytes:
     )
 
 
-def _response_schema(schema: Mapping[str, Any]) -> bytes:
-    return wire.delimited(2, wire.delimited(1, _schema(schema)))
+def _response(response: Mapping[str, Any]) -> bytes:
+    description = _text(1, response.get("description", ""))
+    if "schema" not in response:
+        return description
+    return description + wire.delimited(2, wire.delimited(1, _schema(response["schema"])))
 
 
 def _parameter(parameter: Mapping[str, Any]) -> bytes:

@@ -16,13 +16,13 @@ import pytest
 
 from apimachinery.objects import Object
 from apiserver import options
+from apiserver.registry.webhookresponses import Unusable
 from apiserver.rest.auditbackends import (
     ATTEMPTS,
     Batches,
     Batching,
     LogLines,
     Truncated,
-    Unsent,
     Webhook,
 )
 from apiserver.rest.auditlog import MEGABYTE, AuditLog
@@ -135,7 +135,7 @@ def test_a_webhook_gets_lists_and_is_called_again(failures: int, arrives: bool) 
     async def post(body: bytes) -> None:
         sent.append(json.loads(body))
         if len(sent) <= failures:
-            raise Unsent("down")
+            raise Unusable("down")
 
     async def body() -> None:
         clock = virtualtime.running_clock()

@@ -7,6 +7,7 @@ import json
 import ssl
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -112,6 +113,8 @@ def test_an_authorization_webhook_is_added(tmp_path: Path, caplog: pytest.LogCap
 
 def test_an_issuer_is_added(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("apiserver.auth.oidc.JwtIssuer.user", lambda issuer, token: issuer)
+    discover = AsyncMock(return_value=False)
+    monkeypatch.setattr("apiserver.auth.oidcprovider.Provider.discover", discover)
     mappings = {"username": {"claim": "sub", "prefix": ""}}
     first, second = (
         {"issuer": {"url": f"https://{name}.test", "audiences": ["a"]}, "claimMappings": mappings}
@@ -126,6 +129,8 @@ def test_an_issuer_is_added(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
             return api.server.access.other_user("token")
 
         assert await issuer_after(jwt=[first], anonymous={"enabled": False}) is None
+        assert await issuer_after(jwt=[first]) is None
+        discover.return_value = True
         issuer = await issuer_after(jwt=[first])
         assert issuer is not None and await issuer_after(jwt=[first, second]) is issuer
         assert await issuer_after() is None

@@ -25,11 +25,13 @@ from apiserver.auth.authorize import Attributes, Decision
 from apiserver.auth.jwksmetrics import KeySetMetrics
 from apiserver.auth.oidc import JwtIssuer
 from apiserver.auth.pending import decided, settled
-from apiserver.auth.webhookauthorizer import Settings, Unusable, WebhookAuthorizer
+from apiserver.auth.webhookauthorizer import ACCESS_REVIEW, Settings, Unusable, WebhookAuthorizer
 from apiserver.registry.webhookconnections import WebhookConnections
+from apiserver.registry.webhookresponses import decode_review
 from apiserver.request.user import User
 from componentbase import metrics, virtualtime
 from componentbase.cel import timeouts
+from kubeclient.http1.message import Response
 from tests.apiserver.harness import CONFIG_MAPS, PODS, harness
 
 URL = "https://issuer.test"
@@ -54,7 +56,10 @@ class Issuer:
     def __init__(self) -> None:
         self.fetched: list[str] = []
 
-    async def fetch(self, url: str) -> bytes:
+    async def fetch(self, url: str, _token: str) -> Response:
+        return Response(200, {}, self.document(url))
+
+    def document(self, url: str) -> bytes:
         self.fetched.append(url)
         if url.endswith("openid-configuration"):
             return orjson.dumps({"issuer": URL, "jwks_uri": f"{URL}/keys"})
@@ -85,7 +90,7 @@ def test_a_token_of_another_issuer_names_a_user() -> None:
     assert user.groups == ("oidc:dev", "oidc:ops", "system:authenticated")
     assert user.extra == {"a.test/team": ["blue"]}
     assert issuer.fetched == [f"{URL}/.well-known/openid-configuration", f"{URL}/keys"]
-    assert hashlib.sha256(asyncio.run(issuer.fetch("keys"))).hexdigest() in metrics.render().decode()
+    assert hashlib.sha256(issuer.document("keys")).hexdigest() in metrics.render().decode()
 
 
 def test_metrics_have_only_the_newest_keys_of_an_issuer() -> None:
@@ -211,7 +216,7 @@ def test_what_the_responses_of_a_webhook_mean(
         calls.append(review["spec"])
         if status is None:
             raise Unusable("gone")
-        return {"status": status}
+        return decode_review(orjson.dumps({"status": status}), ACCESS_REVIEW, review)
 
     conditions = ("has(request.resourceAttributes)", "request.user != 'quiet'")
     known = WebhookAuthorizer(Settings("w", denies=denies, conditions=conditions), post)
@@ -227,7 +232,8 @@ def test_what_the_responses_of_a_webhook_mean(
 
     asyncio.run(body())
     attributes = {"namespace": "n", "verb": "get", "resource": "pods"}
-    assert calls == [{"resourceAttributes": attributes, "user": "u", "groups": ["g"]}]
+    has_failed = status is None or not isinstance(status["allowed"], bool)  # a failure is not cached
+    assert calls == [{"resourceAttributes": attributes, "user": "u", "groups": ["g"]}] * (1 + has_failed)
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import contextlib
+import json
 import re
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field, replace
@@ -46,7 +47,7 @@ class Hook:
 
     async def call(self, path: str = "/") -> object:
         target = replace(self.target, server=self.target.server + path)
-        return await self.connections.post(target, b"{}", seconds=30, limit=100)
+        return json.loads(await self.connections.post(target, b"{}", seconds=30, limit=100))
 
 
 @contextlib.asynccontextmanager
@@ -65,10 +66,10 @@ async def hook(folder: Path) -> AsyncIterator[Hook]:
 
 def test_paths_are_cleaned(tmp_path: Path) -> None:
     sent = {
-        "": "/",
-        "//mutate": "/mutate",
-        "/a//b/": "/a/b",
-        "/a/../b/.": "/b",
+        "": "/?timeout=30s",
+        "//mutate": "/mutate?timeout=30s",
+        "/a//b/": "/a/b?timeout=30s",
+        "/a/../b/.": "/b?timeout=30s",
         "/ü x?a=1": "/%C3%BC%20x?a=1",
     }
 

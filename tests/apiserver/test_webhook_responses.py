@@ -8,13 +8,13 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
-import httpx
 import pytest
 
 from apiserver.kinds import SCHEME
 from apiserver.registry import webhookresponses
 from apiserver.registry.backends import Backends
-from apiserver.registry.webhookclient import CallFailed, WebhookClient
+from apiserver.registry.webhookclient import WebhookClient
+from apiserver.registry.webhookresponses import Unusable
 from tests.apiserver.harness import Harness, run
 from tests.apiserver.webhooks import credentials
 
@@ -22,43 +22,39 @@ CHUNK = b"x" * 1000
 HEAD = b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n"
 
 
-class Chunks(httpx.AsyncByteStream):
-    """Counts how many of its chunks were read, and records whether it was closed."""
+class Chunks:
+    """Counts how many of its chunks were read."""
 
     def __init__(self, *chunks: bytes) -> None:
-        self.left, self.closed = list(chunks), False
+        self.left = list(chunks)
 
     async def __aiter__(self) -> AsyncIterator[bytes]:
         while self.left:
             yield self.left.pop(0)
 
-    async def aclose(self) -> None:
-        self.closed = True
-
 
 def read(stream: Chunks, limit: int, **headers: str) -> Any:
-    return asyncio.run(
-        webhookresponses.document_of(httpx.Response(200, headers=headers, stream=stream), limit)
-    )
+    body = asyncio.run(webhookresponses.read(headers, stream, limit))
+    return webhookresponses.decode(body, {"a": "int32"})
 
 
-def test_a_document_of_just_the_bound_is_read_and_closed() -> None:
+def test_a_document_of_just_the_bound_is_read() -> None:
     stream = Chunks(b'{"a":', b"1}")
-    assert read(stream, 7) == {"a": 1} and stream.closed
+    assert read(stream, 7) == {"a": 1}
 
 
 def test_reading_stops_at_the_bound() -> None:
     stream = Chunks(*[CHUNK] * 100)
     with pytest.raises(webhookresponses.Unusable, match="larger than 2500 bytes"):
         read(stream, 2500)
-    assert len(stream.left) == 97 and stream.closed
+    assert len(stream.left) == 97
 
 
 @pytest.mark.parametrize(
     ("body", "headers", "why"),
     [
         (b"{", {}, "unexpected end"),
-        (b"[]", {}, "no object"),
+        (b"[]", {}, "must be an object"),
         (b"\x1f\x8b", {"content-encoding": "gzip"}, "encoded as gzip"),
     ],
 )
@@ -91,8 +87,8 @@ def test_a_webhook_that_never_stops_sending_is_cut_off(tmp_path: Path) -> None:
         async with server, asyncio.timeout(60):
             url = f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}/"
             client = WebhookClient(api.server.hooks, Backends(api.server.cacher, SCHEME), max_response=10_000)
-            with pytest.raises(CallFailed, match="the response is larger than 10000 bytes"):
-                await client.post({"url": url, "caBundle": bundle}, b"{}", 30)
+            with pytest.raises(Unusable, match="the response is larger than 10000 bytes"):
+                await client.post({"url": url, "caBundle": bundle}, {}, {}, 30)
             await left.wait()
 
     run(test)

@@ -22,7 +22,7 @@ from apiserver.admission.configuration import Section
 from apiserver.admission.eventratelimit import EventRateLimit
 from apiserver.admission.placement import PodNodeSelector, PodTolerationRestriction
 from apiserver.registry.call import Call
-from apiserver.registry.webhookresponses import Overloaded, Unusable
+from apiserver.registry.webhookresponses import Retriable, Unusable
 from apiserver.request.user import User
 from componentbase import virtualtime
 from kubeclient.transport import Target
@@ -141,7 +141,8 @@ def image_policy(configure: Configure, monkeypatch: pytest.MonkeyPatch) -> Confi
         plugin = configure(
             imagepolicy.ImagePolicyWebhook, {"imagePolicy": {"kubeConfigFile": "a", **settings}}
         )
-        backend = plugin.context.hooks.post = AsyncMock(side_effect=responses)
+        bodies = [each if isinstance(each, Exception) else json.dumps(each).encode() for each in responses]
+        backend = plugin.context.hooks.post = AsyncMock(side_effect=bodies)
         return plugin, backend
 
     return make
@@ -181,8 +182,8 @@ def test_how_long_the_verdict_on_each_image_is_kept(
         ([{}], 403, {}),
         ([{"status": "yes"}], 200, {"failed-open": "true"}),
         ([{"status": {"auditAnnotations": ["scan"]}}], 200, {"failed-open": "true"}),
-        ([*[Overloaded("busy")] * 4, DENIED], 403, {}),
-        ([*[Overloaded("busy")] * 5, DENIED], 200, {"failed-open": "true"}),
+        ([*[Retriable("busy")] * 4, DENIED], 403, {}),
+        ([*[Retriable("busy")] * 5, DENIED], 200, {"failed-open": "true"}),
     ],
 )
 def test_default_allow_is_only_for_a_failure(
@@ -198,7 +199,7 @@ def test_default_allow_is_only_for_a_failure(
 def test_each_retry_waits_half_as_long_again(
     image_policy: Configure, milliseconds: int, seconds: float
 ) -> None:
-    plugin, _ = image_policy([Overloaded("busy"), Overloaded("busy"), ALLOWED], retryBackoff=milliseconds)
+    plugin, _ = image_policy([Retriable("busy"), Retriable("busy"), ALLOWED], retryBackoff=milliseconds)
 
     async def scenario() -> float:
         started = time.monotonic()

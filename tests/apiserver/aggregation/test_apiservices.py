@@ -157,21 +157,22 @@ def test_a_new_apiservice_of_the_same_name_inherits_no_discovery(monkeypatch: py
         await asyncio.Event().wait()
 
     monkeypatch.setattr(Aggregator, "run", without_passes)
+    monkeypatch.setattr(Aggregator, "_start_check_if_due", lambda *_: None)
 
     async def body(api: Harness) -> None:
         aggregator, version = await started.get(), ("sample.example.com", "v1")
 
-        async def documents_after_a_pass() -> Documents | None:
+        async def documents_after_a_pass() -> Documents:
             await api.ok("GET", SERVICES)  # waits for the cache
             await aggregator._follow()
             return aggregator.versions()[version]
 
         await api.ok("POST", SERVICES, api_service("v1"))
-        assert await documents_after_a_pass() is None
+        assert await documents_after_a_pass() == Documents()
         learned = aggregator._extensions[version].documents = Documents([], "/openapi", {})
         assert await documents_after_a_pass() is learned
         await api.ok("DELETE", f"{SERVICES}/v1.sample.example.com")
         await api.ok("POST", SERVICES, api_service("v1"))
-        assert await documents_after_a_pass() is None
+        assert await documents_after_a_pass() == Documents()
 
     run(body, first_start=True)

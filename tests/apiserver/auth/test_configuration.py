@@ -190,6 +190,7 @@ def conditions(numbers: Iterable[int]) -> Object:
         ({"authorizedTTL": "24h", "unauthorizedTTL": "1ms"}, []),
         ({"authorizedTTL": "-1s", "unauthorizedTTL": "soon"}, ["authorizedTTL", "unauthorizedTTL"]),
         ({"subjectAccessReviewVersion": "v2"}, ["subjectAccessReviewVersion"]),
+        ({"subjectAccessReviewVersion": "v1beta1", "authorizedTTL": "0s"}, []),
         ({"failurePolicy": "Ignore"}, ["failurePolicy"]),
         (connection(__file__, ""), ["connectionInfo.type"]),
         (connection(Path(__file__).name), ["connectionInfo.kubeConfigFile"]),

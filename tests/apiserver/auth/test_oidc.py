@@ -6,18 +6,18 @@ import asyncio
 import json
 import time
 from dataclasses import replace
-from functools import partial
 
-import httpx
 import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from apimachinery.objects import Object
-from apiserver.auth.oidc import AGAIN_SECONDS, JwtIssuer, Refused, user_of
+from apiserver.auth.oidc import JwtIssuer, Refused, user_of
 from apiserver.auth.pending import decided
+from apiserver.registry.webhookresponses import Unusable
 from apiserver.request.user import AUTHENTICATED, EXTRA_CREDENTIAL, User
-from componentbase import tlsutil, virtualtime
+from componentbase import virtualtime
+from kubeclient.http1.message import Response
 
 URL = "https://issuer.test/"
 DISCOVERY_URL, KEYS_URL = f"{URL}.well-known/openid-configuration", f"{URL}keys"
@@ -95,27 +95,39 @@ class Provider:
         self.published = ["old"]
         self.issuer_in_discovery = URL
         self.is_down = False
+        self.key_id: str | None = None
+        self.headers: dict[str, str] = {}
+        self.claim_token = ""
         self.fetched: list[str] = []
         issuer = {"url": URL, "audiences": ["a", "b"], **settings}
-        self.verifier = JwtIssuer({"issuer": issuer, "claimMappings": SUBJECT}, self.fetch)
+        self.verifier = JwtIssuer({"issuer": issuer, "claimMappings": SUBJECT | GROUPS}, self.fetch)
 
-    async def fetch(self, url: str) -> bytes:
+    async def fetch(self, url: str, bearer: str) -> Response:
         self.fetched.append(url)
         await asyncio.sleep(1)
         if self.is_down:
-            raise ConnectionRefusedError
+            raise Unusable("down")
+        return Response(
+            200, self.headers, self.claim_token.encode() if bearer == "permit" else self.page(url)
+        )
+
+    def page(self, url: str) -> bytes:
         if url != KEYS_URL:
             return json.dumps({"issuer": self.issuer_in_discovery, "jwks_uri": KEYS_URL}).encode()
         keys = [
-            jwt.algorithms.ECAlgorithm.to_jwk(KEYS[name].public_key(), as_dict=True) | {"kid": name}
+            jwt.algorithms.ECAlgorithm.to_jwk(KEYS[name].public_key(), as_dict=True)
+            | {"kid": name if self.key_id is None else self.key_id}
             for name in self.published
         ]
         return json.dumps({"keys": keys}).encode()
 
     async def accepts(self, key: str, key_id: str, **changes: object) -> bool:
-        claims = {"iss": URL, "aud": ["b", "c"], "sub": "alice", "exp": 2**33, **changes}
-        token = jwt.encode(claims, KEYS[key], "ES256", {"kid": key_id} if key_id else {})
-        return await decided(self.verifier.user, token) is not None
+        return await decided(self.verifier.user, signed(key, key_id, **changes)) is not None
+
+
+def signed(key: str, key_id: str, **changes: object) -> str:
+    claims = {"iss": URL, "aud": ["b", "c"], "sub": "alice", "exp": 2**33, **changes}
+    return jwt.encode(claims, KEYS[key], "ES256", {"kid": key_id} if key_id else {})
 
 
 @pytest.mark.parametrize(
@@ -155,24 +167,65 @@ def test_new_keys_replace_the_old_ones_unless_the_issuer_is_down(is_down: bool, 
         provider = Provider()
         assert await provider.accepts("old", "old")
         provider.published, provider.is_down = ["new"], is_down
-        virtualtime.running_clock().advance(AGAIN_SECONDS + 1)
         assert [key for key in ("new", "old") if await provider.accepts(key, key)] == valid
 
     virtualtime.run(scenario())
 
 
-@pytest.mark.parametrize(("code", "accepted"), [(200, True), (404, False)])
-def test_keys_count_only_with_status_200(code: int, accepted: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def respond(request: httpx.Request) -> httpx.Response:
-        return httpx.Response(code, stream=httpx.ByteStream(await provider.fetch(str(request.url))))
+@pytest.mark.parametrize("key_id", ["same", ""])
+def test_a_key_is_replaced_under_the_same_id(key_id: str) -> None:
+    async def scenario() -> None:
+        provider = Provider()
+        provider.key_id = key_id
+        assert await provider.accepts("old", key_id)
+        provider.published = ["new"]
+        assert [key for key in ("new", "old") if await provider.accepts(key, key_id)] == ["new"]
+        assert provider.fetched == [DISCOVERY_URL, *[KEYS_URL] * 3]
 
-    monkeypatch.setattr(
-        httpx, "AsyncClient", partial(httpx.AsyncClient, transport=httpx.MockTransport(respond))
-    )
-    monkeypatch.setattr(tlsutil, "client_context", lambda _: None)  # the system's CAs are slow to load
+    virtualtime.run(scenario())
+
+
+@pytest.mark.parametrize(("seconds", "accepted"), [(60, False), (80, True)])
+def test_fresh_keys_are_not_fetched_again(seconds: int, accepted: bool) -> None:
+    async def scenario() -> None:
+        provider = Provider()
+        provider.headers = {"cache-control": "public, max-age=100"}
+        assert await provider.accepts("old", "old")
+        provider.published = ["new"]
+        await asyncio.sleep(seconds)
+        assert await provider.accepts("new", "new") is accepted
+
+    virtualtime.run(scenario())
+
+
+def test_a_cancelled_request_leaves_the_fetch_to_the_next_one() -> None:
+    async def scenario() -> None:
+        provider = Provider()
+        async with asyncio.TaskGroup() as tasks:
+            first, second = (tasks.create_task(provider.accepts("old", "old")) for _ in range(2))
+            await asyncio.sleep(1.5)
+            first.cancel()
+        assert await second
+
+    virtualtime.run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("claims", "accepted"),
+    [({"jti": 7}, True), ({"exp": str(2**33)}, True), ({"exp": "nan"}, False), ({"nonce": 1}, False)],
+)
+def test_the_types_of_standard_claims(claims: Object, accepted: bool) -> None:
+    assert virtualtime.run(Provider().accepts("old", "old", **claims)) is accepted
+
+
+@pytest.mark.parametrize(("key", "groups"), [("old", ("oidc:ops", AUTHENTICATED)), ("new", None)])
+def test_groups_in_a_distributed_claim(key: str, groups: object) -> None:
     provider = Provider()
-    provider.verifier = JwtIssuer({"issuer": {"url": URL, "audiences": ["b"]}, "claimMappings": SUBJECT})
-    assert virtualtime.run(provider.accepts("old", "old")) is accepted
+    provider.claim_token = signed(key, key, roles=["ops"])
+    sources = {"a": {"endpoint": f"{URL}groups", "access_token": "permit"}}
+    token = signed("old", "old", _claim_names={"roles": "a"}, _claim_sources=sources)
+    user = virtualtime.run(decided(provider.verifier.user, token))
+    assert (user and user.groups) == groups
 
 
 @pytest.mark.parametrize(

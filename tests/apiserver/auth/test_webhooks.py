@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -12,7 +13,8 @@ from apiserver.auth import flagconfig
 from apiserver.auth.authorize import Attributes, Decision
 from apiserver.auth.pending import decided
 from apiserver.auth.webhookauthorizer import Settings, Unusable, WebhookAuthorizer
-from apiserver.auth.webhooktokens import WebhookTokens
+from apiserver.auth.webhooktokens import REVIEW_SCHEMA, WebhookTokens
+from apiserver.registry.webhookclient import poster
 from apiserver.request.user import User
 from componentbase import virtualtime
 
@@ -73,7 +75,7 @@ def test_each_request_has_its_own_place_in_the_cache() -> None:
         (ALLOWED, 301, 2),
         ({"status": {"denied": True}}, 29, 1),
         ({"status": {"denied": True}}, 31, 2),
-        (Unusable("down"), 6, 2),
+        (Unusable("down"), 0, 2),
     ],
 )
 def test_how_long_a_decision_holds_by_default(response: object, seconds: int, reviews: int) -> None:
@@ -91,7 +93,13 @@ def test_how_long_a_decision_holds_by_default(response: object, seconds: int, re
 
 @pytest.mark.parametrize(
     ("first", "ttl", "seconds", "known"),
-    [({}, 120, 119, False), ({}, 120, 121, True), ({}, 0, 0, True), (Unusable("down"), 120, 6, True)],
+    [
+        ({}, 120, 119, False),
+        ({}, 120, 121, True),
+        ({}, 0, 0, True),
+        (Unusable("down"), 120, 0, True),
+        ({"status": {"error": "busy"}}, 120, 0, True),
+    ],
 )
 def test_when_a_refused_token_is_reviewed_again(first: object, ttl: int, seconds: int, known: bool) -> None:
     now = 0
@@ -141,5 +149,6 @@ def test_the_default_audience_is_the_issuer(
     ],
 )
 def test_a_response_with_a_wrong_type_authenticates_nobody(status: object) -> None:
-    tokens = WebhookTokens(AsyncMock(return_value={"status": status}), 120, "v1")
+    connections = Mock(post=AsyncMock(return_value=json.dumps({"status": status}).encode()))
+    tokens = WebhookTokens(poster(connections, Mock(), REVIEW_SCHEMA), 120, "v1")
     assert virtualtime.run(decided(tokens.user, "t")) is None

@@ -12,7 +12,7 @@ import pytest
 
 from apimachinery.objects import Object
 from apiserver.extensions.conversion import WebhookConversion, converted
-from apiserver.registry.webhookclient import CallFailed
+from apiserver.registry.webhookresponses import Unusable
 from apiserver.storage.interface import PREFIX
 from tests.apiserver.extensions.conversionwebhook import (
     NAME,
@@ -71,8 +71,7 @@ def test_every_version_is_read_as_it_was_written(tmp_path: Path) -> None:
 class Speaker:
     """A client that responds in the version of ConversionReview that the request has."""
 
-    async def post(self, _config: Object, body: bytes, _timeout: int) -> Object:
-        review: Object = orjson.loads(body)
+    async def post(self, _config: Object, review: Object, _schema: object, _timeout: int) -> Object:
         assert review["apiVersion"] == "apiextensions.k8s.io/v1beta1"
         return {**review, "response": Webhook().respond(review["request"])}
 
@@ -84,8 +83,8 @@ def test_a_webhook_may_speak_the_older_review() -> None:
     (found,) = asyncio.run(old.convert(given, "stable.example.com/v1"))
     assert found["spec"]["hostPort"] == "h:1"
     response = {"kind": "ConversionReview", "apiVersion": "apiextensions.k8s.io/v1beta1"}
-    with pytest.raises(CallFailed, match="expected webhook response of apiextensions"):
-        converted(response, "u", [], "x/v1")
+    with pytest.raises(Unusable, match="expected webhook response of apiextensions"):
+        converted(response, SENT)
 
 
 def test_what_needs_no_conversion_calls_no_webhook(tmp_path: Path) -> None:
@@ -195,6 +194,11 @@ def test_a_webhook_behind_a_service(tmp_path: Path) -> None:
 
 OLD = {"apiVersion": "g/v1", "kind": "K", "metadata": {"name": "a", "uid": "u", "generation": 3}}
 NEW = {"apiVersion": "g/v2", "kind": "K", "metadata": {"name": "a", "uid": "u"}}
+SENT = {
+    "kind": "ConversionReview",
+    "apiVersion": "apiextensions.k8s.io/v1",
+    "request": {"uid": "1", "objects": [OLD], "desiredAPIVersion": "g/v2"},
+}
 
 
 def respond(*objects: Object, uid: str = "1", **result: str) -> Object:
@@ -210,17 +214,17 @@ def respond(*objects: Object, uid: str = "1", **result: str) -> Object:
         (respond(NEW, uid="2"), 'expected response.uid="1", got "2"'),
         (respond(NEW, status="Failure", message="no way"), "no way"),
         (respond(NEW, NEW), "returned 2 objects, expected 1"),
-        (respond(OLD), "index 0: invalid apiVersion g/v1, expected g/v2"),
-        (respond({**NEW, "kind": "L"}), "must have the same kind: L != K"),
-        (respond({**NEW, "metadata": {"name": "b", "uid": "u"}}), "must have the same name: b != a"),
-        (respond({**NEW, "metadata": {"name": "a", "uid": "v"}}), "must have the same UID: v != u"),
+        (respond(OLD), "index 0: invalid groupVersion (expected g/v2, received g/v1)"),
+        (respond({**NEW, "kind": "L"}), "invalid kind (expected K, received L)"),
+        (respond({**NEW, "metadata": {"name": "b", "uid": "u"}}), "must have the same name: a != b"),
+        (respond({**NEW, "metadata": {"name": "a", "uid": "v"}}), "must have the same UID: u != v"),
         (respond({**NEW, "metadata": {**NEW["metadata"], "labels": {"a": 1}}}), "metadata.labels"),  # type: ignore[dict-item]
         (respond({**NEW, "metadata": {**NEW["metadata"], "labels": {"?": "1"}}}), "invalid metadata"),  # type: ignore[dict-item]
     ],
 )
 def test_responses_that_are_not_trusted(reply: Object, why: str) -> None:
-    with pytest.raises(CallFailed) as caught:
-        converted(reply, "1", [OLD], "g/v2")
+    with pytest.raises(Unusable) as caught:
+        converted(reply, SENT)
     assert why in str(caught.value)
 
 
@@ -257,7 +261,7 @@ def test_a_crd_with_an_unreadable_ca_bundle_is_not_served() -> None:
 
 def test_of_the_metadata_labels_and_annotations_are_taken() -> None:
     new = {**NEW, "metadata": {"name": "a", "uid": "u", "generation": 9, "labels": {"a": "b"}}}
-    found = converted(respond(new), "1", [OLD], "g/v2")
+    found = converted(respond(new), SENT)
     assert found[0]["metadata"] == {"name": "a", "uid": "u", "generation": 3, "labels": {"a": "b"}}
 
 

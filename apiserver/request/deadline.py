@@ -1,0 +1,14 @@
+"""The deadline of the running request, for the servers that it calls. `rest/chain.py` enforces it."""
+
+from __future__ import annotations
+
+import math
+import time
+from contextvars import ContextVar
+
+DEADLINE: ContextVar[float] = ContextVar("deadline", default=math.inf)  # monotonic time
+
+
+def at_most(seconds: int) -> int:
+    """`seconds`, or the request's remaining time if that is less. It is rounded up."""
+    return max(math.ceil(min(seconds, DEADLINE.get() - time.monotonic())), 1)
