@@ -9,8 +9,8 @@ from __future__ import annotations
 import asyncio
 import base64
 import contextlib
-import json
 import logging
+import re
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from typing import Any
@@ -20,16 +20,17 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
-from apiserver.auth.pending import Pending
-from apiserver.auth.tokens import ALGORITHMS, KnownKey
+from apimachinery.field import quote
+from apimachinery.schema import responses
+from apimachinery.schema.responses import MapOf
+from apiserver.auth.pending import Pending, SingleFlight, decided, own_responses
+from apiserver.auth.tokens import ALGORITHMS, EC_ALGORITHMS, KnownKey
 from componentbase import metrics
 
 logger = logging.getLogger("apiserver.auth")
 
 KEYS_SECONDS, METADATA_SECONDS, SIGN_SECONDS = 60.0, 10.0, 30.0
 RETRY = 10.0  # seconds after keys could not be fetched
-MOMENT = 5.0  # seconds that an unknown key id is remembered
-MOST = 4096  # remembered ids
 LONGEST_ID = 1024
 MIN_SECONDS = 600
 
@@ -58,8 +59,7 @@ class ExternalSigner:
         self._call, self._clock = call, clock
         self._keys: tuple[KnownKey, ...] = ()
         self._fresh_until = 0.0
-        self._unknown: dict[str, float] = {}
-        self._fetching = asyncio.Lock()
+        self._fetching: SingleFlight[None] = SingleFlight()
         self.longest = 0  # lifetime of a token in seconds
 
     async def start(self, wanted: int = 0) -> None:
@@ -84,11 +84,18 @@ class ExternalSigner:
         """Fetch the keys again and again. The old ones stay valid while the signer does not respond."""
         while True:
             await asyncio.sleep(max(self._fresh_until - self._clock(), 0.0))
-            try:
-                await self.fetch()
-            except SignerFailure as error:
-                logger.error("the keys of the external signer are old: %s", error)
-                self._fresh_until = self._clock() + RETRY
+            await self._refresh()
+
+    async def _refresh(self) -> None:
+        """Concurrent callers share one call, so that older keys never replace newer ones."""
+        await self._fetching.run("keys", self._fetch_or_log)
+
+    async def _fetch_or_log(self) -> None:
+        try:
+            await self.fetch()
+        except SignerFailure as error:
+            logger.error("the keys of the external signer cannot be fetched: %s", error)
+            self._fresh_until = self._clock() + RETRY
 
     async def fetch(self) -> None:
         response = await self._call("FetchKeys", {}, KEYS_SECONDS)
@@ -100,7 +107,7 @@ class ExternalSigner:
             raise SignerFailure("invalid data timestamp")
         self._keys = tuple(_known(each) for each in response.keys)
         self._fresh_until = self._clock() + response.refresh_hint_seconds
-        DATA.set(response.data_timestamp.seconds)
+        DATA.set(response.data_timestamp.seconds + response.data_timestamp.nanos / 1e9)
         FETCHED.set_to_current_time()
 
     # -- keys that verify tokens
@@ -111,25 +118,13 @@ class ExternalSigner:
     def named(self, name: str) -> Sequence[KnownKey]:
         """The keys with this id. Raises Pending if there is none, because the signer may have a new key."""
         found = [each for each in self._keys if each.name == name]
-        if not found and not self._is_unknown(name):
-            raise Pending(lambda: self._look_for(name))
+        if not found and self not in own_responses():
+            raise Pending(self._wait_for_keys)
         return found
 
-    def _is_unknown(self, name: str) -> bool:
-        """True if the signer did not know this id a moment ago."""
-        return self._unknown.get(name, float("-inf")) > self._clock()
-
-    async def _look_for(self, name: str) -> None:
-        async with self._fetching:  # requests that wait here share one call
-            if any(each.name == name for each in self._keys) or self._is_unknown(name):
-                return
-            try:
-                await self.fetch()
-            except SignerFailure as error:
-                logger.error("the keys of the external signer cannot be fetched: %s", error)
-            if len(self._unknown) >= MOST:
-                self._unknown.clear()
-            self._unknown[name] = self._clock() + MOMENT
+    async def _wait_for_keys(self) -> None:
+        await self._refresh()
+        own_responses()[self] = None
 
     @property
     def seconds_fresh(self) -> int:
@@ -142,29 +137,39 @@ class ExternalSigner:
         """The token with these claims. Raises SignerFailure."""
         payload = base64.urlsafe_b64encode(orjson.dumps(claims)).rstrip(b"=").decode()
         response = await self._call("Sign", {"claims": payload}, SIGN_SECONDS)
-        self._check_header(response.header)
+        try:
+            await self._check_header(response.header)
+        except SignerFailure as error:
+            raise SignerFailure(f"while validating header: {error}") from None
         if not response.signature:
             raise SignerFailure("empty signature returned")
         return f"{response.header}.{payload}.{response.signature}"
 
-    def _check_header(self, text: str) -> None:
-        try:
-            header = json.loads(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)))
-        except ValueError as error:
-            raise SignerFailure(f"while parsing header: {error}") from None
-        if not isinstance(header, dict) or not {*header} <= {"alg", "kid", "typ"}:
-            raise SignerFailure("the header may only have alg, kid and typ")
-        name = header.get("kid")
+    async def _check_header(self, text: str) -> None:
+        header = _decode_header(text)
+        name = header.get("kid", "")
         if header.get("typ") != "JWT":
             raise SignerFailure("bad type")
-        if not isinstance(name, str) or not 0 < len(name) <= LONGEST_ID:
+        if not 0 < len(name) <= LONGEST_ID:
             raise SignerFailure("key id missing or longer than 1 kb")
         if header.get("alg") not in ALGORITHMS:
-            raise SignerFailure(f"bad signing algorithm {header.get('alg')!r}")
-        if any(each.hidden for each in self._keys if each.name == name):
+            raise SignerFailure(f"bad signing algorithm {quote(header.get('alg', ''))}")
+        if any(key.hidden for key in await decided(self.named, name)):
             raise SignerFailure(
                 f"key used for signing JWT (kid: {name}) is excluded from OIDC discovery docs"
             )
+
+
+def _decode_header(text: str) -> dict[str, str]:
+    if not re.fullmatch(r"[A-Za-z0-9_-]*", text):
+        raise SignerFailure("while parsing header: it is not in base64url without padding")
+    try:
+        header: dict[str, str] = responses.decode(base64.urlsafe_b64decode(text + "=="), MapOf("string"))
+    except ValueError as error:
+        raise SignerFailure(f"while parsing header: {error}") from None
+    if not header.keys() <= {"alg", "kid", "typ"}:
+        raise SignerFailure("the header may only have alg, kid and typ")
+    return header
 
 
 def _known(sent: Any) -> KnownKey:
@@ -176,6 +181,8 @@ def _known(sent: Any) -> KnownKey:
         raise SignerFailure(f"while parsing external public keys: {error}") from None
     if not isinstance(key, ec.EllipticCurvePublicKey | rsa.RSAPublicKey):
         raise SignerFailure(f"the public key {sent.key_id!r} is neither RSA nor ECDSA")
+    if isinstance(key, ec.EllipticCurvePublicKey) and key.curve.key_size not in EC_ALGORITHMS:
+        raise SignerFailure(f"the public key {sent.key_id!r} has the unsupported curve {key.curve.name}")
     return KnownKey(sent.key_id, key, sent.exclude_from_oidc_discovery)
 
 
@@ -190,6 +197,7 @@ def _grpc_target(path: str) -> str:
 async def over_socket(path: str) -> AsyncIterator[Call]:
     """Calls the signer that listens at a Unix socket. It waits until the socket is there."""
     import grpc.aio
+    from google.protobuf.message import DecodeError
 
     from apiserver.auth.pb import externaljwt_pb2 as messages
 
@@ -203,9 +211,15 @@ async def over_socket(path: str) -> AsyncIterator[Call]:
     }
 
     async def call(method: str, fields: Mapping[str, Any], seconds: float) -> Any:
+        request, response = types[method]
+        stub: Any = channel.unary_unary(f"/{service.full_name}/{method}")
         started, code = time.monotonic(), "OK"
         try:
-            return await calls[method](types[method][0](**fields), timeout=seconds, wait_for_ready=True)
+            body = await stub(request(**fields).SerializeToString(), timeout=seconds, wait_for_ready=True)
+            return response.FromString(body)
+        except DecodeError as error:
+            code = "INTERNAL"
+            raise SignerFailure(f"external signer at {path}: {method}: {error}") from None
         except grpc.aio.AioRpcError as error:
             code = error.code().name
             raise SignerFailure(f"external signer at {path}: {method}: {code}: {error.details()}") from None
@@ -213,12 +227,4 @@ async def over_socket(path: str) -> AsyncIterator[Call]:
             DURATION.labels(method, code).observe(time.monotonic() - started)
 
     async with grpc.aio.insecure_channel(_grpc_target(path), options=options) as channel:
-        calls = {
-            method: channel.unary_unary(
-                f"/{service.full_name}/{method}",
-                request_serializer=request.SerializeToString,
-                response_deserializer=response.FromString,
-            )
-            for method, (request, response) in types.items()
-        }
         yield call

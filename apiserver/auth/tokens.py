@@ -13,7 +13,7 @@ import logging
 import time
 import uuid
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
@@ -34,7 +34,8 @@ FindUid = Callable[[str, str, str], str]
 # Makes a token of claims.
 Sign = Callable[[Mapping[str, Any]], Awaitable[str]]
 
-ALGORITHMS = ("RS256", "ES256", "ES384", "ES512")
+EC_ALGORITHMS = {256: "ES256", 384: "ES384", 521: "ES512"}  # by the size of the curve
+ALGORITHMS = ("RS256", *EC_ALGORITHMS.values())
 CLAIM = "kubernetes.io"
 LEEWAY = 60.0
 CACHE_SECONDS, CACHE_SIZE = 10.0, 4096
@@ -103,7 +104,7 @@ def key_id(key: PublicKey) -> str:
 
 def algorithm(key: PublicKey | PrivateKey) -> str:
     if isinstance(key, ec.EllipticCurvePublicKey | ec.EllipticCurvePrivateKey):
-        return {256: "ES256", 384: "ES384", 521: "ES512"}[key.curve.key_size]
+        return EC_ALGORITHMS[key.curve.key_size]
     return "RS256"
 
 
@@ -333,7 +334,12 @@ def _read(claims: dict[str, Any], until: float) -> _Checked:
         # The token of a pod also names its node, but it is bound to the pod only.
         if ref and not (kind == "node" and "pod" in private):
             bound.append((resource, "" if kind == "node" else namespace, ref.get("name", ""), ref.get("uid")))
-    return _Checked(until, claims, service_account(namespace, name, uid, _extra(claims, private)), bound)
+    user = service_account(namespace, name, uid, _extra(claims, private))
+    if private.get("warnafter") and (overdue := int(time.time() - private["warnafter"])) > 0:
+        # The kubelet has replaced this token, but the program has not read the new one.
+        note = f"subject: {user.name}, seconds after warning threshold: {overdue}"
+        user = replace(user, audit_annotations={"authentication.k8s.io/stale-token": note})
+    return _Checked(until, claims, user, bound)
 
 
 def credential_id(claims: Mapping[str, Any]) -> dict[str, list[str]]:

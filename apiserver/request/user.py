@@ -24,6 +24,9 @@ class User:
     groups: tuple[str, ...] = ()
     uid: str = ""
     extra: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    # What the authenticator has to say about the credential. It is no part of the identity.
+    warnings: tuple[str, ...] = field(default=(), compare=False)
+    audit_annotations: Mapping[str, str] | None = field(default=None, compare=False)
 
     def as_dict(self) -> dict[str, object]:
         out: dict[str, object] = {"username": self.name, "groups": list(self.groups)}

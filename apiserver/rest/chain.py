@@ -315,6 +315,8 @@ class Authenticate:
         request.user = await decided(
             self.authenticator.authenticate, certificate, request.headers, request.info.path
         )
+        request.warnings += request.user.warnings
+        request.annotations.update(request.user.audit_annotations or ())
         await self.app(scope, receive, send)
 
 

@@ -108,9 +108,9 @@ async def use(api: Harness) -> None:
     assert "max-age=" in published.headers["cache-control"]
 
 
-def test_an_unknown_key_is_looked_for_once() -> None:
-    signer, now = Signer(), [0.0]
-    known = ExternalSigner(signer.call, lambda: now[0])
+def test_an_unknown_key_is_looked_for_once_in_each_request() -> None:
+    signer = Signer()
+    known = ExternalSigner(signer.call)
 
     async def names(wanted: str) -> list[str]:
         return [each.name for each in await decided(lambda: known.named(wanted))]
@@ -119,9 +119,9 @@ def test_an_unknown_key_is_looked_for_once() -> None:
         await known.start()
         signer.name = "second"
         assert await names("second") == ["second"] and signer.fetched == 2
-        assert await names("none") == [] and await names("none") == [] and signer.fetched == 3
-        now[0] += 3600
-        assert await names("none") == [] and signer.fetched == 4
+        assert await names("third") == [] and signer.fetched == 3
+        signer.name = "third"
+        assert await names("third") == ["third"] and signer.fetched == 4
 
     asyncio.run(body())
 
@@ -137,7 +137,7 @@ def test_an_unknown_key_is_looked_for_once() -> None:
         ({"longest": 3600}, "3601s > 3600s"),
         ({"header": {"typ": "JOSE"}}, "bad type"),
         ({"header": {"kid": ""}}, "key id missing"),
-        ({"header": {"alg": "HS256"}}, "bad signing algorithm 'HS256'"),
+        ({"header": {"alg": "HS256"}}, 'bad signing algorithm "HS256"'),
         ({"header": {"jku": "https://other.test"}}, "only have alg, kid and typ"),
         ({"signature": ""}, "empty signature"),
     ],
