@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 from etcdlite.client import EtcdClient
-from tests.apiserver.devserver import ROOT, stop
-from tests.programs.identity import assert_real_process
+from tests.support import commandlines
+from tests.support.launcher import Daemon
 from tests.support.ports import free_port
 
 
@@ -19,22 +17,11 @@ from tests.support.ports import free_port
 def member(program: list[str], directory: Path) -> Iterator[str]:
     """One member of etcd or etcdlite on loopback."""
     url, peer = f"http://127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"
-    command = [
-        *program,
-        f"--data-dir={directory}",
-        f"--listen-client-urls={url}",
-        f"--advertise-client-urls={url}",
-    ]
-    command += [f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"]
-    command += [f"--initial-cluster=default={peer}"]
-    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd=ROOT)
-    try:
+    directory.mkdir(parents=True, exist_ok=True)
+    flags = commandlines.etcd("default", directory / "data", url, {"default": peer})
+    with Daemon([*program, *commandlines.arguments(flags)], directory / "etcd.log").running():
         asyncio.run(_serving(url))
-        if program[0] != sys.executable:
-            assert_real_process("etcd", process.pid)
         yield url
-    finally:
-        stop(process)
 
 
 async def _serving(url: str) -> None:

@@ -9,8 +9,8 @@ import tempfile
 from pathlib import Path
 
 from deploy.system import packages
-from tests.apiserver.devserver import ROOT
 from tests.apiserver.etcdmember import member
+from tests.support.launcher import ROOT
 
 
 def main(arguments: list[str]) -> int:

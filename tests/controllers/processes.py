@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import subprocess
-import sys
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 from typing import Any
@@ -13,6 +11,8 @@ import pytest
 
 from apimachinery import errors
 from tests.apiserver import devserver
+from tests.support import commandlines
+from tests.support.launcher import Daemon
 
 SHORT_LEASE = (
     "--leader-elect-lease-duration=4s",
@@ -21,28 +21,16 @@ SHORT_LEASE = (
 )
 
 
-class Manager:
-    """Starts and kills `python -m MODULE` with a short lease."""
+class Manager(Daemon):
+    """`python -m MODULE` with a short lease."""
 
     def __init__(self, module: str, flags: Sequence[str], log: Path) -> None:
-        self._command = [sys.executable, "-m", module, *flags, *SHORT_LEASE]
-        self.log = log
-        self.process: subprocess.Popen[bytes] | None = None
-
-    def start(self) -> None:
-        with self.log.open("ab") as log:
-            self.process = subprocess.Popen(self._command, cwd=devserver.ROOT, stdout=log, stderr=log)
+        super().__init__([*commandlines.ours(module), *flags, *SHORT_LEASE], log)
 
     def supervise(self) -> None:
         """Start it again if it has lost its lease, which is short for a busy machine."""
-        ended = self.process is not None and self.process.poll() is not None
-        if ended and "LeaseLost" in self.log.read_text()[-1000:]:
+        if self.has_exited and "LeaseLost" in self.log.read_text()[-1000:]:
             self.start()
-
-    def kill(self) -> None:
-        assert self.process is not None
-        self.process.kill()
-        self.process.wait()
 
 
 def controller_manager(server: devserver.Running, log: Path) -> Manager:
@@ -72,4 +60,4 @@ async def until(true: Callable[[], Awaitable[Any]], manager: Manager, seconds: f
             if not errors.is_not_found(error):
                 raise
         await asyncio.sleep(0.2)
-    pytest.fail("not reached; the manager says:\n" + manager.log.read_text()[-3000:])
+    pytest.fail("not reached; the manager says:\n" + manager.log_tail())

@@ -17,9 +17,10 @@ from etcdlite.client import EtcdClient, EtcdError
 from hardway.chaos.checker.checks import check_history
 from hardway.chaos.checker.history import Batch, Event, History, Watch
 from hardway.chaos.checker.violation import Violation
+from hardway.chaos.load.recording import event
 from tests.robustness import netns
 from tests.robustness.members import Member, tells_progress
-from tests.robustness.recorder import Journal, Recorder, event
+from tests.robustness.recorder import Journal, Recorder
 from tests.robustness.schedule import Targets, problem
 from tests.robustness.workload import Load
 

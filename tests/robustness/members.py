@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import signal
 import subprocess
@@ -15,8 +14,9 @@ from hardway.chaos.faults import fsync
 from tests.programs import pins
 from tests.programs.identity import assert_real_file
 from tests.robustness.netns import CLIENT_PORT, DIES_WITH_US, METRICS_PORT, PEER_PORT, Certificates, Host
+from tests.support import commandlines
+from tests.support.launcher import Daemon
 
-ROOT = Path(__file__).parents[2]
 ETCD = "etcd"
 ETCDLITE = "etcdlite"
 COMMON = {"heartbeat-interval": "100", "election-timeout": "1000"}
@@ -111,30 +111,16 @@ class Member:
         assert self.process is not None, f"{self.name} was never started"
         return self.process.pid
 
-    def flags(self) -> dict[str, str]:
+    def flags(self) -> commandlines.Flags:
         """The command-line flags, as for etcd."""
-        server, key, ca = (
-            str(path)
-            for path in (self.certificates.server, self.certificates.server_key, self.certificates.ca)
-        )
+        files = (self.certificates.server, self.certificates.server_key, self.certificates.ca)
         return {
-            "name": self.name,
-            "data-dir": str(self.data),
+            **commandlines.etcd(self.name, self.data, self.url, self.peers),
+            **commandlines.etcd_tls(*files),
+            **commandlines.etcd_tls(*files, peer=True),
             "listen-client-urls": f"{self.url},https://127.0.0.1:{CLIENT_PORT}",
-            "advertise-client-urls": self.url,
-            "listen-peer-urls": self.peer_url,
-            "initial-advertise-peer-urls": self.peer_url,
-            "initial-cluster": ",".join(f"{name}={url}" for name, url in self.peers.items()),
             "initial-cluster-state": self.state,
             "listen-metrics-urls": f"http://127.0.0.1:{METRICS_PORT}",
-            "cert-file": server,
-            "key-file": key,
-            "trusted-ca-file": ca,
-            "client-cert-auth": "true",
-            "peer-cert-file": server,
-            "peer-key-file": key,
-            "peer-trusted-ca-file": ca,
-            "peer-client-cert-auth": "true",
             **COMMON,
             **(THEIRS if self.kind == ETCD else OURS),
         }
@@ -147,13 +133,11 @@ class Member:
         if self.running or self.replacing:
             return
         self.ordered = False
-        argv = [*program(self.kind), *(f"--{flag}={value}" for flag, value in self.flags().items())]
+        argv = [*program(self.kind), *commandlines.arguments(self.flags())]
         under = [*DIES_WITH_US, "nsenter", f"--net={self.host.network}", "--"]
-        environment = {**os.environ, "PYTHONPATH": str(ROOT)}
-        with self.log.open("ab") as log:
-            self.process = subprocess.Popen(
-                [*under, *fsync.command(self.rule, argv)], cwd=ROOT, env=environment, stdout=log, stderr=log
-            )
+        daemon = Daemon([*under, *fsync.command(self.rule, argv)], self.log)
+        daemon.start()
+        self.process = daemon.process
 
     def order_end(self, how: int) -> None:
         """Send the stop signal. `end` waits for it."""

@@ -13,7 +13,7 @@ import pytest
 
 from tests.robustness import netns
 from tests.robustness.broken import BROKEN
-from tests.robustness.members import ROOT
+from tests.support.launcher import ROOT
 
 pytestmark = [
     pytest.mark.serial,

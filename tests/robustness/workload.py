@@ -64,14 +64,14 @@ class Load:
             open_to = [one for one in recorders if away.get(one.name, 0) <= loop.time()]
             recorder = self.chance.choice(open_to or recorders)
             request = self.request()
-            response = await recorder.do(request)
+            response = await recorder.call(request)
             if response is None:
                 away[recorder.name] = loop.time() + self.chance.uniform(0, RETREAT)
             else:
                 self._learn(request, response)
 
     def _own(self, recorder: Recorder, name: str) -> Recorder:
-        return Recorder(name, recorder.client, self.journal)
+        return Recorder(name, recorder.etcd, self.journal)
 
     def _learn(self, request: Request, response: Response) -> None:
         self.newest = max(self.newest, response.revision)
@@ -129,7 +129,7 @@ class Load:
         if lease is None:
             return
         for part in "ab":
-            await recorder.do(Request((Put(f"/r/l{number}{part}", self.value(), lease.id),)))
+            await recorder.call(Request((Put(f"/r/l{number}{part}", self.value(), lease.id),)))
         for _ in range(self.chance.choice((0, 2, 6))):
             await asyncio.sleep(self.chance.uniform(0.3, 0.8))
             other = self.chance.choice((*self.members, self.anyone))
@@ -164,7 +164,7 @@ class Load:
             await asyncio.sleep(self.chance.uniform(0.05, 0.3))
 
     async def _follow(self, recorder: Recorder, watch: OpenWatch) -> None:
-        async with recorder.client.watch(
+        async with recorder.etcd.watch(
             watch.key.encode(), watch.end.encode(), start_revision=watch.next, progress_notify=True
         ) as stream:
             requested = asyncio.get_running_loop().time()

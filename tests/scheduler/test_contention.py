@@ -19,7 +19,8 @@ import yaml
 
 from kubeclient.resources import EVENTS, LEASES, NODES, PODS, SERVICEACCOUNTS
 from kubeclient.rest import MERGE, RestClient
-from tests.apiserver.devserver import ROOT, running, stop
+from tests.apiserver.devserver import running
+from tests.support.launcher import Daemon
 from tests.support.ports import free_port
 
 NODE_COUNT, PER_NODE, PODS_PER_WAVE = 10, 12, 30
@@ -30,7 +31,7 @@ pytestmark = [
 ]
 
 
-def start(kubeconfig: Path, folder: Path, name: str) -> subprocess.Popen[bytes]:
+def start(kubeconfig: Path, folder: Path, name: str) -> Daemon:
     config = {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "KubeSchedulerConfiguration",
@@ -40,14 +41,9 @@ def start(kubeconfig: Path, folder: Path, name: str) -> subprocess.Popen[bytes]:
     file = folder / f"{name}.yaml"
     file.write_text(yaml.safe_dump(config))
     command = [sys.executable, "-m", "scheduler", f"--config={file}", "--bind-address=127.0.0.1"]
-    with (folder / f"{name}.log").open("wb") as log:
-        return subprocess.Popen(
-            [*command, f"--secure-port={free_port()}"],
-            env={**os.environ, "PYTHONPATH": str(ROOT)},
-            cwd=ROOT,
-            stdout=log,
-            stderr=log,
-        )
+    daemon = Daemon([*command, f"--secure-port={free_port()}"], folder / f"{name}.log")
+    daemon.start()
+    return daemon
 
 
 async def furnish(client: RestClient) -> None:
@@ -142,7 +138,7 @@ def test_a_frozen_leader_binds_nothing_twice(tmp_path: Path) -> None:
     with running(tmp_path / "server", quiet=True) as server:
         kubeconfig = server.directory / "pki" / "scheduler.kubeconfig"
         started = [start(kubeconfig, tmp_path, name) for name in ("one", "two")]
-        schedulers = {process.pid: process for process in started}
+        schedulers = {daemon.pid: daemon.process for daemon in started}
         try:
             asyncio.run(contend(server.admin, schedulers))
         except BaseException:
@@ -150,7 +146,6 @@ def test_a_frozen_leader_binds_nothing_twice(tmp_path: Path) -> None:
                 print((tmp_path / f"{name}.log").read_text()[-2000:])
             raise
         finally:
-            for process in started:
-                if process.poll() is None:
-                    process.send_signal(signal.SIGCONT)
-                stop(process)
+            for daemon in started:
+                daemon.send_signal(signal.SIGCONT)
+                daemon.close()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,8 +15,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from kubeclient.resources import NODES, PODS, SERVICEACCOUNTS
 from kubeclient.rest import MERGE, RestClient
 from tests.apiserver import devserver
-from tests.programs.identity import assert_real_process
 from tests.scheduler.objects import pod
+from tests.support.launcher import Daemon
 from tests.support.ports import free_port
 
 PROGRAMS = [
@@ -89,14 +88,8 @@ def running_scheduler(program: list[str], server: devserver.Running, port: int) 
         f"--secure-port={port}",
         "--v=2",
     ]
-    with (server.directory / "scheduler.log").open("wb") as log:
-        process = subprocess.Popen([*program, *flags], cwd=devserver.ROOT, stdout=log, stderr=log)
-    try:
-        if program[0] != sys.executable:
-            assert_real_process("kube-scheduler", process.pid)
+    with Daemon([*program, *flags], server.directory / "scheduler.log").running():
         yield
-    finally:
-        devserver.stop(process)
 
 
 async def create_nodes(admin: Path) -> None:

@@ -15,45 +15,28 @@ import random
 import signal
 import sys
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from componentbase.backoff import Backoff
-from componentbase.grpcwire.status import Code
 from deploy.system import namespaces
 from etcdlite.client import (
     EtcdClient,
     EtcdError,
-    OutcomeUnknown,
-    RequestFailed,
     WatchBroken,
-    compare_mod,
-    op_get,
-    op_put,
     prefix_end,
 )
 from hardway.chaos.checker.history import Batch, Call, Event, History, Watch, to_json
-from hardway.chaos.checker.model import Compare, Get, KeyValue, Put, Request, Response
+from hardway.chaos.checker.model import Compare, Get, Put, Request
+from hardway.chaos.load import recording
 
 REQUEST_TIMEOUT = 8.0
 CONNECT_TIMEOUT = 60.0
 SAMPLE_INTERVAL = 0.25
 CATCH_UP = 60.0
 LOG_INTERVAL = 60.0  # API servers compact what is five minutes old, so the log must be read before that
-# After these errors a write is certainly not in etcd (rpctypes: refused before it was proposed).
-CERTAIN = frozenset(
-    {
-        Code.RESOURCE_EXHAUSTED,
-        Code.INVALID_ARGUMENT,
-        Code.FAILED_PRECONDITION,
-        Code.OUT_OF_RANGE,
-        Code.NOT_FOUND,
-        Code.UNAUTHENTICATED,
-        Code.PERMISSION_DENIED,
-    }
-)
 
 
 @dataclass(frozen=True)
@@ -79,22 +62,12 @@ class Recorder:
     bindings: list[tuple[int, str, str]] = field(default_factory=list)
 
 
-def _value(found: Any) -> KeyValue:
-    return KeyValue(
-        found.key.decode(),
-        found.value.decode(),
-        found.create_revision,
-        found.mod_revision,
-        found.version,
-        found.lease,
-    )
-
-
 class Client:
     """One sequential client. It sends a request when the last one was served or given up."""
 
     def __init__(self, name: str, plan: Plan, recorder: Recorder, etcd: EtcdClient) -> None:
         self.name, self.plan, self.recorder, self.etcd = name, plan, recorder, etcd
+        self.recording = recording.RecordingClient(name, etcd, recorder.calls, REQUEST_TIMEOUT)
         self.random = random.Random(f"{plan.seed}/{name}")
         self.keys = [f"{plan.prefix}k{number}" for number in range(plan.keys)]
         self.known: dict[str, int] = {}
@@ -127,81 +100,36 @@ class Client:
         return f"{self.name}-{self.count}"
 
     async def put(self, key: str) -> bool:
-        value = self.fresh()
-
-        async def ask() -> Response:
-            reply = await self.etcd.put(key.encode(), value.encode(), timeout=REQUEST_TIMEOUT)
-            self.known[key] = reply.header.revision
-            return Response(reply.header.revision, (None,))
-
-        return await self.record(Request((Put(key, value),)), ask)
+        return await self._call_and_remember(key, Request((Put(key, self.fresh()),)))
 
     async def get(self, key: str) -> bool:
-        async def ask() -> Response:
-            reply = await self.etcd.range(key.encode(), timeout=REQUEST_TIMEOUT)
-            self.known[key] = reply.kvs[0].mod_revision if reply.kvs else 0
-            return Response(reply.header.revision, (tuple(_value(found) for found in reply.kvs),))
-
-        return await self.record(Request((Get(key),)), ask)
+        return await self._call_and_remember(key, Request((Get(key),)))
 
     async def swap(self, key: str) -> bool:
         """Put a key if it is unchanged since this client last saw it, else read it."""
-        value, expected = self.fresh(), self.known.get(key, 0)
-        compare = Compare(key, "mod", "=", expected)
-        request = Request((Put(key, value),), (compare,), (Get(key),))
-
-        async def ask() -> Response:
-            reply = await self.etcd.txn(
-                [compare_mod(key.encode(), expected)],
-                [op_put(key.encode(), value.encode())],
-                [op_get(key.encode())],
-                timeout=REQUEST_TIMEOUT,
-            )
-            if reply.succeeded:
-                self.known[key] = reply.header.revision
-                return Response(reply.header.revision, (None,))
-            found = reply.responses[0].response_range.kvs
-            self.known[key] = found[0].mod_revision if found else 0
-            return Response(reply.header.revision, (tuple(_value(one) for one in found),), succeeded=False)
-
-        return await self.record(request, ask)
+        unchanged = Compare(key, "mod", "=", self.known.get(key, 0))
+        return await self._call_and_remember(
+            key, Request((Put(key, self.fresh()),), (unchanged,), (Get(key),))
+        )
 
     async def pair(self, one: str, other: str) -> bool:
         """Put two keys in one transaction."""
         value = self.fresh()
+        return await self.recording.call(Request((Put(one, value), Put(other, value)))) is not None
 
-        async def ask() -> Response:
-            puts = [op_put(key.encode(), value.encode()) for key in (one, other)]
-            reply = await self.etcd.txn([], puts, timeout=REQUEST_TIMEOUT)
-            return Response(reply.header.revision, (None, None))
-
-        return await self.record(Request((Put(one, value), Put(other, value))), ask)
-
-    async def record(self, request: Request, ask: Callable[[], Awaitable[Response]]) -> bool:
-        """Make a call and record its outcome. True if it succeeded."""
-        invoked = time.monotonic()
-        response: Response | None = None
-        refused = ""
-        try:
-            response = await ask()
-        except OutcomeUnknown:
-            pass
-        except RequestFailed as error:
-            refused = error.text if error.code in CERTAIN or not request.may_write else ""
-        except EtcdError as error:
-            refused = str(error) or type(error).__name__
-        responded = response is not None or bool(refused)
-        self.recorder.calls.append(
-            Call(
-                client=self.name,
-                request=request,
-                invoked=invoked,
-                returned=time.monotonic() if responded else None,
-                response=response,
-                refused=refused[:200],
-            )
-        )
-        return response is not None
+    async def _call_and_remember(self, key: str, request: Request) -> bool:
+        """Read or write one key, and keep its revision for the next swap. True if the call succeeded."""
+        response = await self.recording.call(request)
+        if response is None:
+            return False
+        [found] = response.results
+        if not isinstance(found, tuple):  # it was a put
+            self.known[key] = response.revision
+        elif found:
+            self.known[key] = found[0].mod or 0
+        else:
+            self.known[key] = 0
+        return True
 
 
 class Reader(Client):
@@ -209,11 +137,6 @@ class Reader(Client):
 
     async def step(self) -> bool:
         return await self.get(self.random.choice(self.keys))
-
-
-def _event(event: Any) -> Event:
-    key = event.kv.key.decode()
-    return Event(event.kv.mod_revision, key, None if event.type else _value(event.kv))
 
 
 async def follow(
@@ -296,7 +219,7 @@ class Load:
 
     def take_batch(self, batch: Any) -> None:
         self.reached = max(self.reached, batch.revision)
-        events = tuple(_event(event) for event in batch.events)
+        events = tuple(recording.event(event) for event in batch.events)
         self.recorder.batches.append(Batch(time.monotonic(), batch.revision, events))
         self.progress.set()
 
@@ -377,7 +300,7 @@ class Load:
 
         def take(batch: Any) -> None:
             # Another call may read the same part meanwhile.
-            events = [_event(event) for event in batch.events if event.kv.mod_revision > self.logged]
+            events = [recording.event(event) for event in batch.events if event.kv.mod_revision > self.logged]
             if events:
                 self.log += events
                 self.logged = events[-1].revision

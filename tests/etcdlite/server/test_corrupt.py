@@ -20,6 +20,7 @@ from etcdlite.pb.internal_pb2 import InternalRaftRequest
 from etcdlite.server.corrupt import DataHash, hash_data, odd_ones
 from etcdlite.server.statemachine import EtcdStateMachine
 from tests.etcdlite.server.members import MemberProcess, running_cluster
+from tests.support.launcher import Exited
 
 ALARM_SECONDS = 60
 
@@ -154,7 +155,7 @@ def test_a_member_with_other_data_is_reported_and_does_not_start(tmp_path: Path)
         command = list(victim.command)
         victim.command.append("--experimental-initial-corrupt-check")
         victim.start()
-        with pytest.raises(AssertionError, match="found data inconsistency with peers"):
+        with pytest.raises(Exited, match="found data inconsistency with peers"):
             victim.wait_ready()
         victim.stop()
         victim.command = command

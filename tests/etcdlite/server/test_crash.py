@@ -11,6 +11,7 @@ import pytest
 
 from etcdlite.client import EtcdClient, OutcomeUnknown, RequestFailed, Unavailable, op_put, prefix_end
 from tests.etcdlite.server.members import MemberProcess, running, running_cluster
+from tests.support.launcher import Exited
 
 WRITERS = 8
 
@@ -179,7 +180,7 @@ async def _read_past_a_frozen_member(members: list[MemberProcess]) -> float:
     urls = [member.client_url for member in members]
     async with asyncio.timeout(60), EtcdClient(urls, timeout=3600) as client:
         await client.put(b"a", b"1")
-        members[0].stop(signal.SIGSTOP)
+        members[0].send_signal(signal.SIGSTOP)
         begun = time.monotonic()
         assert (await client.range(b"a")).kvs[0].value == b"1"
         return time.monotonic() - begun
@@ -192,7 +193,7 @@ def test_data_of_another_member_is_refused(tmp_path: Path) -> None:
         member.command.append("--initial-cluster-token=another")
         member.command.append(f"--initial-cluster=m0={member.peer_url},m1=http://127.0.0.1:1")
         member.start()
-        with pytest.raises(AssertionError, match="the data directory belongs to member"):
+        with pytest.raises(Exited, match="the data directory belongs to member"):
             member.wait_ready()
 
 
@@ -237,7 +238,7 @@ def test_damaged_database_is_refused(tmp_path: Path) -> None:
         content = database.read_bytes()
         database.write_bytes(content.replace(b"precious", b"preciouS"))
         member.start()
-        with pytest.raises(AssertionError, match="database: checksum mismatch"):
+        with pytest.raises(Exited, match="database: checksum mismatch"):
             member.wait_ready()
 
 

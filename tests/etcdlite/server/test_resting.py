@@ -75,12 +75,12 @@ def test_a_client_follows_the_leader_and_its_watch_misses_nothing(kind: str, tmp
                 written = await client.put(b"/registry/k", b"v")
                 assert [each.revision for each in (await anext(batches)).changes] == [written.header.revision]
                 at_leader += written.header.member_id == (await client.status()).leader
-            order[0].stop(signal.SIGSTOP)  # the watch began there
+            order[0].send_signal(signal.SIGSTOP)  # the watch began there
             written = await client.put(b"/registry/k", b"v")
             assert (await anext(batches)).revision == written.header.revision
             assert order[0].process is not None
             order[0].process.send_signal(signal.SIGCONT)
-            order[-1].stop(signal.SIGSTOP)
+            order[-1].send_signal(signal.SIGSTOP)
             while True:
                 with contextlib.suppress(Unavailable):
                     status = await client.status()

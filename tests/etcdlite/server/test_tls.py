@@ -20,6 +20,7 @@ from etcdlite.pb import raft_pb2
 from tests.e2e.cluster import eventually
 from tests.etcdlite.server.certificates import make_pki, server_flags
 from tests.etcdlite.server.members import member, running
+from tests.support.launcher import Exited
 from tests.support.ports import free_port
 
 
@@ -127,5 +128,5 @@ def test_members_of_one_ca_form_a_cluster(tmp_path: Path) -> None:
 def test_flags_that_cannot_work_are_refused_by_name(tmp_path: Path, flags: list[str], message: str) -> None:
     one = member("etcdlite", tmp_path, extra=flags)
     one.start()
-    with pytest.raises(AssertionError, match=message):
+    with pytest.raises(Exited, match=message):
         one.wait_ready()

@@ -11,13 +11,15 @@ import pytest
 
 from componentbase.grpcwire.status import Code
 from etcdlite.client import EtcdClient, OutcomeUnknown, RequestFailed, Unavailable
+from etcdlite.pb import kv_pb2, rpc_pb2
 from hardway.chaos.checker.model import Get, Put, Response
 from hardway.chaos.load import etcd
 from hardway.chaos.load.etcd import Client, Plan, Recorder
+from hardway.chaos.load.recording import key_value
 
 PLAN = Plan("/p/", "/pods/", 1, 2, 0.0, 1)
 MEMBERS = {"c0": "https://x"}
-KV = SimpleNamespace(key=b"/p/k0", value=b"v", create_revision=3, mod_revision=5, version=2, lease=0)
+KV = kv_pb2.KeyValue(key=b"/p/k0", value=b"v", create_revision=3, mod_revision=5, version=2, lease=0)
 
 
 class FakeEtcd:
@@ -30,7 +32,7 @@ class FakeEtcd:
     async def _respond(self, *args: Any, **options: Any) -> Any:
         if self.outcome is not None:
             raise self.outcome
-        found = SimpleNamespace(response_range=SimpleNamespace(kvs=[KV]))
+        found = rpc_pb2.ResponseOp(response_range=rpc_pb2.RangeResponse(kvs=[KV]))
         header = SimpleNamespace(revision=9)
         return SimpleNamespace(header=header, kvs=[KV], succeeded=self.succeeded, responses=[found])
 
@@ -50,7 +52,7 @@ def test_responses() -> None:
     assert put.request.success == (Put("/p/k0", "c-1"),)
     assert put.response == Response(9, (None,))
     assert get.response is not None
-    assert get.response.results == ((etcd._value(KV),),)
+    assert get.response.results == ((key_value(KV),),)
     assert swap.request.compares[0].operand == 5  # what the read before had shown
     assert swap.request.failure == (Get("/p/k0"),)
     assert all(call.returned is not None and call.invoked <= call.returned for call in one.recorder.calls)
@@ -60,7 +62,7 @@ def test_a_swap_that_lost_says_what_is_there() -> None:
     one = client(FakeEtcd(succeeded=False))
     asyncio.run(one.swap("/p/k0"))
     [call] = one.recorder.calls
-    assert call.response == Response(9, ((etcd._value(KV),),), succeeded=False)
+    assert call.response == Response(9, ((key_value(KV),),), succeeded=False)
     assert one.known["/p/k0"] == 5
 
 

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import json
-import os
-import subprocess
 import sys
 from collections.abc import Sequence
 
 from apimachinery.objects import Object
 from tests.apiserver import devserver
-from tests.programs.identity import assert_real_process
 from tests.real.control.paths import merged
+from tests.support import commandlines
+from tests.support.launcher import Daemon
 
 SIDES = ("ours", "real")
 MANAGER_FLAGS = (
@@ -38,7 +37,7 @@ REAL_MANAGER_FLAGS = (
 class Daemons:
     def __init__(self, side: str, server: devserver.Running) -> None:
         self.side, self._server = side, server
-        self._running: dict[str, tuple[object, subprocess.Popen[bytes]]] = {}
+        self._running: dict[str, tuple[object, Daemon]] = {}
         self._settings: dict[str, object] = {}
 
     def configure(self, flags: Sequence[str], config: Object) -> None:
@@ -53,34 +52,23 @@ class Daemons:
             return
         self.stop(name)
         command = self._manager(settings) if name == "manager" else self._scheduler(settings)
-        environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": ""}
-        with (self._server.directory / f"{name}.log").open("ab") as log:
-            process = subprocess.Popen(command, cwd=devserver.ROOT, env=environment, stdout=log, stderr=log)
-        self._running[name] = settings, process
-        if self.side == "real":
-            assert_real_process(command[0], process.pid)
+        daemon = Daemon(command, self._server.directory / f"{name}.log")
+        self._running[name] = settings, daemon
+        daemon.start()
 
     def stop(self, *names: str) -> None:
         for name in names:
             if name in self._running:
-                _, process = self._running.pop(name)
-                process.kill()
-                process.wait()
+                _, daemon = self._running.pop(name)
+                daemon.kill()
 
     def exited(self) -> list[str]:
-        return [name for name, (_, process) in self._running.items() if process.poll() is not None]
+        return [name for name, (_, daemon) in self._running.items() if daemon.has_exited]
 
     def _manager(self, flags: Sequence[str]) -> list[str]:
         """Ours runs with the permissions that it has in a cluster."""
         pki = self._server.inventory.directory
-        common = [
-            *MANAGER_FLAGS,
-            f"--root-ca-file={pki / 'ca.pem'}",
-            f"--service-account-private-key-file={pki / 'service-account-key.pem'}",
-            f"--cluster-signing-cert-file={pki / 'ca.pem'}",
-            f"--cluster-signing-key-file={pki / 'ca-key.pem'}",
-            *flags,
-        ]
+        common = [*MANAGER_FLAGS, *commandlines.arguments(commandlines.controller_manager_keys(pki)), *flags]
         if self.side == "real":
             admin = f"--kubeconfig={self._server.admin}"
             return ["kube-controller-manager", admin, *REAL_MANAGER_FLAGS, *common]

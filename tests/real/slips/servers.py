@@ -5,8 +5,6 @@ from __future__ import annotations
 import base64
 import contextlib
 import json
-import subprocess
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,20 +14,15 @@ import httpx
 
 from componentbase import tlsutil
 from pki.selfsigned import ensure_pair
-from tests.apiserver.devserver import ROOT
 from tests.apiserver.etcdmember import member
-from tests.programs.identity import assert_real_process
 from tests.real.slips import files
+from tests.support.launcher import Daemon, Exited
 from tests.support.ports import free_port
 
 START_SECONDS = 120
 SECRETS = "/api/v1/namespaces/default/secrets"
 CONTAINER = {"name": "c", "image": "i", "securityContext": {"privileged": True}}
 PRIVILEGED_POD = {"metadata": {"name": "p"}, "spec": {"containers": [CONTAINER]}}
-
-
-class Refused(Exception):
-    """The server exits at its start. The text is the end of its log."""
 
 
 @dataclass(frozen=True)
@@ -49,24 +42,16 @@ class Server:
             f"--audit-log-path={audit_log}",
         ]
         tls = tlsutil.client_context(None, insecure=True)
-        with (
-            log.open("wb") as output,
-            httpx.Client(
-                base_url=f"https://127.0.0.1:{port}", verify=tls, trust_env=False, timeout=30
-            ) as client,
-            subprocess.Popen(command, cwd=ROOT, stdout=output, stderr=output) as process,
-        ):
+        log.unlink(missing_ok=True)
+        daemon = Daemon(command, log)
+        client = httpx.Client(base_url=f"https://127.0.0.1:{port}", verify=tls, trust_env=False, timeout=30)
+        with client, daemon.running():
             try:
-                _wait_ready(client, process, log)
-                if self.command[0] == "kube-apiserver":
-                    assert_real_process("kube-apiserver", process.pid)
-                seen = self._probe(client)
-                process.terminate()  # so that it completes its audit log
-                process.wait(30)
-            except Refused as refusal:
-                return {"refusal": str(refusal)}
-            finally:
-                process.kill()
+                daemon.wait_until(lambda: _is_ready(client), START_SECONDS)
+            except Exited:
+                return {"refusal": log.read_text()[-600:]}
+            seen = self._probe(client)
+            daemon.stop()  # so that it completes its audit log
         return {**seen, "audit": _audit_levels(audit_log)}
 
     def _flags(self, texts: Mapping[str, str]) -> Iterator[str]:
@@ -119,16 +104,12 @@ def _as_user(user: str) -> dict[str, str]:
     return {"Authorization": f"Bearer {user}"} if user else {}
 
 
-def _wait_ready(client: httpx.Client, process: subprocess.Popen[bytes], log: Path) -> None:
-    deadline = time.monotonic() + START_SECONDS
+def _is_ready(client: httpx.Client) -> bool:
     paths = ("/readyz", "/api/v1/namespaces/default", "/api/v1/namespaces/kube-system")
-    while process.poll() is None:
-        with contextlib.suppress(httpx.TransportError):
-            if all(client.get(path, headers=_as_user("admin")).is_success for path in paths):
-                return
-        assert time.monotonic() < deadline, log.read_text()[-2000:]
-        time.sleep(0.2)
-    raise Refused(log.read_text()[-600:])
+    try:
+        return all(client.get(path, headers=_as_user("admin")).is_success for path in paths)
+    except httpx.TransportError:
+        return False
 
 
 def _audit_levels(log: Path) -> dict[str, str]:
