@@ -177,6 +177,11 @@ docs: $(DOCS) ## Build the manual into build/site; a broken link fails
 pictures: $(TESTS) ## Take the pictures of the console again, on the running cluster
 	@$(BIN)/python -m tests.e2e.pictures deploy/topologies/lab.yaml .state/lab
 
+.PHONY: lock
+lock: $(READY) ## Renew the lock files; ONLY="fastapi starlette" keeps the other versions
+	@$(STEP) "the resolver" $(PIP) "uv>=0.14,<0.15"
+	@$(AS_OWNER) $(BIN)/python -m tests.programs.lock $(ONLY)
+
 dist: $(READY) ## Build the sdist and the wheel into dist
 	@$(AS_OWNER) $(BIN)/python -m hatchling build
 

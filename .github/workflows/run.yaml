@@ -4,6 +4,7 @@ on:
   workflow_call:
     inputs:
       command: {type: string, required: true}
+      image: {type: string, default: "debian:12"}
       packages: {type: string, default: ""}
       minutes: {type: number, default: 45}
 permissions:
@@ -13,7 +14,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.minutes }}
     container:
-      image: debian:12
+      image: ${{ inputs.image }}
       # Runners have cgroup v2. In a namespace of its own, the top group has the job's processes, and then
       # the kernel allows no limits below it. `up` repairs that, but the tests of the runtime start no cluster.
       options: --privileged --init --cgroupns=host

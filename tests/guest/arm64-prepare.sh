@@ -25,7 +25,7 @@ environment() {
     make .venv/.ready
     site=$(echo .venv/lib/python3.*/site-packages)
     # pip evaluates markers for the processor on which it runs.
-    sed 's/platform_machine == "x86_64"/platform_machine != "x86_64"/' requirements.lock > /tmp/arm64.lock
+    sed 's/platform_machine ==/platform_machine !=/' requirements.lock > /tmp/arm64.lock
     .venv/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --only-binary :all: \
         --platform=manylinux{2014,_2_{17..41}}_aarch64 --target /tmp/site-packages -r /tmp/arm64.lock
     mv "$site"/*hardway* /tmp/site-packages

@@ -11,6 +11,8 @@ from pathlib import Path
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
+from tests.programs import lock
+
 ROOT = Path(__file__).parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 PACKAGES = PROJECT["tool"]["importlinter"]["root_packages"]
@@ -56,3 +58,19 @@ def test_exactly_the_imported_packages_are_declared() -> None:
 def test_the_lock_has_a_version_that_each_declaration_allows() -> None:
     versions = locked()
     assert [name for name, each in DECLARED.items() if versions.get(name, "0") not in each.specifier] == []
+
+
+def test_the_libraries_with_an_upper_bound_are_those_whose_internals_we_use() -> None:
+    for_tests = map(Requirement, PROJECT["project"]["optional-dependencies"]["dev"])
+    bounded = {each.name for each in (*DECLARED.values(), *for_tests) if "<" in str(each.specifier)}
+    assert bounded == set(re.findall(r"(?m)^\| `([\w-]+)` \|", (ROOT / "docs/surprises.md").read_text()))
+
+
+def test_make_lock_reads_each_file_whole_and_the_files_agree() -> None:
+    versions: dict[str, str] = {}
+    for file in ROOT.glob("requirements*.lock"):
+        pins = lock.parse(file.read_text())
+        assert "".join(pins.values()) == file.read_text()
+        for name, lines in pins.items():
+            version = lines.split()[0]
+            assert versions.setdefault(name, version) == version

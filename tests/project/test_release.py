@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 
+import environment
 from componentbase.version import VERSION
 from tests.conftest import PARTS
 from tests.support.needs import ROOT
@@ -28,6 +29,11 @@ def test_a_dry_run_of_make_only_prints_its_tests(target: str) -> None:
     command = ["make", "--dry-run", target, "PYTEST=false"]
     printed = subprocess.check_output(command, cwd=ROOT, text=True, timeout=60)
     assert re.search("^false .*--part quick", printed, re.MULTILINE)
+
+
+def test_pull_requests_run_on_the_newest_supported_python() -> None:
+    major, minor = environment.NEWEST
+    assert f"image: python:{major}.{minor}-" in (ROOT / ".github/workflows/ci.yaml").read_text()
 
 
 @pytest.mark.needs("actionlint")
