@@ -3,7 +3,7 @@
 Each side has three etcd members and one apiserver with mutual TLS and the same flags, 5,000 pods and 1,000
 custom objects. A measure goes from one side to the other `BENCH_CYCLES` times (5). The table has medians, and
 the ratios of neighbouring turns. Above 1, Hardway is better. With words, only rows that contain one of them
-are measured.
+are measured. Both sides do the same work (`bench/harness/equalwork.py`).
 
 `make programs` fetches etcd, kube-apiserver and Go. Rows that begin with "Go" are client-go with protobuf
 and HTTP/2 (`bench/goclient`). The others are JSON over HTTP/1.1, or gRPC.
@@ -29,7 +29,7 @@ from bench.api import apiturns
 from bench.api.rates import MIB, caller
 from bench.etcd import turns
 from bench.etcd.members import three_members
-from bench.harness import plane
+from bench.harness import equalwork, plane
 from kubeclient.rest import ConnectionFailed, StatusError
 
 T = TypeVar("T")
@@ -111,7 +111,7 @@ async def _compare(name: str, unit: str, sides: Sequence[T], turn: Callable[[T],
 
 async def go(program: Path, side: plane.Plane, measure: str, argument: int) -> float:
     """Run one measure of the Go client. Raises CalledProcessError."""
-    argv = [program, side.admin, measure, str(argument)]
+    argv = [program, await equalwork.ordinary_kubeconfig(side), measure, str(argument)]
     return float(await asyncio.to_thread(subprocess.check_output, argv))
 
 
@@ -159,7 +159,7 @@ def _api_rows(go_names: Sequence[str], json_names: Sequence[str]) -> None:
     program = goclient.build()
     with (
         plane.running(apiserver=plane.NO_ENDPOINTS, real=("etcdlite", "apiserver")) as real,
-        plane.running(apiserver=plane.NO_ENDPOINTS) as ours,
+        plane.running(apiserver=plane.NO_ENDPOINTS, etcd=equalwork.ETCDLITE_FLAGS) as ours,
     ):
         _memory("idle", (real, ours))
         for side in (real, ours):
@@ -189,6 +189,6 @@ def main(words: Sequence[str]) -> int:
     if chosen[0] or chosen[1]:
         _api_rows(chosen[0], chosen[1])
     if chosen[2]:
-        with three_members("etcd") as real, three_members("etcdlite") as ours:
+        with three_members("etcd") as real, three_members("etcdlite", flags=equalwork.ETCDLITE_FLAGS) as ours:
             uvloop.run(_etcd_rows([turns.Side(real), turns.Side(ours)], chosen[2]))
     return 0

@@ -21,13 +21,12 @@ from pathlib import Path
 import uvloop
 
 from apimachinery.objects import Object
-from bench.harness import plane
+from bench.harness import equalwork, plane
 from bench.harness.load import Outcome, Row, calls, heading, percentile, show
-from componentbase import tlsutil
 from kubeclient.http1.pool import Pool
-from kubeclient.resources import CLUSTERROLEBINDINGS, CONFIGMAPS, NAMESPACES, PODS, SERVICEACCOUNTS
+from kubeclient.resources import CONFIGMAPS, NAMESPACES, PODS, SERVICEACCOUNTS
 from kubeclient.rest import RestClient
-from kubeclient.transport import Target
+from kubeclient.transport import from_kubeconfig
 
 SPACE, FILLER = "bench", "filler"
 MIB = 1024 * 1024
@@ -62,19 +61,6 @@ def config(index: int, text: str = "", namespace: str = SPACE) -> Object:
     return {"metadata": {"name": f"config-{index:06}", "namespace": namespace}, "data": data}
 
 
-async def token(admin: RestClient) -> str:
-    """Token of a service account with all permissions."""
-    await admin.create(SERVICEACCOUNTS, {"metadata": {"name": "load", "namespace": SPACE}})
-    subject = {"kind": "ServiceAccount", "name": "load", "namespace": SPACE}
-    role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"}
-    await admin.create(
-        CLUSTERROLEBINDINGS, {"metadata": {"name": "load"}, "subjects": [subject], "roleRef": role}
-    )
-    request = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}
-    made = await admin.create(SERVICEACCOUNTS, request, SPACE, name="load", subresource="token")
-    return str(made["status"]["token"])
-
-
 @contextlib.asynccontextmanager
 async def caller(running: plane.Plane) -> AsyncIterator[RestClient]:
     """A client with a token. The namespaces and its service account exist."""
@@ -82,10 +68,8 @@ async def caller(running: plane.Plane) -> AsyncIterator[RestClient]:
         for name in (SPACE, FILLER):
             await admin.create(NAMESPACES, {"metadata": {"name": name}})
         await admin.create(SERVICEACCOUNTS, {"metadata": {"name": "default", "namespace": SPACE}})
-        bearer = await token(admin)
-    context = tlsutil.client_context(running.pki("ca.pem"))
-    target = Target(running.server, context, lambda: bearer)
-    async with RestClient(target, transport=Pool(running.server, context, limit=256)) as client:
+    target = from_kubeconfig(await equalwork.ordinary_kubeconfig(running))
+    async with RestClient(target, transport=Pool(running.server, target.context, limit=256)) as client:
         yield client
 
 

@@ -7,6 +7,7 @@ import contextlib
 import time
 from collections.abc import AsyncIterator
 
+from bench.harness import equalwork
 from bench.harness.plane import Plane
 from kubeclient.transport import from_kubeconfig
 
@@ -52,13 +53,16 @@ class _Watcher(asyncio.Protocol):
 @contextlib.asynccontextmanager
 async def watching(plane: Plane, path: str, since: str, watchers: int) -> AsyncIterator[Audience]:
     """Watch the objects that are created at `path` after the version `since`."""
-    audience, tls = Audience(), from_kubeconfig(plane.admin).context
-    request = f"GET {path}?watch=1&resourceVersion={since} HTTP/1.1\r\nhost: localhost\r\n\r\n"
+    audience = Audience()
+    target = from_kubeconfig(await equalwork.ordinary_kubeconfig(plane))
+    assert target.token is not None
+    headers = f"host: localhost\r\nauthorization: Bearer {target.token()}\r\n"
+    request = f"GET {path}?watch=1&resourceVersion={since} HTTP/1.1\r\n{headers}\r\n"
     with contextlib.ExitStack() as stack:
         async with asyncio.timeout(_DEADLINE):
             for _ in range(watchers):
                 transport, watcher = await asyncio.get_running_loop().create_connection(
-                    lambda: _Watcher(audience), "127.0.0.1", plane.port, ssl=tls
+                    lambda: _Watcher(audience), "127.0.0.1", plane.port, ssl=target.context
                 )
                 stack.callback(transport.abort)
                 transport.write(request.encode())

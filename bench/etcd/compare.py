@@ -22,6 +22,7 @@ from typing import Any
 from bench.etcd.echo import serving
 from bench.etcd.generator import Job, Report
 from bench.etcd.members import KINDS, Cluster, installed, three_members
+from bench.harness import equalwork
 from bench.harness.processes import cpu_seconds
 from etcdlite.client import EtcdClient, EtcdError, op_put
 
@@ -300,7 +301,7 @@ def main() -> None:
             if chosen and measure.__name__.strip("_") not in chosen.split(","):
                 continue
             for kind in kinds:
-                with three_members(kind) as cluster:
+                with three_members(kind, flags=equalwork.ETCDLITE_FLAGS) as cluster:
                     for result in measure(cluster):
                         found.setdefault(result.name, {}).setdefault(kind, []).append(result)
                         print(f"    run {run + 1} {kind:9} {_line(result)}", flush=True)

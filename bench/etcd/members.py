@@ -9,7 +9,7 @@ import signal
 import ssl
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from bench.harness.processes import cpu_seconds, descendants, pss
@@ -44,12 +44,19 @@ def client_tls(pki: Path) -> ssl.SSLContext:
 
 
 class Cluster:
-    """Members of one kind, with their CPU time and memory. `tree` is the source of etcdlite."""
+    """Members of one kind, with their CPU time and memory. `tree` and `flags` apply to etcdlite."""
 
     def __init__(
-        self, kind: str, folder: Path, pki: Path, tree: Path | None = None, python: str = sys.executable
+        self,
+        kind: str,
+        folder: Path,
+        pki: Path,
+        tree: Path | None = None,
+        python: str = sys.executable,
+        flags: Mapping[str, str] | None = None,
     ) -> None:
         self._python = python
+        self._our_flags = commandlines.arguments(flags or {})
         self.kind, self.pki, self._folder = kind, pki, folder
         self.ports = [free_port() for _ in range(SIZE)]
         self.urls = [f"https://127.0.0.1:{port}" for port in self.ports]
@@ -64,7 +71,7 @@ class Cluster:
         flags = commandlines.etcd(name, self._folder / name, self.urls[number], self._peers)
         flags |= commandlines.etcd_tls(*files)
         flags |= commandlines.etcd_tls(*files, peer=True)
-        ours = [self._python, "-m", *_module(number)]
+        ours = [self._python, "-m", *_module(number), *self._our_flags]
         program = ours if self.kind == "etcdlite" else ["etcd"]
         return [*program, *commandlines.arguments(flags), "--log-level=error"]
 
@@ -104,13 +111,15 @@ def _module(number: int) -> list[str]:
 
 
 @contextlib.contextmanager
-def three_members(kind: str, tree: Path | None = None, python: str = sys.executable) -> Iterator[Cluster]:
+def three_members(
+    kind: str, tree: Path | None = None, python: str = sys.executable, flags: Mapping[str, str] | None = None
+) -> Iterator[Cluster]:
     """A running, empty cluster, by default of this checkout."""
     with tempfile.TemporaryDirectory(prefix="hardway-etcd-") as name:
         folder = Path(name)
         (folder / "pki").mkdir()
         make_pki(folder / "pki")
-        cluster = Cluster(kind, folder, folder / "pki", tree, python)
+        cluster = Cluster(kind, folder, folder / "pki", tree, python, flags)
         try:
             cluster.start()
             yield cluster

@@ -27,6 +27,7 @@ import uvloop
 
 from bench.etcd.generator import KV, TIMEOUT
 from bench.etcd.members import Cluster, client_tls, three_members
+from bench.harness import equalwork
 from componentbase.grpcwire.client import Channel
 from componentbase.grpcwire.status import RpcError
 from etcdlite.pb import rpc_pb2 as rpc
@@ -159,7 +160,8 @@ def main(arguments: Sequence[str]) -> int:
                 print(f"bench turns: no source of {revision}: {error}", file=sys.stderr)
                 return 1
             old = stack.enter_context(three_members("etcdlite", tree, OLD_PYTHON))
-        new = stack.enter_context(three_members("etcdlite"))
+        flags = equalwork.ETCDLITE_FLAGS if old.kind == "etcd" else None
+        new = stack.enter_context(three_members("etcdlite", flags=flags))
         print(f"{'':14}{'calls/s':>10}{'':10}{'ratio':>8}{'CPU us/call':>12}")
         print(f"{'':14}{revision[:9]:>10}{'here':>10}{'':8}{revision[:9]:>12}{'here':>10}", flush=True)
         measures = [measure for measure in MEASURES if measure.name in chosen]

@@ -27,7 +27,7 @@ from pathlib import Path
 import uvloop
 
 from bench.etcd import turns
-from bench.harness import plane
+from bench.harness import equalwork, plane
 from bench.harness.processes import transferred_bytes
 from bench.scheduling import binding
 from kubeclient.resources import DEPLOYMENTS, PODS
@@ -56,7 +56,8 @@ class Side:
 
     @contextlib.contextmanager
     def running(self) -> Iterator[plane.Plane]:
-        with plane.running(real=self.real, apiserver=plane.NO_ENDPOINTS) as running:
+        etcd = None if "etcdlite" in self.real else equalwork.ETCDLITE_FLAGS
+        with plane.running(real=self.real, apiserver=plane.NO_ENDPOINTS, etcd=etcd) as running:
             running.tree, running.python = self.tree or plane.ROOT, self.python
             yield running
 
@@ -87,7 +88,8 @@ async def _work_so_far(running: plane.Plane, client: RestClient) -> Figures:
 
 
 async def _deploy(running: plane.Plane, side: Side) -> Figures:
-    async with RestClient.from_kubeconfig(running.admin) as client, asyncio.timeout(binding.DEADLINE):
+    kubeconfig = await equalwork.ordinary_kubeconfig(running)
+    async with RestClient.from_kubeconfig(kubeconfig) as client, asyncio.timeout(binding.DEADLINE):
         running.start_scheduler(leader_elect="false", **side.flags)
         running.start_controllers(leader_elect="false", node_monitor_grace_period="1h", **side.flags)
         await binding.make_nodes(client, DEPLOYMENT_NODES)
