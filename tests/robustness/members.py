@@ -115,7 +115,7 @@ class Member:
         """The command-line flags, as for etcd."""
         files = (self.certificates.server, self.certificates.server_key, self.certificates.ca)
         return {
-            **commandlines.etcd(self.name, self.data, self.url, self.peers),
+            **commandlines.etcd(self.name, self.data, self.url, {**self.peers, self.name: self.peer_url}),
             **commandlines.etcd_tls(*files),
             **commandlines.etcd_tls(*files, peer=True),
             "listen-client-urls": f"{self.url},https://127.0.0.1:{CLIENT_PORT}",
