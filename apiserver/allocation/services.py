@@ -13,7 +13,6 @@ import base64
 import ipaddress
 import random
 import time
-import uuid
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
@@ -131,13 +130,10 @@ class Bitmap:
 
     def _encode(self, used: int) -> Object:
         data = base64.b64encode(used.to_bytes((self.size + 7) // 8, "big")).decode()
-        # After a lost response, our write is recognized by its bytes. Two servers that take the same
-        # number at once must therefore write different ones.
-        fields = {"annotations": {"hardway/write": str(uuid.uuid4())}}
         return {
             "kind": "RangeAllocation",
             "apiVersion": "v1",
-            "metadata": fields,
+            "metadata": {},
             "range": self._shown,
             "data": data,
         }

@@ -8,7 +8,8 @@ revision that I read". Of two writers that read the same version, one wins and t
 
 Invariants:
 
-- A write takes effect at most once, however often it is sent: after the first, the comparison fails.
+- A write takes effect at most once, because it is never repeated once etcd may have it. The comparison
+  alone would not ensure that: a key that was created and deleted meanwhile is absent a second time.
 - `Unavailable` means that nothing was written. If we cannot know, the error is `WriteOutcomeUnknown`.
 - Values are encrypted and decrypted here, so the layers above see only plain ones.
 - With `--etcd-prefix`, keys are translated here, so the layers above see only /registry/.
@@ -18,7 +19,6 @@ Invariants:
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import posixpath
 import time
@@ -47,10 +47,8 @@ from etcdlite.pb import kv_pb2, rpc_pb2
 
 T = TypeVar("T")
 
-WRITE_SECONDS = 10.0  # for all attempts of a write together; enough for etcd to elect a new leader
-ATTEMPT_SECONDS = 3.0
-SHORTEST_ATTEMPT_SECONDS = 0.1
-RETRY_DELAY = 0.05
+WRITE_SECONDS = 7.0  # as long as etcd itself waits for a commit, which is enough to elect a new leader
+STATUS_SECONDS = 3.0
 LEASE_REUSE_SECONDS = 60
 SHARED_LEASE_TTL = 300  # keys that live at least this long may expire a minute late
 
@@ -173,11 +171,9 @@ class EtcdStore:
     async def _compare_and_swap(self, key: str, expected: int, value: bytes | None, ttl: int = 0) -> int:
         """Write `value`, or delete if it is None, if the key is at `expected`. Returns the new revision."""
         etcd_key = self._to_etcd_key(key)
-        # Encryption gives other bytes each time. It happens once, so that we can recognize our own value.
         encrypted = None if value is None else self._transformer_of(key).to_storage(etcd_key, value)
         reuses_lease = ttl in self._leases_by_ttl
         lease = await self._obtain_lease(ttl) if ttl else 0
-        deadline = self._clock() + WRITE_SECONDS
         # An update that loses starts again from the winner's value. A creation has no use for it.
         wants_winner = expected != ABSENT
         try:
@@ -186,11 +182,9 @@ class EtcdStore:
                 expected,
                 encrypted,
                 lease=lease,
-                timeout=ATTEMPT_SECONDS,
+                timeout=WRITE_SECONDS,
                 or_read=wants_winner,
             )
-        except etcd.OutcomeUnknown as error:
-            return await self._repeat_unanswered_swap(key, expected, encrypted, lease, deadline, error)
         except etcd.EtcdError as error:
             if isinstance(error, etcd.LeaseNotFound) and reuses_lease:
                 # Somebody has revoked it, or etcd was restored from a snapshot that is older.
@@ -199,83 +193,8 @@ class EtcdStore:
             raise _to_storage_error(error) from error
         if response.succeeded:
             return int(response.header.revision)
-        # Even if the winner wrote the same bytes, it was not us: we have sent nothing before.
-        raise self._make_mismatch(_current_pair(response))
-
-    async def _repeat_unanswered_swap(
-        self, key: str, expected: int, encrypted: bytes | None, lease: int, deadline: float, cause: Exception
-    ) -> int:
-        """Find out what became of a swap without a response, as when etcd's leader dies, by sending it again.
-
-        A read could not tell: the first swap might still commit after it. The second swap either succeeds,
-        and then the first never can, or it fails and shows the value that won.
-        """
-        while self._clock() < deadline:
-            await asyncio.sleep(RETRY_DELAY)
-            seconds_left = max(deadline - self._clock(), SHORTEST_ATTEMPT_SECONDS)
-            timeout = min(ATTEMPT_SECONDS, seconds_left)
-            try:
-                response = await self._client.swap(
-                    self._to_etcd_key(key).encode(),
-                    expected,
-                    encrypted,
-                    lease=lease,
-                    timeout=timeout,
-                    or_read=True,
-                )
-            except etcd.OutcomeUnknown as error:
-                cause = error
-                continue
-            except etcd.EtcdError as error:
-                cause = error  # this attempt has failed for certain, but that says nothing about the first
-                break
-            if response.succeeded:
-                return int(response.header.revision)
-            if encrypted is None:
-                return self._find_our_deletion(response, expected)
-            return await self._find_our_write(key, _current_pair(response), expected, encrypted)
-        raise WriteOutcomeUnknown(f"the write of {key}: {cause}") from None
-
-    def _find_our_deletion(self, response: rpc_pb2.TxnResponse, expected: int) -> int:
-        """A revision that is not older than the unanswered deletion. Raises RevisionMismatch."""
-        current = _current_pair(response)
-        if current is None:
-            return int(response.header.revision)
-        if current.create_revision > expected:
-            # This is a new object of the same name. After a mismatch, the registry would delete it too.
-            return int(current.create_revision - 1)
-        raise self._make_mismatch(current)
-
-    async def _find_our_write(
-        self, key: str, current: kv_pb2.KeyValue | None, expected: int, encrypted: bytes
-    ) -> int:
-        """The revision of the unanswered write. Raises RevisionMismatch only if it had no effect.
-
-        Others may have changed the key since. So the version that followed `expected` decides.
-        """
-        if current is None or (expected != ABSENT and current.create_revision > expected):
-            raise WriteOutcomeUnknown(f"the write of {key} had no response, and the key was deleted since")
-        try:
-            async with asyncio.timeout(ATTEMPT_SECONDS):
-                winner = await self._read_version_after(expected, current)
-        except (etcd.EtcdError, TimeoutError) as error:
-            raise WriteOutcomeUnknown(f"the write of {key}: its history is not readable: {error!r}") from None
-        if winner.value == encrypted and winner.mod_revision > expected:
-            return int(winner.mod_revision)
-        raise self._make_mismatch(current)
-
-    async def _read_version_after(self, revision: int, version: kv_pb2.KeyValue) -> kv_pb2.KeyValue:
-        """Go back from `version` to the key's first version after `revision`. Raises EtcdError."""
-        while version.mod_revision > max(revision + 1, version.create_revision):
-            earlier_revision = version.create_revision if revision == ABSENT else version.mod_revision - 1
-            earlier = (await self._client.range(version.key, revision=earlier_revision)).kvs
-            if not earlier or earlier[0].mod_revision <= revision:
-                break
-            version = earlier[0]
-        return version
-
-    def _make_mismatch(self, current: kv_pb2.KeyValue | None) -> RevisionMismatch:
-        return RevisionMismatch(self._decrypt(current) if current else None)
+        winner = _current_pair(response)
+        raise RevisionMismatch(self._decrypt(winner) if winner else None)
 
     async def _obtain_lease(self, ttl: int) -> int:
         """A lease for a key that etcd is to delete after `ttl` seconds, such as an Event.
@@ -300,7 +219,7 @@ class EtcdStore:
 
     async def lack_of_space(self) -> str:
         try:
-            status = await self._client.status(timeout=ATTEMPT_SECONDS)
+            status = await self._client.status(timeout=STATUS_SECONDS)
         except etcd.EtcdError:
             return ""  # another health check reports an etcd that does not respond
         problems = " ".join(status.errors)
@@ -312,7 +231,7 @@ class EtcdStore:
     async def database_size(self) -> int | None:
         """The bytes of one member's database, for the metrics; None if it does not respond."""
         try:
-            status = await self._client.status(timeout=ATTEMPT_SECONDS)
+            status = await self._client.status(timeout=STATUS_SECONDS)
         except etcd.EtcdError:
             return None
         return int(status.dbSize)

@@ -52,7 +52,7 @@ class Refused(StorageError):
 
 
 class WriteOutcomeUnknown(StorageError):
-    """The error for a write whose outcome could not be determined within the deadline."""
+    """The error for a write without a response. It may have taken effect, and it still can."""
 
 
 class Undecodable(StorageError):

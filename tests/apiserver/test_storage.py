@@ -100,91 +100,39 @@ def test_compare_and_swap(on: Runner) -> None:
 
 
 @pytest.mark.parametrize("kind", ["etcd", "etcdlite"])
-@pytest.mark.parametrize("taken", [False, True])
-def test_a_creation_whose_response_is_lost(request: pytest.FixtureRequest, kind: str, taken: bool) -> None:
-    """It succeeds if the key has our value then, and fails if another writer had the key before."""
-
-    class Losing(EtcdClient):
-        responses = 0
-
-        async def swap(self, *arguments: Any, **options: Any) -> Any:
-            response = await super().swap(*arguments, **options)
-            self.responses += 1
-            if self.responses == 1:
-                raise OutcomeUnknown("the connection broke")
-            return response
-
-    async def main(url: str) -> None:
-        async with Losing([url], timeout=15) as client:
-            await client.delete(KEY.encode())  # an earlier test has created it with our very bytes
-            if taken:
-                await client.put(KEY.encode(), b"theirs")
-            store = EtcdStore(client, lambda key: transform.PLAIN)
-            if taken:
-                with pytest.raises(KeyExists):
-                    await store.create(KEY, b"ours")
-            else:
-                assert await store.create(KEY, b"ours") == (await store.get(KEY))[0]
-            assert client.responses == 2
-
-    asyncio.run(main(request.getfixturevalue(kind)))
-
-
-@pytest.mark.parametrize("kind", ["etcd", "etcdlite"])
-@pytest.mark.parametrize(
-    ("verb", "before", "after", "error"),
-    [
-        ("create", "", "put put", None),
-        ("create", "put", "put", KeyExists),
-        ("update", "", "put", None),
-        ("update", "", "put put put", None),
-        ("update", "put", "put", RevisionMismatch),
-        ("update", "", "put compact", WriteOutcomeUnknown),
-        ("update", "", "delete", WriteOutcomeUnknown),
-        ("update", "", "delete put", WriteOutcomeUnknown),
-        ("delete", "", "put", None),
-        ("delete", "put", "put", RevisionMismatch),
-    ],
-)
-def test_others_write_around_a_swap_whose_response_is_lost(
-    request: pytest.FixtureRequest, kind: str, verb: str, before: str, after: str, error: Any
+@pytest.mark.parametrize("verb", ["create", "update", "delete"])
+@pytest.mark.parametrize("others", ["", "put", "delete", "delete put"])
+def test_a_write_whose_response_is_lost_is_not_repeated(
+    request: pytest.FixtureRequest, kind: str, verb: str, others: str
 ) -> None:
-    """A swap that took effect must never count as lost, or the registry would apply the request again."""
+    """Whatever others write meanwhile stays. Above all, an object that they delete does not return."""
     key = KEY.encode()
 
     class Losing(EtcdClient):
-        lost: Any = None
-
-        async def act_as_others(self, steps: str) -> None:
-            for step in steps.split():
-                if step == "compact":
-                    await self.compact((await self.range(key)).header.revision)
-                else:
-                    await (self.put(key, b"theirs") if step == "put" else self.delete(key))
+        revision_after_loss = 0
 
         async def swap(self, *arguments: Any, **options: Any) -> Any:
-            if self.lost is not None:
-                return await super().swap(*arguments, **options)
-            await self.act_as_others(before)
-            self.lost = await super().swap(*arguments, **options)
-            await self.act_as_others(after)
+            response = await super().swap(*arguments, **options)
+            if self.revision_after_loss:
+                return response
+            for step in others.split():
+                await (self.put(key, b"theirs") if step == "put" else self.delete(key))
+            self.revision_after_loss = (await self.range(key)).header.revision
             raise OutcomeUnknown("the connection broke")
 
-    async def write(client: Losing) -> int:
-        store = EtcdStore(client, lambda key: transform.PLAIN)
+    async def write(client: Losing, store: Store) -> object:
         await client.delete(key)
         if verb == "create":
-            return (await store.create(KEY, b"ours")).revision
+            return await store.create(KEY, b"ours")
         first = (await client.put(key, b"first")).header.revision
-        await client.put(b"/unrelated", b"")
-        if verb == "update":
-            return (await store.update(KEY, b"ours", first)).revision
-        return await store.delete(KEY, first)
+        return await (store.update(KEY, b"ours", first) if verb == "update" else store.delete(KEY, first))
 
     async def main(url: str) -> None:
         async with Losing([url], timeout=15) as client:
-            with pytest.raises(error) if error else contextlib.nullcontext():
-                assert await write(client) == client.lost.header.revision
+            store = EtcdStore(client, lambda key: transform.PLAIN)
+            with pytest.raises(WriteOutcomeUnknown):
+                await write(client, store)
+            assert await store.current_revision() == client.revision_after_loss
 
     asyncio.run(main(request.getfixturevalue(kind)))
 

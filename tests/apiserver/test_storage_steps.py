@@ -48,32 +48,21 @@ def store_on(client: Any, clock: Callable[[], float] = float) -> etcd.EtcdStore:
 
 
 @pytest.mark.parametrize(
-    ("value", "responses", "expected"),
+    ("value", "response", "expected"),
     [
-        (b"ours", [LOST, holds(kv(b"ours", 6))], 6),
-        (b"ours", [holds(kv(b"ours", 6))], storage.RevisionMismatch),
-        (b"ours", [LOST, holds(kv(b"ours", 5))], storage.RevisionMismatch),
-        (b"ours", [LOST, holds(kv(b"theirs", 6))], storage.RevisionMismatch),
-        (b"ours", [LOST, holds()], storage.WriteOutcomeUnknown),
-        (None, [LOST, holds()], 9),
-        (None, [LOST, holds(kv(b"theirs", 6))], storage.RevisionMismatch),
-        (None, [LOST, LOST], storage.WriteOutcomeUnknown),
-        (None, [LOST, DOWN], storage.WriteOutcomeUnknown),
-        (None, [DOWN], storage.Unavailable),
+        (b"ours", holds(kv(b"ours", 6)), storage.RevisionMismatch),
+        (b"ours", LOST, storage.WriteOutcomeUnknown),
+        (None, holds(), storage.RevisionMismatch),
+        (None, LOST, storage.WriteOutcomeUnknown),
+        (None, DOWN, storage.Unavailable),
     ],
 )
-def test_a_swap_from_revision_5(
-    value: bytes, responses: list[Any], expected: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(etcd, "RETRY_DELAY", 0)
-    swap = AsyncMock(side_effect=responses)
-    store = store_on(SimpleNamespace(swap=swap), lambda: swap.call_count * etcd.WRITE_SECONDS / 2)
-    with contextlib.nullcontext() if isinstance(expected, int) else pytest.raises(expected):
-        found = (
-            asyncio.run(store.update(KEY, value, 5)).revision if value else asyncio.run(store.delete(KEY, 5))
-        )
-        assert found == expected
-    assert swap.call_args.kwargs == {"lease": 0, "timeout": etcd.ATTEMPT_SECONDS, "or_read": True}
+def test_a_failed_swap_from_revision_5(value: bytes, response: Any, expected: Any) -> None:
+    swap = AsyncMock(side_effect=[response])
+    store = store_on(SimpleNamespace(swap=swap))
+    with pytest.raises(expected):
+        asyncio.run(store.update(KEY, value, 5) if value else store.delete(KEY, 5))
+    swap.assert_called_once_with(KEY.encode(), 5, value, lease=0, timeout=etcd.WRITE_SECONDS, or_read=True)
 
 
 @pytest.mark.parametrize(
