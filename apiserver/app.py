@@ -312,7 +312,10 @@ class Server:
 
     @contextlib.asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
-        """The background tasks: the cache, the post-start hooks, compaction and others."""
+        """The background tasks: the cache, the post-start hooks, compaction and others.
+
+        Each contains the failures of its objects and peers. One that raises is broken, and ends the server.
+        """
         async with asyncio.TaskGroup() as group:
             jobs = [group.create_task(job, name=name) for name, job in self._jobs()]
             try:

@@ -19,6 +19,7 @@ import uvloop
 from componentbase import stacks, timeouts, tracing
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock, until_beat
+from componentbase.failures import is_unforeseen
 from componentbase.orderedset import OrderedSet
 
 log = logging.getLogger(__name__)
@@ -212,10 +213,9 @@ async def forever(
             await step()
         except Exception as error:
             delay = backoff.next()
-            log.warning(
-                "%s failed: %s: %s", name, type(error).__name__, error, extra={"retry": f"{delay:.1f}s"}
-            )
-            log.debug("%s failed", name, exc_info=error)
+            fields = {"retry": f"{delay:.1f}s"}
+            bug = error if is_unforeseen(error) else None
+            log.warning("%s failed: %s: %s", name, type(error).__name__, error, extra=fields, exc_info=bug)
         else:
             backoff.reset()
             delay = waits.next() if interval > 0 else 0.0

@@ -15,13 +15,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum
 from typing import Any, ClassVar
 
-from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.api import ConfigMap, Pod, Secret, ServiceAccount
+from componentbase.failures import Contained
 from controllers.accounttokens import ACCOUNT, ACCOUNT_UID, is_token
 from controllers.runtime import Context, Periodic, ignore_not_found, in_namespace
 from kubeclient.resources import CONFIGMAPS, PODS, SECRETS, SERVICEACCOUNTS
-from kubeclient.rest import MERGE, ConnectionFailed
+from kubeclient.rest import MERGE
 
 LAST_USED = "kubernetes.io/legacy-token-last-used"
 INVALID_SINCE = "kubernetes.io/legacy-token-invalid-since"
@@ -130,16 +130,13 @@ class LegacyTokenCleaner(Periodic):
         Returns False if the write failed, so that it is repeated.
         """
         account = self.accounts.store.get(f"{o.namespace(secret)}/{o.annotations_of(secret).get(ACCOUNT)}")
-        action = decide(secret, account, self._in_use(secret), now, self.unused)
-        try:
+        with Contained(self.log, "token not cleaned up, trying again", secret=o.key(secret)) as attempt:
+            action = decide(secret, account, self._in_use(secret), now, self.unused)
             if action is Action.INVALIDATE:
                 await self._invalidate(secret, day_at(now))
             elif action is Action.DELETE:
                 await self._delete(secret)
-        except (errors.StatusError, ConnectionFailed, TimeoutError) as error:
-            self.log.warning("trying again: %s", error, extra={"secret": o.key(secret)})
-            return False
-        return True
+        return not attempt.failed
 
     def _in_use(self, secret: Secret) -> bool:
         return any(o.name(secret) in secrets_of(pod) for pod in in_namespace(self.pods, o.namespace(secret)))

@@ -7,14 +7,13 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import ClassVar
 
+from apimachinery import nodenetwork
 from apimachinery import objects as o
 from apimachinery.api import Node
 from controllers.runtime import Context, Controller, TryAgain, ignore_not_found
 from kubeclient.resources import NODES
 
 WORKERS = 16  # nodes written in parallel
-
-Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
 class CidrSetFull(Exception):
@@ -31,7 +30,7 @@ class CidrSet:
     """
 
     def __init__(self, cluster: str, node_mask: int) -> None:
-        self._cluster: Network = ipaddress.ip_network(cluster)
+        self._cluster = ipaddress.ip_network(cluster)
         self._mask = node_mask
         if not self._cluster.prefixlen <= node_mask <= self._cluster.max_prefixlen:
             raise ValueError(f"--node-cidr-mask-size={node_mask} does not fit into --cluster-cidr={cluster}")
@@ -143,6 +142,10 @@ class NodeIPAMController(Controller):
     def _occupy(self, nodes: Iterable[Node]) -> None:
         for node in nodes:
             for cidr in o.pod_cidrs(node):
-                if not self.cidrs.occupy(cidr, o.name(node)):
-                    where = {"node": o.name(node), "cidr": cidr}
+                where = {"node": o.name(node), "cidr": cidr}
+                if cidr in nodenetwork.unusable(node):
+                    self.log.error(
+                        "pod CIDR is invalid: delete the Node, and restart its kubelet", extra=where
+                    )
+                elif not self.cidrs.occupy(cidr, o.name(node)):
                     self.log.error("pod CIDR taken or outside the cluster's", extra=where)

@@ -7,15 +7,15 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
-from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.api import Node, Pod
 from apimachinery.objects import AnyObject, Object
+from componentbase.failures import Contained
 from componentbase.log import V2, kobj
 from controllers import pods, taints
 from controllers.runtime import Context, Periodic, gather_limited, ignore_not_found
 from kubeclient.resources import NODES, PODS
-from kubeclient.rest import ConnectionFailed, RestClient
+from kubeclient.rest import RestClient
 
 PERIOD = 20.0
 QUARANTINE = 40.0  # seconds that a node must be missing before its pods are deleted
@@ -120,8 +120,9 @@ class PodGarbageCollector(Periodic):
         self._missing_since = missing
         gone = set()
         for name, since in missing.items():
-            if now - since >= QUARANTINE and await ignore_not_found(self.client.get(NODES, name)) is None:
-                gone.add(name)
+            with Contained(self.log, "node not checked", node=name):
+                if now - since >= QUARANTINE and await ignore_not_found(self.client.get(NODES, name)) is None:
+                    gone.add(name)
         return gone
 
     async def _collect(self, pod: Pod, *, orphaned: bool) -> None:
@@ -131,11 +132,9 @@ class PodGarbageCollector(Periodic):
             fields = {"pod": kobj(pod), "node": pods.node_name(pod)}
             self.log.log(V2, "Found orphaned Pod assigned to the Node, deleting", extra=fields)
             status = failed_status(pod, "DeletionByPodGC", "PodGC: node no longer exists", self.clock.now())
-        try:
+        with Contained(self.log, "cannot remove pod", pod=o.key(pod)):
             if pods.is_finished(pod) or await patch_status(self.client, pod, status):
                 await self._remove(pod)
-        except (errors.StatusError, ConnectionFailed, TimeoutError) as error:
-            self.log.warning("cannot remove pod: %s", error, extra={"pod": o.key(pod)})
 
     async def _remove(self, pod: Pod) -> None:
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": o.uid(pod)}}

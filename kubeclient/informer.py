@@ -206,7 +206,8 @@ class Informer(Generic[ObjectT]):
                 handler.on_update(change.old, change.new)
         except Exception:
             # The bug of one controller must not end the watch that all of them share.
-            log.exception("handler failed", extra={"resource": self.gvr.qualified})
+            key = objects.key(change.new or change.old or {})
+            log.exception("handler failed", extra={"resource": self.gvr.qualified, "key": key})
 
     async def _check_mutation_forever(self) -> None:
         while True:

@@ -16,6 +16,7 @@ because it is used on one event loop and never waits.
 
 from __future__ import annotations
 
+import logging
 import os
 from collections.abc import Callable, Iterable, Iterator
 from typing import Generic, NamedTuple
@@ -27,6 +28,8 @@ from apimachinery.objects import ObjectT
 
 _List = list  # inside Store, the name `list` is the method
 IndexFunc = Callable[[ObjectT], Iterable[str]]
+
+log = logging.getLogger(__name__)
 
 DETECTOR_VARIABLE = "HARDWAY_CACHE_MUTATION_DETECTOR"
 
@@ -166,9 +169,17 @@ class _Index(Generic[ObjectT]):
     """The keys of the objects, filed under each value that the index function gives for them."""
 
     def __init__(self, values_of: IndexFunc[ObjectT]) -> None:
-        self._values_of = values_of
+        self._index_function = values_of
         # The inner dict is a set that keeps its order. A real set would give each run another one.
         self.keys_by_value: dict[str, dict[str, None]] = {}
+
+    def _values_of(self, obj: ObjectT) -> tuple[str, ...]:
+        try:
+            return tuple(self._index_function(obj))
+        except Exception:
+            # One object that the function cannot read must not end the watch of all others.
+            log.exception("object not indexed", extra={"key": objects.key(obj)})
+            return ()
 
     def add_object(self, key: str, obj: ObjectT) -> None:
         for value in self._values_of(obj):

@@ -11,6 +11,7 @@ from typing import Any, Protocol
 from apimachinery.api import EndpointSlice, Node, Service
 from apimachinery.objects import key
 from componentbase.clock import RealClock
+from componentbase.failures import Contained
 from componentbase.log import V2, V3
 from kubeclient.informer import Informer, InformerFactory
 from kubeclient.resources import ENDPOINTSLICES, NODES, SERVICES
@@ -241,16 +242,21 @@ class Proxy:
             signature = (here.zone, service, mine)
             known = self._cache.get(name)
             if known is None or known[0] != signature:
-                ports = service_ports(service, mine, here)
-                log.debug("Service updated ports", extra={"service": name, "portCount": len(ports)})
-                _log_endpoints(ports)
-                known = (
-                    signature,
-                    [(port, self._rules.compile_port(port, self._settings)) for port in ports],
-                )
+                known = (signature, self._compile_service(service, mine, here))
             cache[name] = known
         self._cache = cache
         return [each for _, compiled in cache.values() for each in compiled]
+
+    def _compile_service(
+        self, service: Service, slices: list[EndpointSlice], here: Location
+    ) -> list[tuple[ServicePort, Fragment]]:
+        """A Service that cannot be read has no rules until it changes. All others keep theirs."""
+        with Contained(log, "Service has no rules", service=key(service)):
+            ports = service_ports(service, slices, here)
+            log.debug("Service updated ports", extra={"service": key(service), "portCount": len(ports)})
+            _log_endpoints(ports)
+            return [(port, self._rules.compile_port(port, self._settings)) for port in ports]
+        return []
 
 
 def _log_endpoints(ports: Iterable[ServicePort]) -> None:

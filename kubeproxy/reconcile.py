@@ -12,12 +12,10 @@ from typing import Any
 
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
+from componentbase.failures import is_unforeseen
 from kubeclient.informer import InformerFactory
-from kubeproxy.nftables import NftError
 
 log = logging.getLogger(__name__)
-
-FAILURES = (NftError, OSError, TimeoutError)
 
 
 class Reconciler:
@@ -40,7 +38,7 @@ class Reconciler:
     ) -> None:
         """`what` names the rules in the log.
 
-        `sync` programs the present state, and raises one of FAILURES when the old one stays in force.
+        `sync` programs the present state, and raises when the old one stays in force.
         `present` returns True if the table still exists.
         """
         self._what, self._sync, self._present, self._clock = what, sync, present, clock
@@ -72,18 +70,20 @@ class Reconciler:
         self.touch()
         backoff = Backoff(1.0, 30.0)
         while True:
-            await self._wait()
-            self.taken_up()
             try:
+                await self._wait()
+                self.taken_up()
                 before, started = self.programmed, self._clock.monotonic()
                 await self._sync()
                 backoff.reset()
                 await self._clock.sleep(self._delay(before, self._clock.monotonic() - started))
-            except FAILURES as error:
+            except Exception as error:
                 self._on_failure()
                 self._anew()
                 delay = backoff.next()
-                log.error("%s sync failed", self._what, extra={"err": error, "retryingTime": f"{delay:.1f}s"})
+                fields = {"err": error, "retryingTime": f"{delay:.1f}s"}
+                bug = error if is_unforeseen(error) else None
+                log.error("%s sync failed", self._what, extra=fields, exc_info=bug)
                 await self._clock.sleep(delay)
 
     def _delay(self, before: object, seconds: float) -> float:

@@ -16,10 +16,10 @@ from apimachinery.objects import Object
 from apimachinery.scheme import Scheme
 from apiserver.admission.typechecks import expression_warnings, matched, param_kind
 from apiserver.registry.call import Call, Writer
+from apiserver.registry.following import follow
 from apiserver.registry.registry import Registry
 from apiserver.request.user import LOOPBACK
-from apiserver.storage.interface import StorageError
-from componentbase.backoff import Backoff
+from componentbase.failures import Contained
 
 logger = logging.getLogger("apiserver.admission")
 
@@ -38,29 +38,18 @@ class PolicyStatuses:
         self._registry = registry
         self._scheme = scheme
         self._settle = settle
-        self._wake = asyncio.Event()
 
     async def run(self) -> None:
         """Update statuses after every change. Runs until it is cancelled."""
-        cacher = self._registry.cacher
-        await cacher.ready.wait()
-        leave = cacher.of(self._kind).on_change(self._wake.set)
-        backoff = Backoff(0.1, 5.0)
-        try:
-            while True:
-                self._wake.clear()
-                try:
-                    for entry in list(cacher.of(self._kind).scan()):
-                        await self._observe(entry.decoded())
-                    backoff.reset()
-                except (StatusError, StorageError) as error:
-                    delay = backoff.next()
-                    logger.warning("status of admission policies: %s; again in %.1f s", error, delay)
-                    await asyncio.sleep(delay)
-                    continue
-                await self._wake.wait()
-        finally:
-            leave()
+        await follow(self._registry.cacher, (self._kind,), self._observe_all)
+
+    async def _observe_all(self) -> bool:
+        has_failed = False
+        for entry in list(self._registry.cacher.of(self._kind).scan()):
+            with Contained(logger, "status not written", policy=entry.name) as attempt:
+                await self._observe(entry.decoded())
+            has_failed |= attempt.failed
+        return not has_failed
 
     async def _observe(self, policy: Object) -> None:
         if _is_observed(policy):

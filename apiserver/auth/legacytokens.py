@@ -13,14 +13,13 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from apimachinery.errors import StatusError
 from apimachinery.objects import Object, is_terminating
 from apimachinery.scheme import Kind
 from apiserver.auth.tokens import Keyring, algorithm
 from apiserver.registry.call import Call
 from apiserver.registry.registry import Registry
 from apiserver.request.user import LOOPBACK, User, service_account
-from apiserver.storage.interface import StorageError
+from componentbase.failures import Contained
 
 logger = logging.getLogger("apiserver.auth")
 
@@ -144,11 +143,9 @@ class LastUses:
             stored["metadata"].setdefault("labels", {})[LAST_USED] = self._today()
             return stored
 
-        try:
+        # The next use tries again.
+        with Contained(logger, "last use of a token not recorded", secret=f"{namespace}/{name}"):
             await self._registry.update(Call("update", self._kind, namespace, name, LOOPBACK), change)
-        except (StatusError, StorageError) as error:
-            # The next use tries again.
-            logger.warning("last use of the token in secret %s/%s: %s", namespace, name, error)
 
     def _today(self) -> str:
         now = datetime.datetime.fromtimestamp(self._registry.settings.now(), datetime.UTC)

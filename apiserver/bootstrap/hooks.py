@@ -1,19 +1,25 @@
 """Post-start hooks: they create the objects that every cluster needs, and maintain some of them.
 
 Each hook is a named, idempotent step. Several servers may run them at once, because every
-write is a compare-and-swap or a creation that accepts an existing object. /readyz fails until
-every hook has succeeded once.
+write is a compare-and-swap or a creation that accepts an existing object. A step that fails is repeated
+in the background, and holds up no other.
+
+/readyz fails until every hook has succeeded once, so that the first clients of a new cluster find these
+objects. A cluster that is in use waits only briefly. Its webhooks see these writes too, and after a restart
+of the whole cluster their pods cannot start before the server is ready.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import copy
 import datetime
 import logging
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from apimachinery import errors
 from apimachinery import objects as o
@@ -24,31 +30,50 @@ from apiserver.admission.pods import SYSTEM_CLASSES
 from apiserver.allocation.services import ServiceAllocator
 from apiserver.auth import legacytokens, policy
 from apiserver.auth.policyhelpers import RBAC_GROUP
-from apiserver.bootstrap.kubernetes_service import KubernetesService
+from apiserver.bootstrap.kubernetes_service import RENEW_SECONDS, KubernetesService
 from apiserver.flowcontrol import defaults as flow_defaults
 from apiserver.kinds.serviceaddresses import cidr_object
 from apiserver.registry.call import Call
 from apiserver.registry.registry import Registry
 from apiserver.request.options import ListOptions
 from apiserver.request.user import LOOPBACK
-from apiserver.storage.interface import StorageError, Store
+from apiserver.storage.interface import Store
 from componentbase.backoff import Backoff
+from componentbase.failures import Contained
 from componentbase.flags import Values
 from componentbase.tasks import all_of
 
 logger = logging.getLogger("apiserver.bootstrap")
 
 Step = Callable[[], Awaitable[None]]
+Write = Callable[[str, Object], Awaitable[object]]  # takes a resource and an object
 
 NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
 REPAIR_SECONDS = 180.0
 SERVICE_CIDR_SECONDS = 10.0
+CHECK_SECONDS = 60.0
+SHORTEST_PAUSE = 2.0
+PATIENCE_SECONDS = 2.0  # for which a cluster in use waits for each stage of hooks
+ADMISSION_GROUP = "admissionregistration.k8s.io"
 AT_ONCE = 8  # creations of one step
 PRIORITY_TEXT = {
     "system-node-critical": "Used for system critical pods that must not be moved from their current node.",
     "system-cluster-critical": "Used for system critical pods that must run in the cluster, but can be "
     "moved to another node if necessary.",
 }
+
+
+NAMESPACE_HOOK = "start-system-namespaces-controller"
+SERVICE_HOOK = "bootstrap-controller"
+
+
+class NotWritten(Exception):
+    """A step could not write some of its objects."""
+
+
+class Hook(NamedTuple):
+    step: Step
+    period: float | None = None  # seconds from one start to the next; None ends it at its first success
 
 
 class Bootstrap:
@@ -62,89 +87,94 @@ class Bootstrap:
             store, values.service_cluster_ip_range, values.service_node_port_range
         )
         self._service = KubernetesService(registry, scheme, store, values)
-        self._steps: dict[str, Step] = {
-            "start-system-namespaces-controller": self._namespaces,
-            "rbac/bootstrap-roles": self._policy,
-            "scheduling/bootstrap-system-priority-classes": self._priority_classes,
-            "start-cluster-authentication-info-controller": self.publish_authentication_info,
-            "start-legacy-token-tracking-controller": self._token_tracking,
-            "start-service-ip-repair-controllers": self.repair,
-            "bootstrap-controller": self._service.reconcile,
-            "priority-and-fairness-config-producer": self._flow_control,
+        self._has_published_authentication = False
+        self._hooks = {
+            NAMESPACE_HOOK: Hook(self._namespaces, CHECK_SECONDS),
+            "rbac/bootstrap-roles": Hook(self._policy),
+            "scheduling/bootstrap-system-priority-classes": Hook(self._priority_classes),
+            "start-cluster-authentication-info-controller": Hook(self._authentication_info, CHECK_SECONDS),
+            "start-legacy-token-tracking-controller": Hook(self._token_tracking, CHECK_SECONDS),
+            "start-kubernetes-service-cidr-controller": Hook(self._service_cidr, SERVICE_CIDR_SECONDS),
+            "start-service-ip-repair-controllers": Hook(self.repair, REPAIR_SECONDS),
+            SERVICE_HOOK: Hook(self._service.reconcile, RENEW_SECONDS),
+            "priority-and-fairness-config-producer": Hook(self._flow_control, CHECK_SECONDS),
         }
-        self.done: set[str] = set()
+        self.names = tuple(self._hooks)
+        # Set when a hook has succeeded, or when nothing waits for it any longer.
+        self._passed = {name: asyncio.Event() for name in self.names}
         self.finished = asyncio.Event()
-        self.names = tuple(self._steps)
 
     def check(self, name: str) -> Callable[[], None]:
         def done() -> None:
-            if name not in self.done:
+            if not self._passed[name].is_set():
                 raise RuntimeError("not finished")
 
         return done
 
     async def run(self) -> None:
-        await self._registry.cacher.ready.wait()
-        await self._once()
-        self.finished.set()
-        async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._service.keep(), name="kubernetes-service")
-            tasks.create_task(
-                self._repeat("service repair", self.repair, REPAIR_SECONDS), name="service-repair"
-            )
-            tasks.create_task(
-                self._repeat("system namespaces", self._namespaces, 60.0), name="system-namespaces"
-            )
-            tasks.create_task(
-                self._repeat("service CIDR", self._service_cidr, SERVICE_CIDR_SECONDS), name="service-cidr"
-            )
-            tasks.create_task(self._repeat("flow control", self._flow_control, 60.0), name="flow-control")
-            tasks.create_task(
-                self._repeat("token tracking", self._token_tracking, 60.0), name="token-tracking"
-            )
+        """The others need the namespaces. They run side by side, because each mostly waits for etcd.
 
-    async def _once(self) -> None:
-        """Run all steps. Others need the namespaces, and the Service `kubernetes` needs the repair of
-        addresses. The rest runs side by side, because each step mostly waits for etcd.
+        The Service `kubernetes` comes last. It needs the repair of addresses, and shows later servers that
+        the cluster is set up.
         """
-        first, last = "start-system-namespaces-controller", "bootstrap-controller"
-        await self._until_done(first, self._steps[first])
-        async with asyncio.TaskGroup() as tasks:
-            for name, step in self._steps.items():
-                if name not in (first, last):
-                    tasks.create_task(self._until_done(name, step), name=name)
-        await self._until_done(last, self._steps[last])
+        await self._registry.cacher.ready.wait()
+        others = [name for name in self.names if name not in (NAMESPACE_HOOK, SERVICE_HOOK)]
+        async with asyncio.TaskGroup() as group:
+            for stage in ([NAMESPACE_HOOK], others, [SERVICE_HOOK]):
+                for name in stage:
+                    group.create_task(self._run_hook(name), name=name)
+                await self._wait_for_hooks(stage)
+            self.finished.set()
 
     async def leave(self) -> None:
         """Remove this server from the kubernetes Service."""
         await self._service.leave()
 
-    async def _until_done(self, name: str, step: Step) -> None:
+    async def _run_hook(self, name: str) -> None:
+        step, period = self._hooks[name]
+        now = asyncio.get_running_loop().time
         backoff = Backoff(0.1, 5.0)
-        while name not in self.done:
-            try:
-                await step()
-                self.done.add(name)
-            except (StatusError, StorageError) as error:
-                delay = backoff.next()
-                logger.warning("post-start hook %s failed: %s; again in %.1f s", name, error, delay)
-                await asyncio.sleep(delay)
-
-    @staticmethod
-    async def _repeat(name: str, step: Step, seconds: float) -> None:
         while True:
-            await asyncio.sleep(seconds)
-            try:
+            began = now()
+            with Contained(logger, "post-start hook failed, trying again", hook=name) as attempt:
                 await step()
-            except (StatusError, StorageError) as error:
-                logger.warning("%s failed: %s", name, error)
+            if attempt.failed:
+                await asyncio.sleep(backoff.next())
+                continue
+            self._passed[name].set()
+            if period is None:
+                return
+            backoff.reset()
+            await asyncio.sleep(max(began + period - now(), SHORTEST_PAUSE))
+
+    async def _wait_for_hooks(self, names: Sequence[str]) -> None:
+        while True:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(PATIENCE_SECONDS):
+                    for name in names:
+                        await self._passed[name].wait()
+                return
+            if self._is_cluster_in_use():
+                break
+        for name in names:
+            if not self._passed[name].is_set():
+                logger.warning("post-start hook goes on in the background", extra={"hook": name})
+                self._passed[name].set()
+
+    def _is_cluster_in_use(self) -> bool:
+        """True if a server has completed its hooks before, or if users have put rules into admission."""
+        cacher = self._registry.cacher
+        if cacher.of(self._kind("", "v1", "services")).get("default/kubernetes") is not None:
+            return True
+        return any(cacher.of(kind).entries for kind in self._scheme if kind.group == ADMISSION_GROUP)
 
     # -- steps -----------------------------------------------------------------------------------------------
 
     async def _namespaces(self) -> None:
-        for name in NAMESPACES:
-            namespace = {"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": name}}
-            await self._ensure("", "v1", "namespaces", namespace)
+        wanted = [
+            {"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": name}} for name in NAMESPACES
+        ]
+        await self._write_all(partial(self._ensure, "", "v1"), [("namespaces", wanted)])
 
     async def _policy(self) -> None:
         made = (
@@ -153,22 +183,30 @@ class Bootstrap:
             ("roles", policy.roles()),
             ("rolebindings", policy.role_bindings()),
         )
-        for resource, objects in made:
-            await self._shared(partial(self._reconcile_policy, resource), objects)
+        await self._write_all(self._reconcile_policy, made)
 
-    async def _shared(self, step: Callable[[Object], Awaitable[object]], objects: Iterable[Object]) -> None:
-        """Run a step for each object, several at once, so that etcd can commit them together.
+    async def _write_all(self, write: Write, by_resource: Iterable[tuple[str, Iterable[Object]]]) -> None:
+        """Write each object, several at once, so that etcd can commit them together.
 
-        The order is random. So servers that start together find most objects made by the others.
+        The order within a resource is random. So servers that start together find most objects made by the
+        others. An object that admission refuses does not keep the rest. Raises NotWritten.
         """
-        waiting = list(objects)
-        self._registry.settings.rng.shuffle(waiting)
+        refusals: list[str] = []
 
-        async def work() -> None:
+        async def work(resource: str, waiting: list[Object]) -> None:
             while waiting:
-                await step(waiting.pop())
+                obj = waiting.pop()
+                try:
+                    await write(resource, obj)
+                except StatusError as error:
+                    refusals.append(f"{resource} {o.key(obj)}: {error}")
 
-        await all_of(work() for _ in range(AT_ONCE))
+        for resource, objects in by_resource:
+            waiting = list(objects)
+            self._registry.settings.rng.shuffle(waiting)
+            await all_of(work(resource, waiting) for _ in range(AT_ONCE))
+        if refusals:
+            raise NotWritten(f"{min(refusals)} (failed writes: {len(refusals)})")
 
     async def _reconcile_policy(self, resource: str, wanted: Object) -> None:
         """Add missing parts to a role or binding, unless its annotation disables
@@ -210,20 +248,33 @@ class Bootstrap:
         """
         group = "flowcontrol.apiserver.k8s.io"
         made = (("prioritylevelconfigurations", flow_defaults.LEVELS), ("flowschemas", flow_defaults.SCHEMAS))
-        for resource, objects in made:
-            await self._shared(partial(self._ensure, group, "v1", resource), map(copy.deepcopy, objects))
+        await self._write_all(partial(self._ensure, group, "v1"), copy.deepcopy(made))
 
     async def publish_authentication_info(self) -> None:
+        """Publish CAs that have changed. If that fails, the hook tries again."""
+        self._has_published_authentication = False
+        await self._authentication_info()
+
+    async def _authentication_info(self) -> None:
+        # Only once for each change, or servers with different files would overwrite each other for ever.
+        if not self._has_published_authentication:
+            await self._write_authentication_info()
+            self._has_published_authentication = True
+
+    async def _write_authentication_info(self) -> None:
         data = await asyncio.to_thread(authentication_data, self._values)
         fields = {"name": "extension-apiserver-authentication", "namespace": "kube-system"}
         wanted = {"kind": "ConfigMap", "apiVersion": "v1", "metadata": fields, "data": data}
+        kind = self._kind("", "v1", "configmaps")
+        entry = self._registry.cacher.of(kind).get(o.key(wanted))
+        if entry is not None and data.items() <= (entry.decoded().get("data") or {}).items():
+            return
         if await self._ensure("", "v1", "configmaps", wanted):
             return
 
         async def put(stored: Object) -> Object:
             return {**stored, "data": {**(stored.get("data") or {}), **data}}
 
-        kind = self._kind("", "v1", "configmaps")
         await self._registry.update(self._call(kind, "update", "kube-system", fields["name"]), put)
 
     async def _token_tracking(self) -> None:
@@ -247,18 +298,17 @@ class Bootstrap:
         elif legacytokens.tracked_since(entry.decoded(), today) is not None:
             await self._registry.update(self._call(kind, "update", "kube-system", fields["name"]), begin)
 
-    async def repair(self) -> None:
-        """Compare the allocated values with the Services."""
-        await self._service_cidr()
-        services = await self._registry.reader.list(self._kind("", "v1", "services"), "", ListOptions())
-        await self._allocator.repair([entry.decoded() for entry in services.entries])
-
     async def _service_cidr(self) -> None:
         """Create the ServiceCIDR of this server's range. After a change of the flag, users delete the old."""
         created = o.format_time(self._registry.settings.now())
         cidr = cidr_object(self._values.service_cluster_ip_range, created)
         if await self._ensure("networking.k8s.io", "v1", "servicecidrs", cidr):
             await self._ready(cidr)
+
+    async def repair(self) -> None:
+        """Compare the allocated addresses and ports with the Services."""
+        services = await self._registry.reader.list(self._kind("", "v1", "services"), "", ListOptions())
+        await self._allocator.repair([entry.decoded() for entry in services.entries])
 
     async def _ready(self, cidr: Object) -> None:
         """Set the status of the new ServiceCIDR to ready. A creation cannot set the status."""

@@ -9,7 +9,6 @@ etcd may have cost the others theirs.
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import ipaddress
 import logging
@@ -32,7 +31,6 @@ logger = logging.getLogger("apiserver.bootstrap")
 LEASES = f"{PREFIX}masterleases/"
 LEASE_TTL = 15
 RENEW_SECONDS = 10.0  # from start to start, or a slow round would let the key expire
-SHORTEST_PAUSE = 2.0
 MANAGED = "endpointslice.kubernetes.io/skip-mirror"
 
 
@@ -71,17 +69,6 @@ class KubernetesService:
     def _published(self) -> set[str]:
         subsets = self._cached("", "v1", "endpoints").get("subsets")
         return {address["ip"] for subset in subsets or () for address in subset.get("addresses") or ()}
-
-    async def keep(self) -> None:
-        now = asyncio.get_running_loop().time
-        began = now()
-        while True:
-            await asyncio.sleep(max(began + RENEW_SECONDS - now(), SHORTEST_PAUSE))
-            began = now()
-            try:
-                await self.reconcile()
-            except (StatusError, StorageError) as error:
-                logger.warning("cannot reconcile the kubernetes Service: %s", error)
 
     async def leave(self) -> None:
         """Remove this server's address at a graceful shutdown."""

@@ -76,7 +76,7 @@ def _claim(entry: Entry) -> Claim:
     crd = entry.decoded()
     waits = (o.condition(crd, conditions.NAMES_ACCEPTED) or {}).get("status") == "False"
     names = o.status(crd).get("acceptedNames") or {}
-    return Claim(o.meta(crd).get("uid", ""), crd["spec"]["group"], names, waits)
+    return Claim(o.meta(crd).get("uid", ""), o.spec(crd).get("group", ""), names, waits)
 
 
 class CustomResources:

@@ -5,7 +5,6 @@ It also sets a condition in each schema that shows whether its level exists.
 
 from __future__ import annotations
 
-import asyncio
 import logging
 
 from apimachinery import errors
@@ -16,10 +15,10 @@ from apiserver.extensions.conditions import with_condition
 from apiserver.flowcontrol.defaults import DANGLING, GROUP
 from apiserver.flowcontrol.flow import FlowControl
 from apiserver.registry.call import Call
+from apiserver.registry.following import follow
 from apiserver.registry.registry import Registry
 from apiserver.request.user import LOOPBACK
-from apiserver.storage.interface import StorageError
-from componentbase.backoff import Backoff
+from componentbase.failures import Contained
 
 logger = logging.getLogger("apiserver.flowcontrol")
 
@@ -30,35 +29,21 @@ class FlowConfiguration:
         self._flow = flow
         self._schemas = _kind(scheme, "flowschemas")
         self._levels = _kind(scheme, "prioritylevelconfigurations")
-        self._wake = asyncio.Event()
 
     async def run(self) -> None:
         """Apply the configuration after every change. Runs until it is cancelled."""
-        cacher = self._registry.cacher
-        await cacher.ready.wait()
-        leave = [cacher.of(kind).on_change(self._wake.set) for kind in (self._schemas, self._levels)]
-        backoff = Backoff(0.1, 5.0)
-        try:
-            while True:
-                self._wake.clear()
-                try:
-                    await self._pass()
-                    backoff.reset()
-                except (StatusError, StorageError) as error:
-                    delay = backoff.next()
-                    logger.warning("flow control: %s; again in %.1f s", error, delay)
-                    await asyncio.sleep(delay)
-                    continue
-                await self._wake.wait()
-        finally:
-            for stop in leave:
-                stop()
+        await follow(self._registry.cacher, (self._schemas, self._levels), self._pass)
 
-    async def _pass(self) -> None:
+    async def _pass(self) -> bool:
         schemas, levels = (self._objects(kind) for kind in (self._schemas, self._levels))
-        self._flow.configure(schemas, levels)
+        with Contained(logger, "flow control is not up to date") as attempt:
+            self._flow.configure(schemas, levels)
+        has_failed = attempt.failed
         for schema in schemas:
-            await self._write_status(schema)
+            with Contained(logger, "status not written", flowSchema=schema["metadata"]["name"]) as attempt:
+                await self._write_status(schema)
+            has_failed |= attempt.failed
+        return not has_failed
 
     def _objects(self, kind: Kind) -> list[Object]:
         return [entry.decoded() for entry in self._registry.cacher.of(kind).scan()]

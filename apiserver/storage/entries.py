@@ -21,7 +21,7 @@ from apiserver.storage.watchcache import NO_LABELS, Entry
 
 logger = logging.getLogger("apiserver.cacher")
 
-MALFORMED = (ValueError, KeyError, TypeError, AttributeError)
+MALFORMED = (ValueError, LookupError, TypeError, AttributeError, ArithmeticError)
 """What the functions here raise for a value that is no object of its kind. Others can write to etcd too."""
 
 

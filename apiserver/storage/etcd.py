@@ -264,7 +264,7 @@ class EtcdStore:
 
     def _decrypt(self, pair: kv_pb2.KeyValue) -> Stored:
         """Raises Undecodable if no configured key fits."""
-        etcd_key = pair.key.decode()
+        etcd_key = pair.key.decode(errors="replace")
         key = self._from_etcd_key(etcd_key)
         value = self._transformer_of(key).from_storage(etcd_key, pair.value)
         return Stored(key, value, int(pair.mod_revision))
@@ -274,7 +274,8 @@ class EtcdStore:
         try:
             return self._decrypt(pair)
         except Undecodable as error:
-            return Stored(self._from_etcd_key(pair.key.decode()), b"", int(pair.mod_revision), str(error))
+            key = self._from_etcd_key(pair.key.decode(errors="replace"))
+            return Stored(key, b"", int(pair.mod_revision), str(error))
 
     def _event_to_change(self, event: kv_pb2.Event) -> Change:
         pair = event.kv

@@ -26,11 +26,15 @@ Probe = Callable[[Check], Awaitable[bool]]
 
 async def probe(check: Check) -> bool:
     """True if the node returns 200. Each check opens a new connection, so that a lost node is noticed."""
+    url = f"http://{check.node}:{check.port}{check.path}"
     try:
-        async with httpx.AsyncClient(timeout=TIMEOUT, trust_env=False) as client:
-            response = await client.get(f"http://{check.node}:{check.port}{check.path}")
+        # The body is not read. One without an end would hold up the checks of all nodes.
+        async with (
+            httpx.AsyncClient(timeout=TIMEOUT, trust_env=False) as client,
+            client.stream("GET", url) as response,
+        ):
             return response.status_code == 200
-    except (httpx.HTTPError, OSError):
+    except (httpx.HTTPError, httpx.InvalidURL, OSError):
         return False
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.api import Node
 from apimachinery.objects import Object
@@ -12,9 +11,9 @@ from cloudcontroller.cloud import CloudError
 from cloudcontroller.nodes import conditions, plan
 from cloudcontroller.nodes.conditions import SHUT_DOWN, UNINITIALIZED
 from cloudcontroller.runtime import Context, Periodic
+from componentbase.failures import Contained
 from kubeclient.manager.loops import ignore_not_found
 from kubeclient.resources import NODES
-from kubeclient.rest import ConnectionFailed
 
 
 class NodeController(Periodic):
@@ -37,11 +36,9 @@ class NodeController(Periodic):
 
     async def step(self) -> None:
         for node in self.nodes.store.list():
-            try:
+            with Contained(self.log, "node not updated", node=o.name(node)) as attempt:
                 await ignore_not_found(self._look_at(node))
-            except (errors.StatusError, ConnectionFailed, CloudError, plan.WrongAddress) as error:
-                # A node that cannot be updated must not stop the others.
-                self.log.warning("node not updated: %s", error, extra={"node": o.name(node)})
+            if attempt.failed:
                 self.clock.call_later(self.ctx.options.node_monitor_period, self.wake)
 
     async def _look_at(self, node: Node) -> None:
@@ -80,10 +77,8 @@ class NodeLifecycleController(Periodic):
 
     async def step(self) -> None:
         for node in self.nodes.store.list():
-            try:
+            with Contained(self.log, "node not checked", node=o.name(node)):
                 await ignore_not_found(self._look_at(node))
-            except (errors.StatusError, ConnectionFailed, CloudError) as error:
-                self.log.warning("node not checked: %s", error, extra={"node": o.name(node)})
 
     async def _look_at(self, node: Node) -> None:
         if not plan.is_silent(node):

@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from apimachinery import errors
+from apimachinery import errors, nodenetwork
 from apimachinery import objects as o
 from apimachinery.api import Node
 from cloudcontroller.cloud import CloudError, Route
 from cloudcontroller.routes.plan import compute_plan, network_condition
 from cloudcontroller.runtime import Context, Periodic
+from componentbase.failures import Contained
 from kubeclient.manager.loops import ignore_not_found
 from kubeclient.resources import NODES
 
@@ -33,12 +34,16 @@ class RouteController(Periodic):
         plan = compute_plan(nodes, await self.cloud.list_routes(), self.ctx.options.cluster_cidr)
         for route in plan.delete:
             self.log.info("deleting route", extra={"cidr": route.cidr, "via": route.target})
-            await self.cloud.delete_route(route)
+            with Contained(self.log, "route not deleted", cidr=route.cidr):
+                await self.cloud.delete_route(route)
         failed = {route for route in plan.create if not await self._created(route, nodes)}
         for node in nodes:
+            for text in nodenetwork.unusable(node):
+                self.log.warning("no route for an invalid value", extra={"node": o.name(node), "value": text})
             mine = plan.wanted[o.name(node)]
             if mine:
-                await self._set_condition(node, routed=not failed.intersection(mine))
+                with Contained(self.log, "node not updated", node=o.name(node)):
+                    await self._set_condition(node, routed=not failed.intersection(mine))
 
     async def _created(self, route: Route, nodes: list[Node]) -> bool:
         try:

@@ -6,6 +6,7 @@ import ipaddress
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from apimachinery import nodenetwork
 from apimachinery import objects as o
 from apimachinery.api import Node
 from apimachinery.objects import Object
@@ -24,29 +25,19 @@ class Plan:
     wanted: dict[str, tuple[Route, ...]]
 
 
-def internal_ip(node: Node, version: int) -> str | None:
-    for address in (node.get("status") or {}).get("addresses") or ():
-        if (
-            address.get("type") == "InternalIP"
-            and ipaddress.ip_address(address["address"]).version == version
-        ):
-            return str(address["address"])
-    return None
-
-
 def compute_plan(nodes: Sequence[Node], routes: Sequence[Route], cluster_cidr: str) -> Plan:
     """One route per pod CIDR. Only routes inside the cluster CIDR are ever deleted."""
     cluster = ipaddress.ip_network(cluster_cidr)
     wanted: dict[str, tuple[Route, ...]] = {}
     for node in nodes:
         mine = []
-        for cidr in o.pod_cidrs(node):
-            target = internal_ip(node, ipaddress.ip_network(cidr).version)
+        for network in nodenetwork.pod_networks(node):
+            target = nodenetwork.internal_ip(node, network.version)
             if target:
-                mine.append(Route(cidr, target))
+                mine.append(Route(str(network), target))
         wanted[o.name(node)] = tuple(mine)
     needed = {route for mine in wanted.values() for route in mine}
-    claimed = {cidr for node in nodes for cidr in o.pod_cidrs(node)}
+    claimed = {str(network) for node in nodes for network in nodenetwork.pod_networks(node)}
     existing = set(routes)
     stale = {
         route

@@ -9,9 +9,9 @@ from typing import Any
 
 from apimachinery import objects as o
 from apimachinery.api import Node, Service
+from apimachinery.nodenetwork import internal_ip
 from apimachinery.objects import Object
 from cloudcontroller.cloud import Balancer, Listener
-from cloudcontroller.routes.plan import internal_ip
 from componentbase import wellknown
 
 FINALIZER = "service.kubernetes.io/load-balancer-cleanup"

@@ -12,6 +12,7 @@ from apimachinery import objects as o
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from componentbase.clock import Clock
+from componentbase.failures import Contained
 from controllers.addons import folder as files
 from controllers.addons.plan import (
     ENSURE_EXISTS,
@@ -69,7 +70,8 @@ class AddonController:
             await self._give_way()
         self.begin()
         while True:
-            await self.tick()
+            with Contained(log, "add-ons not compared"):
+                await self.tick()
             await self._clock.sleep(TICK)
 
     async def _give_way(self) -> None:

@@ -6,9 +6,9 @@ import base64
 from pathlib import Path
 from typing import ClassVar
 
-from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.api import CertificateSigningRequest
+from componentbase.failures import Contained
 from controllers.certificates import signing
 from controllers.runtime import Context, Controller, Periodic, TryAgain, ignore_not_found
 from kubeclient.resources import CERTIFICATESIGNINGREQUESTS, SUBJECTACCESSREVIEWS
@@ -161,15 +161,10 @@ class CSRCleaner(Periodic):
     async def step(self) -> None:
         now = self.clock.now()
         for csr in self.requests.store.list():
-            if is_due(csr, now):
-                await self._delete(csr)
+            with Contained(self.log, "request not deleted", key=o.name(csr)):
+                if is_due(csr, now):
+                    await self._delete(csr)
 
     async def _delete(self, csr: CertificateSigningRequest) -> None:
-        """A request that cannot be deleted does not keep the others. The next pass tries again."""
         options = {"preconditions": {"uid": o.uid(csr)}}
-        try:
-            await ignore_not_found(
-                self.client.delete(CERTIFICATESIGNINGREQUESTS, o.name(csr), options=options)
-            )
-        except errors.StatusError as error:
-            self.log.warning("request not deleted: %s", error, extra={"key": o.name(csr)})
+        await ignore_not_found(self.client.delete(CERTIFICATESIGNINGREQUESTS, o.name(csr), options=options))

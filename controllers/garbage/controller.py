@@ -30,6 +30,7 @@ from functools import partial
 from typing import ClassVar
 
 from apimachinery import errors, objects
+from componentbase.failures import Contained
 from componentbase.log import V2, kobj
 from controllers import discovery
 from controllers.garbage import operations
@@ -213,9 +214,7 @@ class GarbageCollector:
     async def _resync_monitors(self) -> None:
         """Try until it succeeds."""
         while True:
-            try:
+            with Contained(self.log, "discovery failed, trying again"):
                 await self.monitors.resync()
                 return
-            except (errors.StatusError, ConnectionFailed, TimeoutError) as error:
-                self.log.warning("discovery failed, trying again: %s", error)
-                await self.ctx.clock.sleep(_DISCOVERY_RETRY)
+            await self.ctx.clock.sleep(_DISCOVERY_RETRY)

@@ -29,6 +29,7 @@ from typing import ClassVar
 
 from apimachinery import errors, objects
 from apimachinery.api import Node, NodeCondition
+from componentbase.failures import Contained
 from componentbase.log import V1, V2
 from controllers.nodelifecycle import health, metrics, nodetaints, zones
 from controllers.nodelifecycle.readiness import PodReadinessController
@@ -36,7 +37,6 @@ from controllers.nodelifecycle.tainting import NodeTaintController
 from controllers.runtime import Context, Periodic, gather_limited
 from kubeclient.ratelimit import TokenBucket
 from kubeclient.resources import LEASES, NODES
-from kubeclient.rest import ConnectionFailed
 
 LEASE_NAMESPACE = "kube-node-lease"
 WORKERS = 8  # nodes written in parallel
@@ -96,7 +96,7 @@ class NodeLifecycleController(Periodic):
 
     async def _try_write(self, node: Node, write: Callable[[Node], Awaitable[Node]]) -> Node:
         """The node after `write`, or as it was if that fails. The next pass tries again."""
-        try:
+        with Contained(self.log, "node not written, trying again", node=objects.name(node)):
             try:
                 return await write(node)
             except errors.StatusError as error:
@@ -105,9 +105,7 @@ class NodeLifecycleController(Periodic):
                 # Our copy is outdated, and the kubelet may be back. So `write` decides again.
                 current = await self.client.get(NODES, objects.name(node))
                 return await write(current)
-        except (errors.StatusError, ConnectionFailed) as error:
-            self.log.warning("node not written, trying again: %s", error, extra={"node": objects.name(node)})
-            return node
+        return node
 
     # -- from silence to conditions --------------------------------------------------------------------------
 
@@ -228,18 +226,19 @@ class NodeLifecycleController(Periodic):
                 self.log.info("Controller detected that zone is now in new state", extra=fields)
 
     def _note_added_and_deleted(self, nodes: Sequence[Node]) -> None:
-        """A node with a known name and another UID has left and arrived, so it starts without records."""
+        """Events go by name (`classifyNodes`). But a node with a new UID starts without records."""
         before = self._uids
         self._uids = {objects.name(node): objects.uid(node) for node in nodes}
-        for name, _ in sorted(before.items() - self._uids.items()):
+        for name, _ in before.items() - self._uids.items():
+            self._health.pop(name, None)
+            self._was_ready.pop(name, None)
+        for name in sorted(before.keys() - self._uids.keys()):
             self.log.log(V1, "Controller observed a Node deletion", extra={"node": name})
             text = f"Node {name} event: Removing Node {name} from Controller"
             self.event({"metadata": {"name": name}}, NODES, "RemovingNode", text)
-            self._health.pop(name, None)
-            self._was_ready.pop(name, None)
         for node in nodes:
             name = objects.name(node)
-            if before.get(name) != objects.uid(node):
+            if name not in before:
                 self.log.log(V1, "Controller observed a new Node", extra={"node": name})
                 text = f"Node {name} event: Registered Node {name} in Controller"
                 self.event(node, NODES, "RegisteredNode", text)

@@ -10,13 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, ClassVar, NamedTuple
 
-from apimachinery import errors, quantity
 from apimachinery import objects as o
+from apimachinery import quantity
 from apimachinery import quota as qu
 from apimachinery.api import ResourceQuota
 from apimachinery.objects import AnyObject, Object
 from apimachinery.quantity import ZERO
 from componentbase import tasks
+from componentbase.failures import Contained
 from controllers import discovery
 from controllers.runtime import (
     SETTLE_RETRY,
@@ -38,7 +39,6 @@ from kubeclient.resources import (
     SECRETS,
     SERVICES,
 )
-from kubeclient.rest import ConnectionFailed
 
 COUNT = "count/"
 _OBJECTS = {gvr.resource: gvr for gvr in (CONFIGMAPS, REPLICATIONCONTROLLERS, RESOURCEQUOTAS, SECRETS)}
@@ -174,10 +174,8 @@ class ResourceQuotaController(Controller):
     async def _follow_discovery(self) -> None:
         while True:
             await self.clock.sleep(discovery.PERIOD)
-            try:
+            with Contained(self.log, "discovery failed"):
                 await self._resync_monitors()
-            except (errors.StatusError, ConnectionFailed, TimeoutError) as error:
-                self.log.warning("discovery failed: %s", error)
 
     async def _resync_monitors(self) -> None:
         """Stop the informers that no quota needs, or whose version is gone. Syncs start the missing ones."""

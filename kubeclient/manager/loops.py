@@ -281,7 +281,10 @@ async def run_controllers(
     accounts: Mapping[str, RestClient] | None = None,
     fence: Fence | None = None,
 ) -> None:
-    """Run controllers on shared informers. The first that fails stops all of them, and the process."""
+    """Run controllers on shared informers.
+
+    A failed sync is only repeated. But if a controller's `run` itself raises, the process exits.
+    """
     informers = InformerFactory(client)
     recorders: dict[str, EventRecorder] = {}
 

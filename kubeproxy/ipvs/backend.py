@@ -14,7 +14,6 @@ from kubeproxy.config import IpvsOptions
 from kubeproxy.ipvs import compiler, servers
 from kubeproxy.ipvs.compiler import TABLE, Plan
 from kubeproxy.nftables import Nft, NftError, capture
-from kubeproxy.reconcile import FAILURES
 from kubeproxy.rules import RuleSet, ServiceKey
 
 log = logging.getLogger(__name__)
@@ -64,7 +63,7 @@ class Ipvs:
             if not (_has_device() and await self._nft.present()):
                 return False
             await self._converge()
-        except FAILURES as error:
+        except (NftError, OSError) as error:
             log.warning("virtual servers not checked: %s", error)
             return False
         return True

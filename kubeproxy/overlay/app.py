@@ -17,7 +17,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from apimachinery import atomicfile
+from apimachinery import atomicfile, nodenetwork
 from apimachinery.api import Node
 from componentbase import flags, tasks, version
 from componentbase import log as logs
@@ -139,6 +139,10 @@ class Controller:
         if await self._device.ensure():
             log.info("created the device", extra={"address": self._device.own})
         await self._close_to_pods()
+        for node in self._nodes.store.list():
+            for text in nodenetwork.unusable(node):
+                fields = {"node": node["metadata"]["name"], "value": text}
+                log.warning("no tunnel for an invalid value", extra=fields)
         present = await self._device.tables()
         wanted = compute_tables(self._nodes.store.list(), self._device.own, present)
         if wanted != present:

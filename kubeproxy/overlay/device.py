@@ -72,10 +72,16 @@ class Device:
         )
 
     async def change(self, present: Tables, wanted: Tables) -> None:
-        """Turn the tables `present` into `wanted`."""
-        for program, lines in zip(("bridge", "ip"), changes(present, wanted, self.own), strict=True):
-            if lines:
-                await self._run(program, "-batch", "-", stdin="\n".join(lines) + "\n")
+        """Turn the tables `present` into `wanted`. An entry that the kernel refuses keeps no other."""
+        forwarding, routing = changes(present, wanted, self.own)
+        try:
+            await self._run_batch("bridge", forwarding)
+        finally:
+            await self._run_batch("ip", routing)
+
+    async def _run_batch(self, program: str, lines: list[str]) -> None:
+        if lines:
+            await self._run(program, "-force", "-batch", "-", stdin="\n".join(lines) + "\n")
 
     async def close_to_pods(self, ends: Iterable[str] = ()) -> None:
         """Let no pod of this host send into tunnels. They end in the host's network and at `ends`.

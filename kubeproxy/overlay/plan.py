@@ -16,6 +16,7 @@ import ipaddress
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from apimachinery import nodenetwork
 from apimachinery.api import Node
 
 DEVICE = "vxlan0"
@@ -45,11 +46,8 @@ def hardware_address(address: str) -> str:
 
 def place(node: Node) -> tuple[str, tuple[str, ...]]:
     """The IPv4 address of a node ("" if it has none yet), and the ranges of its pods."""
-    addresses = (node.get("status") or {}).get("addresses") or ()
-    internal = (each["address"] for each in addresses if each["type"] == "InternalIP")
-    spec = node.get("spec") or {}
-    ranges = spec.get("podCIDRs") or ([spec["podCIDR"]] if spec.get("podCIDR") else [])
-    return next((ip for ip in internal if ":" not in ip), ""), tuple(r for r in ranges if ":" not in r)
+    ranges = tuple(str(network) for network in nodenetwork.pod_networks(node) if network.version == 4)
+    return nodenetwork.internal_ip(node, 4) or "", ranges
 
 
 def compute_tables(nodes: Iterable[Node], own: str, present: Tables) -> Tables:

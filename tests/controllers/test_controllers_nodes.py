@@ -319,7 +319,10 @@ def test_each_change_of_a_node_is_one_event() -> None:
         monitor.tainted_after()
     monitor.nodes.put(make.node("n0"))  # with another UID
     monitor.tainted_after()
-    assert monitor.events.reasons == ["RegisteredNode", "NodeNotReady", "RemovingNode", "RegisteredNode"]
+    assert monitor.events.reasons == ["RegisteredNode", "NodeNotReady"]
+    monitor.nodes.remove("n0")
+    monitor.tainted_after()
+    assert monitor.events.reasons[2:] == ["RemovingNode"]
 
 
 @pytest.mark.parametrize(
