@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
-from apimachinery import meta
+from apimachinery import meta, nodelabels
 from componentbase import commonflags, features, logconfig, sdnotify, tracing, wellknown
 from componentbase import log as logs
 from componentbase.clock import RealClock
@@ -114,6 +114,7 @@ def settings_from(values: Values) -> Settings:
             if flag not in flags.FIELDS or values.changed(flag)  # else the file decides
         },
         labels=_node_labels(values.node_labels),
+        verifies_node_ips=True,
         log_links=str(Path(values.pod_log_dir or defaults.LOG_ROOT).with_name("containers")),
     )
 
@@ -123,6 +124,12 @@ def _node_labels(pairs: Sequence[str]) -> dict[str, str]:
     labels = dict(pair.strip().partition("=")[::2] for pair in pairs)
     for cause in meta.validate_labels(labels, "--node-labels"):
         raise ConfigurationError(f"--node-labels: {cause.message}")
+    if reserved := sorted(key for key in labels if not nodelabels.kubelet_may_set(key)):
+        raise ConfigurationError(
+            f"unknown 'kubernetes.io' or 'k8s.io' labels specified with --node-labels: "
+            f"[{' '.join(reserved)}]. "
+            f"Set them with `kubectl label node`, or use the prefix {' or '.join(nodelabels.KUBELET_DOMAINS)}"
+        )
     return labels
 
 

@@ -213,6 +213,7 @@ class Parts(ABC):
             report_every=config.node_status_report,
             lease_seconds=config.node_lease_seconds,
             registers=config.register_node,
+            verifies_ips=self.settings.verifies_node_ips,
         )
 
     def _count_further_resources(self, reported: dict[str, str]) -> tuple[dict[str, str], dict[str, str]]:

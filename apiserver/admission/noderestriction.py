@@ -15,6 +15,7 @@ from cryptography.x509.oid import NameOID
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.kinds.pod.annotations import MIRROR
+from apimachinery.nodelabels import kubelet_may_set
 from apimachinery.objects import Object
 from apiserver.admission.base import Plugin, forbid, is_create
 from apiserver.admission.nodeaudiences import pod_names_audience
@@ -27,22 +28,6 @@ from apiserver.registry.patching import clone
 from apiserver.request.user import NODE_PREFIX
 from componentbase import features
 
-KUBELET_LABELS = frozenset(
-    {
-        "kubernetes.io/hostname",
-        "kubernetes.io/os",
-        "kubernetes.io/arch",
-        "beta.kubernetes.io/os",
-        "beta.kubernetes.io/arch",
-        "beta.kubernetes.io/instance-type",
-        "node.kubernetes.io/instance-type",
-        "failure-domain.beta.kubernetes.io/region",
-        "failure-domain.beta.kubernetes.io/zone",
-        "topology.kubernetes.io/region",
-        "topology.kubernetes.io/zone",
-    }
-)
-KUBELET_DOMAINS = ("kubelet.kubernetes.io", "node.kubernetes.io")
 KUBELET_SIGNERS = ("kubernetes.io/kubelet-serving", "kubernetes.io/kube-apiserver-client-kubelet")
 CLAIM_FIELDS = "update fields other than status.quantity and status.conditions"
 GROWTH = ("capacity", "conditions", "allocatedResourceStatuses", "allocatedResources")
@@ -300,11 +285,4 @@ def _without_growth(claim: Object) -> Object:
 def _forbidden_labels(new: Mapping[str, str], old: Mapping[str, str]) -> str:
     """The keys of the changed labels that a kubelet may not set, for a message."""
     changed = {key for key, _ in new.items() ^ old.items()}
-    return ", ".join(sorted(key for key in changed if not _kubelet_may_set(key)))
-
-
-def _kubelet_may_set(key: str) -> bool:
-    def is_within(*domains: str) -> bool:
-        return any(f".{key.rpartition('/')[0]}".endswith(f".{domain}") for domain in domains)
-
-    return key in KUBELET_LABELS or is_within(*KUBELET_DOMAINS) or not is_within("kubernetes.io", "k8s.io")
+    return ", ".join(sorted(key for key in changed if not kubelet_may_set(key)))

@@ -38,6 +38,8 @@ def node_lacking(api: Api, name: str, since: str, *, network: bool = True) -> st
         node = api.get(f"/api/v1/nodes/{name}")
         lease = api.get(f"/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{name}")
     except (Unreachable, APIError) as error:
+        if isinstance(error, APIError) and error.code == 404:
+            return f"{error} (a deleted Node returns only when its kubelet restarts)"
         return str(error)
     if lease.get("spec", {}).get("renewTime", "") < since:
         return "its kubelet has not renewed its lease yet"

@@ -241,7 +241,7 @@ def worker_on_machines(context: Context) -> int:
     if host.role != "worker":
         raise ValueError(f"{host.name} is no worker")
     with context.lock():
-        Remote(host).run("true")  # a kubelet that goes on would register the node again
+        Remote(host).run("true")  # a kubelet that stays would register again at its next start
         drain.Drain(api, host.name, context.arguments.timeout, report.step).run()
         ask(host, "remove")
         drain.forget(api, host.name)

@@ -27,3 +27,4 @@ class Settings:
     flags: Mapping[str, str] = field(default_factory=dict)  # as text
     labels: Mapping[str, str] = field(default_factory=dict)  # --node-labels
     log_links: str = ""  # the directory with a link to each container's log
+    verifies_node_ips: bool = False  # the address of a simulated node is on no interface

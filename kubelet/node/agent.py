@@ -1,4 +1,8 @@
-"""Registers the node, reports its status and renews its Lease."""
+"""Registers the node, reports its status and renews its Lease.
+
+The node is registered once. If somebody deletes the Node, it stays away until the kubelet restarts, or it
+would return without its cordon and taints. Upstream: `kubelet_node_status.go`.
+"""
 
 from __future__ import annotations
 
@@ -19,10 +23,11 @@ from kubeclient.resources import LEASES, NODES
 from kubeclient.rest import STRATEGIC, RestClient
 from kubelet.base.supervisor import reason
 from kubelet.cri.interface import Features, Runtime, RuntimeFailure
+from kubelet.node.address import flaw_of
 from kubelet.node.machine import Machine
 from kubelet.node.status import (
-    NOT_ISOLATED,
     NodeSpec,
+    adoption_patch,
     changes,
     conditions,
     essence,
@@ -30,6 +35,7 @@ from kubelet.node.status import (
     lacks_network,
     node_object,
     node_status,
+    platform_labels,
     runtime_problems,
 )
 from kubelet.objects.owners import with_present_owner
@@ -63,8 +69,11 @@ class NodeAgent:
         report_every: float,
         lease_seconds: int,
         registers: bool = True,
+        verifies_ips: bool = False,
     ) -> None:
         self._registers = registers
+        self._verifies_ips = verifies_ips
+        self.restored_labels = platform_labels(machine)
         self._count_devices = count_devices
         self._client, self._runtime, self._cache, self._clock = client, runtime, cache, clock
         self._spec, self._machine, self._pressures, self._problems = spec, machine, pressures, problems
@@ -116,17 +125,16 @@ class NodeAgent:
             created = await self._client.create(NODES, wanted)
             log.info("Successfully registered node", extra={"node": self._spec.name})
             return created
-        except StatusError as error:
-            if error.code != 409:
-                raise
+        except StatusError as refusal:
+            # Authorization and admission answer before the name is looked up, so any error may hide a 409.
+            try:
+                existing = await self._client.get(NODES, self._spec.name)
+            except StatusError:
+                raise refusal from None
         log.info("Node was previously registered", extra={"node": self._spec.name})
-        metadata = wanted["metadata"]
-        patch = {
-            "metadata": {
-                "labels": metadata["labels"],
-                "annotations": {NOT_ISOLATED: None, **metadata["annotations"]},
-            }
-        }
+        patch = adoption_patch(existing, wanted)
+        if patch is None:
+            return existing
         return await self._client.patch(NODES, self._spec.name, patch, content_type=STRATEGIC)
 
     async def run(self) -> None:
@@ -150,6 +158,7 @@ class NodeAgent:
         while True:
             try:
                 await self.report()
+                await self._restore_labels()
                 backoff.reset()
                 if self.ready:
                     waiting.reset()
@@ -161,6 +170,13 @@ class NodeAgent:
                 await self._wait_for_network(delay)
             else:
                 await self._clock.sleep(delay)
+
+    async def _restore_labels(self) -> None:
+        if self.restored_labels.items() <= o.labels(self._node).items():
+            return
+        patch = {"metadata": {"labels": self.restored_labels}}
+        async with asyncio.timeout(self._heartbeat_timeout):
+            self._node = await self._client.patch(NODES, self._spec.name, patch, content_type=STRATEGIC)
 
     async def _wait_for_network(self, seconds: float) -> None:
         """Sleep for `seconds`, or until the runtime has a network. It costs the API nothing."""
@@ -191,11 +207,21 @@ class NodeAgent:
         devices, healthy_devices = self._count_devices(o.status(self._node).get("capacity") or {})
         status["capacity"] |= devices
         status["allocatable"] |= healthy_devices
-        if self._spec.external_cloud and (self._node.get("status") or {}).get("addresses"):
-            del status["addresses"]  # after registration the cloud controller manager sets them
+        if not self._may_report_addresses():
+            del status["addresses"]
         if (used := self._volumes_in_use()) or (self._node.get("status") or {}).get("volumesInUse"):
             status["volumesInUse"] = used or None
         return status
+
+    def _may_report_addresses(self) -> bool:
+        # A wrong address does not stop the kubelet, because its interface may still come up.
+        for ip in self._spec.ips if self._verifies_ips else ():
+            if flaw := flaw_of(ip):
+                fields = {"node": self._spec.name, "err": f"failed to validate nodeIP: {flaw}"}
+                log.error("Failed to set some node status fields", extra=fields)
+                return False
+        # After registration, the cloud controller manager sets them.
+        return not (self._spec.external_cloud and o.status(self._node).get("addresses"))
 
     async def read_features(self) -> None:
         """Read the runtime's features. Raises `RuntimeFailure`."""
@@ -207,31 +233,20 @@ class NodeAgent:
         It is also written if others have changed its conditions, for example because the node was regarded as
         lost while this process was suspended. Raises the client's errors.
         """
-        try:
-            # From the server's cache. If the response is old, this costs only one unnecessary patch.
-            async with asyncio.timeout(self._heartbeat_timeout):
-                self._node = await self._client.get(NODES, self._spec.name, params={"resourceVersion": "0"})
-            status = await self._status()
-            held = self._node.get("status") or {}
-            before = held.get("conditions") or []
-            self._record_schedulable()
-            now = self._clock.monotonic()
-            if self._stands(status) and now - self._reported_at < self._report_every:
-                return
-            async with asyncio.timeout(self._heartbeat_timeout):
-                self._node = await self._client.patch(
-                    NODES,
-                    self._spec.name,
-                    {"status": status},
-                    content_type=STRATEGIC,
-                    subresource="status",
-                )
-        except StatusError as error:
-            if error.code == 404:
-                log.warning("the node object is gone, registering again", extra={"node": self._spec.name})
-                await self.register()
-                return
-            raise
+        # From the server's cache. If the response is old, this costs only one unnecessary patch.
+        async with asyncio.timeout(self._heartbeat_timeout):
+            self._node = await self._client.get(NODES, self._spec.name, params={"resourceVersion": "0"})
+        status = await self._status()
+        held = self._node.get("status") or {}
+        before = held.get("conditions") or []
+        self._record_schedulable()
+        now = self._clock.monotonic()
+        if self._stands(status) and now - self._reported_at < self._report_every:
+            return
+        async with asyncio.timeout(self._heartbeat_timeout):
+            self._node = await self._client.patch(
+                NODES, self._spec.name, {"status": status}, content_type=STRATEGIC, subresource="status"
+            )
         self._log_if_not_ready(status)
         self._reported, self._reported_at = status, now
         self._stored = o.status(self._node)
@@ -292,6 +307,8 @@ class NodeAgent:
         except StatusError as error:
             if error.code != 404:
                 raise
+        # This fails if the Node was deleted. The garbage collector would only delete a new Lease again.
+        self._node = await self._client.get(NODES, name)
         owner = {"apiVersion": "v1", "kind": "Node", "name": name, "uid": self._node["metadata"]["uid"]}
         lease = {
             "apiVersion": "coordination.k8s.io/v1",

@@ -8,7 +8,8 @@ from typing import Any
 
 from apimachinery import nodefeatures, quantity
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.nodelabels import KUBELET_LABELS
+from apimachinery.objects import AnyObject, Object
 from kubelet.base import defaults
 from kubelet.config.thresholds import DEFAULT_HARD, amount
 from kubelet.cri.interface import Features
@@ -54,8 +55,7 @@ def node_object(spec: NodeSpec, machine: Machine) -> Object:
     """The Node object for registration, without status."""
     labels = {
         "kubernetes.io/hostname": spec.name,
-        "kubernetes.io/os": "linux",
-        "kubernetes.io/arch": machine.architecture,
+        **platform_labels(machine),
         "beta.kubernetes.io/os": "linux",
         "beta.kubernetes.io/arch": machine.architecture,
         **spec.labels,
@@ -72,6 +72,26 @@ def node_object(spec: NodeSpec, machine: Machine) -> Object:
         body["providerID"] = spec.provider_id
     metadata = {"name": spec.name, "labels": labels, "annotations": annotations}
     return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": body}
+
+
+def platform_labels(machine: Machine) -> dict[str, str]:
+    """The labels that a running kubelet restores, because pods and admission rely on them."""
+    return {"kubernetes.io/os": "linux", "kubernetes.io/arch": machine.architecture}
+
+
+def adoption_patch(existing: AnyObject, wanted: AnyObject) -> Object | None:
+    """The patch for a Node that exists when its kubelet starts; None if it needs none.
+
+    Only the well-known labels are updated (`updateDefaultLabels`). Other labels and all taints belong to the
+    administrator once the Node exists.
+    """
+    labels = {key: value or None for key, value in o.labels(wanted).items() if key in KUBELET_LABELS}
+    annotations = {key: o.annotations_of(wanted).get(key) for key in (ATTACHED, NOT_ISOLATED, PROVIDED_IP)}
+    has_labels = all(o.labels(existing).get(key) == value for key, value in labels.items())
+    has_annotations = all(o.annotations_of(existing).get(key) == value for key, value in annotations.items())
+    if has_labels and has_annotations:
+        return None
+    return {"metadata": {"labels": labels, "annotations": annotations}}
 
 
 def capacity(spec: NodeSpec, machine: Machine) -> dict[str, str]:

@@ -57,6 +57,12 @@ DEBUGGING = (
 )
 """The paths that `enableDebuggingHandlers` enables."""
 
+# The method decides which verb is authorized. So a route that acts must not take any method.
+METHODS = {
+    **dict.fromkeys(("run", "checkpoint"), ("POST",)),
+    **dict.fromkeys(("exec", "attach", "portForward"), ("GET", "POST")),
+    **dict.fromkeys(("containerLogs", "logs", "pods", "runningpods"), ("GET",)),
+}
 READ_ONLY = ("healthz", "pods", "stats", "metrics")
 """The paths that `readOnlyPort` serves to anyone."""
 
@@ -156,6 +162,8 @@ class Server:
         first, config = request.segments[0], self._kubelet.settings.config
         if first in DEBUGGING and not config.debugging_handlers:
             await respond(send, 405, "Debug endpoints are disabled.\n")
+        elif first in METHODS and request.scope["method"] not in METHODS[first]:
+            await respond(send, 405, "405: Method Not Allowed")
         elif first == "healthz":
             await respond(
                 send, *await self.health.handle(request.scope["path"], request.scope["query_string"])

@@ -42,6 +42,7 @@ class AdoptedKubelet(DirectedKubelet):
         for name in self._given_allocatable.keys() - extended(self._given_allocatable).keys():
             self.allocatable[name] = self._given_allocatable[name]
 
+        self.node.restored_labels = {}  # the test may give its Node any platform
         usual_labels = o.labels(node_object(self.spec, self.machine))
         missing = {key: value for key, value in usual_labels.items() if key not in o.labels(node)}
         await ignore_not_found(self.client.patch(NODES, o.name(node), {"metadata": {"labels": missing}}))

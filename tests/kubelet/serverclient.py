@@ -10,14 +10,16 @@ from kubelet.server.auth import User
 from tests.kubelet.world import World
 
 
-async def ask(world: World, path: str, query: str = "", upgrade: Any = None) -> tuple[int, bytes]:
+async def ask(
+    world: World, path: str, query: str = "", upgrade: Any = None, method: str = "GET"
+) -> tuple[int, bytes]:
     """Send one request to the server of the world's kubelet, without authorization."""
     assert world.kubelet is not None
     server = app.Server(world.kubelet, world.kubelet._tasks)
     sent: list[dict[str, Any]] = []
     scope = {
         "type": "http",
-        "method": "GET",
+        "method": method,
         "path": path,
         "query_string": query.encode(),
         "headers": [],

@@ -215,11 +215,11 @@ def test_flags_win_over_the_file(tmp_path: Path) -> None:
         "--cgroup-root",
         "/b",
         "--node-ip",
-        "10.0.0.1,10.0.0.2",
+        "10.0.0.1,fd00::2",
     ]
     settings = app.settings_from(app.declare_flags().parse([*argv, "--hostname-override", "w"]))
     assert (settings.config.cgroup_root, settings.config.port) == ("/b", 1)
-    assert (settings.node_name, settings.node_ips) == ("w", ("10.0.0.1", "10.0.0.2"))
+    assert (settings.node_name, settings.node_ips) == ("w", ("10.0.0.1", "fd00::2"))
 
 
 def test_a_bad_configuration_exits_with_status_two(
@@ -241,6 +241,15 @@ def test_node_labels_come_from_their_flag() -> None:
     assert labels("disk=ssd, example.org/empty=") == {"disk": "ssd", "example.org/empty": ""}
     with pytest.raises(ConfigurationError, match="--node-labels"):
         labels("disk=two words")
+    assert labels("node.kubernetes.io/pool=a") == {"node.kubernetes.io/pool": "a"}
+    with pytest.raises(ConfigurationError, match=r"\[node-role.kubernetes.io/worker\]"):
+        labels("node-role.kubernetes.io/worker=")
+
+
+@pytest.mark.parametrize("flag", ["10.0.0.1,10.0.0.2", "10.0.0.1,::", "10.0.0.1,fd00::1,fd00::2"])
+def test_two_addresses_must_be_one_of_each_family(flag: str) -> None:
+    with pytest.raises(ConfigurationError, match="--node-ip"):
+        address.choose_node_ips(flag, "node")
 
 
 def configured(*argv: str) -> KubeletConfig:
@@ -357,6 +366,8 @@ def test_relative_paths_start_at_the_file(tmp_path: Path) -> None:
         ("10.0.0.9", ["10.0.0.2"], "10.0.0.9"),
         ("", ["127.0.1.1", "10.9.9.9", "10.0.0.2"], "10.0.0.2"),
         ("0.0.0.0", ["127.0.1.1"], "10.0.0.1"),
+        ("::", [], "10.0.0.1"),
+        ("10.0.9", [], "10.0.0.1"),
     ],
 )
 def test_the_nodes_address(

@@ -171,7 +171,8 @@ def test_routes_of_a_running_pod(play: Callable[[Callable[[World], Awaitable[Non
         assert (await ask(world, "/containerLogs/default/p/c", "previous=true"))[0] == 400
         assert (await ask(world, "/containerLogs/default/p/nope"))[0] == 404
         assert (await ask(world, "/containerLogs/default/none/c"))[0] == 404
-        assert await ask(world, "/run/default/p/c", "cmd=echo+hi") == (200, b"hi\n")
+        assert (await ask(world, "/run/default/p/c", "cmd=echo+hi"))[0] == 405
+        assert await ask(world, "/run/default/p/c", "cmd=echo+hi", method="POST") == (200, b"hi\n")
         assert (await ask(world, "/exec/default/p/c", "output=1"))[0] == 400
         status, body = await ask(world, "/exec/default/p/c", "output=1&command=ls")
         assert (status, orjson.loads(body)["kind"]) == (500, "Status")  # kubectl shows its message
