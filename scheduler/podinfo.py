@@ -89,6 +89,8 @@ class PodInfo:
     requests: Mapping[str, int]  # of the whole pod: cpu in millicores, everything else in units
     scoring_cpu: int  # the same, with defaults for containers that request nothing
     scoring_memory: int
+    incoming_cpu: int  # what the pod adds to the score while its own node is chosen
+    incoming_memory: int
     node_selector: tuple[Requirement, ...]
     node_terms: tuple[NodeTerm, ...] | None  # required node affinity: one term must match
     preferred_node_terms: tuple[tuple[int, NodeTerm], ...]  # each with its weight
@@ -99,7 +101,8 @@ class PodInfo:
     preferred_affinity: tuple[tuple[int, PodTerm], ...]
     preferred_anti_affinity: tuple[tuple[int, PodTerm], ...]
     spreads: tuple[Spread, ...]
-    images: tuple[str, ...]
+    images: tuple[str, ...]  # one for each container
+    volume_images: tuple[str, ...]
     gates: tuple[str, ...]  # it is not scheduled while it has any
     features: frozenset[str]  # its node must declare these
 
@@ -193,7 +196,7 @@ def _compile_volumes(
 ) -> tuple[tuple[str, ...], tuple[str, ...], tuple[InlineDisk, ...]]:
     """All claims of a pod, the ephemeral ones among them, and its inline disks.
 
-    Volumes are not in the signature, because each pod of a StatefulSet has claims of its own.
+    These are not in the signature, because each pod of a StatefulSet has claims of its own.
     """
     claims: list[str] = []
     ephemeral: list[str] = []
@@ -255,6 +258,7 @@ def _reduce_spec(spec: PodSpec) -> PodSpec:
         "affinity": spec.get("affinity") or {},
         "tolerations": spec.get("tolerations") or [],
         "topologySpreadConstraints": spec.get("topologySpreadConstraints") or [],
+        "volumes": [volume for volume in spec.get("volumes") or () if volume.get("image")],
         "overhead": spec.get("overhead") or {},
         "resources": {"requests": pod_level_resources.get("requests") or {}},
         "initContainers": [_reduce_container(container) for container in spec.get("initContainers") or ()],
@@ -304,7 +308,6 @@ def _compile_signature(signature: bytes) -> Mapping[str, Any]:
 def _compile_spec(encoded_spec: bytes) -> Mapping[str, Any]:
     """The fields that do not depend on labels. So even the pods of a StatefulSet share them."""
     spec: PodSpec = orjson.loads(encoded_spec)
-    scoring_requests = _total_requests(spec, _SCORING_DEFAULTS)
     node_affinity = spec["affinity"].get("nodeAffinity") or {}
     required_nodes = node_affinity.get("requiredDuringSchedulingIgnoredDuringExecution")
     preferred_nodes = node_affinity.get("preferredDuringSchedulingIgnoredDuringExecution")
@@ -313,16 +316,33 @@ def _compile_spec(encoded_spec: bytes) -> Mapping[str, Any]:
         "gates": tuple(gate["name"] for gate in spec["schedulingGates"]),
         "priority": spec["priority"],
         "preempts": spec["preemptionPolicy"] != "Never",
-        "requests": _total_requests(spec, defaults={}),
-        "scoring_cpu": scoring_requests.get(CPU, 0),
-        "scoring_memory": scoring_requests.get(MEMORY, 0),
+        **_compile_requests(spec),
         "node_selector": constraints.compile_exact_labels(spec["nodeSelector"]),
         "node_terms": constraints.compile_node_selector(required_nodes),
         "preferred_node_terms": constraints.compile_preferences(preferred_nodes),
         "tolerations": tuple(constraints.compile_toleration(entry) for entry in spec["tolerations"]),
         "host_ports": _compile_host_ports(spec),
         "images": tuple(container["image"] for container in spec["initContainers"] + spec["containers"]),
+        "volume_images": tuple(volume["image"].get("reference", "") for volume in spec["volumes"]),
         "features": frozenset(nodefeatures.for_scheduling(spec)),
+    }
+
+
+def _compile_requests(spec: PodSpec) -> Mapping[str, Any]:
+    requests = _total_requests(spec, defaults={})
+    defaults = _SCORING_DEFAULTS
+    if podresources.pod_level(spec, "requests"):
+        # Its containers share what the pod requests, so they need no defaults (`CalculateResource`).
+        defaults = {name: amount for name, amount in defaults.items() if name not in requests}
+    placed = _total_requests(spec, defaults)
+    # Upstream's NodeResourcesFit filters by pod-level requests, but scores a new pod by its containers.
+    incoming = _total_requests({**spec, "resources": {}}, _SCORING_DEFAULTS)
+    return {
+        "requests": requests,
+        "scoring_cpu": placed.get(CPU, 0),
+        "scoring_memory": placed.get(MEMORY, 0),
+        "incoming_cpu": incoming.get(CPU, 0),
+        "incoming_memory": incoming.get(MEMORY, 0),
     }
 
 

@@ -24,15 +24,15 @@ class ImageLocality:
     local_score = False  # the score depends on the share of all nodes that have the image
 
     def pre_score(self, pod: PodInfo, nodes: Columns) -> bool:
-        return any(canonical(image) in nodes.images.rows for image in pod.images)
+        return any(canonical(image) in nodes.images.rows for image in pod.images + pod.volume_images)
 
     def score(self, pod: PodInfo, nodes: Columns, rows: Rows) -> Scores | float | None:
         """The sizes of the present images, each times the share of nodes that have it, scaled to 0..100."""
-        names = [canonical(image) for image in pod.images]
+        names = [canonical(image) for image in pod.images + pod.volume_images]
         sums = np.zeros(nodes.top)
         for name in names:
             sums += nodes.images.weights(name, nodes.top, nodes.node_count)
-        most = _MOST_PER_CONTAINER * len(names)
+        most = _MOST_PER_CONTAINER * len(pod.images)
         clipped = np.clip(sums[rows], _LEAST, most)
         out: Scores = np.floor(MAX_SCORE * (clipped - _LEAST) / (most - _LEAST))
         return out

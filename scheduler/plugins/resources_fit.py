@@ -205,9 +205,9 @@ def _requested_with_pod(pod: PodInfo, nodes: Columns, rows: Rows, resource: str)
     """
     requested: Ints
     if resource == CPU:
-        requested = nodes.scoring[SCORING_CPU][rows] + pod.scoring_cpu
+        requested = nodes.scoring[SCORING_CPU][rows] + pod.incoming_cpu
     elif resource == MEMORY:
-        requested = nodes.scoring[SCORING_MEMORY][rows] + pod.scoring_memory
+        requested = nodes.scoring[SCORING_MEMORY][rows] + pod.incoming_memory
     else:
         index = nodes.resource_row(resource)
         requested = nodes.requested[index][rows] + pod.requests.get(resource, 0)

@@ -294,3 +294,18 @@ def test_one_preference_and_one_known_image_count() -> None:
     assert ImageLocality().pre_score(
         compile_pod(pod("p", containers=[{"image": "a:1"}, {"image": "b:1"}])), columns
     )
+
+
+def test_the_image_of_a_volume_counts_but_does_not_widen_the_scale() -> None:
+    columns = Columns()
+    columns.set_node(node("n") | {"status": {"images": [{"names": ["data:1"], "sizeBytes": 1000 << 20}]}})
+    info = compile_pod(pod("p", volumes=[{"name": "data", "image": {"reference": "data:1"}}]))
+    assert ImageLocality().pre_score(info, columns)
+    assert ImageLocality().score(info, columns, np.array([0])).tolist() == [100]
+
+
+def test_what_a_pod_with_requests_of_its_own_adds_to_scores() -> None:
+    containers = [{"resources": {"requests": {"memory": "1Mi"}}}, {}]
+    info = compile_pod(pod("p", containers=containers, resources={"requests": {"cpu": "2"}}))
+    assert (info.scoring_cpu, info.scoring_memory) == (2000, 1 << 20)
+    assert (info.incoming_cpu, info.incoming_memory) == (200, 201 << 20)
