@@ -154,8 +154,8 @@ def parse(document: Mapping[str, Any], default_mode: str = DEFAULT_MODE) -> Conf
         raise ConfigError(f"detectLocalMode: {local!r} is not supported, only ClusterCIDR is")
     client = document.get("clientConnection", {})
     section, backend = _backend(document, mode)
-    ipvs = document.get("ipvs", {})
-    paced, periods = ("ipvs", ipvs) if mode == "ipvs" else (section, backend)
+    min_sync_period, sync_period = _sync_periods(document, "ipvs" if mode == "ipvs" else section)
+    _check_other_fields(document, mode)
     if mode == "iptables" and len(clusters) > 1:
         raise ConfigError("clusterCIDR: mode iptables takes one IPv4 range")
     defaults = Config()
@@ -170,9 +170,9 @@ def parse(document: Mapping[str, Any], default_mode: str = DEFAULT_MODE) -> Conf
         metrics_bind_address=_bind(document, "metricsBindAddress", defaults.metrics_bind_address),
         node_port_addresses=_networks(document.get("nodePortAddresses") or [], "nodePortAddresses"),
         masquerade_all=bool(backend.get("masqueradeAll")),
-        min_sync_period=_duration(periods, f"{paced}.minSyncPeriod", defaults.min_sync_period),
-        sync_period=_duration(periods, f"{paced}.syncPeriod", defaults.sync_period),
-        ipvs=_ipvs(ipvs),
+        min_sync_period=min_sync_period,
+        sync_period=sync_period,
+        ipvs=_ipvs(document.get("ipvs", {})),
         conntrack=_conntrack(document),
         oom_score_adj=_oom_score(document.get("oomScoreAdj")),
         feature_gates=gates.as_flag(document.get("featureGates") or {}),
@@ -181,6 +181,32 @@ def parse(document: Mapping[str, Any], default_mode: str = DEFAULT_MODE) -> Conf
         enable_profiling=bool(document.get("enableProfiling")),
         notes=_notes(document),
     )
+
+
+def _sync_periods(document: Mapping[str, Any], section: str) -> tuple[float, float]:
+    shortest = _duration(document.get(section, {}), f"{section}.minSyncPeriod", MIN_SYNC_PERIOD)
+    longest = _duration(document.get(section, {}), f"{section}.syncPeriod", SYNC_PERIOD)
+    if shortest < 0:
+        raise ConfigError(f"{section}.minSyncPeriod: must be greater than or equal to 0")
+    if longest < shortest:
+        raise ConfigError(f"{section}.syncPeriod: must be at least minSyncPeriod ({shortest:g}s)")
+    return shortest, longest
+
+
+def _check_other_fields(document: Mapping[str, Any], mode: str) -> None:
+    """These values would do no harm here. But kube-proxy would not start with them."""
+    if _duration(document, "configSyncPeriod", 0) < 0:
+        raise ConfigError("configSyncPeriod: must be greater than 0")
+    if (document.get("clientConnection", {}).get("burst") or 0) < 0:
+        raise ConfigError("clientConnection.burst: must be greater than or equal to 0")
+    if not 0 <= (document.get("iptables", {}).get("masqueradeBit") or 0) <= 31:
+        raise ConfigError("iptables.masqueradeBit: must be between 0 and 31")
+    if mode == "ipvs":
+        _networks(document.get("ipvs", {}).get("excludeCIDRs") or [], "ipvs.excludeCIDRs")
+    try:
+        ipaddress.ip_address(document.get("bindAddress") or "0.0.0.0")
+    except ValueError as error:
+        raise ConfigError(f"bindAddress: {error}") from None
 
 
 def _presumes_nftables(document: Mapping[str, Any], clusters: tuple[str, ...]) -> bool:
@@ -269,7 +295,7 @@ def _networks(texts: list[str], field: str) -> tuple[str, ...]:
         if not text.strip():
             continue
         try:
-            network = ipaddress.ip_network(text.strip())
+            network = ipaddress.ip_network(text.strip(), strict=False)
         except ValueError as error:
             raise ConfigError(f"{field}: {error}") from None
         if network.version == 4:
@@ -281,7 +307,8 @@ def _bind(document: Mapping[str, Any], field: str, default: str) -> str:
     text = str(document.get(field) or default)
     if ":" not in text:
         text = f"{text}:{default.rpartition(':')[2]}"
-    if not text.rpartition(":")[2].isdigit():
+    port = text.rpartition(":")[2]
+    if not port.isdecimal() or int(port) > 65535:
         raise ConfigError(f"{field}: {text!r} is not host:port")
     return text
 
