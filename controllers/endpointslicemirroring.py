@@ -55,7 +55,8 @@ def compute_plan(endpoints: Endpoints, existing: Sequence[EndpointSlice], limit:
         kept = free.get(group)
         built = _slice(endpoints, group, members, kept)
         if kept is None:
-            create.append(built)
+            if not o.is_terminating(endpoints):  # a new dependent would hold up a foreground deletion
+                create.append(built)
         elif built != kept:
             update.append(built)
     return Plan(tuple(create), tuple(update), tuple(delete), skipped)

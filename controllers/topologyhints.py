@@ -54,13 +54,15 @@ def assign(
     """
     ready = {uid: each for uid, each in endpoints.items() if each["conditions"]["ready"]}
     wanted = {zone: share * len(ready) for zone, share in sorted(shares.items())}
-    needed = sum(math.ceil(number / OVERLOAD) for number in wanted.values())
+    least = {zone: math.ceil(number * (1 / OVERLOAD)) for zone, number in wanted.items()}
+    needed = sum(least.values())
     if not shares or needed > len(ready) or not all(each.get("zone") for each in ready.values()):
         return
     for each in ready.values():
         each["hints"] = _for_zone(each["zone"])
     have = Counter(each["zone"] for each in ready.values())
-    surplus = {zone: have[zone] - number for zone, number in wanted.items()}
+    # A small zone, whose share is less than one endpoint, still wants a whole one.
+    surplus = {zone: have[zone] - max(number, least[zone]) for zone, number in wanted.items()}
     while True:
         giver, taker = max(surplus, key=surplus.__getitem__), min(surplus, key=surplus.__getitem__)
         amounts = surplus[giver], -surplus[taker]

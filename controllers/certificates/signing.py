@@ -200,12 +200,20 @@ def sign(csr: CertificateSigningRequest, authority: Signer, longest: float, now:
     extended = [_EXTENDED[usage] for usage in o.spec(csr).get("usages") or () if usage in _EXTENDED]
     if extended:
         builder = builder.add_extension(x509.ExtendedKeyUsage(extended), critical=False)
+    if names := _alternative_names(request):
+        # Without a subject, they are the only identity, and so critical (RFC 5280, 4.2.1.6).
+        builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=not request.subject)
+    return certificate_pem(authority.sign(builder))
+
+
+def _alternative_names(request: x509.CertificateSigningRequest) -> list[x509.GeneralName]:
+    """Only the four kinds that signers check and kubectl shows. Nobody has approved an `otherName`."""
     try:
         names = request.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-        builder = builder.add_extension(names, critical=False)
     except x509.ExtensionNotFound:
-        pass
-    return certificate_pem(authority.sign(builder))
+        return []
+    known = (x509.DNSName, x509.RFC822Name, x509.IPAddress, x509.UniformResourceIdentifier)
+    return [name for name in names if isinstance(name, known)]
 
 
 def _key_usage(csr: CertificateSigningRequest) -> x509.KeyUsage | None:

@@ -255,3 +255,12 @@ def test_what_cannot_sign_is_refused(tmp_path: Path) -> None:
     path.write_bytes(pem)
     with pytest.raises(accounttokens.UnusableKey, match="only RSA and ECDSA"):
         accounttokens.load_signing_key(path)
+
+
+@pytest.mark.parametrize("kept", [[], [x509.DNSName("jane.example.com")]])
+def test_an_other_name_is_not_signed(kept: list[x509.GeneralName]) -> None:
+    principal = x509.OtherName(x509.ObjectIdentifier("1.3.6.1.4.1.311.20.2.3"), b"\x0c\x05admin")
+    signed = signing.sign(csr(signing.CLIENT, sans=(principal, *kept)), signer(), 3600, NOW)
+    extensions = [each.value for each in x509.load_pem_x509_certificate(signed).extensions]
+    names = [list(each) for each in extensions if isinstance(each, x509.SubjectAlternativeName)]
+    assert names == ([kept] if kept else [])

@@ -54,6 +54,7 @@ def hinted_zones(zones: str, shares: dict[str, float], before: Any) -> str:
         ("Aab", HALVES, "-ab"),
         ("aab-", HALVES, "----"),
         ("aaaa", HALVES, "aabb"),
+        ("aaaaaa", {"a": 0.9, "b": 0.1}, "aaaaab"),
         ("aabb", {"a": 0.25, "b": 0.75}, "abbb"),
         ("aaaaabb", HALVES, "aaaabbb"),
         # Zone a has one too many. It gives it to a zone that lacks at least half an endpoint.
@@ -80,6 +81,12 @@ ENDPOINTS: Any = {
 def mirror(**patch: Any) -> Any:
     (created,) = mirroring.compute_plan(ENDPOINTS, [], limit=2).create
     return changed(created, **patch)
+
+
+def test_terminating_endpoints_keep_their_mirror_but_get_no_new_one() -> None:
+    terminating = changed(ENDPOINTS, metadata={"deletionTimestamp": make.START})
+    assert not mirroring.compute_plan(terminating, [], limit=2).create
+    assert not mirroring.compute_plan(terminating, [mirror()], limit=2).delete
 
 
 def test_a_mirror_has_the_details_of_addresses_and_the_annotations_of_users() -> None:
