@@ -72,13 +72,14 @@ def _whole_dns(pod: Mapping[str, Any], node: NodeFacts) -> pb.DNSConfig:
         namespace = pod["metadata"].get("namespace", "default")
         domain = node.cluster_domain
         servers = list(node.cluster_dns)
-        searches = [f"{namespace}.svc.{domain}", f"svc.{domain}", domain, *searches]
+        if domain:
+            searches = [f"{namespace}.svc.{domain}", f"svc.{domain}", domain, *searches]
         options = ["ndots:5"]
     elif policy == "None":
         servers, searches, options = [], [], []
     extra = spec.get("dnsConfig") or {}
-    servers += [server for server in extra.get("nameservers", []) if server not in servers]
-    searches += [search for search in extra.get("searches", []) if search not in searches]
+    servers = list(dict.fromkeys([*servers, *extra.get("nameservers", [])]))
+    searches = list(dict.fromkeys([*searches, *extra.get("searches", [])]))
     named = dict(option.partition(":")[::2] for option in options)
     named.update({option["name"]: option.get("value", "") or "" for option in extra.get("options", [])})
     options = [f"{name}:{value}" if value else name for name, value in named.items()]

@@ -17,9 +17,11 @@ from apimachinery.podresources import (
     HUGE_PAGES,
     Amounts,
     add_to,
+    is_sidecar,
     pod_limits,
     pod_requests,
     stated_by,
+    sum_of_containers,
     supported_for_pods,
 )
 from apimachinery.qos import BEST_EFFORT, BURSTABLE, GUARANTEED, qos_class
@@ -62,7 +64,11 @@ def oom_score(pod: Mapping[str, Any], container: Mapping[str, Any], memory_capac
         return -997
     if qos == BEST_EFFORT:
         return 1000
-    request = _request(container, "memory") // 1000 + _share_of_the_rest(spec)
+    own_request = _request(container, "memory")
+    if any(is_sidecar(each) and each["name"] == container["name"] for each in spec.get("initContainers", [])):
+        # The other containers need the sidecar, so it must not be the first to be killed.
+        own_request = max(own_request, min(_request(each, "memory") for each in spec["containers"]))
+    request = own_request // 1000 + _share_of_the_rest(spec)
     score = 1000 - (1000 * request) // max(1, memory_capacity)
     return min(max(score, 3), 999)
 
@@ -80,7 +86,7 @@ def _share_of_the_rest(spec: Mapping[str, Any]) -> int:
     if requested is None:
         return 0
     containers = every_container(spec)
-    rest = milli(requested) - sum(_request(container, "memory") for container in containers)
+    rest = milli(requested) - sum_of_containers(spec, "requests").get("memory", quantity.ZERO).milli()
     return max(0, rest) // 1000 // max(1, len(containers))
 
 
@@ -108,7 +114,10 @@ def linux_resources(
     pod: Mapping[str, Any], container: Mapping[str, Any], rules: Rules
 ) -> pb.LinuxContainerResources:
     """The cgroup values of one container. If it has no limit of its own, the pod-level limit applies."""
-    limits = {**of_pod(pod["spec"], "limits"), **((container.get("resources") or {}).get("limits") or {})}
+    limits = of_pod(pod["spec"], "limits")
+    for name, amount in ((container.get("resources") or {}).get("limits") or {}).items():
+        if milli(amount):  # zero means no limit
+            limits[name] = amount
     requested = _request({"resources": {**(container.get("resources") or {}), "limits": limits}}, "cpu")
     out = pb.LinuxContainerResources(
         cpu_shares=cpu_shares(requested),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import os
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -214,6 +215,11 @@ def test_a_pod_requests_its_greediest_moment() -> None:
     assert resources.insufficient(made, [], {"cpu": "4", "pods": "110"}) is None
     missing = resources.insufficient(made, [made], {"cpu": "64", "pods": "1"})
     assert str(missing) == "pods, requested: 1, used: 1, capacity: 1"
+
+
+@pytest.mark.parametrize(("domain", "searches"), [("", ["lab"]), ("lab", ["ns.svc.lab", "svc.lab", "lab"])])
+def test_the_search_list_has_no_empty_or_repeated_domain(domain: str, searches: list[str]) -> None:
+    assert list(config.dns(pod(), replace(NODE, cluster_domain=domain)).searches) == searches
 
 
 def test_cluster_dns_and_its_exceptions() -> None:

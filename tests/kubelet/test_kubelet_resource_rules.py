@@ -161,3 +161,19 @@ def test_requests_that_a_resize_adds_are_allocated_before_they_are_in_force() ->
     made = pod(*(container(name, resources={"requests": {"cpu": "1"}}) for name in "cd"))
     totals = resize.pod_totals(made, view(seen("c"), seen("d", EXITED)), resize.Actuated({"c-0": {}}, {}))
     assert totals == {"allocatedResources": {"cpu": "2"}, "resources": {"requests": {"cpu": "1"}}}
+
+
+@pytest.mark.parametrize(
+    ("policy", "memory", "score"), [("Always", "10", 800), ("Always", "300", 700), ("", "10", 990)]
+)
+def test_a_sidecar_is_not_killed_before_the_smallest_container(policy: str, memory: str, score: int) -> None:
+    first = container("first", restartPolicy=policy, resources={"requests": {"memory": memory}})
+    regular = [container(size, resources={"requests": {"memory": size}}) for size in ("500", "200")]
+    assert resources.oom_score(pod(*regular, init=(first,)), first, memory_capacity=1000) == score
+
+
+def test_a_limit_of_zero_gives_way_to_that_of_the_pod() -> None:
+    unlimited = container(resources=limited(cpu="0", memory="0"))
+    made = pod(unlimited, resources=limited(cpu="1", memory="500"))
+    found = resources.linux_resources(made, unlimited, resources.USUAL)
+    assert (found.cpu_quota, found.memory_limit_in_bytes) == (100_000, 500)
