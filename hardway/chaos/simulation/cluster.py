@@ -16,6 +16,7 @@ import asyncio
 import contextlib
 import logging
 import tempfile
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from http import HTTPStatus
@@ -26,15 +27,19 @@ from typing import Any, Final, TypeVar
 import orjson
 
 from apimachinery.errors import StatusError
+from apiserver import encryptionconfig
 from apiserver.request.info import RequestInfo
 from apiserver.request.message import Request
+from apiserver.storage.cacher import Cacher
 from componentbase import tasks, wellknown
 from deploy.topology import API_PORT, Topology
 from etcdlite.client import EtcdClient
 from etcdlite.server.server import EtcdServer
 from hardway.chaos.cluster import ELECTED
+from hardway.chaos.simulation.changes import Change
+from hardway.chaos.simulation.commits import Commits, Diverged, Restored
 from hardway.chaos.simulation.daemons import Flags, Installation, make_topology
-from hardway.chaos.simulation.machine import patches
+from hardway.chaos.simulation.machine import patches, taps
 from hardway.chaos.simulation.machine.disk import Disk
 from hardway.chaos.simulation.machine.processes import Machine
 from hardway.chaos.simulation.runtime import Container
@@ -106,7 +111,9 @@ class SimulatedCluster:
         self.pki = layout.generate(machine.folder, topology.cluster_names())
         self.kubeconfig = self.pki.path("admin-inside.kubeconfig")
         self._admin = from_kubeconfig(self.kubeconfig)
-        self._observers: dict[type, list[Callable[[Any], None]]] = {LogEntry: [], Exit: [], ApiRequest: []}
+        self._observers: dict[type, list[Callable[[Any], None]]] = defaultdict(list)
+        encryption = encryptionconfig.load(str(self.pki.path("encryption-config.yaml")))
+        self.commits = Commits(machine, encryption.of("secrets"), self._report)
         self._lease_holders: dict[str, str] = {}
         self._share_of_failing_writes = 0.0
         self._hosts = {host.name: Installation(machine, topology, host, self.pki) for host in topology.hosts}
@@ -129,7 +136,9 @@ class SimulatedCluster:
         chance = self.random("failing writes")
         with (
             patches.observed(_LogHandler(self._report_log), self._report_request),
-            patches.reflectors_listed(self.machine),
+            taps.instances_listed(self.machine, Reflector),
+            taps.instances_listed(self.machine, Cacher),
+            taps.writes_followed(self.commits),
             patches.writes_failing(lambda: chance.random() < self._share_of_failing_writes),
         ):
             return self.machine.run(boot_and_run)
@@ -309,7 +318,17 @@ class SimulatedCluster:
     def on_request(self, callback: Callable[[ApiRequest], None]) -> None:
         self._observers[ApiRequest].append(callback)
 
-    def _report(self, event: LogEntry | Exit | ApiRequest) -> None:
+    def on_commit(self, callback: Callable[[Change], None]) -> None:
+        """Each change of an API object, once. `commits.objects` has the state after it."""
+        self._observers[Change].append(callback)
+
+    def on_restore(self, callback: Callable[[Restored], None]) -> None:
+        self._observers[Restored].append(callback)
+
+    def on_divergence(self, callback: Callable[[Diverged], None]) -> None:
+        self._observers[Diverged].append(callback)
+
+    def _report(self, event: object) -> None:
         for callback in self._observers[type(event)]:
             self.machine.call_as_user(callback, event)
 

@@ -261,6 +261,7 @@ class Faults:
             yield
             with self._down(stopped):
                 await asyncio.sleep(RESTORE_SECONDS)
+                cluster.commits.note_restore()
                 self._on_restore()
                 for member in members:
                     folder = cluster.data_dir(member.name)

@@ -42,7 +42,6 @@ from etcdlite.raft.node import RawNode
 from hardway.chaos.simulation.machine.files import Database
 from hardway.chaos.simulation.machine.processes import Machine, Process
 from hardway.chaos.simulation.machine.tcp import Socket, os_error
-from kubeclient.reflector import Reflector
 
 STUCK_AFTER = 10.0
 """Seconds of CPU between two checks for an endless loop. A debugger that waits uses none."""
@@ -77,7 +76,7 @@ class Started(BaseException):
         self.serve = serve
 
 
-class _Patcher(contextlib.ExitStack):
+class Patcher(contextlib.ExitStack):
     """Sets attributes, and puts the old ones back at its end."""
 
     def __init__(self) -> None:
@@ -124,7 +123,7 @@ def _is_class_of(value: object, module: object) -> bool:
 def applied(machine: Machine) -> Iterator[None]:
     """Let all code in the block run on the simulated machine."""
     timeouts.correct()
-    with _Patcher() as patcher:
+    with Patcher() as patcher:
         _control_garbage(patcher, machine)
         _patch_clocks(patcher, machine)
         _patch_chance(patcher, machine)
@@ -150,7 +149,7 @@ class _VirtualDatetime(datetime):
         return cls.fromtimestamp(time.time(), tz)
 
 
-def _patch_clocks(patcher: _Patcher, machine: Machine) -> None:
+def _patch_clocks(patcher: Patcher, machine: Machine) -> None:
     def monotonic() -> float:
         return machine.current.clock.monotonic()
 
@@ -164,7 +163,7 @@ def _patch_clocks(patcher: _Patcher, machine: Machine) -> None:
     patcher.set(jwt.api_jwt, "datetime", _VirtualDatetime)
 
 
-def _patch_chance(patcher: _Patcher, machine: Machine) -> None:
+def _patch_chance(patcher: Patcher, machine: Machine) -> None:
     seed_generator = random.Random.seed
 
     def urandom(size: int) -> bytes:
@@ -180,7 +179,7 @@ def _patch_chance(patcher: _Patcher, machine: Machine) -> None:
     random.seed(urandom(16))
 
 
-def _patch_cryptography(patcher: _Patcher) -> None:
+def _patch_cryptography(patcher: Patcher) -> None:
     """OpenSSL has its own random numbers, and reads the real date."""
     wrap_bio = ssl.SSLContext.wrap_bio
 
@@ -209,7 +208,7 @@ def _shared(make_context: Callable[..., ssl.SSLContext]) -> Callable[..., ssl.SS
     return by_content
 
 
-def _patch_files(patcher: _Patcher, machine: Machine) -> None:
+def _patch_files(patcher: Patcher, machine: Machine) -> None:
     def living_process() -> Process:
         if not machine.current.alive:
             raise os_error(errno.ESRCH)
@@ -245,7 +244,7 @@ class _Poll:
         return sock.has_data and bool(events & select.POLLIN)
 
 
-def _patch_sockets(patcher: _Patcher, machine: Machine) -> None:
+def _patch_sockets(patcher: Patcher, machine: Machine) -> None:
     class NewSocket(socket.socket):
         """It is a class, for the libraries that name it in types."""
 
@@ -259,7 +258,7 @@ def _patch_sockets(patcher: _Patcher, machine: Machine) -> None:
     patcher.set(select, "poll", lambda: _Poll(machine.current.loop.sockets))
 
 
-def _patch_threads(patcher: _Patcher) -> None:
+def _patch_threads(patcher: Patcher) -> None:
     def submit(
         pool: ThreadPoolExecutor, function: Callable[..., object], *arguments: object
     ) -> Future[object]:
@@ -274,7 +273,7 @@ def _patch_threads(patcher: _Patcher) -> None:
     patcher.set(tasks, "threads", lambda count, name: ThreadPoolExecutor(count, name))
 
 
-def _patch_start(patcher: _Patcher, machine: Machine) -> None:
+def _patch_start(patcher: Patcher, machine: Machine) -> None:
     """A daemon's own `main` runs, with its flags and checks, and its own handling of SIGTERM."""
     log_failure = tasks._log_failure
 
@@ -300,7 +299,7 @@ def _patch_start(patcher: _Patcher, machine: Machine) -> None:
     patcher.set(os, "environ", kept)
 
 
-def _patch_gates(patcher: _Patcher, machine: Machine) -> None:
+def _patch_gates(patcher: Patcher, machine: Machine) -> None:
     configure = features.configured
     defaults = features._enabled, features._minor
 
@@ -315,7 +314,7 @@ def _patch_gates(patcher: _Patcher, machine: Machine) -> None:
     patcher.set(features, "emulated_minor", lambda: machine.current.state.get(features, defaults)[1])
 
 
-def _patch_metrics(patcher: _Patcher, machine: Machine) -> None:
+def _patch_metrics(patcher: Patcher, machine: Machine) -> None:
     """Metrics are declared once, at import. Their values belong to a process, and end with it."""
 
     def store(key: object, value: object) -> None:
@@ -348,7 +347,7 @@ def _patch_metrics(patcher: _Patcher, machine: Machine) -> None:
         patcher.set(kind, "series", property(own_series, declare_series))
 
 
-def _control_garbage(patcher: _Patcher, machine: Machine) -> None:
+def _control_garbage(patcher: Patcher, machine: Machine) -> None:
     """Only the machine collects, so that no finalizer runs in the middle of a daemon's turn."""
     gc.freeze()  # the modules need not be searched again and again
     patcher.callback(gc.unfreeze)
@@ -380,7 +379,7 @@ def _add_audit_hook() -> None:
     sys.addaudithook(_refuse_escapes)
 
 
-def _guard(patcher: _Patcher, machine: Machine) -> None:
+def _guard(patcher: Patcher, machine: Machine) -> None:
     _add_audit_hook()
     _guarded.append(machine)
     patcher.callback(_guarded.pop)
@@ -402,29 +401,11 @@ def observed(logs: logging.Handler, on_request: Callable[[Request], None]) -> It
         record(metrics, request, *durations)
         on_request(request)
 
-    with _Patcher() as patcher:
+    with Patcher() as patcher:
         patcher.set(RequestMetrics, "record", record_and_report)
         patcher.set(logging.root, "handlers", [logs])
         patcher.callback(logging.root.setLevel, logging.root.level)
         log.set_verbosity(0)
-        yield
-
-
-@contextlib.contextmanager
-def reflectors_listed(machine: Machine) -> Iterator[None]:
-    """Keep a list of each process's running reflectors in its state."""
-    run = Reflector.run
-
-    async def run_listed(reflector: Reflector[Any]) -> None:
-        running = machine.current.state.setdefault(Reflector, [])
-        running.append(reflector)
-        try:
-            await run(reflector)
-        finally:
-            running.remove(reflector)
-
-    with _Patcher() as patcher:
-        patcher.set(Reflector, "run", run_listed)
         yield
 
 
@@ -438,7 +419,7 @@ def writes_failing(must_fail: Callable[[], bool]) -> Iterator[None]:
             raise Unavailable("the fault fail-writes has refused this write")
         return swap(*arguments, **options)
 
-    with _Patcher() as patcher:
+    with Patcher() as patcher:
         patcher.set(EtcdClient, "swap", swap_or_fail)
         yield
 
@@ -456,7 +437,7 @@ def raft_observed(methods: Iterable[str], on_call: Callable[[RawNode, str, objec
 
         return call_and_report
 
-    with _Patcher() as patcher:
+    with Patcher() as patcher:
         for name in methods:
             patcher.set(RawNode, name, reporting(name))
         yield

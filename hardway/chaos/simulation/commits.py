@@ -1,0 +1,203 @@
+"""Turns what etcd's members apply into one sequence of changes, each with the request that caused it.
+
+The first member that applies a revision reports it. So no fault delays or hides a change, as it would on a
+watch. A request is followed in three steps, none of which needs its response:
+
+    client --a number in a header--> API server --key, revision and value of its swap--> etcd's store
+"""
+
+from __future__ import annotations
+
+import contextvars
+import itertools
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from typing import Any, NamedTuple
+
+import orjson
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from apiserver.request.message import Request
+from apiserver.storage.transform import Transformer
+from componentbase.virtualtime import EPOCH
+from etcdlite.client import prefix_end
+from etcdlite.mvcc.store import Changes, Store
+from etcdlite.pb.kv_pb2 import KeyValue
+from hardway.chaos.simulation.changes import Change, Writer
+from hardway.chaos.simulation.machine.processes import Machine, Process
+from kubeclient.http1 import message
+
+PREFIX = b"/registry/"
+SECRETS = PREFIX + b"secrets/"
+HEADER = "simulated-request"
+REMEMBERED = 3000  # requests, swaps and revisions
+
+_serving: contextvars.ContextVar[tuple[Request, Writer] | None] = contextvars.ContextVar(
+    "serving", default=None
+)
+
+
+class Restored(NamedTuple):
+    """etcd has its first write after a restore. `Commits.objects` has the state from which it goes on."""
+
+    revision: int
+
+
+class Diverged(NamedTuple):
+    """A member has applied other changes under a revision than the first one did."""
+
+    host: str
+    revision: int
+
+
+class Finished(NamedTuple):
+    """A request that is over. Without a response, its status is 0."""
+
+    request: Writer
+    status: int
+    at: float
+
+
+@dataclass
+class Traffic:
+    """The requests of one process. The judges take the finished ones, and keep `current_at` up to date."""
+
+    current_at: float
+    pending: list[Writer] = field(default_factory=list)
+    finished: deque[Finished] = field(default_factory=lambda: deque(maxlen=REMEMBERED))
+
+
+def _remember(table: dict[Any, Any], key: object, value: object) -> None:
+    table[key] = value
+    if len(table) > REMEMBERED:
+        del table[next(iter(table))]
+
+
+class Commits:
+    """A `taps.WritePath`. `secrets` decrypts Secrets."""
+
+    def __init__(
+        self, machine: Machine, secrets: Transformer, report: Callable[[Change | Restored | Diverged], None]
+    ) -> None:
+        self.revision = 0
+        self.objects: dict[bytes, Object] = {}
+        """All API objects at `revision`, by their keys in etcd. Nobody may change them."""
+        self._machine = machine
+        self._secrets = secrets
+        self._report = report
+        self._is_restored = False
+        self._numbers = itertools.count()
+        self._requests: dict[str, Writer] = {}
+        self._swaps: dict[tuple[bytes, int, int], Writer] = {}
+        self._hashes: dict[int, int] = {}
+
+    @property
+    def _now(self) -> float:
+        return EPOCH + self._machine.timeline.now
+
+    def note_restore(self) -> None:
+        """Call this while all members are down."""
+        self._is_restored = True
+        self._hashes.clear()
+
+    def traffic_of(self, process: Process) -> Traffic:
+        if Traffic not in process.state:
+            process.state[Traffic] = Traffic(self._now)
+        traffic: Traffic = process.state[Traffic]
+        return traffic
+
+    def _new_writer(self) -> Writer:
+        process = self._machine.current
+        has_caches = process is not self._machine.user
+        current_at = self.traffic_of(process).current_at if has_caches else self._now
+        return Writer(str(process), process.pid, sent_at=self._now, current_at=current_at)
+
+    # -- the way of a request --------------------------------------------------------------------------------
+
+    def on_send(self, request: message.Request) -> Callable[[int], None]:
+        writer = self._new_writer()
+        writer.method = request.method
+        writer.path = request.path
+        writer.body = request.body or b""
+        if request.method != "GET":
+            number = str(next(self._numbers))
+            request.headers = [*request.headers, (HEADER.encode(), number.encode())]
+            _remember(self._requests, number, writer)
+        traffic = self.traffic_of(self._machine.current)
+        traffic.pending.append(writer)
+
+        def note_end(status: int) -> None:
+            writer.has_failed = not HTTPStatus.OK <= status < HTTPStatus.BAD_REQUEST
+            traffic.pending.remove(writer)
+            traffic.finished.append(Finished(writer, status, self._now))
+
+        return note_end
+
+    def on_receive(self, request: Request) -> None:
+        if request.method == "GET":
+            _serving.set(None)
+            return
+        # A client that does not use kubeclient sends no number.
+        writer = self._requests.get(request.headers.get(HEADER, ""))
+        writer = writer or Writer(method=request.method, path=request.info.path)
+        writer.current_at = min(writer.current_at, self.traffic_of(self._machine.current).current_at)
+        _serving.set((request, writer))
+
+    def on_swap(self, key: bytes, expected: int, value: bytes | None) -> None:
+        if serving := _serving.get():
+            request, writer = serving
+            writer.user = request.user.name
+            writer.body = request.content
+        else:
+            writer = self._new_writer()
+        _remember(self._swaps, (key, expected, hash(value or b"")), writer)
+
+    def on_apply(self, store: Store, changes: Changes) -> None:
+        process = self._machine.current
+        if not process.alive or process is self._machine.user:
+            return
+        if self._is_restored:
+            self._list(store, changes.revision - 1)
+        content = hash(tuple(change.encoded for change in changes.changes))
+        if changes.revision > self.revision:
+            _remember(self._hashes, changes.revision, content)
+            self.revision = changes.revision
+            for change in changes.changes:
+                self._commit(KeyValue.FromString(change.encoded))
+        elif self._hashes.get(changes.revision, content) != content:
+            self._report(Diverged(process.host.name, changes.revision))
+
+    # -- the objects -----------------------------------------------------------------------------------------
+
+    def _list(self, store: Store, revision: int) -> None:
+        view = store.view().at(revision)
+        pairs = map(KeyValue.FromString, view.values(list(view.scan(PREFIX, prefix_end(PREFIX)))))
+        self.objects = {pair.key: obj for pair in pairs if (obj := self._decode(pair))}
+        self.revision = revision
+        self._is_restored = False
+        self._report(Restored(revision))
+
+    def _commit(self, pair: KeyValue) -> None:
+        old, new = self.objects.pop(pair.key, None), self._decode(pair)
+        if new is not None:
+            self.objects[pair.key] = new
+        if old or new:
+            expected = o.revision_of(old) if old else 0
+            writer = self._swaps.get((pair.key, expected, hash(pair.value))) or Writer()
+            self._report(Change(self._now, pair.mod_revision, old, new, writer))
+
+    def _decode(self, pair: KeyValue) -> Object | None:
+        """None for a deletion, for the keys of other programs, and for the API servers' own records."""
+        value = pair.value
+        if value and pair.key.startswith(SECRETS):
+            value = self._secrets.from_storage(pair.key.decode(), value)
+        if not pair.key.startswith(PREFIX) or not value.startswith(b"{"):
+            return None
+        obj: Object = orjson.loads(value)
+        if not o.uid(obj):
+            return None
+        obj["metadata"]["resourceVersion"] = str(pair.mod_revision)
+        return obj
