@@ -13,6 +13,7 @@ import contextlib
 import errno
 import os
 import re
+import stat
 from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO
@@ -36,6 +37,22 @@ def write_if_changed(path: Path, content: bytes, mode: int = PUBLIC) -> bool:
         path.chmod(mode)
         return False
     write(path, content, mode)
+    return True
+
+
+def write_for_owner(path: Path, content: bytes, mode: int = PUBLIC) -> bool:
+    """Like `write_if_changed`, but the file keeps its owner, also if root writes it.
+
+    A new file gets the owner of its folder.
+    """
+    path.parent.mkdir(parents=True, exist_ok=True)
+    before = path.stat() if path.exists() else path.parent.stat()
+    if path.is_file() and path.read_bytes() == content and stat.S_IMODE(before.st_mode) == mode:
+        return False
+    with replacing(path, mode) as file:
+        file.write(content)
+        with contextlib.suppress(OSError):  # only root may, and not on every file system
+            os.fchown(file.fileno(), before.st_uid, before.st_gid)
     return True
 
 

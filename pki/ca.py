@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
@@ -38,10 +39,29 @@ def utc_now() -> datetime.datetime:
 
 
 def key_pem(key: Key) -> bytes:
-    """The key as unencrypted PKCS #8 PEM, which Go and OpenSSL can read."""
+    """The key as unencrypted PEM with the label `EC PRIVATE KEY` (SEC 1), as kubeadm writes it.
+
+    The label of PKCS #8 names no algorithm, and Java's client fabric8 takes such a key for RSA.
+    """
     return key.private_bytes(
-        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+        serialization.Encoding.PEM,
+        serialization.PrivateFormat.TraditionalOpenSSL,
+        serialization.NoEncryption(),
     )
+
+
+def in_traditional_form(pem: bytes) -> bytes:
+    """An elliptic-curve key as `key_pem` writes it. All else is returned as it is.
+
+    Earlier releases wrote PKCS #8, and so does openssl in the labs.
+    """
+    if b"BEGIN PRIVATE KEY" not in pem:
+        return pem
+    try:
+        key = serialization.load_pem_private_key(pem, password=None)
+    except (ValueError, TypeError, UnsupportedAlgorithm):
+        return pem
+    return key_pem(key) if isinstance(key, ec.EllipticCurvePrivateKey) else pem
 
 
 def certificate_pem(certificate: x509.Certificate) -> bytes:

@@ -182,9 +182,10 @@ def _entry(root: Node, inner: str, name: str | None, asker: str, *, base: Path, 
     return _Entry(where, Field(inner, ENTRIES[inner], {}).read(given, where), base)
 
 
-def _current(root: Node, base: Path, file: Path | str = "") -> Kubeconfig:
+def _current(root: Node, base: Path, file: Path | str = "", chosen: str = "") -> Kubeconfig:
     entry = partial(_entry, root, base=base, file=file)
-    if not (current := CONFIG.read(root, "")["current-context"]):
+    fields = CONFIG.read(root, "")
+    if not (current := chosen or fields["current-context"]):
         raise Invalid(
             "current-context", "must be set (invalid configuration: no configuration has been provided)"
         )
@@ -221,10 +222,10 @@ def parse(document: Mapping[str, Any], base: Path) -> Kubeconfig:
         return _current(root, base)
 
 
-def load(path: str | Path) -> Kubeconfig:
-    """Read the current context of the kubeconfig at `path`. Raises KubeconfigError, OSError."""
+def load(path: str | Path, context: str = "") -> Kubeconfig:
+    """Read a context of a kubeconfig, by default the current one. Raises KubeconfigError, OSError."""
     with reading(Path(path), KubeconfigError) as root:
-        return _current(root, Path(path).parent, path)
+        return _current(root, Path(path).parent, path, context)
 
 
 def read_all(path: Path) -> dict[str, Any]:

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from apimachinery import atomicfile
 from apimachinery.atomicfile import PRIVATE
-from pki import encryption, kubeconfig
+from pki import encryption, exported, kubeconfig
 from pki.ca import (
     Authority,
     Ensured,
@@ -37,6 +37,10 @@ AUTHORITIES: Mapping[str, str] = {
     ETCD_CA: "etcd-ca",
     FRONT_PROXY_CA: "kubernetes-front-proxy-ca",
 }
+# The administrator has three kubeconfigs: for the user (`exported.py`), for our commands, and for hosts.
+EXPORTED_KUBECONFIG = "admin.kubeconfig"
+COMMANDS_KUBECONFIG = "commands.kubeconfig"
+INSIDE_KUBECONFIG = "admin-inside.kubeconfig"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -143,12 +147,13 @@ def leaves(names: ClusterNames) -> tuple[Leaf, ...]:
 class Inventory:
     """The PKI of one cluster on disk.
 
-    `changed` lists the files that the last `generate` wrote, with reasons.
+    `changed` lists the files that the last `generate` wrote, with reasons. `warning` is for the user.
     """
 
     directory: Path
     names: ClusterNames
     changed: tuple[str, ...] = ()
+    warning: str = ""
 
     def path(self, name: str) -> Path:
         """The file `name` below pki/, for example `ca.pem` or `worker-0/kubelet-key.pem`."""
@@ -156,8 +161,8 @@ class Inventory:
 
     @property
     def admin_kubeconfig(self) -> Path:
-        """The administrator's kubeconfig, for use from the host network."""
-        return self.directory / "admin.kubeconfig"
+        """The exported kubeconfig. It is the user's, so no command may follow it."""
+        return self.directory / EXPORTED_KUBECONFIG
 
     def host_files(self, host: str) -> dict[str, Path]:
         """Absolute paths on `host`, each with the file of this PKI that belongs there.
@@ -183,7 +188,7 @@ class Inventory:
         stems += [stem + suffix for stem in pairs for suffix in ("", "-key")]
         files = {f"/etc/kubernetes/pki/{stem}.pem": self.path(f"{stem}.pem") for stem in stems}
         files["/etc/kubernetes/encryption-config.yaml"] = self.path("encryption-config.yaml")
-        files["/etc/kubernetes/admin.kubeconfig"] = self.path("admin-inside.kubeconfig")
+        files["/etc/kubernetes/admin.kubeconfig"] = self.path(INSIDE_KUBECONFIG)
         for user in ("controller-manager", "scheduler", *SYSTEM_CLIENTS):
             files[f"/etc/kubernetes/{user}.kubeconfig"] = self.path(f"{user}.kubeconfig")
         files["/etc/etcd/ca.pem"] = self.path("etcd-ca.pem")
@@ -202,9 +207,9 @@ class Inventory:
 
 
 def kubeconfigs(names: ClusterNames) -> Iterator[tuple[str, str, str, str]]:
-    """All kubeconfigs: (file, stem of the pair, user's name in the file, server)."""
-    yield "admin.kubeconfig", "admin", "admin", names.outside_server
-    yield "admin-inside.kubeconfig", "admin", "admin", names.server
+    """The kubeconfigs of the labs: (file, stem of the pair, user's name in the file, server)."""
+    yield EXPORTED_KUBECONFIG, "admin", "admin", names.outside_server
+    yield INSIDE_KUBECONFIG, "admin", "admin", names.server
     yield (
         "controller-manager.kubeconfig",
         "controller-manager",
@@ -222,10 +227,31 @@ def kubeconfigs(names: ClusterNames) -> Iterator[tuple[str, str, str, str]]:
 def _write_kubeconfigs(directory: Path, names: ClusterNames) -> Iterator[str]:
     ca_pem = (directory / "ca.pem").read_bytes()
     for file, stem, user, server in kubeconfigs(names):
+        if file == EXPORTED_KUBECONFIG:
+            continue  # it is merged, not replaced
         cert, key = (directory / f"{stem}.pem").read_bytes(), (directory / f"{stem}-key.pem").read_bytes()
         document = kubeconfig.build(names.name, server, ca_pem, cert, key, user=user)
         if atomicfile.write_if_changed(directory / file, kubeconfig.dump(document), PRIVATE):
             yield f"{file}: written"
+    if write_commands_kubeconfig(directory, names.name, names.outside_server):
+        yield f"{COMMANDS_KUBECONFIG}: written"
+
+
+def write_commands_kubeconfig(directory: Path, name: str, server: str) -> bool:
+    """Write the kubeconfig of our commands. True if it has changed. Raises OSError.
+
+    It refers to the administrator's files, so it stays right when anybody renews them.
+    """
+    document = kubeconfig.build(name, server, b"", b"", b"", user="admin")
+    document["clusters"][0]["cluster"] = {"certificate-authority": "ca.pem", "server": server}
+    document["users"][0]["user"] = {"client-certificate": "admin.pem", "client-key": "admin-key.pem"}
+    return atomicfile.write_for_owner(directory / COMMANDS_KUBECONFIG, kubeconfig.dump(document), PRIVATE)
+
+
+def export(directory: Path, name: str) -> tuple[bool, str]:
+    """Bring the commands' credentials into the exported kubeconfig. `exported.update` has the result."""
+    admin = kubeconfig.load(directory / COMMANDS_KUBECONFIG)
+    return exported.update(directory / EXPORTED_KUBECONFIG, name, admin)
 
 
 def _certificates(directory: Path, names: ClusterNames, now: datetime.datetime) -> Iterator[str]:
@@ -270,10 +296,13 @@ def generate(
     directory.mkdir(parents=True, exist_ok=True)
     directory.chmod(0o700)
     changed: list[str] = []
+    warning = ""
     if Part.CERTIFICATES in parts:
         changed += _certificates(directory, names, now or utc_now())
     if Part.KUBECONFIGS in parts:
         changed += _write_kubeconfigs(directory, names)
+        is_written, warning = export(directory, names.name)
+        changed += [f"{EXPORTED_KUBECONFIG}: written"] if is_written else []
     if Part.ENCRYPTION in parts and encryption.ensure(directory / "encryption-config.yaml"):
         changed.append("encryption-config.yaml: absent")
-    return Inventory(directory, names, tuple(changed))
+    return Inventory(directory, names, tuple(changed), warning)

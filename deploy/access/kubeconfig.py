@@ -1,108 +1,128 @@
-"""The cluster's context in the user's own kubeconfig: `kubeconfig --merge` adds it, `clean` removes it."""
+"""The cluster's entries in the user's kubeconfigs: `kubeconfig --merge` adds a context, `clean` removes it.
+
+The credentials always come from the commands' own kubeconfig, never from a file that the user edits.
+"""
 
 from __future__ import annotations
 
+import contextlib
 import os
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from apimachinery import atomicfile, yamldoc
+from deploy.plan.state import State
 from deploy.system import invoker
-from pki import kubeconfig
+from pki import exported, kubeconfig
+from pki.exported import Document, entries
+from pki.kubeconfig import Kubeconfig
 
-SECTIONS = ("clusters", "users", "contexts")
-Document = dict[str, Any]
+RESCUED = "yours.kubeconfig"  # in the state folder: what `clean` keeps of the exported file
 
 
-def path(admin: Path) -> Path:
+def path(state: State) -> Path:
     """The file that kubectl writes: the first existing file of $KUBECONFIG, else the last; or ~/.kube/config.
 
-    The cluster's own kubeconfig `admin`, which the README exports, is skipped.
+    The files that our clusters export are skipped, since each goes with its cluster.
     """
-    files = [Path(each) for each in os.environ.get("KUBECONFIG", "").split(os.pathsep) if each]
-    files = [each for each in files if each.resolve() != admin.resolve()] or [invoker.home() / ".kube/config"]
+    named = [Path(each) for each in os.environ.get("KUBECONFIG", "").split(os.pathsep) if each]
+    files = [each for each in named if not _is_exported(each, state)] or [invoker.home() / ".kube/config"]
     return next((each for each in files if each.exists()), files[-1])
 
 
-def context_name(cluster: str) -> str:
-    """The name of the cluster's entries in the user's kubeconfig."""
-    return f"hardway-{cluster}"
+def _is_exported(file: Path, state: State) -> bool:
+    target = Path(os.path.realpath(file))
+    has_its_name = target.name == state.exported_kubeconfig.name
+    return has_its_name and os.path.lexists(target.with_name(state.kubeconfig.name))
 
 
-def without(document: Mapping[str, Any], name: str) -> Document:
-    """The kubeconfig without the entries called `name`. Pure."""
-    rest = dict(document)
-    for section in SECTIONS:
-        if document.get(section):
-            rest[section] = [entry for entry in document[section] if entry.get("name") != name]
-    if rest.get("current-context") == name:
-        rest["current-context"] = ""
-    return rest
+def merged(document: Mapping[str, Any], admin: Kubeconfig, name: str) -> Document:
+    """Add a cluster, a user and a context with this name. Pure.
 
-
-def merged(document: Mapping[str, Any], cluster: Mapping[str, Any], name: str) -> Document:
-    """Add the only cluster, user and context of the kubeconfig `cluster` under this name. Pure.
-
-    The current context stays, if there is one.
+    The current context stays, if there is one. So does the namespace of the context.
     """
-    found = without(document, name)
-    parts = {"clusters": "cluster", "users": "user", "contexts": "context"}
-    for section, inner in parts.items():
-        content = {"cluster": name, "user": name} if inner == "context" else cluster[section][0][inner]
-        found[section] = [*(found.get(section) or []), {"name": name, inner: content}]
-    current = document.get("current-context") or name
-    return {"apiVersion": "v1", "kind": "Config", **found, "current-context": current}
+    cluster, user = exported.cluster_and_user(admin)
+    context = {**entries(document, "context").get(name, {}), "cluster": name, "user": name}
+    for kind, content in (("cluster", cluster), ("user", user), ("context", context)):
+        document = exported.with_entry(document, kind, name, content)
+    return {**document, "current-context": document.get("current-context") or name}
 
 
-def _read(file: Path) -> Document:
-    """Parse a kubeconfig; a missing file is empty. Raises ValueError if it is not one, OSError."""
-    try:
-        return kubeconfig.read_all(file)
-    except FileNotFoundError:
-        return {}
-
-
-def _write(file: Path, document: Document) -> None:
-    """Replace the file atomically, readable by the user only. A symbolic link stays."""
-    content = yamldoc.write(document)  # it quotes text that kubectl would read as a number
-    atomicfile.write(file.resolve(), content, atomicfile.PRIVATE)
-
-
-def merge(admin: Path, cluster: str) -> tuple[Path, str]:
+def merge(state: State) -> tuple[Path, str]:
     """Add the context of a cluster. Returns the file and the context's name. Raises ValueError, OSError."""
-    file, name = path(admin), context_name(cluster)
-    ours = _read(admin)
+    file, name = path(state), exported.prefixed(state.name)
+    admin = kubeconfig.load(state.kubeconfig)
     with invoker.acting():
-        _write(file, merged(_read(file), ours, name))
+        exported.write(file, merged(exported.read(file), admin, name))
     return file, name
 
 
-def _entry(document: Mapping[str, Any], inner: str, name: str) -> Any:
-    """The content of the cluster or user with this name, or None."""
-    return next(
-        (each.get(inner) for each in document.get(f"{inner}s") or () if each.get("name") == name), None
+def advice(state: State) -> Iterator[str]:
+    """A sentence for each kubeconfig of the user with which kubectl would not reach the cluster."""
+    for check in (_outdated_context, _other_current_context):
+        try:
+            sentence = check(state, kubeconfig.load(state.kubeconfig))
+        except (ValueError, OSError):  # kubectl reports a broken file itself
+            continue
+        if sentence:
+            yield sentence
+
+
+def _outdated_context(state: State, admin: Kubeconfig) -> str:
+    file, name = path(state), exported.prefixed(state.name)
+    found = exported.read(file)
+    _, user = exported.cluster_and_user(admin)
+    is_ours = entries(found, "cluster").get(name, {}).get("server") == admin.server
+    if not is_ours or entries(found, "user").get(name) == user:
+        return ""
+    return f"The context {name} in {file} has older credentials: `hardway kubeconfig --merge` renews it."
+
+
+def _other_current_context(state: State, admin: Kubeconfig) -> str:
+    found = exported.read(state.exported_kubeconfig)
+    own, current = exported.own_name(found, state.name, admin), found.get("current-context")
+    if not current or entries(found, "context").get(current, {}).get("cluster") == own:
+        return ""
+    return (
+        f"The current context of {state.exported_kubeconfig} is {current}: "
+        f"`kubectl config use-context {own}` switches to this cluster."
     )
 
 
-def advice(admin: Path, cluster: str) -> str:
-    """A sentence if the user's context for this cluster has other certificates than the cluster has now."""
-    name = context_name(cluster)
-    try:
-        file = path(admin)
-        found, wanted = _read(file), merged({}, _read(admin), name)
-        is_ours = _entry(found, "cluster", name)["server"] == _entry(wanted, "cluster", name)["server"]
-    except (ValueError, OSError, KeyError, TypeError):  # there is no such context
-        return ""
-    if not is_ours or _entry(found, "user", name) == _entry(wanted, "user", name):
-        return ""
-    return f"The context {name} in {file} has older certificates: `hardway kubeconfig --merge` renews it."
-
-
-def forget(admin: Path, cluster: str) -> None:
-    """Remove the context if it belongs to this cluster. Raises ValueError, OSError."""
-    file, name = path(admin), context_name(cluster)
-    found, ours = _read(file), _read(admin)
-    if ours and _entry(found, "user", name) == ours["users"][0]["user"]:
+def forget(state: State) -> None:
+    """Remove the context of `merge` if it belongs to this cluster. Raises ValueError, OSError."""
+    if not state.kubeconfig.exists():
+        return
+    file, name = path(state), exported.prefixed(state.name)
+    found, admin = exported.read(file), kubeconfig.load(state.kubeconfig)
+    if exported.has_key_of(entries(found, "user").get(name, {}), admin):
+        for kind in exported.KINDS:
+            found = exported.without_entries(found, kind, [name])
         with invoker.acting():
-            _write(file, without(found, name))
+            exported.write(file, found)
+
+
+def rescue(state: State) -> None:
+    """Keep what the exported file has for other clusters, before `clean` deletes it. Raises OSError."""
+    file = state.exported_kubeconfig
+    for broken in sorted(file.parent.glob(f"{file.name}.broken*")):  # `up` has moved them aside
+        broken.rename(exported.unused_path(state.root / broken.name))
+    if not file.is_file():
+        return
+    kept = exported.unused_path(state.root / RESCUED)
+    try:
+        found = exported.read(file)
+    except ValueError:  # nobody can tell what it has
+        if not file.is_symlink():
+            file.rename(kept)
+        return
+    try:
+        rest = exported.without_cluster(found, state.name, kubeconfig.load(state.kubeconfig))
+    except OSError:  # without our keys, only the name tells which cluster is ours
+        rest = exported.without_entries(found, "cluster", [state.name])
+    if not file.is_symlink():
+        if entries(rest, "cluster"):
+            exported.write(kept, rest)
+    elif rest != found and state.kubeconfig.exists():
+        with contextlib.suppress(OSError):  # the link's target stays, so nothing is lost
+            exported.write(file, rest)

@@ -9,12 +9,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from apimachinery import atomicfile
 from deploy import systemd
 from deploy.bare import layout, up
 from deploy.plan.state import State
 from deploy.topology import Host, Topology
-from pki import kubeconfig
+from pki import exported, kubeconfig
+from pki.kubeconfig import Kubeconfig
+from pki.layout import INSIDE_KUBECONFIG, export
 
 CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 DAEMONS = (*CONTROL_PLANE, "containerd", "kubelet", "kube-proxy")
@@ -58,23 +59,31 @@ def _admin_files(state: State, found: Topology) -> Iterator[Path]:
         yield from filter(None, (file_of(state, host, path) for path in ADMIN_FILES))
 
 
-def admin_kubeconfig(state: State) -> Path:
-    return state.root / "pki" / "admin.kubeconfig"
+def _admin_of(file: Path) -> Kubeconfig:
+    """The context that the guide has made. The user may have switched to another. Raises OSError."""
+    contexts = exported.entries(kubeconfig.read_all(file), "context")
+    made = (name for name in contexts if name == "default" or name.startswith("kubernetes-admin@"))
+    return kubeconfig.load(file, next(made, ""))
 
 
-def export_kubeconfig(state: State) -> None:
-    """Give the machine the administrator's credentials. While the hosts' are broken, the last stay."""
+def export_kubeconfig(state: State) -> str:
+    """Give the machine the administrator's credentials. While the hosts' are broken, the last stay.
+
+    Returns a warning for the user, if there is one.
+    """
     found = topology(state)
     for file in _admin_files(state, found):
         try:
-            admin = kubeconfig.load(file)
+            admin = _admin_of(file)
         except OSError:
             continue
         is_embedded = not admin.ca_file and not admin.user_files  # a host's paths mean other files here
         if is_embedded and admin.ca_pem and admin.cert_pem and admin.key_pem:
-            credentials = (admin.ca_pem, admin.cert_pem, admin.key_pem)
-            document = kubeconfig.build(state.name, found.outside_server, *credentials, user="admin")
-            document["clusters"][0]["cluster"]["tls-server-name"] = SERVER_NAME
-            admin_kubeconfig(state).parent.mkdir(mode=0o700, exist_ok=True)
-            atomicfile.write_if_changed(admin_kubeconfig(state), kubeconfig.dump(document), 0o600)
-            return
+            pki = state.kubeconfig.parent
+            pki.mkdir(mode=0o700, exist_ok=True)
+            from_outside = replace(admin, server=found.outside_server, server_name=SERVER_NAME)
+            exported.write(state.kubeconfig, exported.merged({}, state.name, from_outside))
+            exported.write(pki / INSIDE_KUBECONFIG, exported.merged({}, state.name, admin))
+            _, warning = export(pki, state.name)
+            return warning
+    return ""

@@ -1,7 +1,7 @@
-"""Finds the topology file of a command: the named one, or the one in the cluster's state directory.
+"""Finds the topology file that `up` applies: the named one, or the one in the cluster's state directory.
 
-A cluster that was created with a size or a name keeps its topology in `<state>/topology.yaml`. All later
-commands find it there.
+A cluster that was created with a size or a name keeps its topology in `<state>/topology.yaml`. The user may
+edit it there.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from deploy.topology import TOPOLOGIES, TopologyError
 
 DEFAULT = TOPOLOGIES / "lab.yaml"
 KEPT = "topology.yaml"
-HEAD = folder.KEPT_TOPOLOGY + b" in format 2. All commands for this cluster read it.\n"
+HEAD = folder.KEPT_TOPOLOGY + b" in format 2. `hardway up` applies your changes.\n"
 
 
 def read(path: Path) -> sizes.Document:
@@ -62,7 +62,7 @@ def find(named: Path | None, name: str | None, root: Path) -> Path:
             raise TopologyError(f"--name: the topology {named} has a name of its own")
         return named
     if (root / KEPT).exists():
-        _refuse_foreign(read(root / KEPT), name, root)
+        refuse_foreign(read(root / KEPT)["name"], name, root)
         return root / KEPT
     if name not in (None, topology.DEFAULT_NAME):
         raise TopologyError(f"no cluster {name!r} here: `hardway --name {name} up` makes one")
@@ -91,7 +91,7 @@ def settle_up(
     before = read(kept if kept.exists() else DEFAULT)
     if (root / "hosts").exists():
         folder.examine(root)  # a user's own folder may have such an entry, and is no cluster at all
-        _refuse_foreign(before, name, root)
+        refuse_foreign(before["name"], name, root)
     wanted = sizes.sized(sizes.named(before, name or before["name"]), controllers, workers)
     if tracing is not None:
         wanted["tracing"] = tracing
@@ -104,10 +104,10 @@ def settle_up(
         return write(root, wanted)
 
 
-def _refuse_foreign(kept: sizes.Document, name: str | None, root: Path) -> None:
+def refuse_foreign(found: str, name: str | None, root: Path) -> None:
     """Refuse a state directory of another cluster; $HARDWAY_STATE may name one. Raises TopologyError."""
-    if name not in (None, kept["name"]):
-        raise TopologyError(f"--name: {root} has the state of cluster {kept['name']!r}, not {name!r}")
+    if name not in (None, found):
+        raise TopologyError(f"--name: {root} has the state of cluster {found!r}, not {name!r}")
 
 
 def _refuse_fewer(before: sizes.Document, wanted: sizes.Document) -> None:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from deploy.access import kubeconfig
 from deploy.access.control import Control, HostDown, Refused
 from deploy.hosts import network, staticpods, storage
 from deploy.hosts import start as hosts
@@ -113,6 +114,8 @@ def clean(state: State) -> str:
     The cluster must be down. Raises ValueError if the directory is not the cluster's, OSError.
     """
     state.refuse_running()
+    if folder.is_state(state.root):
+        kubeconfig.rescue(state)
     left = folder.empty(state.root)
     if state.root.parent.name == ".state":
         with contextlib.suppress(OSError):

@@ -69,7 +69,7 @@ class Goals:
 
     @cached_property
     def api(self) -> Api:
-        return Api.from_kubeconfig(self.plan.inventory.admin_kubeconfig)
+        return Api.from_kubeconfig(self.plan.state.kubeconfig)
 
     @property
     def api_responds(self) -> str:
@@ -138,7 +138,7 @@ class Goals:
 
     def _control_plane(self) -> Iterator[Goal]:
         topology, state = self.plan.topology, self.plan.state
-        context = tls_context(kubeconfig.load(self.plan.inventory.admin_kubeconfig))
+        context = tls_context(kubeconfig.load(self.plan.state.kubeconfig))
         servers = []
         for host in topology.by_role("controller"):
             ready = partial(probes.lacking, state.router_netns, host.address, API_PORT, "/readyz", context)

@@ -72,6 +72,8 @@ class Plan:
         inventory = layout.generate(self.state.root, self.topology.cluster_names(), parts=parts)
         count = len(layout.leaves(inventory.names)) + len(layout.AUTHORITIES)
         report.detail(f"certificates: {count}, {len(inventory.changed)} files made or renewed")
+        if inventory.warning:
+            report.step(f"warning: {inventory.warning}")
         return inventory
 
     def _cgroup_root(self, host: Host) -> str:

@@ -48,9 +48,10 @@ class BringUp:
     timeout: float = DEFAULT_TIMEOUT
     follows_progress: bool = False
 
-    def run(self) -> Sequence[Missed]:
+    def run(self, on_accepted: Callable[[], None] = lambda: None) -> Sequence[Missed]:
         """Bring the cluster up and return the goals that were missed.
 
+        It calls `on_accepted` once nothing speaks against the topology, before it changes any host.
         Raises UpError, CannotStart, and errors of the parts.
         """
         topology = self.plan.topology
@@ -62,10 +63,11 @@ class BringUp:
         self.refuse_bare(up)
         start.preflight(down)
         self.plan.state.make()
+        on_accepted()
         changed = self.plan.make_certificates(self.report).changed
         with imagegoals.building(self.plan) as images:
             goals = Goals(self.plan, images, now() if any(map(topology.runs_pods, down)) else "", holds)
-            self._before_the_start(up, new_admin=any(name.startswith("admin.") for name in changed))
+            self._before_the_start(up, new_admin=any(name.startswith("admin.pem") for name in changed))
             start.run(down)
             origins.remember(self.plan.state, self.plan.daemons_image.references[0], sources.at_import())
             if not self.plan.includes(leftout.METRICS):

@@ -14,6 +14,7 @@ from urllib.parse import urlsplit, urlunsplit
 
 from deploy.plan.units import ROUTER_NETNS, Unit, overlay
 from deploy.topology import ROUTER, Host, Network, Registry, Topology
+from pki.layout import COMMANDS_KUBECONFIG
 
 INTERFACE = "outside0"
 # The link between router and stack. It is link-local, so it cannot collide with an address that anyone uses
@@ -126,7 +127,7 @@ def gateway(topology: Topology, environment: Mapping[str, str], resolv_conf: str
     """The unit of the gateway. `resolv_conf` is the name of the file in RESOLV_FOLDER."""
     network = topology.network
     for_its_cluster = {
-        "kubeconfig": f"{PKI_FOLDER}/admin.kubeconfig",
+        "kubeconfig": f"{PKI_FOLDER}/{COMMANDS_KUBECONFIG}",
         "node-address": topology.outside[0],
         "report": REPORT,
         "hosts": str(network.router.network),
@@ -163,7 +164,7 @@ def units(topology: Topology, environment: Mapping[str, str], resolv_conf: str) 
     if topology.network.is_overlay:
         # Hosts that are no nodes send to pods through the router, which has its own end of the tunnels.
         address = str(topology.network.router.ip)
-        found.append(overlay(f"{PKI_FOLDER}/admin.kubeconfig", address, netns=ROUTER_NETNS))
+        found.append(overlay(f"{PKI_FOLDER}/{COMMANDS_KUBECONFIG}", address, netns=ROUTER_NETNS))
     return tuple(found)
 
 

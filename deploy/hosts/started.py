@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
+import os
 from collections.abc import Collection
 from pathlib import Path
 
+from apimachinery import atomicfile
 from deploy.access.control import Control
+from deploy.plan import state as paths
 from deploy.plan.state import State
 from deploy.topology import ROUTER, Host, Topology
 from deploy.topology.changes import RULES, changes, values
 
 SUFFIX = ".topology"
+FOLDER = "state-folder"  # this file has the path of the state folder, for `list` and `--name`
 
 
 def _record(state: State, host: Host) -> Path:
@@ -22,6 +27,27 @@ def remember(state: State, topology: Topology, host: Host) -> None:
     """Record the values with which a host starts. The router needs none: `up` restarts it for a change."""
     if host.name != ROUTER:
         _record(state, host).write_text(json.dumps(values(topology, host)))
+    atomicfile.write(state.run / FOLDER, os.fsencode(state.root), durable=False)
+
+
+def clusters() -> list[State]:
+    """The clusters that were started and not stopped, as far as this account may see them."""
+    found = []
+    for run in sorted(paths.RUN.glob("*-*")):
+        with contextlib.suppress(OSError):
+            root = Path(os.fsdecode((run / FOLDER).read_bytes()))
+            if root.is_dir():
+                found.append(State(run.name.rpartition("-")[0], root))
+    return found
+
+
+def api_address(run: Path) -> str | None:
+    """The field `outside` of the cluster with this folder in /run. None if no host has recorded it."""
+    with contextlib.suppress(OSError, ValueError, KeyError):
+        # The newest counts: a crash leaves the records of hosts that the next start may not have.
+        newest = max(run.glob(f"*{SUFFIX}"), key=lambda record: record.stat().st_mtime_ns)
+        return str(json.loads(newest.read_bytes())["outside"][""])
+    return None
 
 
 def is_known(state: State, host: Host) -> bool:

@@ -27,7 +27,7 @@ RECEIVE = f"umask 077; mkdir -p {DATA} && tar -x --no-same-owner -C {DATA}"
 
 def source(topology: Topology, state: State, *, with_volumes: bool) -> Source:
     """A running cluster. Its API knows the workers that joined. Raises Unreachable, APIError, OSError."""
-    workers = roster.workers(topology, state.root / "pki" / "admin.kubeconfig") if with_volumes else []
+    workers = roster.workers(topology, state.kubeconfig) if with_volumes else []
     kept = folders.kept(state)
     own = {str(path.relative_to(kept)): path.read_bytes() for path in kept.rglob("*") if path.is_file()}
     return Source(topology, state, command_line, workers, own)

@@ -66,10 +66,11 @@ class Up:
     timeout: float = local.DEFAULT_TIMEOUT
     found: dict[str, dict[str, Any]] = field(default_factory=dict)
 
-    def run(self) -> Sequence[Missed]:
-        """Install all hosts. Returns the missed goals. Raises MachineError."""
+    def run(self, on_accepted: Callable[[], None] = lambda: None) -> Sequence[Missed]:
+        """Install all hosts, as `BringUp.run` does. Returns the missed goals. Raises MachineError."""
         self.examine()
         folder.claim(self.state.root, machines=True)
+        on_accepted()
         packing = Packing(self.topology, self.state, self.report)
         packages = [packing.package(host) for host in self.topology.hosts]
         fresh = [
@@ -141,7 +142,7 @@ class Up:
 
     def goals(self) -> Iterable[Goal]:
         """The goals that need the whole cluster."""
-        api = Api.from_kubeconfig(self.state.root / "pki" / "admin.kubeconfig")
+        api = Api.from_kubeconfig(self.state.kubeconfig)
         responds = Goal(f"API responds on {self.topology.outside_server}", partial(_responds, api))
         yield responds
         yield clusterinfo.goal(api, self.topology.server, authority(self.state).encode(), responds.name)

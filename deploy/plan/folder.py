@@ -21,6 +21,7 @@ from componentbase import mountinfo
 
 MARK = "hardway-state.json"
 FORMAT = 1
+RECOVERED = "hardway-recovered.yaml"  # see deploy/bringup/applied.py
 # Every name that a cluster makes directly in its folder. `clean` removes these and no others.
 OWN = frozenset(
     {
@@ -29,6 +30,8 @@ OWN = frozenset(
         "chaos",
         "drill-state",
         "environment",
+        "hardway-applied.yaml",
+        RECOVERED,
         "hosts",
         "images",
         "lock",
@@ -56,6 +59,7 @@ RELEASED: Mapping[str, tuple[str, ...]] = {
     "pki": (
         *(f"{user}{ending}" for user in KEY_NAMES for ending in (".pem", "-key.pem", ".kubeconfig")),
         "encryption-config.yaml",
+        "commands.kubeconfig",  # any command of today adds it
     ),
     "smoke": ("unbound.kubeconfig",),
 }
@@ -100,13 +104,15 @@ def _is_doubtful(path: Path) -> bool:
     """True for an entry of a folder without a mark that no release is sure to have made."""
     if path.is_symlink():
         return True
+    if path.name == "hardway-applied.yaml":
+        return False
     if path.parent.name == "hosts":
         return not _is_host(path)
     if path.parent.name == "pki" and path.is_dir():
         return not any((path / name).exists() for name in ("kubelet.kubeconfig", "etcd-peer.pem"))
     if path.name in ("lock", "rootless.lock"):
         return not path.is_file() or path.stat().st_size > 0
-    if path.name in ("topology.yaml", "topology.new"):
+    if path.name in ("topology.yaml", "topology.new", RECOVERED):
         return not path.is_file() or not path.read_bytes().startswith(KEPT_TOPOLOGY)
     return not any(fnmatch(path.name, pattern) for pattern in RELEASED.get(path.parent.name, ()))
 

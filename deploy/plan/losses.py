@@ -23,7 +23,7 @@ class Lost(ValueError):
 
 def check_keys(root: Path, parts: Collection[Part] = tuple(Part)) -> None:
     """Call this before `parts` of the PKI are completed. Raises Lost."""
-    had_up = (root / "pki/admin.kubeconfig").exists()
+    had_up = any(root.glob("pki/*.kubeconfig"))
     if (root / RESTORING).exists() and not had_up:
         raise Lost(f"a restore into {root} was interrupted: run `hardway clean`, and restore again")
     if Part.ENCRYPTION not in parts or (root / "pki" / _ENCRYPTION).exists():

@@ -127,6 +127,16 @@ class State:
     def images(self) -> Path:
         return self.root / "images"
 
+    @property
+    def kubeconfig(self) -> Path:
+        """The credentials of our commands, and of each kubectl that they start."""
+        return self.root / "pki" / "commands.kubeconfig"
+
+    @property
+    def exported_kubeconfig(self) -> Path:
+        """The user's file. Its current context may be any cluster, so no command may follow it."""
+        return self.root / "pki" / "admin.kubeconfig"
+
     def host(self, host: str) -> Path:
         """The directory that a host keeps when it restarts."""
         return self.root / "hosts" / host

@@ -3,6 +3,7 @@
 fields.py      each field's type, default and meaning
 model.py       the values that the other packages use
 reading.py     from a file to those values, with the rules between fields
+origin.py      where the copy in a state folder came from
 changes.py     how a changed field reaches a running cluster
 reference.py   the page docs/topology.md
 """

@@ -17,6 +17,7 @@ from typing import Any
 
 from apimachinery import yamldoc
 from apimachinery.userfiles.nodes import Invalid, Node, content_of, reading
+from deploy.topology import origin
 from deploy.topology.fields import (
     MACHINE,
     POD_NETWORKS,
@@ -332,12 +333,13 @@ def opened(path: Path) -> tuple[Topology, Node]:
 
     A file that a release has kept for a cluster may have blank values and repeated keys, as it could then.
     """
+    base = origin.of(path).file.parent if path.name == origin.APPLIED else path.parent
     try:
-        return _read(path, path.parent)
+        return _read(path, base)
     except TopologyError:
         if path.is_file() and (content := content_of(path)).startswith(KEPT_BY_A_RELEASE):
             with contextlib.suppress(ValueError):
-                return _read(Node.of(yamldoc.load(content)), path.parent)
+                return _read(Node.of(yamldoc.load(content)), base)
         raise
 
 

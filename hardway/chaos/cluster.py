@@ -12,11 +12,10 @@ from componentbase import wellknown
 from deploy.access import probes
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.control import Control, HostDown
-from deploy.bringup import clusters
+from deploy.bringup import selection
 from deploy.plan.state import State
 from deploy.plan.units import unit_names
-from deploy.system.statedir import state_for
-from deploy.topology import DEFAULT_NAME, Topology, load
+from deploy.topology import Topology
 from hardway.chaos.targets import View
 
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
@@ -55,17 +54,18 @@ class Cluster:
             raise PermissionError("faults from Python need root: run the program with sudo")
         chosen_state = Path(state) if state else None
         topology = topology or os.environ.get("HARDWAY_TOPOLOGY")
-        root = state_for(chosen_state, name or DEFAULT_NAME).root
-        topology_file = clusters.find(Path(topology).absolute() if topology else None, name, root)
-        loaded = load(topology_file)
-        cluster = cls(loaded, state_for(chosen_state, loaded.name), topology_file)
+        chosen = selection.Selection(name, chosen_state, Path(topology).absolute() if topology else None)
+        folder = chosen.folder()
+        loaded, topology_file = chosen.current(folder)
+        cluster = cls(loaded, State(loaded.name, folder), topology_file)
+        selection.provide_kubeconfig(loaded, cluster.state)
         if not any(cluster.is_up(host.name) for host in loaded.hosts):
             raise HostDown(f"the cluster in {cluster.state.root} is not up: `sudo hardway up` starts it")
         return cluster
 
     @property
     def kubeconfig(self) -> Path:
-        return self.state.root / "pki" / "admin.kubeconfig"
+        return self.state.kubeconfig
 
     @property
     def folder(self) -> Path:

@@ -62,15 +62,19 @@ def save_on_machines(context: Context) -> int:
 
 
 def run_restore(context: Context) -> int:
+    record = context.recorder()
     with context.lock():
         lines = restore.into_local_cluster(context.arguments.file, context.topology, context.state)
+        record()
     print(context.for_this_cluster("\n".join(lines)))
     return 0
 
 
 def restore_on_machines(context: Context) -> int:
+    record = context.recorder()
     with context.lock():
         run = Up(context.topology, context.state, Reporter())
         lines = on_machines.restore_on_machines(run, context.arguments.file)
+        record()
     print(context.for_this_cluster("\n".join(lines)))
     return 0

@@ -84,11 +84,12 @@ def _make_ready(state: State, wanted: cluster.Cluster) -> None:
 def _finish(state: State) -> None:
     """Bring the loaded images to the nodes, and their kubeconfig to the machine's user."""
     loaded.catch_up(state, print)
-    installed.export_kubeconfig(state)
+    if warning := installed.export_kubeconfig(state):
+        print(f"warning: {warning}")
     privileges.share(state, starts=True)
-    if (admin := installed.admin_kubeconfig(state)).exists():
-        print(f"For kubectl on this machine: export KUBECONFIG={shlex.quote(str(admin))}")
-    if advice := kubeconfig.advice(admin, state.name):
+    if state.kubeconfig.exists():
+        print(f"For kubectl on this machine: export KUBECONFIG={shlex.quote(str(state.exported_kubeconfig))}")
+    for advice in kubeconfig.advice(state):
         print(advice)
 
 

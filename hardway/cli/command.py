@@ -34,6 +34,8 @@ class Command:
     outside: bool = False  # for a user without root, it does not enter the cluster's namespaces
     portable: bool = False  # its function `alone` needs no Linux
     creates: bool = False  # it may begin a cluster, whose size --controllers and --workers give
+    # True for a call that takes the topology file as it is now. All others get the one that was applied.
+    applies: Callable[[argparse.Namespace], bool] = lambda arguments: False
 
     def only_reads(self, arguments: argparse.Namespace) -> bool:
         """True if this call changes nothing of the cluster."""

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import os
 import re
 import shlex
+from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from deploy.access.control import Control
+from deploy.bringup import applied, selection
 from deploy.gateway.plan import router_host
 from deploy.machines import lock
 from deploy.plan.state import State
@@ -30,8 +34,13 @@ class Context:
 
     @property
     def admin_kubeconfig(self) -> Path:
-        """The administrator's kubeconfig of this cluster."""
-        return self.state.root / "pki" / "admin.kubeconfig"
+        """The commands' own kubeconfig. Raises ConnectionError if it would lead to another cluster."""
+        selection.refuse_taken_address(self.topology, self.state)
+        return self.state.kubeconfig
+
+    def recorder(self) -> Callable[[], None]:
+        """A function that records the topology file as applied, with the text that it has now."""
+        return partial(applied.Snapshot.of(self.arguments.topology).record, self.state.root)
 
     def control(self, host: Host | None = None) -> Control:
         """The control connection to a simulated host, or to the one that the arguments name."""
@@ -52,7 +61,10 @@ class Context:
         if self.topology.is_bare:
             text = text.replace("`hardway up`", "`hardway bare up`")
         elif Path(arguments.topology).resolve().parent not in (self.state.root, TOPOLOGIES.resolve()):
-            words += ["--topology", str(arguments.topology)]
+            words = ["--topology", str(arguments.topology)]
+        elif self.topology.name != DEFAULT_NAME and not arguments.state:
+            is_chosen = os.environ.get("HARDWAY_TOPOLOGY") or os.environ.get("HARDWAY_STATE")
+            words = words if is_chosen else ["--name", self.topology.name]
         words += ["--state", str(arguments.state)] if arguments.state else []
         return _CALL.sub(lambda match: f"{shlex.join(['hardway', *words])} ", text)
 

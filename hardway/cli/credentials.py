@@ -20,13 +20,14 @@ def kubeconfig_options(parser: argparse.ArgumentParser) -> None:
 
 
 def kubeconfig(context: Context) -> int:
+    state = context.state
     if not context.arguments.merge:
-        print(context.admin_kubeconfig)  # also before `up`, for `export KUBECONFIG=$(hardway kubeconfig)`
-    if not context.admin_kubeconfig.exists():
+        print(state.exported_kubeconfig)  # also before `up`, for `export KUBECONFIG=$(hardway kubeconfig)`
+    if not (state.kubeconfig if context.arguments.merge else state.exported_kubeconfig).exists():
         raise ValueError("kubeconfig: there is none before `hardway up`")
     if not context.arguments.merge:
         return 0
-    file, name = merge(context.admin_kubeconfig, context.topology.name)
+    file, name = merge(state)
     print(f"{file} has the context {name}: kubectl --context {name} get nodes")
     return 0
 
@@ -42,8 +43,11 @@ def pki(context: Context) -> int:
     if context.arguments.action == "generate":
         context.state.make()
         losses.check_keys(root)
-        print("\n".join(layout.generate(root, names).changed) or "nothing to do")
-        if advice := merge_advice(context.admin_kubeconfig, context.topology.name):
+        inventory = layout.generate(root, names)
+        print("\n".join(inventory.changed) or "nothing to do")
+        if inventory.warning:
+            output.warn(inventory.warning)
+        for advice in merge_advice(context.state):
             print(advice)
         return 0
     now = utc_now()

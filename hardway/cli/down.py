@@ -56,6 +56,6 @@ def clean_on_machines(context: Context) -> int:
 def forget_context(context: Context) -> None:
     """Take the cluster out of the user's kubeconfig. One that cannot be read does not stop `clean`."""
     try:
-        kubeconfig.forget(context.admin_kubeconfig, context.topology.name)
+        kubeconfig.forget(context.state)
     except (ValueError, OSError) as error:
         print(f"warning: the cluster's context stays in your kubeconfig: {error}", file=sys.stderr)

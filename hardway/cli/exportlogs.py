@@ -34,7 +34,7 @@ def options(parser: argparse.ArgumentParser) -> None:
 def export_logs(context: Context) -> int:
     """Print the folder. What is lacking is named, and is no error: this is for broken clusters."""
     topology, state = context.topology, context.state
-    if not context.admin_kubeconfig.exists() and not (state.root / "hosts").exists():
+    if not state.kubeconfig.exists() and not (state.root / "hosts").exists():
         raise ValueError("there is no cluster yet: `hardway up` makes it")
     target = context.arguments.folder or Path(
         f"hardway-{topology.name}-logs-{time.strftime('%Y%m%d-%H%M%S')}"

@@ -8,7 +8,6 @@ import shlex
 import signal
 import sys
 from collections.abc import Callable, Sequence
-from pathlib import Path
 
 from deploy import systemd
 from deploy.access.code import check_before_restart, start_from_disk
@@ -76,12 +75,14 @@ def _enter(context: Context, command: Sequence[str]) -> int:
             cgroups.join(cgroups.find(), context.state.host_cgroup(context.host().name))
         namespaces.enter(pid)
         os.chdir("/")
-        if Path(ADMIN).exists() and not os.environ.get("KUBECONFIG", "").startswith(ETC):
-            os.environ["KUBECONFIG"] = ADMIN  # the caller's has the address of the API on the machine
+        # The caller's kubeconfig is for the machine, and may lead to any cluster. So may ~/.kube/config.
+        if not os.environ.get("KUBECONFIG", "").startswith(ETC):
+            os.environ["KUBECONFIG"] = ADMIN
         return _in_a_child(command[0], execute)
 
     if context.arguments.host == ROUTER:
         namespaces.enter_network(context.state.router_netns)
+        os.environ["KUBECONFIG"] = os.devnull  # it has the machine's files, and no kubeconfig of its own
         return _in_a_child(command[0], execute)
     context.control().refresh()
     pid = context.control().pid()

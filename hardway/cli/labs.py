@@ -34,6 +34,10 @@ def is_exercise(arguments: argparse.Namespace) -> bool:
     return named
 
 
+def starts_hosts(arguments: argparse.Namespace) -> bool:
+    return arguments.action not in ("check", "folder", "list")
+
+
 def exercise(arguments: argparse.Namespace) -> int:
     _refuse_output(arguments)
     number, *others = _named_labs(arguments)

@@ -10,23 +10,25 @@ from pathlib import Path
 from deploy import topology
 from deploy.backup import restore
 from deploy.bare import installed, layout, up
-from deploy.bringup import clusters, privileges
+from deploy.bringup import applied, clusters, privileges, selection
+from deploy.bringup.selection import Selection
 from deploy.plan.state import State
-from deploy.system.statedir import state_for
 from deploy.topology import Topology
+from hardway.cli import output
 from hardway.cli.command import Command
 
 NEED_THE_API = ("kubeconfig", "why", "story")
 
 
-def _topology_file(command: Command, arguments: argparse.Namespace, root: Path) -> Path:
-    """The file that describes the cluster whose state is in `root`. Raises TopologyError, OSError."""
-    given = None if arguments.topology is None else Path(arguments.topology)
+def _wanted_file(command: Command, arguments: argparse.Namespace, chosen: Selection, root: Path) -> Path:
+    """The topology file for a command that applies one. Raises TopologyError, OSError."""
+    given = chosen.wanted_file(root)
+    name = None if given else arguments.name
     is_refused = command.name == "restore" and restore.has_cluster(root)  # so its size must stay
     if command.creates and not is_refused:
         size = (arguments.controllers, arguments.workers)
-        return clusters.settle_up(given, arguments.name, root, *size, getattr(arguments, "tracing", None))
-    return clusters.find(given, arguments.name, root)
+        return clusters.settle_up(given, name, root, *size, getattr(arguments, "tracing", None))
+    return clusters.find(given, name, root)
 
 
 def locate(command: Command, arguments: argparse.Namespace) -> tuple[Topology, State]:
@@ -34,18 +36,22 @@ def locate(command: Command, arguments: argparse.Namespace) -> tuple[Topology, S
 
     Raises TopologyError, Denied, OSError.
     """
-    reads = command.only_reads(arguments)
-    root = state_for(arguments.state, arguments.name or topology.DEFAULT_NAME).root
-    if arguments.topology is None:  # then it is in the state folder
-        privileges.settle(root, command.name, reads=reads)
-        if command.bare is not None and layout.has_bare_hosts(root):
-            return _bare_hosts(command, State(arguments.name or layout.DEFAULT_NAME, root))
-        _refuse_bare(root)
-    arguments.topology = _topology_file(command, arguments, root)
-    loaded = topology.load(arguments.topology)
-    state = state_for(arguments.state, loaded.name)
-    privileges.settle(state.root, command.name, reads=reads)
-    _refuse_bare(state.root)
+    given = None if arguments.topology is None else Path(arguments.topology)
+    chosen = Selection(arguments.name, arguments.state, given, output.warn)
+    folder = chosen.folder(creates=command.creates, deletes=command.name == "clean")
+    root = State(topology.DEFAULT_NAME, folder).root
+    privileges.settle(root, command.name, reads=command.only_reads(arguments))
+    if given is None and command.bare is not None and layout.has_bare_hosts(root):
+        name = arguments.name or applied.certified_name(root) or layout.DEFAULT_NAME
+        return _bare_hosts(command, State(name, root))
+    _refuse_bare(root)
+    if command.creates or command.applies(arguments):
+        arguments.topology = _wanted_file(command, arguments, chosen, root)
+        loaded = chosen.load(arguments.topology)
+        return loaded, State(loaded.name, folder)
+    loaded, arguments.topology = chosen.current(root)
+    state = State(loaded.name, folder)
+    selection.provide_kubeconfig(loaded, state)
     return loaded, state
 
 
@@ -53,8 +59,9 @@ def _bare_hosts(command: Command, state: State) -> tuple[Topology, State]:
     if os.geteuid() != 0:
         privileges.ask_sudo(f"`{command.name}` needs root to look into bare hosts")
     up.refuse_foreign(state)
-    installed.export_kubeconfig(state)
-    if command.name in NEED_THE_API and not installed.admin_kubeconfig(state).exists():
+    if warning := installed.export_kubeconfig(state):
+        output.warn(warning)
+    if command.name in NEED_THE_API and not state.kubeconfig.exists():
         raise ValueError(
             f"{command.name}: the bare hosts have no cluster yet, since {layout.SERVER.name} has neither "
             f"{' nor '.join(installed.ADMIN_FILES)}. `hardway bare up --kubeadm` builds one"
@@ -71,5 +78,7 @@ def peek(shared: Mapping[str, str]) -> Topology:
     """The topology that the shared options of an unfinished line mean. Raises TopologyError, OSError."""
     name, state = shared.get("--name"), shared.get("--state")
     given = shared.get("--topology") or os.environ.get("HARDWAY_TOPOLOGY")
-    root = state_for(Path(state).expanduser() if state else None, name or topology.DEFAULT_NAME).root
-    return topology.load(clusters.find(Path(given).expanduser() if given else None, name, root))
+    chosen = Selection(
+        name, Path(state).expanduser() if state else None, Path(given).expanduser() if given else None
+    )
+    return chosen.current(chosen.folder())[0]

@@ -29,8 +29,10 @@ def bundle(context: Context) -> int:
     """Write the packages of hosts as archives, for machines that this one cannot reach."""
     names = context.arguments.hosts or [host.name for host in context.topology.hosts]
     hosts, to = [context.topology.host(name) for name in names], context.arguments.to
+    record = context.recorder()
     with context.lock():
         folder.claim(context.state.root, machines=True)
+        record()
         packing = Packing(context.topology, context.state, Reporter())
         to.mkdir(mode=0o700, parents=True, exist_ok=True)
         for host in hosts:

@@ -17,7 +17,7 @@ from deploy.access.goals import Goal, Reporter, pursue
 from deploy.access.readiness import not_isolated
 from deploy.addons import leftout
 from deploy.backup import volumes
-from deploy.bringup import clusters, diagnostics, drain, pressure, updates
+from deploy.bringup import applied, clusters, diagnostics, drain, pressure, updates
 from deploy.bringup.checkresult import render
 from deploy.bringup.crashloop import CannotStart
 from deploy.bringup.plan import Plan
@@ -31,8 +31,9 @@ from deploy.machines import roster
 from deploy.machines.remote import Machine
 from deploy.machines.ssh import Remote
 from deploy.machines.up import Up, ask
-from deploy.plan import sizes
+from deploy.plan import folder, sizes
 from deploy.system import packages, searchpath, statedir, terminal
+from deploy.topology.origin import APPLIED
 from hardway.cli.context import Context
 
 WAYS_ON = (
@@ -68,7 +69,7 @@ def up(context: Context) -> int:
     with context.lock(), _with_advice(context):
         missed = BringUp(
             Plan(context.topology, context.state), report, timeout, not context.arguments.timeout
-        ).run()
+        ).run(context.recorder())
     if context.topology.runtime == "embedded":
         for sentence, nodes in not_isolated(Api.from_kubeconfig(context.admin_kubeconfig)).items():
             print(f"NOT ISOLATED on {', '.join(nodes)}: {sentence}")
@@ -98,9 +99,6 @@ def _this_command(context: Context) -> str:
     """`hardway` for this cluster, as it works when pasted. A checkout's command is not on the PATH."""
     script = Path(sys.executable).with_name("hardway")
     words = [str(script)] if script.exists() else [sys.executable, "-m", "hardway"]
-    topology_file = Path(context.arguments.topology).resolve()
-    if topology_file not in (clusters.DEFAULT, context.state.root / clusters.KEPT):
-        words += ["--topology", str(topology_file)]
     if context.state.root != statedir.state(topology.DEFAULT_NAME):
         words += ["--state", str(context.state.root)]
     return shlex.join(words)
@@ -156,13 +154,13 @@ def _left_to_the_user(context: Context) -> Iterator[str]:
 def _print_how_to_use(context: Context, report: Reporter, *more: str) -> None:
     if lines := list(_left_to_the_user(context)):
         print("\nLeft to you:\n", *lines, sep="\n")
-    if advice := kubeconfig.advice(context.admin_kubeconfig, context.topology.name):
+    for advice in kubeconfig.advice(context.state):
         print(f"\n{advice}")
     print(f"\nThe cluster is ready after {report.elapsed:.1f} s. Use it:\n")
     if (kubectl := packages.which("kubectl")) and searchpath.is_ours(Path(kubectl)):
         print(f"    export PATH={shlex.quote(str(Path(kubectl).parent))}:$PATH")
     for command in (
-        f"export KUBECONFIG={shlex.quote(str(context.admin_kubeconfig))}",
+        f"export KUBECONFIG={shlex.quote(str(context.state.exported_kubeconfig))}",
         "kubectl get nodes -o wide",
         *more,
     ):
@@ -172,9 +170,9 @@ def _print_how_to_use(context: Context, report: Reporter, *more: str) -> None:
 def up_on_machines(context: Context) -> int:
     report, timeout = Reporter(), context.arguments.timeout or default_timeout(context.topology)
     with context.lock():
-        missed = Up(context.topology, context.state, report, timeout=timeout).run() or pursue(
-            _loaded(context), timeout=timeout, on_reached=lambda goal: report.step(goal.name)
-        )
+        missed = Up(context.topology, context.state, report, timeout=timeout).run(
+            context.recorder()
+        ) or pursue(_loaded(context), timeout=timeout, on_reached=lambda goal: report.step(goal.name))
     if missed:
         report.missed(missed)
         return 1
@@ -205,7 +203,12 @@ def worker_options(parser: argparse.ArgumentParser) -> None:
 
 
 def worker(context: Context) -> int:
-    document = clusters.changeable(context.arguments.topology, context.state.root)
+    root, file = context.state.root, context.arguments.topology
+    if file == root / APPLIED:  # the change belongs into its original
+        file = applied.named_file(root) or clusters.find(None, None, root)
+    elif file == root / folder.RECOVERED:
+        raise ValueError("worker: the cluster's topology file is needed, without mistakes")
+    document = clusters.changeable(file, root)
     name, report = context.arguments.worker, Reporter()
     if context.arguments.action == "add":
         return up(_resized(context, sizes.with_host(document, "worker", name)))
@@ -215,6 +218,7 @@ def worker(context: Context) -> int:
         api = Api.from_kubeconfig(context.admin_kubeconfig)
         drain.Drain(api, name, context.arguments.timeout, report.step).run()
         changed = _resized(context, rest)
+        applied.remove_host(context.state.root, name)
         updates.of_hosts(changed.topology, context.state, changed.topology.hosts)
         lost = sorted(path.name for path in volumes.local_path(context.state, name).glob("pvc-*"))
         drain.remove_host(context.state, api, name)
@@ -226,7 +230,7 @@ def worker(context: Context) -> int:
 
 def _resized(context: Context, document: sizes.Document) -> Context:
     """Save the cluster's new topology and return a context with it."""
-    path = clusters.write(context.state.root, document)
+    path = context.arguments.topology = clusters.write(context.state.root, document)
     settled, _ = runtimes.settled(topology.load(path), context.state)
     return replace(context, topology=router.settled(settled)[0])
 
@@ -245,7 +249,7 @@ def worker_on_machines(context: Context) -> int:
         drain.Drain(api, host.name, context.arguments.timeout, report.step).run()
         ask(host, "remove")
         drain.forget(api, host.name)
-    report.step(
-        f"{host.name} has stopped" + (f"; remove it from {context.arguments.topology} too" if listed else "")
-    )
+        applied.remove_host(context.state.root, host.name)
+    file = applied.named_file(context.state.root) or context.arguments.topology
+    report.step(f"{host.name} has stopped" + (f"; remove it from {file} too" if listed else ""))
     return 0

@@ -49,7 +49,7 @@ class PodRestart:
         self._plan = Plan(plan.topology, plan.state)  # a plan keeps the name of its first image
         self._name = name
         self._image = self._plan.daemons_image.references[0]
-        self._api = Api.from_kubeconfig(plan.inventory.admin_kubeconfig)
+        self._api = Api.from_kubeconfig(plan.state.kubeconfig)
         # An annotation with this value replaces the pods even if the image stays, and marks the new ones.
         self._mark = datetime.now(UTC).isoformat()
 

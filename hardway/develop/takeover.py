@@ -66,7 +66,7 @@ class Takeover:
 
     @functools.cached_property
     def _api(self) -> Api:
-        return Api.from_kubeconfig(self._plan.inventory.admin_kubeconfig)
+        return Api.from_kubeconfig(self._plan.state.kubeconfig)
 
     # -- before the daemon starts -------------------------------------------------------------------------
 
@@ -128,7 +128,8 @@ class Takeover:
         controller = next((host for host in controllers if self._plan.control(host).is_up()), None)
         if controller is not None:
             python = ["env", f"PYTHONPATH={os.pathsep.join(sys.path)}", sys.executable]
-            undo = [*python, "-P", "-m", taints.__name__, f"{ETC}/admin.kubeconfig", node]
+            # The host's admin.kubeconfig is the user's. That of the add-on manager has the same rights.
+            undo = [*python, "-P", "-m", taints.__name__, f"{ETC}/addon-manager.kubeconfig", node]
             self._reserve(controller, str(self._debugged), undo)
             self._prefers_node = True
             self._set_taints(wanted=True)

@@ -44,7 +44,7 @@ def wait(probe: Callable[[], str], timeout: float) -> str:
 
 @contextlib.contextmanager
 def _api(state: State) -> Iterator[Api]:
-    with contextlib.closing(Api.from_kubeconfig(state.root / "pki" / "admin.kubeconfig")) as api:
+    with contextlib.closing(Api.from_kubeconfig(state.kubeconfig)) as api:
         yield api
 
 

@@ -18,6 +18,7 @@ from deploy.plan.units import ETC
 from deploy.system import namespaces
 from deploy.topology import Host, Topology
 from hardway.drills.schema import DrillError, Step
+from pki.layout import INSIDE_KUBECONFIG
 
 HELPERS = Path(__file__).parent / "helpers.sh"
 STEP_TIMEOUT = 240.0
@@ -25,6 +26,9 @@ SHOWN_LINES = 5
 VARIABLE = re.compile(r"\$(?:([A-Z_]+)\b|\{([A-Z_]+)\})")
 # The caller's settings for these programs are for the machine. They would lead a step to another cluster.
 FOREIGN = re.compile(r"KUBE.*|ETCDCTL_.*|.*_proxy", re.IGNORECASE)
+# The kubeconfig on a host is the user's, who may have changed its context. So a step gets ours as its
+# standard input, and keeps it open. That leaves no credentials on the host, and works with a full disk.
+TAKE_KUBECONFIG = "exec 9<&0 </dev/null; export KUBECONFIG=/proc/$$/fd/9"
 
 
 @dataclass(frozen=True)
@@ -82,7 +86,7 @@ class Executor:
 
     def _command(self, script: str, host: Host) -> list[str]:
         variables = self.variables(host)
-        variables["KUBECONFIG"] = layout.ADMIN_CONF if self.topology.is_bare else f"{ETC}/admin.kubeconfig"
+        variables["KUBERC"] = "off"  # that file can give kubectl another --server
         # Each step starts kubectl several times, which is quick only with a cache.
         variables["KUBECACHEDIR"] = "/tmp/drill-kubectl"
         command = ["env", *(f"{name}={value}" for name, value in variables.items())]
@@ -90,7 +94,7 @@ class Executor:
         command += [
             "sh",
             "-ec",
-            'eval "$1"; eval "$2"',
+            f'{TAKE_KUBECONFIG}; eval "$1"; eval "$2"',
             "drill",
             HELPERS.read_text(),
             self.fill(script, host),
@@ -103,16 +107,20 @@ class Executor:
     def attempt(self, script: str, host: Host, timeout: float = STEP_TIMEOUT) -> tuple[bool, str]:
         """Run a script on a host. Returns whether it succeeded, and its output. Raises HostDown."""
         environment = {name: value for name, value in os.environ.items() if not FOREIGN.fullmatch(name)}
-        with subprocess.Popen(
-            self._command(script, host),
-            env=environment,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            encoding="utf-8",
-            errors="replace",
-            start_new_session=True,
-        ) as process:
+        command = self._command(script, host)
+        with (
+            (self.state.root / "pki" / INSIDE_KUBECONFIG).open("rb") as kubeconfig,
+            subprocess.Popen(
+                command,
+                env=environment,
+                stdin=kubeconfig,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                encoding="utf-8",
+                errors="replace",
+                start_new_session=True,
+            ) as process,
+        ):
             try:
                 output = process.communicate(timeout=timeout)[0]
             except subprocess.TimeoutExpired:

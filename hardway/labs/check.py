@@ -31,7 +31,7 @@ from deploy.topology import Host
 from hardway.labs import commandlines
 from hardway.labs.prepare import states
 from pki import encryption, kubeconfig, layout
-from pki.ca import utc_now
+from pki.ca import in_traditional_form, utc_now
 from pki.layout import Inventory, Part
 from pki.status import rows
 
@@ -155,13 +155,13 @@ class Check:
 
     def results(self) -> Iterator[str]:
         """The results of the step that are missing. Waits up to WAIT_TIMEOUT seconds for them."""
-        [step], inventory, directory = self.plan.steps, self.plan.inventory, self.plan.state.images
+        [step], directory = self.plan.steps, self.plan.state.images
         images = Images(
             Building("basic images", Background("", lambda: None), standard.basic(directory)),
             Building("image of cluster DNS", Background("", lambda: None), self.plan.daemons_image),
         )
         if table.of_steps([step]) or step is WORKERS:
-            api = Api.from_kubeconfig(inventory.admin_kubeconfig)
+            api = Api.from_kubeconfig(self.plan.state.kubeconfig)
             yield from self._addons(api, step)
             if step is WORKERS:
                 yield from self._pod_networks(api)
@@ -212,8 +212,9 @@ class Check:
 def kubeconfig_flaw(inventory: Inventory, file: str, stem: str, user: str, server: str) -> str | None:
     """Describe the first problem of a kubeconfig, or return None. Secrets are never shown."""
     path = inventory.path(file)
+    is_exported = file == layout.EXPORTED_KUBECONFIG  # the reader may have added contexts to that one
     try:
-        found = kubeconfig.load(path)
+        found = kubeconfig.load(path, inventory.names.name if is_exported else "")
         expected = kubeconfig.build(
             inventory.names.name,
             server,
@@ -231,8 +232,11 @@ def kubeconfig_flaw(inventory: Inventory, file: str, stem: str, user: str, serve
         ("server", f"server is {found.server}, must be {wanted.server}"),
         ("ca_pem", "its certificate authority is not ca.pem"),
         ("cert_pem", f"its client certificate is not {stem}.pem"),
-        ("key_pem", f"its client key is not {stem}-key.pem"),
     ):
         if getattr(found, field) != getattr(wanted, field):
             return what
-    return None if path.read_bytes() == kubeconfig.dump(expected) else "names or order are not as in the lab"
+    if in_traditional_form(found.key_pem or b"") != in_traditional_form(wanted.key_pem or b""):
+        return f"its client key is not {stem}-key.pem"
+    if is_exported or path.read_bytes() == kubeconfig.dump(expected):
+        return None
+    return "names or order are not as in the lab"

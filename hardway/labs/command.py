@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from deploy.access.goals import Reporter
-from deploy.bringup import doctor, imagegoals
+from deploy.bringup import applied, doctor, imagegoals
 from deploy.bringup.plan import Plan
 from deploy.bringup.start import UpError
 from deploy.plan import steps
@@ -66,7 +66,7 @@ def folder(state: State) -> Path:
     return path
 
 
-def prepare(topology: Topology, state: State, lab: Lab) -> int:
+def prepare(topology: Topology, state: State, lab: Lab, topology_file: Path | None = None) -> int:
     """Do the work of the labs before this one; return the exit code. Raises ValueError."""
     members = len(topology.by_role("controller"))
     if lab.number > steps.ETCD.lab and members != MEMBERS:
@@ -75,6 +75,9 @@ def prepare(topology: Topology, state: State, lab: Lab) -> int:
         )
     report = Reporter()
     with state.lock():
+        if topology_file is not None:
+            state.make()
+            applied.Snapshot.of(topology_file).record(state.root)
         missed = Prepare(Plan(topology, state, steps.before(lab.number)), report, PREPARE_TIMEOUT).run()
     if missed:
         report.missed(missed)
@@ -104,6 +107,8 @@ def start_hosts(topology: Topology, state: State) -> int:
     """Start bare hosts; return the exit code."""
     with state.lock():
         state.make()
+        # The reader builds these hosts and removes them by hand, so only the reader's file lists them.
+        applied.forget(state.root)
         plan = Plan(topology, state, steps=())
         with imagegoals.building(plan) as images:
             Prepare(plan, Reporter(), PREPARE_TIMEOUT).start_bare(images)
@@ -154,7 +159,7 @@ def run_labs(
 ) -> int:
     """Run labs and print the table; return the exit code."""
     on_hosts = [lab for lab in labs if not lab.changes_code]
-    if on_hosts and on_hosts[0].number > 2 and prepare(topology, state, on_hosts[0]) != 0:
+    if on_hosts and on_hosts[0].number > 2 and prepare(topology, state, on_hosts[0], topology_file) != 0:
         return 1
     terminal = executor.Terminal(topology_file, topology, state, patience=patience)
     try:
@@ -188,4 +193,4 @@ def run(topology: Topology, state: State, topology_file: Path, given: argparse.N
         raise UpError(f"lab {what}: this lab works on your copy of the source; its section Verify checks it")
     if what == "check":
         return check(topology, state, chosen[0], topology_file)
-    return prepare(topology, state, chosen[0])
+    return prepare(topology, state, chosen[0], topology_file)

@@ -19,6 +19,7 @@ from hardway.labs.exercises import workspace
 from hardway.labs.pattern import compare
 from hardway.labs.session import Outcome, Session, SessionLost
 from hardway.labs.text import COPY, EXERCISES, GROUPS, WORKSTATION, Command, Lab
+from pki.layout import COMMANDS_KUBECONFIG
 
 TIMEOUT = 180.0
 POLL = 0.5
@@ -26,6 +27,10 @@ ROUTER = "router"
 # The address in the labs' text, that of deploy/topologies/lab.yaml. It is replaced by the address of this
 # cluster.
 OUTSIDE = "127.0.0.1:6443"
+# The labs use the exported kubeconfig, which the reader may have switched to another cluster. What we type
+# ourselves gets the commands' own file instead.
+EXPORTED_KUBECONFIG = "$(hardway kubeconfig)"
+OWN_KUBECONFIG = f'$(dirname "{EXPORTED_KUBECONFIG}")/{COMMANDS_KUBECONFIG}'
 
 
 @dataclass(frozen=True)
@@ -105,6 +110,8 @@ class Terminal:
         session = self._sessions.get(host)
         if session is None:
             session = self._sessions[host] = self._open(host)
+        if host == WORKSTATION:
+            text = text.replace(EXPORTED_KUBECONFIG, OWN_KUBECONFIG)
         try:
             return session.run(self.localized(host, text), timeout=TIMEOUT * self.patience)
         except SessionLost:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import subprocess
 import tempfile
@@ -24,8 +25,11 @@ class Failed(Exception):
 
 def run(argv: Sequence[str], *, stdin: str = "", timeout: float = TIMEOUT) -> str:
     """Run a program and return its output. Raises Failed."""
+    environment = {**os.environ, "KUBERC": "off"}  # that file can give kubectl another --server
     try:
-        done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=timeout, check=False)
+        done = subprocess.run(
+            argv, env=environment, input=stdin, capture_output=True, text=True, timeout=timeout, check=False
+        )
     except subprocess.TimeoutExpired:
         raise Failed(f"{argv[0]}: no exit within {timeout:g}s") from None
     if done.returncode != 0:
@@ -77,7 +81,8 @@ class Curl:
 
     def request(self, method: str, path: str, body: Object | None = None) -> tuple[int, str]:
         """Send any request. Returns the status code and the body."""
-        argv = ["curl", "--silent", "--show-error", "--max-time", "45", "--request", method, *self._tls]
+        argv = ["curl", "--disable"]  # it must not read ~/.curlrc
+        argv += ["--silent", "--show-error", "--max-time", "45", "--request", method, *self._tls]
         argv += ["--write-out", "\n%{http_code}", self._server + path]
         if body is not None:
             argv += ["--header", "Content-Type: application/json", "--data-binary", "@-"]

@@ -7,7 +7,8 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from deploy import topology
-from deploy.bringup.clusters import KEPT
+from deploy.bringup import applied
+from deploy.hosts import started
 from deploy.plan import folder, state
 from deploy.plan.state import State
 from deploy.system import cgroups, rootless
@@ -19,9 +20,10 @@ Row = tuple[str, str, str, str]
 def rows(roots: Iterable[Path]) -> list[Row]:
     """One row for each of these folders that has a cluster, and one for each other cluster that is up."""
     found: dict[str, Row] = {}
-    for root in filter(folder.is_state, roots):
+    running = [cluster.root for cluster in started.clusters() if _is_up(cluster.router_netns)]
+    for root in filter(folder.is_state, [*roots, *running]):
         with contextlib.suppress(OSError, ValueError):  # it is removed meanwhile, or is another account's
-            cluster = State(_name(root), root)
+            cluster = State(applied.name_of(root), root)
             found[cluster.id] = _row(cluster)
     for pinned in state.RUN.glob("*/router.netns"):
         cluster_id = pinned.parent.name
@@ -34,14 +36,6 @@ def _is_up(router_netns: Path) -> bool:
     """The network of a cluster stays when all its processes are killed, so it alone proves nothing."""
     cgroup = f"{cgroups.CLUSTERS}/{router_netns.parent.name}"
     return router_netns.exists() and not cgroups.is_empty(cgroups.mounted(), cgroup)
-
-
-def _name(root: Path) -> str:
-    """A cluster with a topology of the user's keeps no name. In the usual place, its folder has it."""
-    try:
-        return topology.load(root / KEPT).name
-    except (OSError, ValueError):
-        return root.name
 
 
 def _row(cluster: State) -> Row:

@@ -164,7 +164,7 @@ class Inspector:
 
     def apiservers(self) -> list[Row]:
         """One row per apiserver: "ready", or the reason why it is not."""
-        context = tls_context(kubeconfig.load(self.state.root / "pki" / "admin.kubeconfig"))
+        context = tls_context(kubeconfig.load(self.state.kubeconfig))
         rows: list[Row] = []
         for host in self.topology.by_role("controller"):
             said = "ready"
@@ -203,7 +203,7 @@ class Inspector:
         header = ("HOST", "ADDRESS", "UNIT", "STATE", "FOR", "RESTARTS", "LAST EXIT")
         units = self.units()
         report.sections.append(Section("units", header, units))
-        if report.is_up and not (self.state.root / "pki" / "admin.kubeconfig").exists():
+        if report.is_up and not self.state.kubeconfig.exists():
             report.problems.append(
                 CheckResult("API", False, "there is no kubeconfig yet, as in the first labs or chapters")
             )
@@ -238,7 +238,7 @@ class Inspector:
 
     def add_objects(self, report: Report) -> None:
         """Add what the API says of nodes and pods."""
-        add, api = report.sections.append, Api.from_kubeconfig(self.state.root / "pki" / "admin.kubeconfig")
+        add, api = report.sections.append, Api.from_kubeconfig(self.state.kubeconfig)
         try:
             add(Section("nodes", ("NODE", "STATE", "PODS' RANGE"), self.nodes(api)))
             pods = api.get("/api/v1/pods")["items"]

@@ -15,6 +15,7 @@ from deploy.bringup.start import UpError
 from deploy.plan.state import State
 from hardway.cli import bare
 from pki import kubeconfig
+from tests.support.otherapi import listening
 
 
 @pytest.mark.parametrize(("free", "shown"), [(0, 0), (149, 14), (159, 15)])
@@ -47,11 +48,14 @@ def test_containerd_asks_the_fifth_host_without_the_proxy() -> None:
 
 def test_the_kubeconfig_follows_the_hosts_but_no_link_and_no_broken_file(tmp_path: Path) -> None:
     def document(key: bytes) -> bytes:
-        return kubeconfig.dump(kubeconfig.build("any", "https://server:6443", b"ca", b"certificate", key))
+        return kubeconfig.dump(
+            kubeconfig.build("kubernetes-admin@any", "https://server:6443", b"ca", b"certificate", key)
+        )
 
     def exported() -> bytes | None:
         installed.export_kubeconfig(state)
-        return kubeconfig.load(installed.admin_kubeconfig(state)).key_pem
+        assert kubeconfig.load(state.exported_kubeconfig, "bare") == kubeconfig.load(state.kubeconfig)
+        return kubeconfig.load(state.kubeconfig).key_pem
 
     state = State("bare", tmp_path)
     on_the_host = state.host("server") / "own/etc/kubernetes/admin.conf"
@@ -59,6 +63,14 @@ def test_the_kubeconfig_follows_the_hosts_but_no_link_and_no_broken_file(tmp_pat
     for key in (b"first", b"renewed"):
         on_the_host.write_bytes(document(key))
         assert exported() == key
+    on_the_host.write_bytes(document(b"switched"))
+    with listening() as other:
+        other.switch(on_the_host)
+        other.switch(state.exported_kubeconfig)
+        assert exported() == b"switched"
+        assert kubeconfig.load(state.exported_kubeconfig).server == other.url
+    on_the_host.write_bytes(document(b"renewed"))
+    assert exported() == b"renewed"
     on_the_host.write_text("users: [")
     assert exported() == b"renewed"
     (tmp_path / "other").write_bytes(document(b"of the machine"))

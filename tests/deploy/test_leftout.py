@@ -52,6 +52,7 @@ def _shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     inventory = Plan(parsed(), State("one", tmp_path_factory.mktemp("state"))).make_certificates(Reporter())
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Plan, "inventory", inventory)
+        patch.setattr(State, "kubeconfig", inventory.path("commands.kubeconfig"))
         patch.setattr(Plan, "daemons_image", Archive(("image:1",), Path("image.tar")))
         yield
 

@@ -17,6 +17,7 @@ from deploy.images.errors import LoadError
 from deploy.plan.state import State
 from deploy.system import invoker, preflight
 from hardway.cli.app import main
+from pki.kubeconfig import build, dump
 from tests.deploy import archives
 
 pytestmark = pytest.mark.needs("root")
@@ -108,9 +109,8 @@ def test_a_context_is_merged_into_the_kubeconfig_of_the_user(
     state: State, home: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("KUBECONFIG", raising=False)
-    admin = state.root / SECRETS[0]
-    admin.write_text("{clusters: [{cluster: {}}], users: [{user: {token: x}}], contexts: [{context: {}}]}")
-    assert kubeconfig.merge(admin, "lab")[0] == home / ".kube/config"
+    state.kubeconfig.write_bytes(dump(build("lab", "https://lab", b"ca", b"certificate", b"key")))
+    assert kubeconfig.merge(state)[0] == home / ".kube/config"
     assert [(home / name).stat().st_uid for name in (".kube", ".kube/config")] == [USER, USER]
     assert os.geteuid() == 0
 

@@ -20,6 +20,8 @@ from deploy.topology import TOPOLOGIES, TopologyError, load, parse
 from hardway.cli.app import main
 from hardway.labs import text
 from hardway.labs.command import prepare
+from pki import exported
+from pki.kubeconfig import build
 from tests.support.ports import free_port
 
 TOPOLOGY = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
@@ -152,32 +154,36 @@ def admin(name: str) -> dict[str, Any]:
     }
 
 
+def cluster_in(root: Path, key: bytes = b"lab") -> State:
+    state = State("lab", root)
+    exported.write(state.kubeconfig, build("lab", "https://lab", b"ca", b"certificate", key))
+    return state
+
+
 def test_a_context_is_added_and_removed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    own, cluster, other = tmp_path / "config", tmp_path / "admin", tmp_path / "other"
+    own = tmp_path / "config"
+    cluster, other = cluster_in(tmp_path / "one"), cluster_in(tmp_path / "two", b"namesake")
     theirs = {**admin("work"), "preferences": {"colors": True}}
     own.write_text(yaml.safe_dump(theirs))
-    cluster.write_text(yaml.safe_dump(admin("lab")))
-    other.write_text(yaml.safe_dump(admin("namesake")))
-    monkeypatch.setenv("KUBECONFIG", f"{cluster}:{own}")
+    monkeypatch.setenv("KUBECONFIG", f"{cluster.exported_kubeconfig}:{own}")
     for _ in range(2):
-        assert kubeconfig.merge(cluster, "lab") == (own, "hardway-lab")
+        assert kubeconfig.merge(cluster) == (own, "hardway-lab")
     merged = yaml.safe_load(own.read_text())
     assert [entry["name"] for entry in merged["contexts"]] == ["admin", "hardway-lab"]
     assert merged["current-context"] == "admin" and merged["preferences"] == {"colors": True}
-    assert merged["users"][1]["user"] == {"client-key-data": "lab"}
+    assert merged["users"][1]["user"] == exported.read(cluster.kubeconfig)["users"][0]["user"]
     assert stat.S_IMODE(own.stat().st_mode) == 0o600
-    kubeconfig.forget(other, "lab")
+    kubeconfig.forget(other)
     assert yaml.safe_load(own.read_text()) == merged, "another cluster of that name"
-    kubeconfig.forget(cluster, "lab")
+    kubeconfig.forget(cluster)
     assert {key: value for key, value in yaml.safe_load(own.read_text()).items() if key in theirs} == theirs
 
 
 def test_the_first_context_is_the_current_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("KUBECONFIG", raising=False)
     monkeypatch.setenv("HOME", str(tmp_path))
-    cluster = tmp_path / "admin"
-    cluster.write_text(yaml.safe_dump(admin("lab")))
-    file, name = kubeconfig.merge(cluster, "lab")
+    cluster = cluster_in(tmp_path)
+    file, name = kubeconfig.merge(cluster)
     assert file == tmp_path / ".kube" / "config"
     assert yaml.safe_load(file.read_text())["current-context"] == name
 
@@ -235,11 +241,10 @@ def test_a_refused_restore_leaves_the_topology_alone(
 def test_text_in_the_users_kubeconfig_stays_text_for_kubectl(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, word: str
 ) -> None:
-    own, cluster = tmp_path / "config", tmp_path / "admin"
+    own, cluster = tmp_path / "config", cluster_in(tmp_path)
     own.write_text(f'users: [{{name: "{word}", user: {{exec: {{args: ["{word}"]}}}}}}]')
-    cluster.write_text(yaml.safe_dump(admin("lab")))
     monkeypatch.setenv("KUBECONFIG", str(own))
-    kubeconfig.merge(cluster, "lab")
+    kubeconfig.merge(cluster)
     assert yamldoc.load(own.read_bytes())["users"][0] == {"name": word, "user": {"exec": {"args": [word]}}}
 
 

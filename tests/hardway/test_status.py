@@ -85,7 +85,7 @@ def test_an_api_server_shows_only_its_failed_checks(
 
 def test_the_sections_of_a_cluster_without_a_gateway(inspector: report.Inspector) -> None:
     (inspector.state.root / "pki").mkdir()
-    (inspector.state.root / "pki/admin.kubeconfig").touch()
+    inspector.state.kubeconfig.touch()
     inspector.state.router_netns.touch()
     report.probes.get.return_value = 200, b"{}"
     sections = {each.key: each.rows for each in inspector.report().sections}

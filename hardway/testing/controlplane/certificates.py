@@ -52,6 +52,8 @@ def make(pki: Path, server: str) -> None:
     ensure_public_key(pki / "service-account.pem", tokens)
     for user in USERS:
         _write_kubeconfig(pki, user, server)
+    # The user's program may change the context of the administrator's file, so the daemons have a copy.
+    _write_private(pki / "daemons.kubeconfig", (pki / "admin.kubeconfig").read_bytes())
 
 
 def copy_admin(pki: Path, own: Path, server: str) -> None:

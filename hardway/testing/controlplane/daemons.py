@@ -135,7 +135,7 @@ class ControlPlane:
             config.write_text(json.dumps(self._kubelet_config()))
             wanted["kubelet"] = {
                 "config": str(config),
-                "kubeconfig": str(self.pki / "admin.kubeconfig"),
+                "kubeconfig": str(self.pki / "daemons.kubeconfig"),
                 "hollow": "true",
                 "hollow-directed": "true",
                 "hollow-adopts": "true",
@@ -143,7 +143,7 @@ class ControlPlane:
                 "hollow-prefix": "node-",
             }
             wanted["controllers.simulated"] = {
-                "kubeconfig": str(self.pki / "admin.kubeconfig"),
+                "kubeconfig": str(self.pki / "daemons.kubeconfig"),
                 "load-balancers": json.dumps(LOAD_BALANCER_CONTROLLER.isdisjoint(self.without)),
             }
         for package, flags in wanted.items():
@@ -253,7 +253,7 @@ class ControlPlane:
     def _controllers_flags(self) -> dict[str, str]:
         pki, left_out = self.pki, [f"-{name}" for name in self.without]
         return {
-            "kubeconfig": str(pki / "admin.kubeconfig"),
+            "kubeconfig": str(pki / "daemons.kubeconfig"),
             "controllers": "namespace" if self.level == "api" else ",".join(["*", *left_out]),
             "leader-elect": "false",
             "secure-port": "0",

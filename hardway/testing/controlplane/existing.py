@@ -18,6 +18,7 @@ class Existing:
     def __init__(self, file: Path) -> None:
         """Raises NotAvailable, with the name of the file or of the server."""
         from pki import kubeconfig
+        from pki.ca import in_traditional_form
 
         try:
             found = kubeconfig.load(file)
@@ -30,7 +31,8 @@ class Existing:
         self._folder = tempfile.TemporaryDirectory(prefix=PREFIX)
         pki = Path(self._folder.name) / "pki"
         pki.mkdir()
-        own = kubeconfig.build(EXISTING, found.server, found.ca_pem, found.cert_pem, found.key_pem)
+        key = in_traditional_form(found.key_pem)
+        own = kubeconfig.build(EXISTING, found.server, found.ca_pem, found.cert_pem, key)
         if found.server_name:
             own["clusters"][0]["cluster"]["tls-server-name"] = found.server_name
         for name, content in {

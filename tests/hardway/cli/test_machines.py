@@ -203,7 +203,7 @@ def api(
     layout.generate(machines.state, topology.parse(DOCUMENT).cluster_names())
     responses = {path: json.dumps({"items": lists.get(path, ())}) for path in {*PATHS.values(), *lists}}
     responses |= {path: json.dumps(found) for path, found in objects.items()}
-    admin = machines.state / "pki" / "admin.kubeconfig"
+    admin = machines.state / "pki" / "commands.kubeconfig"
     with server(admin.parent, responses) as port:
         text = admin.read_text()
         admin.write_text(text.replace(f"{HOSTS['balancer']}:6443", f"127.0.0.1:{port}"))

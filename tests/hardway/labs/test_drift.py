@@ -11,9 +11,11 @@ import shutil
 import stat
 import subprocess
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
+import yaml
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 
@@ -21,8 +23,8 @@ from deploy.plan import configs
 from deploy.plan.configs import Machine
 from deploy.topology import TOPOLOGIES, load
 from hardway.labs import text
-from pki import encryption, layout
-from pki.ca import load_certificate
+from pki import encryption, kubeconfig, layout
+from pki.ca import in_traditional_form, load_certificate
 from pki.layout import Inventory
 from tests.support.needs import require
 
@@ -85,8 +87,15 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Made]:
 def test_the_bring_up_finds_nothing_to_make_or_renew(made: Made) -> None:
     before = {path: path.read_bytes() for path in (made.state / "pki").rglob("*") if path.is_file()}
     inventory = layout.generate(made.state, NAMES)
-    assert inventory.changed == ()
+    assert inventory.changed == ("commands.kubeconfig: written", "admin.kubeconfig: written")
     after = {path: path.read_bytes() for path in (made.state / "pki").rglob("*") if path.is_file()}
+    # The commands get a file of their own, and the reader's gets its key in the form that Java reads.
+    del after[inventory.path("commands.kubeconfig")]
+    typed, merged = (
+        kubeconfig.parse(yaml.safe_load(files.pop(inventory.admin_kubeconfig)), Path())
+        for files in (before, after)
+    )
+    assert merged == replace(typed, key_pem=in_traditional_form(typed.key_pem or b""))
     assert after == before
     assert encryption.flaw(inventory.path("encryption-config.yaml")) is None
 

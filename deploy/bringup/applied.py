@@ -1,0 +1,159 @@
+"""The topology that a cluster has, as opposed to the one that its file asks for now.
+
+`up` copies the file into the state folder once it has accepted it. The other commands read that copy, so an
+edit of the file has no effect before the next `up`.
+
+Earlier releases kept no copy. For their clusters, `recover` finds the name, the hosts and the API's address
+in the state folder. That is enough to look at a cluster and to stop it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import yaml
+from cryptography import x509
+
+from apimachinery import atomicfile
+from apimachinery.userfiles.nodes import content_of, decoded
+from deploy import topology
+from deploy.bringup import clusters
+from deploy.hosts import started
+from deploy.plan import folder, sizes
+from deploy.plan.state import State
+from deploy.topology import origin
+from deploy.topology.origin import APPLIED, Origin
+from pki import exported, kubeconfig, layout
+from pki.ca import PKIError, load_certificate
+
+RECOVERED_HEAD = folder.KEPT_TOPOLOGY + b" from the cluster's certificates. Other fields are not known.\n"
+# The certificate that tells a host's role. A controller with static pods has both.
+ROLES = {"etcd-peer.pem": "controller", "kubelet.pem": "worker"}
+
+
+@dataclass(frozen=True)
+class Snapshot:
+    """The text of a topology file at the start of a command. The user may edit it while that runs."""
+
+    file: Path
+    text: str | None  # None for a pipe, which can be read only once
+
+    @classmethod
+    def of(cls, file: Path) -> Snapshot:
+        return cls(file.absolute(), decoded(content_of(file)) if file.is_file() else None)
+
+    def record(self, root: Path) -> None:
+        """Make this the applied topology of the cluster in `root`. Raises OSError."""
+        if self.text is None:
+            forget(root)
+        elif self.file != root / APPLIED:
+            is_named = self.file not in (clusters.DEFAULT, root / clusters.KEPT)
+            _write(root, self.text, Origin(self.file, is_named))
+        (root / folder.RECOVERED).unlink(missing_ok=True)
+
+
+def _write(root: Path, text: str, source: Origin) -> None:
+    content = text.removesuffix("\n") + source.line(root)
+    atomicfile.write_for_owner(root / APPLIED, content.encode(), atomicfile.PUBLIC)
+
+
+def forget(root: Path) -> None:
+    """Let commands read the cluster's own file again."""
+    (root / APPLIED).unlink(missing_ok=True)
+
+
+def remove_host(root: Path, name: str) -> None:
+    """Record that a host has left the cluster. Raises TopologyError, OSError."""
+    if load(root) is not None:
+        document = clusters.read(root / APPLIED)
+        document["hosts"] = [host for host in document["hosts"] if host["name"] != name]
+        _write(root, yaml.safe_dump(document, sort_keys=False), origin.of(root / APPLIED))
+
+
+def load(root: Path) -> topology.Topology | None:
+    """The applied topology. A damaged copy counts as none, so that `down` and `up` still work."""
+    try:
+        return topology.load(root / APPLIED)
+    except (OSError, ValueError):
+        return None
+
+
+def named_file(root: Path) -> Path | None:
+    """The user's file from which the cluster was made, if any. It may be gone."""
+    try:
+        source = origin.of(root / APPLIED)
+    except (OSError, ValueError):
+        return None
+    return source.file if source.is_named else None
+
+
+def certified_name(root: Path) -> str | None:
+    """The name for which the cluster's kubeconfigs were made. All releases have that file."""
+    try:
+        return kubeconfig.read_all(root / "pki" / layout.INSIDE_KUBECONFIG).get("current-context")
+    except OSError:
+        return None
+
+
+def name_of(root: Path) -> str:
+    """The name of the cluster in a state folder. If nothing in the folder tells it, it is the folder's."""
+    for file in (APPLIED, clusters.KEPT):
+        with contextlib.suppress(OSError, ValueError):
+            return topology.load(root / file).name
+    return certified_name(root) or root.name
+
+
+# -- clusters of earlier releases --------------------------------------------------------------------------
+
+
+def recover(root: Path) -> sizes.Document | None:
+    """As much of a local cluster's topology as its state folder shows. None if that is too little."""
+    name = certified_name(root)
+    try:
+        if name is None or not folder.is_state(root) or folder.examine(root).machines:
+            return None
+        document = {"name": name, "outside": _api_address(State(name, root)), "hosts": list(_hosts(root))}
+        if any(file.with_name("kubelet.pem").exists() for file in root.glob("pki/*/etcd-peer.pem")):
+            document["controlPlane"] = "pods"
+        topology.parse(document)
+    except (OSError, ValueError, LookupError, PKIError, x509.ExtensionNotFound):
+        return None
+    return document
+
+
+def write_recovered(root: Path, document: sizes.Document) -> Path:
+    """Save such a topology, since commands pass its file to other processes. Raises OSError."""
+    content = RECOVERED_HEAD + yaml.safe_dump(document, sort_keys=False).encode()
+    atomicfile.write_for_owner(root / folder.RECOVERED, content, atomicfile.PUBLIC)
+    return root / folder.RECOVERED
+
+
+def _api_address(state: State) -> str:
+    """Running hosts know it. Otherwise only the exported file does, in the entry that has our authority."""
+    if address := started.api_address(state.run):
+        return address
+    ours, _ = exported.cluster_and_user(kubeconfig.load(state.root / "pki" / layout.INSIDE_KUBECONFIG))
+    found = exported.entries(exported.read(state.exported_kubeconfig), "cluster")[state.name]
+    if found[exported.AUTHORITY] != ours[exported.AUTHORITY]:
+        raise LookupError("the entry is that of another cluster")
+    return urlsplit(str(found["server"])).netloc
+
+
+def _hosts(root: Path) -> Iterator[dict[str, str]]:
+    others = []
+    for name in sorted(path.name for path in root.glob("hosts/*") if path.name != topology.ROUTER):
+        certificate = next((file for file in ROLES if (root / "pki" / name / file).exists()), None)
+        if certificate is None:
+            others.append(name)
+            continue
+        extensions = load_certificate(root / "pki" / name / certificate).extensions
+        alternatives = extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        address = alternatives.get_values_for_type(x509.IPAddress)[0]
+        yield {"name": name, "role": ROLES[certificate], "address": str(address)}
+    # The balancer has no certificate, but the daemons' kubeconfigs have its address.
+    server = kubeconfig.load(root / "pki" / layout.INSIDE_KUBECONFIG).server
+    yield {"name": others[0], "role": "balancer", "address": urlsplit(server).hostname or ""}

@@ -1,0 +1,204 @@
+"""Finds the cluster that the options `--name`, `--state` and `--topology` mean.
+
+The options only choose a state folder. That folder says all the rest: the topology (`applied.py`), the
+address of the API, and the credentials.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from apimachinery.userfiles.nodes import content_of, decoded
+from deploy import topology
+from deploy.bringup import applied, clusters
+from deploy.hosts import started
+from deploy.plan import folder, sizes
+from deploy.plan.state import State
+from deploy.system import rootless, statedir
+from deploy.topology import DEFAULT_NAME, Topology, TopologyError
+from deploy.topology.origin import APPLIED
+from pki import layout
+
+NAME_LINE = re.compile(r"""^["']?name["']?\s*:\s*["']?([a-z0-9-]+)["']?\s*(#.*)?$""", re.MULTILINE)
+
+
+@dataclass
+class Selection:
+    """The options of one command. All methods raise TopologyError and OSError."""
+
+    name: str | None
+    state: Path | None
+    file: Path | None
+    warn: Callable[[str], None] = lambda sentence: None
+    _loaded: Topology | None = None
+
+    def load(self, file: Path) -> Topology:
+        """Read a topology. The user's file is read only once, since it may be a pipe."""
+        if file != self.file:
+            return topology.load(file)
+        self._loaded = self._loaded or topology.load(file)
+        return self._loaded
+
+    # -- the state folder ---------------------------------------------------------------------------------
+
+    def folder(self, *, creates: bool = False, deletes: bool = False) -> Path:
+        """The state folder, for a command that may create or delete a cluster, or for any other."""
+        if self.file is not None and self.name is not None:
+            raise TopologyError(f"--name: the topology {self.file} has a name of its own")
+        if chosen := self.state or os.environ.get("HARDWAY_STATE"):
+            return Path(chosen).absolute()
+        if self.file is not None:
+            return self._folder_of_file(self.file)
+        usual = statedir.state(self.name or DEFAULT_NAME)
+        # Many clusters have the default name. A namesake must not be taken over, or deleted.
+        if (
+            self.name is None
+            or os.path.lexists(usual)
+            or (self.name == DEFAULT_NAME and (creates or deletes))
+        ):
+            return usual
+        found = [root for root in _state_folders() if applied.name_of(root) == self.name]
+        if not found and not creates:
+            found = [cluster.root for cluster in started.clusters() if cluster.name == self.name]
+            if found and deletes:  # it may be that of another checkout or user
+                raise TopologyError(f"cluster {self.name!r} runs from {found[0]}: to delete it, give --state")
+        return _the_only(found, f"are called {self.name!r}") or usual
+
+    def _folder_of_file(self, file: Path) -> Path:
+        try:
+            usual = statedir.state(self.load(file).name)
+        except (TopologyError, OSError):
+            if name := _name_in(file):
+                return statedir.state(name)
+            if found := _the_only(_made_from(file), f"were made from {file}"):
+                return found
+            raise
+        if not os.path.lexists(usual):
+            for name in map(applied.name_of, _made_from(file)):
+                self.warn(f"{file} had the name {name} before: `--name {name}` selects that cluster")
+        return usual
+
+    # -- the topology -------------------------------------------------------------------------------------
+
+    def wanted_file(self, root: Path) -> Path | None:
+        """The user's file for a command that applies one. None if the cluster has none."""
+        if self.file is not None:
+            return self.file
+        current, file = applied.load(root), applied.named_file(root)
+        if current is None:
+            self._refuse_lost_file(root)
+            return None
+        clusters.refuse_foreign(current.name, self.name, root)
+        if file is None or (file.is_file() and topology.load(file).name == current.name):
+            return file
+        self.warn(f"{file} no longer describes cluster {current.name!r}, so its last topology stays")
+        return root / APPLIED
+
+    def _refuse_lost_file(self, root: Path) -> None:
+        """The default topology must not replace the file of a cluster that has no record of it."""
+        name = applied.certified_name(root)
+        if name not in (None, DEFAULT_NAME) and not (root / clusters.KEPT).exists():
+            raise TopologyError(
+                f"cluster {name!r} in {root} was made from a topology file: give its --topology. "
+                "After the next `hardway up`, the cluster remembers it"
+            )
+
+    def current(self, root: Path) -> tuple[Topology, Path]:
+        """The topology that the cluster has, and a file with it."""
+        if found := applied.load(root):
+            clusters.refuse_foreign(found.name, self.name, root)
+            return found, root / APPLIED
+        file = self._file_without_record(root)
+        found = self.load(file)
+        clusters.refuse_foreign(found.name, self.name, root)
+        return found, file
+
+    def _file_without_record(self, root: Path) -> Path:
+        """For a cluster before its first `up`, or one of an earlier release."""
+        if self.file is not None or (root / clusters.KEPT).exists():
+            file = self.file or root / clusters.KEPT
+            try:
+                self.load(file)
+            except (TopologyError, OSError) as error:
+                if (recovered := applied.recover(root)) is None:
+                    raise
+                self.warn(f"{error}; this command goes by the state folder")
+                return applied.write_recovered(root, recovered)
+            return file
+        if (recovered := applied.recover(root)) and not _is_default(topology.parse(recovered)):
+            self.warn("this cluster's settings are not known without --topology, until its next `up`")
+            return applied.write_recovered(root, recovered)
+        if self.name not in (None, DEFAULT_NAME) and folder.is_state(root):
+            self._refuse_lost_file(root)
+            if applied.name_of(root) == self.name:  # it has no keys yet, as after `load` alone
+                return applied.write_recovered(root, sizes.named(clusters.read(clusters.DEFAULT), self.name))
+        return clusters.find(None, self.name, root)
+
+
+def _state_folders() -> list[Path]:
+    return [root for root in statedir.known() if folder.is_state(root)]
+
+
+def _made_from(file: Path) -> list[Path]:
+    sources = {root: applied.named_file(root) for root in _state_folders()}
+    return [root for root, source in sources.items() if source and source.resolve() == file.resolve()]
+
+
+def _the_only(roots: Sequence[Path], what: str) -> Path | None:
+    if len(roots) > 1:
+        raise TopologyError(f"several clusters {what}: give --state {' or '.join(map(str, roots))}")
+    return roots[0] if roots else None
+
+
+def _name_in(file: Path) -> str | None:
+    """The name in a topology file that has a mistake, and may not even be YAML."""
+    with contextlib.suppress(OSError):
+        if file.is_file() and (found := NAME_LINE.search(decoded(content_of(file)))):
+            return found[1]
+    return None
+
+
+def _is_default(found: Topology) -> bool:
+    default = topology.load(clusters.DEFAULT)
+    has_its_hosts = {host.name for host in found.hosts} == {host.name for host in default.hosts}
+    return has_its_hosts and (found.name, found.outside) == (default.name, default.outside)
+
+
+# -- the API -----------------------------------------------------------------------------------------------
+
+
+def provide_kubeconfig(found: Topology, state: State) -> None:
+    """Give the commands their kubeconfig. Earlier releases wrote none, and the reader of the labs does not.
+
+    A full disk must not keep `down` from working. A command that needs the file reports its absence.
+    """
+    pki = state.kubeconfig.parent
+    with contextlib.suppress(OSError):
+        if not (pki / layout.INSIDE_KUBECONFIG).exists() or not folder.is_state(state.root):
+            return
+        if address := started.api_address(state.run):  # running hosts know it best
+            layout.write_commands_kubeconfig(pki, found.name, f"https://{address}")
+        elif not state.kubeconfig.exists():
+            layout.write_commands_kubeconfig(pki, found.name, found.outside_server)
+
+
+def refuse_taken_address(found: Topology, state: State) -> None:
+    """Raise ConnectionError if another cluster runs at the address of this one's API.
+
+    TLS does not always tell them apart: a cluster that is restored from a backup has the same authority.
+    """
+    if found.on_machines or state.router_netns.exists():
+        return
+    address = ":".join(map(str, found.outside))
+    others = [each.root for each in started.clusters() if started.api_address(each.run) == address]
+    for root in _state_folders():  # a cluster without root has a /run of its own
+        other = applied.load(root)
+        if other and other.outside == found.outside and rootless.Handle(root).holder():
+            others.append(root.resolve())
+    if others and state.root not in others:
+        raise ConnectionError(f"this cluster is down, and the one in {others[0]} has its address {address}")
