@@ -1,4 +1,8 @@
-"""The files of an image: a directory, or an uncompressed archive. Everything here blocks."""
+"""The files of an image: a directory, or an uncompressed archive. Everything here blocks.
+
+Archives in one directory can share their layers. Such a layer is a file in SHARED_LAYERS beside them, and
+has the form of one member of a tar. So `cat` of its layers and an archive gives a complete archive.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +14,8 @@ from typing import IO, Protocol
 
 from ociimage.errors import BadImage
 from ociimage.streams import DAMAGED
+
+SHARED_LAYERS = "layers-v1"
 
 
 class Files(Protocol):
@@ -68,6 +74,27 @@ class Tar:
         return file
 
 
+class _WithSharedLayers:
+    """The files of an archive, and the layers beside it. `stack` closes those that were opened."""
+
+    def __init__(self, own: Tar, directory: Path, stack: contextlib.ExitStack) -> None:
+        self._own, self._directory, self._stack = own, directory, stack
+
+    def has(self, name: str) -> bool:
+        return self._own.has(name) or shared_layer(self._directory, name).is_file()
+
+    def open(self, name: str) -> IO[bytes]:
+        shared = shared_layer(self._directory, name)
+        if self._own.has(name) or not shared.is_file():
+            return self._own.open(name)
+        return Tar(self._stack.enter_context(shared.open("rb"))).open(name)
+
+
+def shared_layer(directory: Path, name: str) -> Path:
+    """The file of the layer that the archives in `directory` know by this path."""
+    return directory / SHARED_LAYERS / name.rpartition("/")[2]
+
+
 def _plain(name: str) -> str:
     return name.removeprefix("./")
 
@@ -78,5 +105,5 @@ def opened(path: Path) -> Iterator[Files]:
     if path.is_dir():
         yield Folder(path)
     else:
-        with path.open("rb") as file:
-            yield Tar(file)
+        with path.open("rb") as file, contextlib.ExitStack() as stack:
+            yield _WithSharedLayers(Tar(file), path.parent, stack)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import time
 from collections.abc import Sequence
@@ -41,8 +40,10 @@ def pushed(topology: Topology, state: State) -> list[str]:
 def save(state: State, writer: Writer) -> None:
     """Add all images. The caller keeps other loads away. Raises BackupError, OSError."""
     for archive in stored.current(state.images):
-        with writer.member(f"{IMAGES}/{archive.path.name}") as file, archive.path.open("rb") as source:
-            shutil.copyfileobj(source, file, streams.CHUNK)
+        with writer.member(f"{IMAGES}/{archive.path.name}") as file:
+            for part in stored.parts(archive):  # in a backup, each archive is complete
+                with part.open("rb") as source:
+                    shutil.copyfileobj(source, file, streams.CHUNK)
     if all((storage(state) / part).is_dir() for part in PARTS):
         command = ["tar", "-c", "-f", "-", "-C", str(storage(state)), "--exclude=_uploads", *PARTS]
         try:
@@ -56,9 +57,9 @@ def save(state: State, writer: Writer) -> None:
 
 def bring_back(archives: Sequence[Path], directory: Path) -> None:
     """Move the archives of loaded images to their place, in their order, and before those that are there."""
-    there = [path.stat().st_mtime for path in directory.glob(stored.PATTERN)]
-    for age, archive in enumerate(reversed(archives), 1):
-        if not (directory / archive.name).exists():
-            stamp = min([time.time(), *there]) - age
-            os.utime(archive, (stamp, stamp))
-            archive.rename(directory / archive.name)
+    with stored.alone(directory, lambda: None):
+        oldest = min([time.time_ns(), *(path.stat().st_mtime_ns for path in directory.glob(stored.PATTERN))])
+        for age, archive in enumerate(reversed(archives), 1):
+            if not (directory / archive.name).exists():
+                stored.take_in(archive, directory, oldest - age * 10**9)
+            archive.unlink()  # so the disk needs room for only one more image

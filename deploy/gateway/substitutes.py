@@ -149,7 +149,7 @@ def _chunks(content: Content) -> Iterator[bytes]:
     if content.changed is not None:
         yield content.changed
         return
-    with content.archive.open("rb") as file:
-        part = files.Tar(file).open(layout.blob_path(content.digest))
+    with files.opened(content.archive) as opened:
+        part = opened.open(layout.blob_path(content.digest))
         while data := part.read(streams.CHUNK):
             yield data

@@ -16,7 +16,7 @@ from typing import Any
 from deploy.images import oci, stored, substitutes
 from deploy.images.errors import ImageError, LoadError
 from deploy.images.oci import Entry
-from ociimage.files import Tar
+from ociimage import files
 from ociimage.layout import LAYER, MANIFEST, Blob, Image, descriptor, encoded, read_images
 from ociimage.reference import full_name
 
@@ -136,8 +136,8 @@ def built(folder: Path, plan: Plan, directory: Path) -> Iterator[Image]:
     _check(folder, directory)
     with (
         tempfile.TemporaryDirectory(prefix=stored.SCRATCH, dir=directory) as scratch,
-        base_archive(plan.base, directory, Path(scratch)).open("rb") as file,
+        files.opened(base_archive(plan.base, directory, Path(scratch))) as opened,
     ):
-        [base] = read_images(Tar(file))
+        [base] = read_images(opened)
         kind = LAYER if base.media_type == MANIFEST else DOCKER_LAYER
         yield with_layer(base, _layer(folder, plan.to, kind, Path(scratch) / "layer"), plan)

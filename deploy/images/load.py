@@ -94,8 +94,39 @@ class Loader:
 
     def run_command(self, arguments: argparse.Namespace) -> int:
         """Do what the command line of `hardway load` says. Raises LoadError."""
+        if arguments.action == "remove":
+            return self.remove(arguments.images)
         plan = folder.planned(arguments.base, arguments.to, arguments.command)
         return self.run(arguments.images, arguments.name_as, plan)
+
+    def remove(self, wanted: Sequence[str]) -> int:
+        """Remove loaded images from the cluster and its workers. Returns 1 if one of them stays, else 0."""
+        failed = 0
+        with stored.alone(self._directory, lambda: self._progress.step("another load is under way: waiting")):
+            for name in dict.fromkeys(map(full_name, wanted)):
+                try:
+                    self._remove(name)
+                except (LoadError, BadImage) as error:
+                    failed = 1
+                    self._progress.step(f"NOT REMOVED  {name}: {error}")
+        return failed
+
+    def _remove(self, name: str) -> None:
+        """The workers come first, so that the command can be repeated if one of them fails."""
+        archives = stored.current(self._directory)
+        if not any(name in archive.references for archive in archives):
+            raise LoadError("it is not loaded; `hardway load --list` shows the names")
+        pins = {pin for archive in archives for pin in archive.pinned}
+        pins_in_use = {pin for archive in archives for pin in archive.pins_without(name)}
+        for worker in self._workers:
+            try:
+                nodes.remove_loaded(worker, {name, *(pins - pins_in_use)})
+            except (HostDown, Silent) as error:
+                raise LoadError(f"{worker.host}: {error}") from error
+        stored.remove(self._directory, name)
+        if not self._embedded:
+            stored.forget_replaced(self._directory)
+        self._progress.step(f"{name}: removed")
 
     def run(self, wanted: Sequence[str], name: str | None, plan: folder.Plan | None = None) -> int:
         """Load all images, or with `plan` a plain folder. Returns 1 if one of them failed, else 0."""
@@ -191,6 +222,13 @@ class Loader:
             time.sleep(POLL)
 
 
+def for_absent_workers(arguments: argparse.Namespace, command: str) -> str:
+    """What becomes of the images on workers that were not reached. `command` starts those."""
+    if arguments.action == "remove":
+        return "`crictl rmi` removes the copies there"
+    return f"`{command}` brings the images there"
+
+
 def run(topology: Topology, state: State, arguments: argparse.Namespace) -> int:
     """Run `hardway load`. Raises LoadError, OSError."""
     embedded = topology.runtime == "embedded" or rootless.wanted()
@@ -201,5 +239,5 @@ def run(topology: Topology, state: State, arguments: argparse.Namespace) -> int:
         state.make()
     code = Loader(state.images, up, embedded=embedded).run_command(arguments)
     if down := [worker.host for worker in workers if worker not in up]:
-        print(f"{', '.join(down)}: not up; `hardway up` brings the images there")
+        print(f"{', '.join(down)}: not up; {for_absent_workers(arguments, 'hardway up')}")
     return code

@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import subprocess
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import IO
 
 from deploy.access.control import HostDown
 from deploy.access.host import HostAccess
 from deploy.images import stored
 from deploy.images.stored import Stored
+from ociimage.errors import BadImage
 
 FILE_IMPORT_TIMEOUT = 120.0
 LIST_TIMEOUT = 10.0
@@ -69,14 +68,15 @@ def remove(control: HostAccess, names: Iterable[str]) -> None:
     _output(control, "images", "remove", *names)
 
 
-def copy_command(parts: Iterable[range]) -> list[str]:
-    """A command line that copies these parts of its standard input, a file, to its output. Pure."""
-    copies, position = [], 0
-    for part in parts:
-        where = f"skip={part.start - position} count={len(part)}"
-        copies.append(f"dd bs=1M iflag=skip_bytes,count_bytes,fullblock {where} status=none")
-        position = part.stop
-    return ["sh", "-c", " && ".join(copies)]
+def remove_loaded(control: HostAccess, names: Collection[str]) -> None:
+    """Remove these names, and free the images that are left without one. Raises HostDown, Silent."""
+    there = present(control)
+    rest = {name: digest for name, digest in there.items() if name not in names}
+    # containerd lists each image by its id too, and that entry alone would keep the layers.
+    still_named = {digest for name, digest in rest.items() if not name.startswith("sha256:")}
+    freed = {digest for name, digest in there.items() if name in names} - still_named
+    if unwanted := [name for name, digest in there.items() if name in names or digest in freed]:
+        _output(control, "images", "remove", "--sync", *unwanted, timeout=FILE_IMPORT_TIMEOUT)
 
 
 def _output(control: HostAccess, *arguments: str, timeout: float = LIST_TIMEOUT) -> str:
@@ -103,18 +103,17 @@ class Import:
     archive: Stored
     before: Mapping[str, str]
     skipped: int = 0
-    _file: IO[bytes] | None = None
+    _size: int = 0
     _copy: subprocess.Popen[bytes] | None = None
     _process: subprocess.Popen[str] | None = None
     _words: str = ""
 
     def start(self) -> Import:
         """Start the import; return self. Raises HostDown, Silent, OSError."""
-        there = stored.layers(self.archive) & blobs(self.control)
-        self.skipped = len(there)
-        command = copy_command(stored.parts_without(self.archive.path, there))
-        self._file = self.archive.path.open("rb")
-        self._copy = subprocess.Popen(command, stdin=self._file, stdout=subprocess.PIPE)
+        parts = stored.parts(self.archive, without=blobs(self.control))
+        self.skipped = len(stored.parts(self.archive)) - len(parts)
+        self._size = sum(part.stat().st_size for part in parts)
+        self._copy = subprocess.Popen(["cat", "--", *parts], stdout=subprocess.PIPE)
         assert self._copy.stdout is not None
         try:
             with self._copy.stdout as pipe:  # once `ctr` has exited, nobody reads, and the copy exits too
@@ -125,16 +124,18 @@ class Import:
         return self
 
     def _close(self) -> None:
-        assert self._copy is not None and self._file is not None
+        assert self._copy is not None
         self._copy.kill()
         self._copy.wait()
-        self._file.close()
 
     def state(self) -> str:
-        """The read part of the archive in percent, or "unpacking". The copy shares our file's position."""
-        assert self._file is not None
-        size = os.fstat(self._file.fileno()).st_size
-        share = os.lseek(self._file.fileno(), 0, os.SEEK_CUR) / size
+        """The sent part of the archive in percent, or "unpacking"."""
+        assert self._copy is not None
+        try:
+            counters = Path(f"/proc/{self._copy.pid}/io").read_text().split()
+        except OSError:  # not every kernel counts
+            return "importing"
+        share = int(counters[counters.index("wchar:") + 1]) / self._size
         return f"{share:.0%}" if share < 1 else "unpacking"
 
     def runs(self) -> bool:
@@ -193,7 +194,7 @@ class Catch:
             return "other images come first"
         try:
             return self._advance()
-        except (HostDown, Silent, OSError) as error:
+        except (HostDown, Silent, OSError, BadImage) as error:
             return str(error)
 
     def _advance(self) -> str | None:

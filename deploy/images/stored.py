@@ -3,6 +3,9 @@
 Each has one image with all its names, in the format of the archives that `up` builds. The embedded runtime
 reads them there. containerd imports them, at once and on each worker that is added later. If two archives
 have the same name, the newer one counts. Names with a digest keep an archive only if it has no tag.
+
+The archives share their layers, as `ociimage.files` describes. Layers are written before their archive, and
+removed after it. An archive of an earlier release has its layers inside, until it is loaded again.
 """
 
 from __future__ import annotations
@@ -47,6 +50,13 @@ class Stored:
         """True if a node with the images `present` (name -> digest) needs this archive."""
         return any(present.get(name) != self.digest for name in (*self.references, *self.pinned))
 
+    def pins_without(self, name: str) -> set[str]:
+        """The names with a digest that stay if `name` is removed: those of the other names' repositories."""
+        if name not in self.references:
+            return set(self.pinned)
+        repositories = {parse(other).name for other in self.references if other != name}
+        return {pin for pin in self.pinned if parse(pin).name in repositories}
+
 
 class _Checked:
     """Reads a blob, counts its bytes and computes its digest."""
@@ -66,7 +76,7 @@ class _Checked:
 def alone(directory: Path, on_wait: Callable[[], None]) -> Iterator[None]:
     """Lock `directory` for loading images, and remove unfinished files of a load that was killed.
 
-    The kernel releases the lock of a killed process.
+    The kernel releases the lock of a killed process. At the end, layers that no archive uses are removed.
     """
     directory.mkdir(parents=True, exist_ok=True)
     lock = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
@@ -80,24 +90,30 @@ def alone(directory: Path, on_wait: Callable[[], None]) -> Iterator[None]:
             litter.unlink(missing_ok=True)
         for litter in directory.glob(f"{SCRATCH}*"):
             shutil.rmtree(litter, ignore_errors=True)
-        yield
+        try:
+            yield
+        finally:
+            _remove_unused_layers(directory)
     finally:
         os.close(lock)
 
 
-def keep(image: Image, directory: Path, on_bytes: Callable[[int], None]) -> Stored:
-    """Write the archive of an image, whole or not at all. Raises LoadError, OSError."""
+def keep(image: Image, directory: Path, on_bytes: Callable[[int], None], modified_ns: int = 0) -> Stored:
+    """Write the archive of an image, whole or not at all. Raises LoadError, OSError.
+
+    It is the newest one, unless `modified_ns` gives it another place in their order.
+    """
     digest = image.digest
     mark = hashlib.sha256("\n".join((digest, *_names(image))).encode()).hexdigest()[:12]
     path = directory / f"loaded-{mark}.tar"
     archive = Stored(image.references, digest, path, _pinned(_names(image)))
-    newest = _time_after_all_archives(directory)
-    if path.exists():
-        os.utime(path, ns=(newest, newest))
-        return archive
     try:
+        for layer in image.layers:
+            _share(layer, directory, on_bytes)
         with (
-            atomicfile.replacing(path, modified_ns=newest) as file,
+            atomicfile.replacing(
+                path, modified_ns=modified_ns or _time_after_all_archives(directory)
+            ) as file,
             tarfile.open(fileobj=file, mode="w") as tar,
         ):
             _write(image, tar, on_bytes)
@@ -133,11 +149,22 @@ def _write(image: Image, tar: tarfile.TarFile, on_bytes: Callable[[int], None]) 
     _add(tar, "oci-layout", json.dumps({"imageLayoutVersion": "1.0.0"}).encode())
     _add(tar, "index.json", json.dumps({"schemaVersion": 2, "manifests": manifests}).encode())
     _add(tar, blob_path(image.digest), image.manifest)
-    written = set()
-    for blob in image.blobs:
-        if blob.descriptor["digest"] not in written:
-            written.add(blob.descriptor["digest"])
-            _copy(tar, blob, on_bytes)
+    _copy(tar, image.blobs[0], on_bytes)  # the configuration
+
+
+def _share(layer: Blob, directory: Path, on_bytes: Callable[[int], None]) -> None:
+    """Write a layer, unless another image has brought it already."""
+    name = blob_path(layer.descriptor["digest"])
+    path = files.shared_layer(directory, name)
+    with contextlib.suppress(FileNotFoundError, BadImage), path.open("rb") as present:
+        if files.Tar(present).open(name).seek(0, os.SEEK_END) == layer.descriptor["size"]:
+            return
+    path.parent.mkdir(exist_ok=True)
+    with atomicfile.replacing(path) as file:
+        with tarfile.open(fileobj=file, mode="w") as tar:
+            _copy(tar, layer, on_bytes)
+            end_of_member = file.tell()
+        file.truncate(end_of_member)  # the end mark of a tar would hide the members that follow
 
 
 def _add(tar: tarfile.TarFile, name: str, content: bytes) -> None:
@@ -183,15 +210,13 @@ def _read(path: Path) -> Stored:
     return Stored(tags or image.references, image.digest, path, _pinned(image.references))
 
 
-def parts_without(path: Path, digests: Collection[str]) -> list[range]:
-    """The parts of an archive's file that remain without these blobs. Together they are an archive again."""
-    places, parts, start = {blob_path(digest) for digest in digests}, [], 0
-    with tarfile.open(path) as tar:
-        for member in tar:
-            if member.name in places:
-                parts.append(range(start, member.offset))
-                start = member.offset_data + member.size + -member.size % tarfile.BLOCKSIZE
-    return [part for part in (*parts, range(start, path.stat().st_size)) if part]
+def parts(archive: Stored, without: Collection[str] = ()) -> list[Path]:
+    """The files that make a complete archive, one after another. `without` are digests of layers to omit."""
+    with archive.path.open("rb") as file:
+        own = files.Tar(file)
+    names = [blob_path(digest) for digest in sorted(layers(archive)) if digest not in without]
+    shared = [files.shared_layer(archive.path.parent, name) for name in names if not own.has(name)]
+    return [*shared, archive.path]
 
 
 def layers(archive: Stored) -> set[str]:
@@ -222,6 +247,34 @@ def forget_replaced(directory: Path) -> None:
             archive.path.unlink(missing_ok=True)
 
 
+def take_in(path: Path, directory: Path, modified_ns: int, without: Collection[str] = ()) -> Stored:
+    """Store the image of one of our archives again, without some names. Raises BadImage, and as `keep`."""
+    with files.opened(path) as opened:
+        image = read_images(opened)[0]
+        names = tuple(name for name in image.references if name not in without)
+        return keep(replace(image, references=names, pins=()), directory, lambda count: None, modified_ns)
+
+
+def remove(directory: Path, name: str) -> None:
+    """Remove a name, and the images that have no other. The caller holds the lock. Raises as `take_in`."""
+    for archive in archives(directory):  # also replaced ones, or the name would mean an older image again
+        if name not in archive.references:
+            continue
+        if len(archive.references) > 1:
+            unused_pins = set(archive.pinned) - archive.pins_without(name)
+            take_in(archive.path, directory, archive.path.stat().st_mtime_ns, [name, *unused_pins])
+        archive.path.unlink()
+
+
+def _remove_unused_layers(directory: Path) -> None:
+    """This also removes the unfinished layers of a load that was killed."""
+    used = {part for archive in archives(directory) for part in parts(archive)}
+    for path in set(directory.glob(f"{files.SHARED_LAYERS}/*")) - used:
+        path.unlink(missing_ok=True)
+    with contextlib.suppress(OSError):  # it is not empty
+        (directory / files.SHARED_LAYERS).rmdir()
+
+
 def tidy(state: Path) -> None:
     """Remove images of the embedded runtime that no pod needs any more. The workers must be down.
 
@@ -229,7 +282,9 @@ def tidy(state: Path) -> None:
     """
     directory = state / "images"
     try:
-        forget_replaced(directory)
+        if any(not archive.references for archive in _claims(directory)):
+            with alone(directory, lambda: None):
+                forget_replaced(directory)
         there = {image.id.replace(":", "-") for path in directory.glob("*.tar") for image in _images(path)}
     except (BadImage, OSError):  # or deleted meanwhile; the next `up` tidies again
         return

@@ -5,18 +5,20 @@ from __future__ import annotations
 import argparse
 
 from deploy.bare import loaded
-from deploy.images import folder
+from deploy.images import folder, stored
 from deploy.images import load as loading
 from deploy.machines import roster
 from deploy.machines.remote import Machine
 from deploy.machines.up import each
+from hardway.cli import output
 from hardway.cli.context import Context
+from hardway.status.report import table
 
 
 def load_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "images",
-        nargs="+",
+        nargs="*",
         metavar="IMAGE",
         help="a Docker or OCI archive (- : standard input), an OCI layout directory, or the name of an "
         "image that docker, podman or containerd has on this machine; with --base, a plain folder",
@@ -27,6 +29,14 @@ def load_options(parser: argparse.ArgumentParser) -> None:
         metavar="NAME",
         help="a name for an image whose archive has none, or another one",
     )
+    instead = parser.add_mutually_exclusive_group()
+    for action, help_ in (
+        ("list", "list the loaded images"),
+        ("remove", "remove the loaded images with these names"),
+    ):
+        instead.add_argument(f"--{action}", dest="action", action="store_const", const=action, help=help_)
+    output.options(parser)
+    parser.set_defaults(refuse=parser.error)
     plain = parser.add_argument_group("an image from a plain folder", f"hardway load ./site {folder.EXAMPLE}")
     plain.add_argument(
         "--base", metavar="NAME", help="nginx, busybox, hardway.internal/toolbox, or a loaded image"
@@ -36,23 +46,58 @@ def load_options(parser: argparse.ArgumentParser) -> None:
 
 
 def load(context: Context) -> int:
+    _check(context.arguments)
+    if context.arguments.action == "list":
+        return _list(context)
+    if context.topology.is_bare:
+        return _on_bare_hosts(context)
+    if context.topology.on_machines:
+        return _on_machines(context)
     return loading.run(context.topology, context.state, context.arguments)
 
 
-def load_on_bare_hosts(context: Context) -> int:
+def _check(arguments: argparse.Namespace) -> None:
+    """Exit with code 2 if the options do not fit together."""
+    is_list = arguments.action == "list"
+    if is_list and arguments.images:
+        arguments.refuse("--list takes no IMAGE")
+    if not is_list and not arguments.images:
+        arguments.refuse("the following arguments are required: IMAGE")
+    if not is_list and arguments.output != "text":
+        arguments.refuse("--output is only for --list")
+    if arguments.action and (arguments.name_as or arguments.base or arguments.to or arguments.command):
+        arguments.refuse(f"--{arguments.action} does not take --as, --base, --to or --command")
+
+
+def _list(context: Context) -> int:
+    """The size of an image includes the layers that it shares with others."""
+    images = []
+    for archive in stored.current(context.state.images):
+        size = sum(part.stat().st_size for part in stored.parts(archive))
+        images += [(name, archive.digest, size) for name in archive.references]
+    images.sort()
+    rows = [(name, digest[:19], f"{size / 1e6:.1f} MB") for name, digest, size in images]
+    text = table(("NAME", "DIGEST", "SIZE"), rows) if rows else "no image is loaded"
+    data = [{"name": name, "digest": digest, "size": size} for name, digest, size in images]
+    output.show(context.arguments, text, data)
+    return 0
+
+
+def _on_bare_hosts(context: Context) -> int:
     reached = loaded.with_containerd(context.state)
     code = loading.Loader(context.state.images, reached, embedded=False).run_command(context.arguments)
+    later = loading.for_absent_workers(context.arguments, "hardway bare up")
     for name in sorted({node.name for node in context.topology.nodes} - {node.host for node in reached}):
-        print(f"{name}: containerd does not run; once it does, `hardway bare up` brings the images there")
+        print(f"{name}: containerd does not run; once it does, {later}")
     return code
 
 
-def load_on_machines(context: Context) -> int:
+def _on_machines(context: Context) -> int:
     hosts = roster.workers(context.topology, context.admin_kubeconfig)
     problems = each(hosts, roster.problem)
     reached = [Machine(host) for host, problem in zip(hosts, problems, strict=True) if not problem]
     context.state.make()
     code = loading.Loader(context.state.images, reached, embedded=False).run_command(context.arguments)
     for problem in filter(None, problems):
-        print(f"{problem}; `hardway up` brings the images there")
+        print(f"{problem}; {loading.for_absent_workers(context.arguments, 'hardway up')}")
     return code

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import random
 import subprocess
 import sys
 from collections.abc import Callable
@@ -33,7 +34,7 @@ elif command == "import":
     if store.with_suffix(".full").exists():
         sys.exit("ctr: write /x: no space left on device")
     with held.open("a") as file:
-        for name in tar.getnames()[2:]:
+        for name in set(tar.getnames()) - {"oci-layout", "index.json"}:
             print(name.replace("blobs/sha256/", "sha256:"), file=file)
     for each in json.load(tar.extractfile("index.json"))["manifests"]:
         images[each["annotations"]["io.containerd.image.name"]] = each["digest"]
@@ -152,3 +153,38 @@ def test_a_worker_that_comes_later_catches_up(
     assert workers.images("late") == expected
     (tmp_path / "late.json").unlink()
     assert catch() == "host late is not up"
+
+
+def test_images_share_their_layers_until_the_last_is_removed(
+    workers: Workers, load: Callable[[Path], int], tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    directory, content = tmp_path / "images", random.Random(1).randbytes(1_000_000)
+    loader = Loader(directory, workers.controls, embedded=False)
+    one, two, other = (f"docker.io/library/{name}" for name in ("web:1", "web:2", "other:1"))
+    assert load(archives.oci(tmp_path / "web.tar", one, two, text=content)) == 0
+    assert loader.run([str(tmp_path / "web.tar")], other) == 0
+    assert sum(path.stat().st_size for path in directory.rglob("*")) < 1.1 * len(content)
+    digest = workers.images("one")[one]
+    (tmp_path / "one.json").write_text(json.dumps({**workers.images("one"), "sha256:id": digest}))
+
+    assert loader.remove(["web:1", "absent", "other:1"]) == 1
+    assert "NOT REMOVED  docker.io/library/absent:latest: it is not loaded" in capsys.readouterr().out
+    [left] = stored.current(directory)
+    assert (left.references, left.pinned) == ((two,), (f"docker.io/library/web@{digest}",))
+    assert set(workers.images("one")) == {two, *left.pinned, "sha256:id"}
+
+    assert loader.remove(["web:2"]) == 0
+    assert workers.images("one") == workers.images("two") == {} and not any(directory.iterdir())
+
+
+def test_an_archive_of_a_release_has_its_layers_inside(workers: Workers, tmp_path: Path) -> None:
+    directory = tmp_path / "images"
+    directory.mkdir()
+    archives.oci(directory / "loaded-0123.tar", archives.NAME, "docker.io/library/web:2")
+    catch = nodes.Catch(workers.controls[0], directory, lambda: True)
+    while (lacking := catch()) is not None:
+        assert lacking.startswith("importing")
+    assert Loader(directory, workers.controls, embedded=False).remove(["web:2"]) == 0
+    [left] = stored.current(directory)
+    assert left.references == (archives.NAME,) == tuple(workers.images("one"))
+    assert stored.layers(left) <= set((tmp_path / "one.blobs").read_text().split())

@@ -25,6 +25,7 @@ from hardway.cli.command import Command
 from hardway.cli.context import Context
 from hardway.cli.table import COMMANDS, GROUPS
 from hardway.status.report import Report, Section
+from tests.deploy import archives
 
 Run = Callable[[str], tuple[int, str, str]]
 
@@ -223,3 +224,14 @@ def test_the_logs_of_machines_are_archives(run: Run, tmp_path: Path, monkeypatch
     )
     assert [path.name for path in tmp_path.glob("out/*.gz")] == ["controller.tar.gz"]
     assert run("--topology far.yaml status")[0] == 3
+
+
+def test_loaded_images_are_listed_and_removed(run: Run, tmp_path: Path) -> None:
+    assert run("load --list")[:2] == (0, "no image is loaded\n")
+    archives.oci(tmp_path / "web.tar")
+    assert run("load web.tar")[0] == 0
+    assert [image["name"] for image in json.loads(run("load --list -o json")[1])] == [archives.NAME]
+    assert run("load web:1 --remove")[0] == 0
+    assert json.loads(run("load --list -o json")[1]) == []
+    for line in ("", "--remove", "--list web", "--remove web --as other", "web.tar -o json"):
+        assert run(f"load {line}")[0] == 2
