@@ -62,8 +62,9 @@ def _admin_files(state: State, found: Topology) -> Iterator[Path]:
 def _admin_of(file: Path) -> Kubeconfig:
     """The context that the guide has made. The user may have switched to another. Raises OSError."""
     contexts = exported.entries(kubeconfig.read_all(file), "context")
-    made = (name for name in contexts if name == "default" or name.startswith("kubernetes-admin@"))
-    return kubeconfig.load(file, next(made, ""))
+    by_kubeadm = (name for name in contexts if name.startswith("kubernetes-admin@"))
+    by_the_tutorial = "default" if "default" in contexts else ""
+    return kubeconfig.load(file, next(by_kubeadm, by_the_tutorial))
 
 
 def export_kubeconfig(state: State) -> str:

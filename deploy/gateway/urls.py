@@ -18,6 +18,7 @@ from deploy.topology import ROUTER
 
 WAIT_TIMEOUT = 15.0  # seconds to wait for a new Service
 POLL = 0.2
+SERVICE_KINDS = ("svc", "service", "services")
 Row = dict[str, Any]
 
 
@@ -60,7 +61,7 @@ def table_rows(state: State) -> list[tuple[str, ...]]:
 def parse_service(text: str) -> str:
     """Parse `[svc/][namespace/]name` into namespace/name. Raises ValueError."""
     parts = text.split("/")
-    if len(parts) > 1 and parts[0] in ("svc", "service", "services"):
+    if len(parts) > 1 and parts[0] in SERVICE_KINDS:
         parts = parts[1:]
     if not 1 <= len(parts) <= 2 or not all(parts):
         raise ValueError(f"{text!r} is not [svc/][namespace/]name")

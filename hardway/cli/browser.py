@@ -11,7 +11,7 @@ from deploy.gateway import urls
 from deploy.machines import nodeports
 from deploy.machines.remote import Machine
 from hardway.chaos.cluster import Cluster
-from hardway.cli import output
+from hardway.cli import namespaces, output
 from hardway.cli.context import Context
 from hardway.console.faults import FaultInjector
 from hardway.console.watcher import Watcher
@@ -21,6 +21,7 @@ from hardway.observe.traces import Traces
 def open_options(parser: argparse.ArgumentParser) -> None:
     what = "[svc/|ingress/|httproute/][namespace/]name (default: the cluster's objects)"
     parser.add_argument("service", nargs="?", help=what)
+    namespaces.option(parser)
     parser.add_argument("--kubeconfig", type=Path, help="act as this user, not as the administrator")
     parser.add_argument(
         "--port", type=int, default=0, help="port of 127.0.0.1 for the objects (default: any)"
@@ -34,8 +35,13 @@ def open_page(context: Context) -> int:
         from hardway.webui.app import page
 
         shown = None if arguments.url else urls.show
-        return page(arguments.kubeconfig or context.admin_kubeconfig, arguments.port, shown)
-    url = _by_ingress(context, arguments.service) or _url(context, urls.parse_service(arguments.service))
+        return page(
+            arguments.kubeconfig or context.admin_kubeconfig, arguments.port, shown, arguments.namespace
+        )
+    from hardway.trace import ingress
+
+    name = namespaces.qualified(arguments.service, arguments.namespace, (*urls.SERVICE_KINDS, *ingress.KINDS))
+    url = _by_ingress(context, name) or _url(context, urls.parse_service(name))
     print(url)
     if not arguments.url and url.startswith("http"):
         urls.show(url)

@@ -4,21 +4,49 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import re
 from collections.abc import Iterable
 
 from componentbase.log import one_line
 from deploy.plan.units import TRACE_COLLECTOR
 from deploy.topology import Host
-from hardway.cli import hosts, output
+from hardway.cli import hosts, namespaces, output
 from hardway.cli.context import Context
 from hardway.cli.why import KINDS, UNITS
 from hardway.observe import logfiles, mergedlogs
 
 
+class _LinesOrNamespace(argparse.Action):
+    def __call__(
+        self,
+        parser: argparse.ArgumentParser,
+        arguments: argparse.Namespace,
+        value: object,
+        option: str | None = None,
+    ) -> None:
+        text = str(value)
+        if re.fullmatch(r"[+-]?[0-9]+", text):
+            arguments.lines = int(text)
+            return
+        try:
+            arguments.namespace = namespaces.name(text)
+        except argparse.ArgumentTypeError as error:
+            raise argparse.ArgumentError(self, str(error)) from None
+
+
 def options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("host", nargs="?", help="default: all hosts; a unit in its place means on all hosts")
     parser.add_argument("unit", nargs="?", help="default: all units, merged by time")
-    parser.add_argument("-n", "--lines", type=int, default=50, help="how many lines (%(default)s)")
+    parser.add_argument("--lines", type=int, default=50, help="how many lines (%(default)s)")
+    parser.add_argument("--namespace", type=namespaces.name, help="the namespace of the object of --for")
+    # It is tail's option and kubectl's.
+    parser.add_argument(
+        "-n",
+        dest="lines",
+        action=_LinesOrNamespace,
+        metavar="N",
+        help="--lines for a number, else --namespace",
+    )
     parser.add_argument("-f", "--follow", action="store_true", help="also print lines that come later")
     parser.add_argument(
         "--for",
@@ -30,6 +58,8 @@ def options(parser: argparse.ArgumentParser) -> None:
 
 def logs(context: Context) -> int:
     arguments = context.arguments
+    if arguments.namespace and not arguments.object:
+        raise ValueError("logs: a namespace needs --for NAME; `kubectl logs` shows the log of a pod")
     if arguments.unit and not arguments.object and not context.topology.is_bare:
         return hosts.logs_on_machines(context) if context.topology.on_machines else hosts.logs(context)
     if arguments.lines < 0:
@@ -37,7 +67,7 @@ def logs(context: Context) -> int:
     chosen = _chosen_logs(context)
     if not context.state.root.exists():
         raise ValueError("there is no cluster yet: `hardway up` makes it")
-    wanted = _filter(arguments.object) if arguments.object else None
+    wanted = _filter(arguments.object, arguments.namespace or "") if arguments.object else None
     merged = mergedlogs.MergedLogs(chosen, wanted, output.warn)
     width = max(len(f"{logs.host.name}/{unit}") for logs in chosen for unit in logs.paths)
     _print(merged.past(arguments.lines), width)
@@ -91,11 +121,11 @@ def _hosts_and_unit(context: Context) -> tuple[tuple[Host, ...], str]:
     return (context.host(),), ""
 
 
-def _filter(reference: str) -> mergedlogs.Filter:
+def _filter(reference: str, default_namespace: str) -> mergedlogs.Filter:
     """A kind is accepted because kubectl prints it. The lines of its children do not have it."""
     *qualifiers, name = reference.split("/")
     if not name or len(qualifiers) > 2:
         raise ValueError(f"--for: {reference!r} is not [KIND/][NAMESPACE/]NAME")
-    namespace = qualifiers[-1] if qualifiers else ""
+    namespace = qualifiers[-1] if qualifiers else default_namespace
     is_kind = len(qualifiers) == 1 and ("." in namespace or namespace.lower() in KINDS)
-    return mergedlogs.naming(name, "" if is_kind else namespace)
+    return mergedlogs.naming(name, default_namespace if is_kind else namespace)

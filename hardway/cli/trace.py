@@ -11,12 +11,14 @@ from deploy.machines import roster
 from deploy.machines.ssh import MachineError, Remote
 from deploy.machines.up import each
 from deploy.topology import Host
+from hardway.cli import namespaces
 from hardway.cli.context import Context
 
 
 def trace_options(parser: argparse.ArgumentParser) -> None:
     ends = "from and to, each [pod/|svc/|host/][namespace/]name[:port]; or a URL, alone or as the second"
     parser.add_argument("ends", nargs="+", metavar="end", help=ends)
+    namespaces.option(parser)
     parser.add_argument("-X", "--method", default="GET", help="the method for a URL (default: %(default)s)")
     parser.add_argument(
         "-H", "--header", action="append", default=[], help="'NAME: VALUE' for a URL; repeatable"
@@ -51,7 +53,9 @@ def _traced(context: Context, modes: Mapping[str, str]) -> int:
     from hardway.trace import packet as tracing
 
     arguments, admin = context.arguments, context.admin_kubeconfig
-    *sources, target = arguments.ends
+    *sources, target = (
+        namespaces.qualified(end, arguments.namespace, tracing.KINDS) for end in arguments.ends
+    )
     try:
         if "://" in target and len(sources) <= 1:
             asked = http.Asked.parse(target, arguments.method, arguments.header, *sources)

@@ -81,14 +81,14 @@ class _End(NamedTuple):
     port: str
 
 
-_KINDS = {"pod": "pod", "pods": "pod", "svc": "service", "service": "service", "host": "host", "node": "host"}
+KINDS = {"pod": "pod", "pods": "pod", "svc": "service", "service": "service", "host": "host", "node": "host"}
 
 
 def parse_end(text: str) -> _End:
     """`[pod/|svc/|host/][namespace/]name[:port]`. Raises TraceError."""
     name, _, port = text.partition(":")
     parts = name.split("/")
-    kind = _KINDS.get(parts[0], "") if len(parts) > 1 else ""
+    kind = KINDS.get(parts[0], "") if len(parts) > 1 else ""
     rest = parts[1:] if kind else parts
     if not 1 <= len(rest) <= 2 or not all(rest):
         raise TraceError(f"{text!r} is not [pod/|svc/|host/][namespace/]name[:port]")

@@ -39,7 +39,9 @@ def main(argv: Sequence[str]) -> int:
     return page(Path(values.kubeconfig), values.port)
 
 
-def page(kubeconfig: Path, port: int, show: Callable[[str], object] | None = None) -> int:
+def page(
+    kubeconfig: Path, port: int, show: Callable[[str], object] | None = None, namespace: str | None = None
+) -> int:
     """Serve the page on loopback with the user's kubeconfig, until SIGTERM or SIGINT.
 
     `show` gets the address. Raises OSError, ValueError for a kubeconfig that cannot be used.
@@ -47,7 +49,7 @@ def page(kubeconfig: Path, port: int, show: Callable[[str], object] | None = Non
     target = transport.from_kubeconfig(kubeconfig)
 
     def serving(found: int) -> Relay:
-        address = f"http://{LOOPBACK}:{found}{PAGE}"
+        address = f"http://{LOOPBACK}:{found}{PAGE}" + (f"#/?ns={namespace}" if namespace else "")
         print(f"The cluster's objects are at {address} (Ctrl-C stops this)", flush=True)
         if show is not None:
             show(address)

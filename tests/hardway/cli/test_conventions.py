@@ -20,12 +20,14 @@ from deploy import ROOT
 from deploy.bringup.checkresult import CheckResult
 from deploy.plan.state import State
 from deploy.system import cgroups
-from hardway.cli import app, completion
+from hardway.cli import app, commandline, completion, namespaces
 from hardway.cli.command import Command
 from hardway.cli.context import Context
 from hardway.cli.table import COMMANDS, GROUPS
 from hardway.status.report import Report, Section
+from hardway.testing.commands import HELP
 from tests.deploy import archives
+from tests.hardway.cli import reach
 
 Run = Callable[[str], tuple[int, str, str]]
 
@@ -235,3 +237,27 @@ def test_loaded_images_are_listed_and_removed(run: Run, tmp_path: Path) -> None:
     assert json.loads(run("load --list -o json")[1]) == []
     for line in ("", "--remove", "--list web", "--remove web --as other", "web.tar -o json"):
         assert run(f"load {line}")[0] == 2
+
+
+@pytest.mark.parametrize("line", ["why web", "story web", "open web", "trace a b", "logs -n 5 --for web"])
+def test_a_namespace_is_given_as_to_kubectl(line: str) -> None:
+    parser = app.parser()
+    for option in ("-n dev", "--namespace=dev"):
+        arguments = commandline.parse(parser, f"{line} {option}".split())
+        assert arguments.namespace == "dev" and getattr(arguments, "lines", 5) == 5
+
+
+def test_an_operand_keeps_its_own_namespace() -> None:
+    operands = {"web:80": "dev/web:80", "svc/web": "svc/dev/web"}
+    operands |= {own: own for own in ("shop/web", "svc/shop/web", "http://web/")}
+    assert {each: namespaces.qualified(each, "dev", ["svc"]) for each in operands} == operands
+
+
+def test_each_command_is_classified_by_the_api_that_it_reaches() -> None:
+    lines = (*reach.LOCAL, *reach.DRILL, *reach.SPECIAL, *reach.MACHINES, *reach.WITHOUT_API)
+    commands = commandline.subcommands(app.parser(HELP))
+    assert {line.split()[0] for line in lines} == set(commands)
+    # The actions of `chaos` are its faults, which all get the same cluster.
+    for name in commands.keys() - {"chaos", *reach.WITHOUT_API}:
+        for action in commandline.subcommands(commands[name]):
+            assert [name, action] in [line.split()[:2] for line in lines]

@@ -38,7 +38,9 @@ from kubeclient.resources import NODES
 from pki import layout
 from tests.deploy import archives
 from tests.deploy.machines import DOCUMENT, HOSTS, SUBNET, Machines, python_script
+from tests.hardway.cli import reach
 from tests.hardway.why import cluster
+from tests.support.otherapi import listening
 from tests.support.ports import free_port
 
 
@@ -372,3 +374,18 @@ def test_the_keys_of_a_bundle_do_not_go_with_the_clean_of_a_local_cluster(
     assert machines.hardway("bundle", "balancer", "--to", str(tmp_path / "archives")) == 0
     with pytest.raises(ValueError, match="has the keys of a cluster on machines"):
         down.refuse_foreign(State("far", machines.state))
+
+
+@pytest.mark.parametrize("line", reach.MACHINES)
+def test_a_command_asks_only_its_own_api(
+    machines: Machines, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], line: str
+) -> None:
+    make_pki_without_an_api(machines)
+    pki = machines.state / "pki"
+    with server(pki, {}) as port, listening() as other:
+        layout.write_commands_kubeconfig(pki, "far", f"https://127.0.0.1:{port}")
+        other.switch(pki / "admin.kubeconfig")
+        monkeypatch.setenv("KUBECONFIG", str(pki / "admin.kubeconfig"))
+        assert machines.hardway(*line.split()) == 1
+        assert other.connections() == 0
+    assert re.search("404|501", capsys.readouterr().err), "its own API has refused the first request"

@@ -1,0 +1,28 @@
+"""The option `-n`, for the commands whose operands have the form `[KIND/][NAMESPACE/]NAME`."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Container
+
+from apimachinery.meta import dns1123_label
+
+
+def name(text: str) -> str:
+    """Check the value of the option."""
+    if dns1123_label(text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not the name of a namespace")
+    return text
+
+
+def option(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("-n", "--namespace", type=name, help="for a name without one (default: default)")
+
+
+def qualified(operand: str, namespace: str | None, kinds: Container[str]) -> str:
+    """The operand with the option's namespace, unless it has one of its own."""
+    *qualifiers, last = operand.split("/")
+    has_only_a_kind = len(qualifiers) == 1 and qualifiers[0] in kinds
+    if namespace is None or (qualifiers and not has_only_a_kind):
+        return operand
+    return "/".join([*qualifiers, namespace, last])
