@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from websockets.sync.client import connect
 
 from apiserver.request import protobuf
 from componentbase import tlsutil
@@ -130,6 +131,23 @@ def test_an_upgrade_passes(caller: Caller) -> None:
     response = caller.watch(**upgrade, sec_websocket_key=key)
     assert response.status == 101
     assert b'"ADDED"' in response.fp.read(40)
+
+
+@pytest.mark.parametrize(("accept", "kind"), [("application/json", str), (protobuf.MEDIA_TYPE, bytes)])
+def test_faults_hit_a_watch_over_websocket(caller: Caller, accept: str, kind: type) -> None:
+    url = f"{caller.client.url.replace('https', 'wss')}{caller.maps}?watch=true"
+    with connect(url, ssl=caller.tls, additional_headers={"accept": accept}, proxy=None) as watch:
+        with caller.faults.hold("configmaps"):
+            caller.create("a")
+            eventually(lambda: caller.faults.state()["busy"])
+            assert watch.ping().wait(60), "the connection lives while its events are held"
+            with pytest.raises(TimeoutError):
+                watch.recv(timeout=0)
+        added = watch.recv(60)
+        caller.faults.expire_watch()
+        [expired] = watch  # then it closes without an error
+    assert type(added) is type(expired) is kind
+    assert "ADDED" in repr(added) and "too old resource version" in repr(expired)
 
 
 @pytest.mark.filterwarnings("ignore:RBAC has refused")

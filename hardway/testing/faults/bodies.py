@@ -93,3 +93,12 @@ class Frames:
         if self._is_protobuf:
             return protobuf.frame("ERROR", protobuf.write(status))
         return orjson.dumps({"type": "ERROR", "object": status}) + b"\n"
+
+    def expired_message(self) -> str | bytes:
+        """The same for a WebSocket, whose messages need no length before them."""
+        return as_message(self.expired()[4:] if self._is_protobuf else self.expired())
+
+
+def as_message(event: bytes) -> str | bytes:
+    """Over a WebSocket, an event in JSON is a text message, and one in protobuf is binary."""
+    return event.decode(errors="replace") if event.startswith(b"{") else event

@@ -85,14 +85,30 @@ class Peer:
 
     async def pour(self, other: Peer) -> None:
         """After an upgrade: pass all bytes to the other connection."""
-        data = self.http.trailing_data[0]
-        while data := data or await self.reader.read(CHUNK):
-            other.writer.write(data)
-            await other.writer.drain()
-            data = b""
+        source, target = Upgraded(self), Upgraded(other)
+        while data := await source.read():
+            await target.write(data)
 
     def close(self) -> None:
         self.writer.close()
+
+
+class Upgraded:
+    """The bytes of a connection after an upgrade. The first ones may have arrived with the HTTP header."""
+
+    def __init__(self, peer: Peer) -> None:
+        self._peer, self._early = peer, peer.http.trailing_data[0]
+
+    async def read(self) -> bytes:
+        early, self._early = self._early, b""
+        return early or await self._peer.reader.read(CHUNK)
+
+    async def write(self, data: bytes) -> None:
+        self._peer.writer.write(data)
+        await self._peer.writer.drain()
+
+    def close(self) -> None:
+        self._peer.close()
 
 
 async def first(*works: Coroutine[Any, Any, Any]) -> int:

@@ -7,22 +7,32 @@ import contextlib
 import dataclasses
 import functools
 import ssl
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 import h11
 import orjson
 
+from componentbase.streams.websocket import WebSocket
 from hardway.testing.faults import bodies
-from hardway.testing.faults.peer import BROKEN, Peer, first
+from hardway.testing.faults.peer import BROKEN, Peer, Upgraded, first
 from hardway.testing.faults.rules import WRITES, Request
 from hardway.testing.faults.session import Session, Watch
 from kubeclient.transport import tls_context
 from pki.kubeconfig import Kubeconfig
 
+Work = Callable[[], Coroutine[None, None, None]]
 DIAL_SECONDS = 30.0
 # The body is sent whole, and the response must be readable.
-NOT_PASSED = {b"host", b"content-length", b"transfer-encoding", b"expect", b"accept-encoding"}
+NOT_PASSED = {
+    b"host",
+    b"content-length",
+    b"transfer-encoding",
+    b"expect",
+    b"accept-encoding",
+    b"sec-websocket-extensions",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +79,7 @@ class Relay:
     def __init__(self, session: Session, client: Peer, upstream: Upstream) -> None:
         self._session, self._client, self._upstream = session, client, upstream
         self._api: Peer | None = None
+        self._accepted_types = b""  # of the current request
 
     async def run(self) -> None:
         """Serve until one side closes the connection, or a fault does."""
@@ -102,6 +113,7 @@ class Relay:
             if response is None:
                 continue
             if self._session.after(request):
+                self._accepted_types = dict(requested.headers).get(b"accept", b"")
                 await self._pass(request, version, *response)
             else:
                 await self._session.until(lambda: not self._session.crashed)
@@ -147,7 +159,9 @@ class Relay:
             await client.send(response, h11.Data(content), h11.EndOfMessage())
             return
         await client.send(response)
-        if request.status == 101:
+        if request.status == 101 and request.verb == "watch":
+            await self._watch_over_websocket(Watch(request), version, api)
+        elif request.status == 101:
             await first(client.pour(api), api.pour(client))
         elif request.verb == "watch":
             await self._watch(Watch(request), version, api, dict(response.headers).get(b"content-type", b""))
@@ -167,14 +181,39 @@ class Relay:
                     await session.release(watch)
                     await self._client.send(h11.Data(events))
 
+        if await self._follow(watch, version, self._client.left, copy):
+            last = frames.expired() if watch.ending == "expire" else b""
+            await self._client.send(h11.Data(last), h11.EndOfMessage())
+
+    async def _watch_over_websocket(self, watch: Watch, version: str, api: Peer) -> None:
+        """The proxy is an end of both WebSockets, so the client's pings get replies while events are held."""
+        to_client = WebSocket(Upgraded(self._client), client=False)
+        to_api = WebSocket(Upgraded(api), client=True)
+
+        async def client_left() -> None:
+            while await to_client.receive() is not None:
+                pass
+
+        async def copy() -> None:
+            while (event := await to_api.receive()) is not None:
+                await self._session.release(watch)
+                await to_client.send(bodies.as_message(event))
+
+        if await self._follow(watch, version, client_left, copy):
+            if watch.ending == "expire":
+                await to_client.send(bodies.Frames(self._accepted_types).expired_message())
+            await to_client.finish()
+
+    async def _follow(self, watch: Watch, version: str, client_left: Work, copy: Work) -> bool:
+        """Copy events until the API or a fault ends the watch. False if the client has left first."""
+        session = self._session
         session.opened(watch, version)
         try:
             ended = functools.partial(session.until, lambda: watch.ending)
-            if not watch.ending and await first(self._client.left(), copy(), ended()) == 0:
-                return
+            if not watch.ending and await first(client_left(), copy(), ended()) == 0:
+                return False
         finally:
             session.watches.discard(watch)
         if watch.ending:
             self._hang_up()
-        last = frames.expired() if watch.ending == "expire" else b""
-        await self._client.send(h11.Data(last), h11.EndOfMessage())
+        return True
