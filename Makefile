@@ -20,6 +20,10 @@ AS_OWNER := $(shell [ "$$(id -u)" = 0 ] && [ -n "$(OWNER)" ] && [ "$(OWNER)" = "
 STEP     := $(AS_OWNER) $(BIN)/python -m deploy.system.terminal
 PIP      := $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps
 
+# The environment's programs have its path in them. In a renamed or copied checkout, it is built again.
+IS_IN_PLACE := made=$$(sed -n "s|^command = .* -m venv [^/]*/|/|p" $(VENV)/pyvenv.cfg 2> /dev/null); [ "$${made:-$(VENV)}" -ef $(VENV) ]
+.PHONY: $(shell $(IS_IN_PLACE) || ls $(READY) 2> /dev/null)
+
 PACKAGES := apimachinery apiserver cloudcontroller clusterdns componentbase controllers deploy etcdlite hardway kubeclient kubelet kubeproxy metricsserver ociimage pki scheduler webui
 
 # The parts of `make test-all`; tests/conftest.py says what is in them.
@@ -43,7 +47,7 @@ down: $(READY) ## Stop the cluster, leave the machine as it was, and keep the st
 	@$(BIN)/hardway down
 
 status: $(READY) ## Show etcd members, API servers, nodes and pods
-	@$(BIN)/hardway status || [ $$? -ge 3 ]
+	@$(BIN)/hardway status || [[ $$? == [34] ]]
 
 smoke: $(READY) ## Test each daemon of the running cluster from outside
 	@$(BIN)/hardway smoke
@@ -187,7 +191,7 @@ dist: $(READY) ## Build the sdist and the wheel into dist
 
 # Other clusters in .state may run from the environment, and it takes the environment to stop them.
 clean: $(if $(wildcard .state/lab .state/labs),$(READY)) ## Stop the cluster, and remove its state and all generated files
-	@if [ -x $(BIN)/hardway ]; then $(BIN)/hardway clean; fi
+	@if $(IS_IN_PLACE) && [ -x $(BIN)/hardway ]; then $(BIN)/hardway clean; fi
 	@if [ -d .state/labs ]; then $(BIN)/hardway --state .state/labs clean; fi
 	@rm -rf build dist hardway.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis
 	@if ls -d .state/*/ > /dev/null 2>&1; then \
@@ -205,10 +209,12 @@ generate: $(READY) ## Generate code again (protobuf, API schema)
 
 $(READY): pyproject.toml requirements.lock hatch_build.py hardway/importhook.py componentbase/version.py $(shell find proto -name '*.proto') $(wildcard apimachinery/schema/*.py apimachinery/schema/*.txt apimachinery/schema/numbers/*.txt)
 	@# The second of two at once waits, and finds nothing to do. macOS has no flock.
-	@$$(command -v flock > /dev/null && echo flock Makefile) sh -c '[ -e $@ ] && [ -z "$$(find $^ -newer $@)" ] || $(MAKE) --silent environment'
+	@$$(command -v flock > /dev/null && echo flock Makefile) sh -c '$(IS_IN_PLACE) && [ -e $@ ] && [ -z "$$(find $^ -newer $@)" ] || $(MAKE) --silent environment'
 
 environment:
 	@echo "Setting up $(VENV). The first time, this takes a few minutes."
+	@# Only root can remove the cached data of containerd, which does no harm there.
+	@$(IS_IN_PLACE) || rm -rf $(VENV) 2> /dev/null || test ! -e $(BIN)
 	@test -x $(BIN)/pip || $(AS_OWNER) $(QUOTED_PYTHON) environment.py create $(VENV)
 	@$(STEP) "Python libraries" $(PIP) -r requirements.lock
 	@$(STEP) "generated code" $(BIN)/python hatch_build.py

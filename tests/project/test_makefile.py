@@ -1,0 +1,47 @@
+"""The Makefile's rules for the environment, with a Python that only notes its calls."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from deploy import ROOT
+
+pytestmark = pytest.mark.needs("make")
+SOURCES = (
+    "pyproject.toml",
+    "requirements.lock",
+    "hatch_build.py",
+    "hardway/importhook.py",
+    "componentbase/version.py",
+    "proto/any.proto",
+)
+PYTHON = """\
+mkdir -p .venv/bin
+echo "command = /usr/bin/python3 -m venv $PWD/.venv" > .venv/pyvenv.cfg
+for name in python pip hardway; do echo 'exit ${CODE:-0}' > .venv/bin/$name; done
+chmod +x .venv/bin/*
+echo >> built
+"""
+
+
+def status(checkout: Path, code: int = 0) -> int:
+    command = ["make", "status", "PYTHON=sh python", "AS_OWNER=", f"CODE={code}"]
+    return subprocess.run(command, cwd=checkout, capture_output=True, check=False).returncode
+
+
+def test_a_renamed_checkout_gets_a_new_environment(tmp_path: Path) -> None:
+    checkout = tmp_path / "my checkout"
+    for name in SOURCES:
+        (checkout / name).parent.mkdir(exist_ok=True)
+        (checkout / name).touch()
+    shutil.copy(ROOT / "Makefile", checkout)
+    (checkout / "python").write_text(PYTHON)
+    assert [status(checkout, code) for code in (0, 3, 4, 1, 127)] == [0, 0, 0, 2, 2]
+    assert (checkout / "built").read_text() == "\n"
+    renamed = checkout.rename(tmp_path / "renamed")
+    assert status(renamed) == status(renamed) == 0
+    assert (renamed / "built").read_text() == "\n\n"
