@@ -50,7 +50,7 @@ class Shown(Protocol):
 
     picture: Picture
 
-    async def look_at_faults(self) -> None:
+    async def look_at_faults(self, injected: str = "") -> None:
         """Update the active faults at once."""
 
 
@@ -130,7 +130,7 @@ class Console:
             await asyncio.to_thread(self._injector.inject, fault, target, seconds, settings)
         except (Malformed, Refused) as error:
             return _problem(HTTPStatus.BAD_REQUEST, str(error))
-        await self._sources.look_at_faults()
+        await self._sources.look_at_faults(injected=f"{fault} {target}")
         return JSONResponse({}, HTTPStatus.ACCEPTED)
 
     async def _undo(self, request: Request) -> Response:

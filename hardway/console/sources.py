@@ -133,10 +133,10 @@ class Sources:
         self.picture.show("pods", {"shown": pods[: view.MAX_PODS], "all": len(pods)})
         self.picture.show("events", view.newest(self._events.store.list()))
 
-    async def look_at_faults(self) -> None:
+    async def look_at_faults(self, injected: str = "") -> None:
         """Update the faults that are available and in force. Also called right after an injection."""
         active = list(await asyncio.to_thread(self._injector.active))
-        self.timeline.faults(self._clock(), active)
+        self.timeline.faults(self._clock(), active, injected)
         self.picture.show("faults", {"kinds": list(self._injector.kinds()), "active": active})
 
     async def _draw(self) -> None:

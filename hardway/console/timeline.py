@@ -73,9 +73,15 @@ class Timeline:
         """Add an observation of the API."""
         self._follow(now, "api", {("api", "API unreachable")} if error else set())
 
-    def faults(self, now: float, active: Sequence[Data]) -> None:
-        """Add an observation of the faults in force."""
-        self._follow(now, "faults", {("faults", f"{each['fault']} {each['target']}") for each in active})
+    def faults(self, now: float, active: Sequence[Data], injected: str = "") -> None:
+        """Add an observation of the faults in force. `injected` is a new fault, with its target.
+
+        A fault without a duration, such as a kill, is never in force, so it becomes a moment.
+        """
+        in_force = {("faults", f"{each['fault']} {each['target']}") for each in active}
+        self._follow(now, "faults", in_force)
+        if injected and ("faults", injected) not in in_force:
+            self.moment(now, "faults", injected)
 
     def moment(self, now: float, lane: str, text: str) -> None:
         """Add something that happened at one moment, such as a kill."""

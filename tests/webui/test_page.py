@@ -425,3 +425,34 @@ def test_the_curves_of_cpu_and_memory(page: Browser) -> None:
     assert captions == ["CPU 500m of 1.00", "Memory 128 MiB"]
     assert points == ["0,32 300,32", "0,4 300,4"]
     assert limits == 1
+
+
+def test_the_terminal_of_a_container_that_does_not_run(page: Browser, namespace: Namespace) -> None:
+    namespace.apply(deployment(pull=f"{BAD}: not found"))
+    [pod] = eventually(lambda: namespace.list("v1", "Pod"), WAIT_TIMEOUT)
+    address = f"#/object/pods/{namespace.name}/{pod['metadata']['name']}?tab=terminal"
+    shows(page, address, "The container web does not run")
+
+
+def test_a_failed_probe_is_a_warning_until_its_pod_is_ready(page: Browser, namespace: Namespace) -> None:
+    spec = {"containers": [{"name": "web", "image": BAD}], "schedulingGates": [{"name": "test"}]}
+    pod = namespace.create(made("Pod", "web", spec=spec))
+    about = {"kind": "Pod", **{field: pod["metadata"][field] for field in ("namespace", "name", "uid")}}
+    for probe in ("Readiness", "Liveness"):
+        event = made("Event", probe.lower(), involvedObject=about, message=f"{probe} probe failed")
+        namespace.create({**event, "type": "Warning", "reason": "Unhealthy"})
+    shows(page, f"#/?ns={namespace.name}", "Readiness probe failed", "Liveness probe failed")
+    namespace.patch("v1", "Pod", "web", {"spec": {"schedulingGates": None}})
+    wait(page, "no stale warning", lambda: "Readiness probe" not in page.text("#view"))
+    assert "Liveness probe failed" in page.text("#view")
+
+
+def test_the_menu_breaks_no_word_of_a_kind(page: Browser) -> None:
+    broken = """
+        const words = [...document.querySelectorAll('#groups a')].flatMap((link) => [...link.childNodes]);
+        return words.filter((word) => {
+            const range = document.createRange();
+            range.selectNodeContents(word);
+            return range.getClientRects().length > 1;
+        }).map((word) => word.textContent)"""
+    assert page.run(broken) == []

@@ -22,9 +22,12 @@ let navigation = new AbortController();
 
 // ---- the menu ----------------------------------------------------------------------------------
 
+// A long name, such as ValidatingAdmissionPolicyBinding, may break before each of its words.
+const breakable = (name) => name.split(/(?=[A-Z][a-z])/).flatMap((word, index) => (index ? [element("wbr"), word] : [word]));
+
 function entry(kind) {
   const ns = kind.namespaced ? at("namespace").value : "";
-  return element("li", {}, element("a", { href: link("list", [kind.id], { ns }), "data-kind": kind.id, title: kind.id }, kind.kind));
+  return element("li", {}, element("a", { href: link("list", [kind.id], { ns }), "data-kind": kind.id, title: kind.id }, breakable(kind.kind)));
 }
 
 function menuPart(title, found) {

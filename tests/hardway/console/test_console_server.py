@@ -50,8 +50,8 @@ class Fake:
             raise Refused(f"no active fault {identifier!r}")
         self.done.append(("undo", identifier))
 
-    async def look_at_faults(self) -> None:
-        self.done.append(("looked",))
+    async def look_at_faults(self, injected: str = "") -> None:
+        self.done.append(("looked", injected))
 
 
 @dataclass
@@ -117,7 +117,12 @@ def test_breaking_and_mending_show_at_once() -> None:
     fake = Fake()
     assert ask(fake, "POST", "/faults", json=ORDER).status_code == 202
     assert ask(fake, "DELETE", "/faults/7").status_code == 200
-    assert fake.done == [("kill", "a/etcdlite", 0.0, {}), ("looked",), ("undo", "7"), ("looked",)]
+    assert fake.done == [
+        ("kill", "a/etcdlite", 0.0, {}),
+        ("looked", "kill a/etcdlite"),
+        ("undo", "7"),
+        ("looked", ""),
+    ]
 
 
 @pytest.mark.parametrize(

@@ -89,3 +89,10 @@ def test_what_ended_before_the_window_is_gone() -> None:
     assert spans(timeline, later, "api") == []
     assert spans(timeline, later, "leader") == [("a leads term 1", 1, None)]
     assert timeline.data(later)["rates"] == []
+
+
+def test_each_injected_fault_is_in_its_lane_once() -> None:
+    timeline = Timeline()
+    timeline.faults(1, [], injected="kill a/etcdlite")
+    timeline.faults(2, [{"fault": "pause", "target": "b"}], injected="pause b")
+    assert [(span.text, span.end) for span in timeline.spans] == [("kill a/etcdlite", 1), ("pause b", None)]

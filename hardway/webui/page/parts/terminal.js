@@ -1,6 +1,6 @@
 // A terminal in a container: exec over a WebSocket, in the protocol v5.channel.k8s.io. The first byte of a message is its channel.
 
-import { socket } from "../core/api.js";
+import { read, socket } from "../core/api.js";
 import { button, element } from "../core/dom.js";
 import { byId, pathOf } from "../core/kinds.js";
 import { Screen } from "../core/screen.js";
@@ -56,8 +56,25 @@ class Terminal {
       if (channel === OUTPUT || channel === ERRORS) this.show(decoder.decode(rest, { stream: true }));
       else if (channel === RESULT) this.ended = result(new TextDecoder().decode(rest));
     };
-    link.onclose = () => { if (link === this.link) this.state.textContent = this.ended || "The connection has closed. The container may have no such command."; };
+    link.onclose = async () => {
+      const text = this.ended || await this.whyClosed(query.get("container"));
+      if (link === this.link) this.state.textContent = text;
+    };
     this.draw();
+  }
+
+  // A browser does not tell why a WebSocket was refused, so the pod's present status must.
+  async whyClosed(container) {
+    try {
+      const { status = {} } = await read(pathOf(byId("pods"), this.pod.metadata.namespace, this.pod.metadata.name), { signal: this.signal });
+      const statuses = [...(status.containerStatuses ?? []), ...(status.ephemeralContainerStatuses ?? [])];
+      const { running, waiting, terminated } = statuses.find((each) => each.name === container)?.state ?? {};
+      if (running) return "The connection has closed. You may lack the permission for exec, or the container may have no such command.";
+      const reason = (waiting ?? terminated)?.reason ?? status.phase;
+      return `The container ${container} does not run (${reason}), so it has no terminal.`;
+    } catch (error) {
+      return `The connection has closed: ${error.message}`;
+    }
   }
 
   send(channel, text) {
