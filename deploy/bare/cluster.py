@@ -40,6 +40,8 @@ SIGNS_OF_USE = (
     "/etc/systemd/system/kubelet.service",
 )
 AWAIT_PODS = """\
+# The user may have switched the file to another context.
+kubectl() { command kubectl --context kubernetes-admin@kubernetes "$@"; }
 until kubectl wait --for condition=Ready --timeout 20s nodes --all &&
     kubectl -n kube-system wait --for condition=Ready --timeout 20s pods --all; do
     ((SECONDS < limit)) || { kubectl get nodes; kubectl -n kube-system get pods | grep -v 1/1; exit 1; }

@@ -15,7 +15,7 @@ HEAD = """\
 <!-- `python -m deploy.topologydoc` writes this page from deploy/topology/fields.py. -->
 
 A topology describes one cluster. `hardway --topology FILE` or `$HARDWAY_TOPOLOGY` names it. Without one,
-commands use [`lab.yaml`](../deploy/topologies/lab.yaml), which is a good file to copy. A short one:
+a new cluster has [`lab.yaml`](../deploy/topologies/lab.yaml), which is a good file to copy. A short one:
 
 ```yaml
 name: small

@@ -137,9 +137,9 @@ def test_an_upgrade_passes(caller: Caller) -> None:
 def test_faults_hit_a_watch_over_websocket(caller: Caller, accept: str, kind: type) -> None:
     url = f"{caller.client.url.replace('https', 'wss')}{caller.maps}?watch=true"
     with connect(url, ssl=caller.tls, additional_headers={"accept": accept}, proxy=None) as watch:
-        with caller.faults.hold("configmaps"):
+        with caller.faults.hold("configmaps") as held:
             caller.create("a")
-            eventually(lambda: caller.faults.state()["busy"])
+            held.wait()
             assert watch.ping().wait(60), "the connection lives while its events are held"
             with pytest.raises(TimeoutError):
                 watch.recv(timeout=0)
