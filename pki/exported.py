@@ -87,7 +87,7 @@ def has_key_of(user: Document, admin: Kubeconfig) -> bool:
 
 def _is_same_cluster(found: Document, ours: Document) -> bool:
     """Either field may be outdated: the topology changes the address, and a renewal the certificate."""
-    return found.get("server") == ours["server"] or found.get(AUTHORITY) == ours[AUTHORITY]
+    return any(found.get(field) == ours[field] for field in ("server", AUTHORITY))
 
 
 def own_name(document: Mapping[str, Any], name: str, admin: Kubeconfig) -> str:

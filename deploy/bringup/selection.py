@@ -112,11 +112,23 @@ class Selection:
         """The topology that the cluster has, and a file with it."""
         if found := applied.load(root):
             clusters.refuse_foreign(found.name, self.name, root)
+            self._refuse_local_file(found, root)
             return found, root / APPLIED
         file = self._file_without_record(root)
         found = self.load(file)
         clusters.refuse_foreign(found.name, self.name, root)
         return found, file
+
+    def _refuse_local_file(self, found: Topology, root: Path) -> None:
+        """Who names the file of a local cluster does not mean to change machines."""
+        if self.file is None or not found.on_machines:
+            return
+        try:
+            is_local = not self.load(self.file).on_machines
+        except (TopologyError, OSError):
+            return
+        if is_local:
+            raise TopologyError(f"{root} has the keys of a cluster on machines, and {self.file} lists none")
 
     def _file_without_record(self, root: Path) -> Path:
         """For a cluster before its first `up`, or one of an earlier release."""

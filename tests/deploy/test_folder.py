@@ -11,7 +11,7 @@ import pytest
 from deploy.images import stored
 from hardway.cli import app
 from ociimage import layers
-from ociimage.files import Tar
+from ociimage.files import opened
 from ociimage.layout import read_images
 from tests.deploy import archives
 
@@ -38,8 +38,8 @@ def load(*words: str) -> int:
 
 def newest(root: Path) -> dict[str, object]:
     """Unpack the image that was loaded last, as the embedded runtime does. Returns its settings."""
-    with stored.current(Path("state/images"))[-1].path.open("rb") as file:
-        [image] = read_images(Tar(file))
+    with opened(stored.current(Path("state/images"))[-1].path) as archive:
+        [image] = read_images(archive)
         assert image.references == ("docker.io/library/site:1",)
         assert image.config["rootfs"]["diff_ids"][-1] == image.blobs[-1].descriptor["digest"]
         for blob in image.blobs[1:]:

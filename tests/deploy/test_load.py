@@ -42,6 +42,14 @@ def images(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "images"
 
 
+def archives_in(images: Path) -> int:
+    """The number of archives. The folder must have nothing but those and their layers."""
+    found = stored.archives(images)
+    parts = {part for archive in found for part in stored.parts(archive)}
+    assert set(images.rglob("*")) - {part.parent for part in parts} == parts
+    return len(found)
+
+
 def load(images: Path, *sources: object, name: str | None = None) -> int:
     return Loader(images, (), embedded=True).run([str(source) for source in sources], name)
 
@@ -78,7 +86,7 @@ def test_archives_of_all_kinds_can_be_run(
     assert image is not None and image.references[0] == archives.NAME
     found = {path.name: path.read_bytes() for path in store.tree(image).iterdir()}
     assert found == ({"index.html": b"hello"} if kind == "oci" else {"a": b"1", "b": b"2"})
-    assert [path.suffix for path in images.iterdir()] == [".tar"]
+    assert archives_in(images) == 1
 
 
 def test_a_layout_directory_and_an_archive_are_the_same_image(images: Path, tmp_path: Path) -> None:
@@ -177,7 +185,7 @@ def test_spoiled_documents_are_refused_in_words(images: Path, tmp_path: Path, se
         files["three/layer.tar"] = files.get("two/layer.tar", b"")
         (tmp_path / "spoiled.tar").write_bytes(archives.tar(files))
         refused = load(images, tmp_path / "spoiled.tar")
-        assert len(list(images.iterdir())) == 1 - refused
+        assert archives_in(images) == 1 - refused
         shutil.rmtree(images)
 
 
@@ -247,9 +255,9 @@ def test_what_was_replaced_goes_when_no_pod_can_need_it(images: Path, tmp_path: 
         image = store.find("web:1")
         assert image is not None
         trees.append(store.tree(image))
-    assert len(list(images.iterdir())) == 2  # pods with the old image go on
+    assert archives_in(images) == 2  # pods with the old image go on
     stored.tidy(tmp_path)
-    assert len(list(images.iterdir())) == 1
+    assert archives_in(images) == 1
     assert [tree.exists() for tree in trees] == [False, True]
 
 
@@ -273,8 +281,10 @@ def test_a_name_can_be_given(images: Path, tmp_path: Path) -> None:
 def test_what_a_killed_load_left_is_removed(images: Path, tmp_path: Path) -> None:
     images.mkdir()
     (images / ".loaded-0123.tar.0123abcd.tmp").touch()
+    (images / "layers-v1").mkdir()
+    (images / "layers-v1/.0123.0123abcd.tmp").touch()
     assert load(images, archives.oci(tmp_path / "web.tar")) == 0
-    assert len(list(images.iterdir())) == 1
+    assert archives_in(images) == 1
 
 
 def tool(directory: Path, name: str, script: str) -> None:

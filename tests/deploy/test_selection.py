@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from deploy.plan.state import State
 from deploy.topology import Topology, TopologyError
 from hardway.status import listing
 from pki import exported, kubeconfig, layout
+from tests.deploy import machines
 
 TEXT = """\
 name: small
@@ -147,3 +149,12 @@ def test_clean_keeps_the_users_other_clusters(file: Path, is_link: bool) -> None
     down.clean(state)
     assert exported.entries(exported.read(kept), "cluster") == {"work": work}
     assert exported.read(kept)["users"] == [] and not theirs.parent.exists()
+
+
+def test_the_file_of_a_local_cluster_does_not_lead_to_machines(file: Path) -> None:
+    file.write_text(json.dumps({**machines.DOCUMENT, "name": "small"}))
+    made(file)
+    file.write_text(TEXT)
+    assert current("small").on_machines
+    with pytest.raises(TopologyError, match="a cluster on machines"):
+        current(file=file)

@@ -28,7 +28,7 @@ LOCAL = (
     "load --remove site:1",
     "addons add {folder}/site/addon.yaml",
     "addons list",
-    "addons remove webui",
+    "addons remove 40-webui",
     "exec controller-0 -- kubectl get node worker-0",
     "exec worker-0 -- sh -c '! kubectl get --raw /version'",
     "lab check 19",
