@@ -135,6 +135,8 @@ def _issuer_in(claims: Object) -> str:
 
 def _time_in(claims: Object, name: str) -> float:
     """Unix seconds, or 0 for an absent claim. Some issuers put the number in quotes."""
+    if name == "nbf" and claims.get(name) is None:  # only this one may be null
+        return 0
     try:
         seconds = float(str(claims.get(name, 0)))
     except ValueError:
