@@ -243,8 +243,7 @@ def test_changes_wait_in_order_behind_a_conversion() -> None:
 
     async def test(_: asyncio.TaskGroup) -> None:
         converter.reset([Item("a", value("a", "v0"), 1), Item("b", value("b"), 2), Item("c", nameless, 3)], 5)
-        for each in (Item("a", None, 5), Item("a", nameless, 6), Item("b", None, 7)):
-            converter.change(each)
+        converter.change(Item("d", value("d"), 6))
         with pytest.raises(errors.StatusError, match="down"):
             await converter.wait(60)
         assert (converter.limit(9), len(hook.call_args.args[0])) == (4, 1)
@@ -253,7 +252,28 @@ def test_changes_wait_in_order_behind_a_conversion() -> None:
             await converter.wait(60)
         hook.side_effect = lambda objects, version: [each | {"apiVersion": version} for each in objects]
         await converter.wait(60)
-        assert (converter.limit(9), list(cache.entries)) == (9, ["a"])
+        assert [event.revision for event in cache.events_since(0)] == [6]
+        for each in (Item("a", None, 5), Item("a", nameless, 7), Item("b", None, 8)):
+            converter.change(each)
+        assert (converter.limit(9), list(cache.entries)) == (9, ["a", "d"])
+
+    beside(converter, test)
+
+
+def test_a_refused_state_is_skipped_once_it_is_deleted() -> None:
+    hook, cache = AsyncMock(side_effect=errors.internal_error("refused")), ResourceCache()
+    converter = CacheConverter(CONFIGMAPS, Mock(convert=hook), cache, make_entry_or_log)
+
+    async def test(_: asyncio.TaskGroup) -> None:
+        converter.reset([Item("a", value("a"), 1)], 1)
+        converter.change(Item("bad", value("bad", "v0"), 2))
+        converter.change(Item("c", value("c"), 3))
+        with pytest.raises(errors.StatusError, match="refused"):
+            await converter.wait(60)
+        converter.change(Item("bad", None, 4))
+        await converter.wait(60)
+        assert list(cache.entries) == ["a", "c"]
+        assert (cache.generation, cache.floor) == (2, 4)  # no watch goes on across the gap
 
     beside(converter, test)
 

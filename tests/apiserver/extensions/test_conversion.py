@@ -87,6 +87,26 @@ def test_a_webhook_may_speak_the_older_review() -> None:
         converted(response, SENT)
 
 
+def test_an_object_that_cannot_be_converted_hides_no_other(tmp_path: Path) -> None:
+    async def test(api: Harness, hook: Webhook) -> None:
+        convert = hook.respond
+        hook.respond = lambda sent: {} if sent["objects"][0]["metadata"]["name"] == "bad" else convert(sent)
+        for name in ("bad", "good"):
+            await api.ok("POST", V1, endpoint(name, "v1", hostPort="h:1"))
+        paths = (f"{V2}/good", f"{V2}/bad", f"{V2}/absent", V2)
+        assert [(await api.call("GET", path)).status_code for path in paths] == [200, 500, 404, 500]
+        await api.ok(
+            "PATCH",
+            f"{V2}/good",
+            {"spec": {"port": "2"}},
+            headers={"content-type": "application/merge-patch+json"},
+        )
+        await api.ok("DELETE", f"{V1}/bad")
+        await until(api, 200, "GET", V2)
+
+    check(tmp_path, test)
+
+
 def test_what_needs_no_conversion_calls_no_webhook(tmp_path: Path) -> None:
     async def test(api: Harness, hook: Webhook) -> None:
         hook.fail = {"status": "Failure", "message": "never"}

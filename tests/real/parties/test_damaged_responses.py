@@ -61,16 +61,9 @@ def let_in(start: Callable[..., Any], directory: Path, counts: Mapping[str, int]
 def test_no_request_gets_in_that_the_real_server_refuses(tmp_path: Path) -> None:
     ours = let_in(servers.ours, tmp_path / "ours", DECIDING)
     real = let_in(servers.real, tmp_path / "real", DECIDING)
-    print(
-        len(ours),
-        len(real),
-        "ONLY REAL",
-        *(real[case] for case in real if case not in ours),
-        "ONLY OURS",
-        *(ours[c] for c in ours if c not in real),
-        sep="\n",
-    )
     assert [ours[case] for case in ours if case not in real] == []
+    # Only claims are read more strictly here: Go takes a null name or group for an empty one.
+    assert [real[case] for case in real if case not in ours and case.party != "claims"] == []
 
 
 def test_an_extension_server_harms_only_its_own_group(tmp_path: Path) -> None:
