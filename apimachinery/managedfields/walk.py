@@ -4,11 +4,14 @@ They are the field set of a value, the comparison of two values, the merge of an
 into a live object, and the removal of fields. They do not change their arguments; results share
 structure with them. Live objects were validated when they were written, so only `fields_of` validates:
 it handles applied configurations.
+
+A live list may have several items with one key, such as a variable that is set twice. They count as one
+atomic value: a manager owns or replaces all of them. Until then each keeps its place in the list.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -55,16 +58,20 @@ class Comparison:
 # -- items of lists -----------------------------------------------------------------------------------------
 
 
-def indexed(kind: Keyed | Values, items: Sequence[Any]) -> dict[str, list[Any]]:
-    """The items by element, in order.
-    In a live list, an element may have several items, and items may lack their keys.
-    """
-    out: dict[str, list[Any]] = {}
+def _with_elements(kind: Keyed | Values, items: Sequence[Any]) -> Iterator[tuple[str, Any]]:
+    """Each item with its path element. In a live list, items may lack their keys."""
     for at, item in enumerate(items):
         try:
             element = element_of(kind, item)
         except Untypable:
             element = fieldset.index(at)
+        yield element, item
+
+
+def indexed(kind: Keyed | Values, items: Sequence[Any]) -> dict[str, list[Any]]:
+    """The items by element, in order."""
+    out: dict[str, list[Any]] = {}
+    for element, item in _with_elements(kind, items):
         out.setdefault(element, []).append(item)
     return out
 
@@ -109,7 +116,7 @@ def _map_node(kind: Map, value: Mapping[str, Any]) -> FieldSet | None:
 def _list_node(kind: Keyed | Values, value: Sequence[Any]) -> FieldSet | None:
     out: FieldSet = {}
     for element, items in indexed(kind, value).items():
-        node = _node(kind.element, items[0])
+        node = _node(kind.element, items[0]) if len(items) == 1 else None
         out[element] = {SELF: {}, **node} if node else {}
     return out or None
 
@@ -235,15 +242,22 @@ def _compare_lists(kind: Keyed | Values, old: Sequence[Any], new: Sequence[Any])
     for element, items in after.items():
         others = before.get(element)
         if others is None:
-            parts[0][element] = _all(inner, items[0])
+            parts[0][element] = _all_of_element(inner, items)
         elif len(items) == len(others) == 1:
             _put(element, _compare(inner, others[0], items[0]), parts)
+        elif len(items) == 1 or len(others) == 1:  # duplicates replace a single item, or the reverse
+            parts[0][element] = _all_of_element(inner, items)
+            parts[2][element] = _all_of_element(inner, others)
         elif not same(items, others):
             parts[1][element] = {}
     for element, items in before.items():
         if element not in after:
-            parts[2][element] = _all(inner, items[0])
+            parts[2][element] = _all_of_element(inner, items)
     return _collected(parts)
+
+
+def _all_of_element(kind: Type, items: Sequence[Any]) -> FieldSet:
+    return _all(kind, items[0]) if len(items) == 1 else {}
 
 
 def _all(kind: Type, value: Any) -> FieldSet:
@@ -265,7 +279,9 @@ def _all(kind: Type, value: Any) -> FieldSet:
             return {SELF: {}, **below}
         case Keyed() | Values() if isinstance(value, list) and value:
             inner = kind.element
-            items = {element: _all(inner, found[0]) for element, found in indexed(kind, value).items()}
+            items = {
+                element: _all_of_element(inner, found) for element, found in indexed(kind, value).items()
+            }
             return {SELF: {}, **items}
         case _:
             return {}
@@ -322,14 +338,15 @@ def _merge_lists(kind: Keyed | Values, live: Any, config: Any) -> Any:
     if not config:
         return live
     ours, theirs = indexed(kind, live), indexed(kind, config)
-    inner = kind.element
-    merged = {
-        element: merge(inner, ours[element][0], items[0]) if element in ours else items[0]
-        for element, items in theirs.items()
-    }
+    live_order = [element for element, _ in _with_elements(kind, live)]
     out: list[Any] = []
-    for element in _merged_order(list(ours), list(theirs)):
-        out += [merged[element]] if element in merged else ours[element]
+    for element in _merged_order(live_order, list(theirs)):
+        if element not in theirs:
+            out.append(ours[element].pop(0))
+        elif len(ours.get(element, ())) == 1:
+            out.append(merge(kind.element, ours[element][0], theirs[element][0]))
+        else:
+            out.append(theirs[element][0])
     return out
 
 
@@ -398,12 +415,12 @@ def _remove_fields(kind: Map, value: Mapping[str, Any], gone: FieldSet) -> Any:
 
 def _remove_items(kind: Keyed | Values, value: Sequence[Any], gone: FieldSet) -> Any:
     out: list[Any] = []
-    for element, items in indexed(kind, value).items():
+    for element, item in _with_elements(kind, value):
         node = gone.get(element)
         if node is None:
-            out += items
+            out.append(item)
         elif not fieldset.is_member(node):
-            out += [remove(kind.element, item, node) for item in items]
+            out.append(remove(kind.element, item, node))
     return out
 
 

@@ -36,7 +36,7 @@ def _fits(schema: Schema, path: str, *, is_resource: bool, in_metadata: bool) ->
     given: Any = schema["default"]
     if not in_metadata:
         pruned = copy.deepcopy(given)
-        structural.prune(pruned, schema, envelope=is_resource, keep_nulls=True)
+        structural.prune(pruned, schema, envelope=is_resource, is_default=True)
         if pruned != given:
             yield field.invalid(path, given, "must not have unknown fields")
     wrong = list(embedded.resources(given, schema, path, is_root=is_resource))

@@ -36,21 +36,22 @@ def schema_of_field(schema: Schema, name: str) -> Schema | None:
 # -- pruning ------------------------------------------------------------------------------------------------
 
 
-def prune(obj: Any, schema: Schema, *, envelope: bool = True, keep_nulls: bool = False) -> list[str]:
+def prune(obj: Any, schema: Schema, *, envelope: bool = True, is_default: bool = False) -> list[str]:
     """Remove unknown fields in place, and return their paths.
 
     Null fields go too, silently, unless they are nullable or a default will replace them. With `envelope`,
-    the object is a resource, whose apiVersion, kind and metadata need no schema.
+    the object is a resource, whose apiVersion, kind and metadata need no schema. A default value in a
+    CRD keeps its nulls and its embedded metadata: they are pruned with the object that gets it.
     """
-    pruning = _Pruning(keep_nulls)
+    pruning = _Pruning(is_default)
     pruning.visit(obj, {**schema, EMBEDDED: True} if envelope else schema, "")
     return sorted(pruning.unknown)
 
 
 class _Pruning:
-    def __init__(self, keep_nulls: bool) -> None:
+    def __init__(self, is_default: bool) -> None:
         self.unknown: list[str] = []
-        self._keep_nulls = keep_nulls
+        self._is_default = is_default
 
     def visit(self, value: Any, schema: Schema, path: str, preserves: bool = False) -> None:
         """A list that preserves unknown fields hands that on to its items, by `preserves`."""
@@ -66,7 +67,7 @@ class _Pruning:
             where = f"{path}.{name}" if path else name
             member = schema_of_field(schema, name)
             if name in ENVELOPE and schema.get(EMBEDDED):
-                if name == "metadata" and path:
+                if name == "metadata" and path and not self._is_default:
                     _prune_metadata(value, where, self.unknown)
             elif member is None and schema.get("additionalProperties") is None:
                 if not preserves:
@@ -78,7 +79,7 @@ class _Pruning:
                 del value[name]
 
     def _drops_null(self, schema: Schema) -> bool:
-        return not self._keep_nulls and not schema.get("nullable") and schema.get("default") is None
+        return not self._is_default and not schema.get("nullable") and schema.get("default") is None
 
 
 def _prune_metadata(value: Object, path: str, dropped: list[str]) -> None:

@@ -24,6 +24,9 @@ def _default(daemon_set: Object) -> None:
         rolling.setdefault("maxUnavailable", 1)
         rolling.setdefault("maxSurge", 0)
     spec.setdefault("revisionHistoryLimit", workloads.HISTORY)
+    # Upstream's decoding adds this, so the client becomes its field manager. The real count is set later.
+    if TEMPLATE_GENERATION not in o.annotations_of(daemon_set):
+        _count_templates(daemon_set, 0)
 
 
 def _rolling(rolling: Mapping[str, Any], path: str) -> Iterator[Cause]:
@@ -67,7 +70,7 @@ def _prepare_create(daemon_set: Object) -> None:
 
 def _count_templates(daemon_set: Object, count: int) -> None:
     annotations = dict(o.annotations_of(daemon_set))
-    daemon_set["metadata"]["annotations"] = {**annotations, TEMPLATE_GENERATION: str(count)}
+    daemon_set.setdefault("metadata", {})["annotations"] = {**annotations, TEMPLATE_GENERATION: str(count)}
 
 
 def _template_count(daemon_set: Object) -> int:

@@ -72,22 +72,23 @@ def choose_media_type(
     if not header:
         return MediaType()
     encodings = [JSON, YAML, protobuf.MEDIA_TYPE]
-    if is_watch:
-        encodings.remove(YAML)  # Kubernetes defines no stream of YAML
+    offered = encodings  # in the error
     for encoding, parameters in _parse_accept(header):
         shape = parameters.get("as", PLAIN)
         if encoding != ANYTHING and encoding not in encodings:
             continue
-        if shape and not (shape in shapes and _names_meta_api(parameters)):
+        wants_shape = shape or parameters.get("g") or parameters.get("v")
+        if wants_shape and not (shape in shapes and _names_meta_api(parameters)):
             continue
         is_protobuf = encoding == protobuf.MEDIA_TYPE
         if is_protobuf and not _shape_has_protobuf(shape, kind_has_protobuf):
             continue
+        if is_watch and encoding == YAML:  # Kubernetes defines no stream of YAML
+            offered = [f"{JSON};stream=watch", protobuf.WATCH_MEDIA_TYPE]
+            continue
         version = parameters["v"] if shape else "v1"
         return MediaType(shape, yaml=encoding == YAML, protobuf=is_protobuf, version=version)
-    if is_watch:
-        encodings = [f"{encoding};stream=watch" for encoding in encodings]
-    raise errors.not_acceptable(f"only the following media types are accepted: {', '.join(encodings)}")
+    raise errors.not_acceptable(f"only the following media types are accepted: {', '.join(offered)}")
 
 
 def _names_meta_api(parameters: dict[str, str]) -> bool:

@@ -8,7 +8,7 @@ from typing import Any
 
 import orjson
 
-from apimachinery import errors, table, yamldoc
+from apimachinery import errors, field, table, yamldoc
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind
@@ -34,7 +34,8 @@ def include_object(text: str) -> table.IncludeObject:
     for known in INCLUDES:
         if text == known:
             return known
-    raise errors.bad_request(f'includeObject: unknown value "{text}", must be one of None, Metadata, Object')
+    cause = field.invalid("includeObject", text, "must be 'Metadata', 'Object', 'None', or empty")
+    raise errors.bad_request(f"Unable to convert to Table as requested: {cause.field}: {cause.message}")
 
 
 def list_metadata(listing: Listing) -> Object:

@@ -388,3 +388,20 @@ def test_a_custom_resource_is_owned_by_its_schema() -> None:
         assert wrong["code"] == 500 and ".spec.colour: field not declared in schema" in wrong["message"]
 
     run(test)
+
+
+def test_the_creator_of_a_daemon_set_owns_the_count_of_its_templates() -> None:
+    async def body(api: Harness) -> None:
+        template = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
+        sent = {
+            "metadata": {"name": "d"},
+            "spec": {"selector": {"matchLabels": {"a": "b"}}, "template": template},
+        }
+        made = await api.ok("POST", "/apis/apps/v1/namespaces/default/daemonsets", sent)
+        (entry,) = made["metadata"]["managedFields"]
+        assert made["metadata"]["annotations"] == {"deprecated.daemonset.template.generation": "1"}
+        assert (
+            "f:deprecated.daemonset.template.generation" in entry["fieldsV1"]["f:metadata"]["f:annotations"]
+        )
+
+    run(body)

@@ -36,7 +36,8 @@ def test_the_best_media_type_that_can_be_served(header: str, media_type: MediaTy
 
 
 @pytest.mark.parametrize(
-    "header", ["application/*", "text/html", "bad accept", "application/json;as=Table;v=v2"]
+    "header",
+    ["application/*", "text/html", "bad accept", "application/json;as=Table;v=v2", "*/*;g=meta.k8s.io;v=v1"],
 )
 def test_nothing_that_can_be_served(header: str) -> None:
     with pytest.raises(StatusError):

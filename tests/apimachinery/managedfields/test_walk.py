@@ -323,3 +323,24 @@ def test_null_is_claimed_and_has_no_members(name: str, value: Any, element: str)
     assert walk.compare(WIDGET, null, filled).added == members
     assert walk.compare(WIDGET, filled, null).removed == members
     assert walk.merge(WIDGET, null, filled) == filled
+
+
+# -- items with the same key ------------------------------------------------------------------------------
+
+FIRST, BETWEEN, SECOND = {"name": "a", "n": 1}, {"name": "b"}, {"name": "a", "n": 2}
+TWICE = widget(parts=[FIRST, BETWEEN, SECOND])
+
+
+def test_duplicates_are_owned_as_one_value() -> None:
+    whole: dict[str, Any] = {"f:spec": {"f:parts": {'k:{"name":"a","side":"left"}': {}}}}
+    for before in (widget(parts=[BETWEEN]), widget(parts=[FIRST, BETWEEN])):
+        assert walk.compare(WIDGET, before, TWICE).added == whole
+        assert walk.compare(WIDGET, TWICE, before).removed == whole
+
+
+def test_duplicates_keep_their_places_until_they_are_replaced() -> None:
+    """The order matters: a container's variable can refer to those before it."""
+    more = walk.merge(WIDGET, TWICE, widget(parts=[{"name": "c"}]))
+    assert more == widget(parts=[FIRST, BETWEEN, SECOND, {"name": "c"}])
+    assert walk.remove(WIDGET, more, walk.compare(WIDGET, TWICE, more).added) == TWICE
+    assert walk.merge(WIDGET, TWICE, widget(parts=[{"name": "a"}])) == widget(parts=[{"name": "a"}, BETWEEN])

@@ -398,3 +398,19 @@ def test_a_new_object_has_no_old_value_for_a_rule_at_the_root(rule: Object, code
         assert (await api.call("POST", WIDGETS, widget())).status_code == code
 
     run(scenario)
+
+
+def test_the_metadata_in_a_default_is_pruned_only_when_an_object_gets_it() -> None:
+    async def body(api: Harness) -> None:
+        crd = new_crd()
+        inner = {"apiVersion": "v1", "kind": "Inner", "metadata": {"name": "a"}}
+        embedded = {"x-kubernetes-embedded-resource": True, "x-kubernetes-preserve-unknown-fields": True}
+        crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["outer"] = {
+            "type": "object",
+            "properties": {"inner": {"type": "object", **embedded}},
+            "default": {"inner": {**inner, "metadata": {"name": "a", "odd": 1}}},
+        }
+        await define(api, crd)
+        assert (await api.ok("POST", WIDGETS, widget()))["outer"] == {"inner": inner}
+
+    run(body)
