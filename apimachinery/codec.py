@@ -115,6 +115,7 @@ def parse_pairs(body: bytes) -> Any:
 class Duplicate(str):
     """The text about a duplicate key, with its position in the body and the positions of all fields."""
 
+    path: str
     position: int
     positions: Mapping[str, int]
 
@@ -132,6 +133,7 @@ def _walk(value: Any, path: str, found: list[Duplicate], positions: dict[str, in
             here = f"{path}.{key}" if path else key
             if key in seen:
                 text = Duplicate(f'duplicate field "{here}"')
+                text.path = here
                 text.position, text.positions = len(positions), positions
                 found.append(text)
             seen.add(key)
@@ -144,11 +146,12 @@ def _walk(value: Any, path: str, found: list[Duplicate], positions: dict[str, in
 
 def in_order(duplicates: Sequence[str], unknown: Mapping[str, str]) -> list[str]:
     """The texts about duplicate keys and unknown fields (by path), in the order of the body.
-    Texts without a position come first.
+    Texts without a position come first. An unknown field is not reported as a duplicate too.
     """
     located = [text for text in duplicates if isinstance(text, Duplicate)]
     positions = located[0].positions if located else {}
-    found = [(text.position if isinstance(text, Duplicate) else -1, text) for text in duplicates]
+    found = [(-1, text) for text in duplicates if not isinstance(text, Duplicate)]
+    found += [(text.position, text) for text in located if text.path not in unknown]
     found += [(positions.get(path, len(positions)), text) for path, text in unknown.items()]
     return [text for _, text in sorted(found, key=itemgetter(0))]
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any, ClassVar, Protocol, TypeAlias
+from typing import Any, ClassVar, NamedTuple, Protocol, TypeAlias
 
 from apimachinery.errors import Cause
 from apimachinery.objects import Object
@@ -64,6 +64,14 @@ def _no_fields(_: Object) -> Mapping[str, str]:
     return {}
 
 
+class UpdateRules(NamedTuple):
+    """The steps of an update that differ between subresources. Each gets the new and the old object."""
+
+    prepare: Callable[[OfKind, OfKind], None] = _keep_update
+    validate: Callable[[OfKind, OfKind], Iterable[Cause]] = _accept_update
+    warnings: Callable[[OfKind, OfKind], Iterable[str]] = _no_warnings
+
+
 @dataclass(frozen=True, slots=True)
 class Strategy:
     """The steps of a write that depend on the kind. By default they do nothing. The
@@ -74,7 +82,7 @@ class Strategy:
     - `validate` yields the faults of an object, with Kubernetes' field paths. It runs at each update too.
     - `revalidate` takes its place at an update, if a kind has rules that hold only for new objects.
     - `validate_update` yields the faults of a change, such as that of an immutable field.
-    - `status_*` and `approval_*` are the same steps for these subresources.
+    - `status_*` are the same steps for that subresource, and `subresource_rules` has those of others.
     - `warnings` yield texts about valid but deprecated or surprising fields. The old
       object is None at creation.
     - `canonicalize` gives a valid object the form in which it is stored.
@@ -90,8 +98,7 @@ class Strategy:
     validate_update: Callable[[OfKind, OfKind], Iterable[Cause]] = _accept_update
     status_prepare_update: Callable[[OfKind, OfKind], None] = _keep_update
     status_validate_update: Callable[[OfKind, OfKind], Iterable[Cause]] = _accept_update
-    approval_prepare_update: Callable[[OfKind, OfKind], None] = _keep_update
-    approval_validate_update: Callable[[OfKind, OfKind], Iterable[Cause]] = _accept_update
+    subresource_rules: Mapping[str, UpdateRules] = field(default_factory=dict, hash=False)
     warnings: Callable[[OfKind, OfKind | None], Iterable[str]] = _no_warnings
     status_warnings: Callable[[OfKind, OfKind], Iterable[str]] = _no_warnings
     canonicalize: Callable[[OfKind], None] = _keep
@@ -104,6 +111,14 @@ class Strategy:
     default_grace_seconds: int = 0  # > 0: deletion is graceful (pods: 30)
     default_propagation: str = "Background"
     delete_warning: str = ""  # returned to clients that leave the propagation to the default
+
+    def rules_for(self, subresource: str) -> UpdateRules:
+        """A subresource without rules of its own, such as `scale`, has those of the object."""
+        if subresource == "status":
+            return UpdateRules(self.status_prepare_update, self.status_validate_update, self.status_warnings)
+        if subresource in self.subresource_rules:
+            return self.subresource_rules[subresource]
+        return UpdateRules(self.prepare_update, self.update_causes, self.warnings)
 
     def update_causes(self, new: Object, old: Object) -> list[Cause]:
         """The faults of an update: those of the new state, then those of the change."""
@@ -147,6 +162,7 @@ class Kind:
     columns: tuple[Column, ...] = ()
     strategy: Strategy = field(default_factory=Strategy)
     scale: Scale | None = None
+    scales: Mapping[str, Scale | None] | None = None  # of each version of a custom resource, by apiVersion
     selectable_fields: tuple[str, ...] = ()  # other than metadata.name and metadata.namespace
     # A kind that shares the storage of another (events) is stored as that kind. These functions convert it.
     stored_version: str = ""  # the apiVersion of stored objects; by default its own

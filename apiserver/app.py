@@ -35,18 +35,26 @@ from apiserver.registry.registry import Registry, Settings
 from apiserver.registry.webhookconnections import WebhookConnections
 from apiserver.reloading import Reloader
 from apiserver.request.message import App
-from apiserver.rest import auditpolicy, discovery, kubelet, leaseholder, readonly, reviews, routes
+from apiserver.rest import (
+    auditpolicy,
+    discovery,
+    kubelet,
+    leaseholder,
+    readonly,
+    reviews,
+    routes,
+    subresources,
+)
 from apiserver.rest.auditsetup import Auditing
 from apiserver.rest.bindings import Bindings
 from apiserver.rest.chain import build_chain
 from apiserver.rest.componentstatus import BESIDE, ComponentStatuses, Unhealthy, over_https
 from apiserver.rest.dispatch import Watches
+from apiserver.rest.eviction import Evictions
 from apiserver.rest.health import ServerHealth
 from apiserver.rest.openapi import OpenApi
 from apiserver.rest.proxy import BackendProxy
-from apiserver.rest.render import negotiated
 from apiserver.rest.resources import Resources, VerbHandlers
-from apiserver.rest.subresources import Subresources
 from apiserver.rest.tokenrequest import TokenRequests
 from apiserver.rest.verbs import Verbs
 from apiserver.storage import renamed, transform
@@ -92,9 +100,10 @@ class Server:
         self.settings = Settings(event_ttl=int(values.event_ttl), trace_objects=values.trace_objects)
         self.registry = self._registry()
         self.access = Access(values, self.registry, self.scheme, self.hooks, signer)
-        self.registry.admission = plugins.build(
-            values.enable_admission_plugins, values.disable_admission_plugins, self._admission_context()
-        )
+        if not values.read_only:  # such a server answers reviews, and must call no webhook for them
+            self.registry.admission = plugins.build(
+                values.enable_admission_plugins, values.disable_admission_plugins, self._admission_context()
+            )
         self.bootstrap = Bootstrap(self.registry, self.scheme, store, values)
         self.health = self._health()
         self.auditing = Auditing(values)
@@ -173,17 +182,20 @@ class Server:
         review_handlers = reviews.Reviews(
             self.access.authorizer, self.access.rbac, self.access.verifier, self.access.other_user
         )
-        parts = Subresources(self.registry, verbs, self.scheme)
-        bindings = Bindings(self.registry, verbs, self.scheme)
+        bindings = Bindings(self.registry, self.scheme, is_subresource=False)
         virtual: dict[tuple[str, str, str], VerbHandlers] = {
-            key: {"create": negotiated(handler)} for key, handler in review_handlers.table().items()
+            (each.kind.group, each.kind.version, each.kind.resource): {"create": verbs.create_virtual(each)}
+            for each in (bindings, *review_handlers.resources())
         }
-        virtual[("", "v1", "bindings")] = {"create": negotiated(bindings.create_named)}
         virtual[("", "v1", "componentstatuses")] = self._components().table()
-        table = {**parts.table(), **self._node_proxy().table()}
+        table = {**subresources.table(verbs), **self._node_proxy().table()}
         table.update(BackendProxy(self.registry, self.scheme).table())
-        table[("", "pods", "binding")] = {"create": negotiated(bindings.create)}
-        table[("", "serviceaccounts", "token")] = {"create": negotiated(self._token_requests(verbs))}
+        for parent, name, resource in (
+            ("pods", "binding", Bindings(self.registry, self.scheme, is_subresource=True)),
+            ("pods", "eviction", Evictions(self.registry, self.scheme)),
+            ("serviceaccounts", "token", self._token_requests()),
+        ):
+            table["", parent, name] = {"create": verbs.create_virtual(resource)}
         return Resources(self.scheme, verbs, table, virtual, self.custom_resources.settle)
 
     def _app(self, authenticator: Authenticates) -> App:
@@ -231,7 +243,7 @@ class Server:
         assert leases is not None
         return leaseholder.only_for_holders(resources, leases, self.registry.reader)
 
-    def _token_requests(self, verbs: Verbs) -> TokenRequests:
+    def _token_requests(self) -> TokenRequests:
         values = self.values
         sign: tokens.Sign | None = self.signer.sign if self.signer else None
         if values.service_account_signing_key_file:
@@ -240,7 +252,6 @@ class Server:
         audiences = values.api_audiences or values.service_account_issuer
         return TokenRequests(
             self.registry,
-            verbs,
             self.scheme,
             issuer,
             audiences,

@@ -9,6 +9,7 @@ from apimachinery import objects as o
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.common import spec_of, status_of
+from apimachinery.kinds.pod import resize
 from apimachinery.kinds.pod.annotations import copy_apparmor, validate_apparmor_pairs, validate_seccomp_pairs
 from apimachinery.kinds.pod.changes import revalidate, validate_update
 from apimachinery.kinds.pod.columns import COLUMNS, row_conditions
@@ -18,7 +19,7 @@ from apimachinery.kinds.pod.spec import validate_pod
 from apimachinery.kinds.pod.status import new_status, pair_addresses, validate_status
 from apimachinery.kinds.pod.warnings import pod_warnings
 from apimachinery.objects import Object
-from apimachinery.scheme import Kind, Strategy
+from apimachinery.scheme import Kind, Strategy, UpdateRules
 
 
 def _prepare_create(pod: Object) -> None:
@@ -53,7 +54,8 @@ def _warnings(pod: Object, old: Object | None) -> Iterator[str]:
 
 def _status_prepare(new: Object, old: Object) -> None:
     common.restore(new, old, "spec")
-    common.restore(new.setdefault("metadata", {}), old.get("metadata") or {}, "ownerReferences")
+    for name in ("ownerReferences", "deletionTimestamp"):
+        common.restore(new.setdefault("metadata", {}), old.get("metadata") or {}, name)
     status, stored = new.setdefault("status", {}), status_of(old)
     pair_addresses(status)
     # Old kubelets leave out fields that they do not know.
@@ -115,6 +117,10 @@ KINDS = (
             validate_update=validate_update,
             status_prepare_update=_status_prepare,
             status_validate_update=validate_status,
+            subresource_rules={
+                "ephemeralcontainers": UpdateRules(resize.prepare_ephemeral, resize.validate_ephemeral),
+                "resize": UpdateRules(resize.prepare_resize, resize.validate_resize),
+            },
             warnings=_warnings,
             fields=_fields,
             default_grace_seconds=GRACE_SECONDS,

@@ -79,7 +79,7 @@ def decode(
         return out, []
     found = in_order(duplicates, {path: f'unknown field "{path}"' for path in map(render, unknown)})
     if strict == "Strict":
-        raise _cannot_handle(kind, version, strict_text(found))
+        raise strict_error(kind, version, found)
     return out, found
 
 
@@ -91,11 +91,12 @@ def decode_value(kind: Type, value: Any) -> Any:
         raise Mismatch(f"cannot unmarshal {error.found} into Go value of type {error.expected}") from None
 
 
-def strict_text(found: Sequence[str]) -> str:
-    """One message with all strict decoding errors. The lines of the YAML parser are grouped."""
+def strict_error(kind: str, version: str, found: Sequence[str]) -> StatusError:
+    """One 400 with all strict decoding errors. The lines of the YAML parser are grouped."""
     lines = [text for text in found if text.startswith("line ")]
     heading = ["\n  ".join(["yaml: unmarshal errors:", *lines])] if lines else []
-    return "strict decoding error: " + ", ".join([*heading, *(text for text in found if text not in lines)])
+    others = [text for text in found if not text.startswith("line ")]
+    return _cannot_handle(kind, version, "strict decoding error: " + ", ".join([*heading, *others]))
 
 
 def _kind_and_version(ref: str | Kind, name: str | None) -> tuple[str, str]:

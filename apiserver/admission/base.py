@@ -15,7 +15,7 @@ from typing import Any, cast
 from apimachinery import errors
 from apimachinery.api import Pod
 from apimachinery.errors import StatusError
-from apimachinery.objects import Object
+from apimachinery.objects import Object, dig
 from apimachinery.scheme import Scheme
 from apiserver.admission.configuration import Section
 from apiserver.auth.authorize import Union
@@ -102,7 +102,10 @@ class Plugin:
         return True
 
     async def mutate(self, call: Call) -> None:
-        """Change or replace `call.obj`. It fits its schema, but is not validated yet."""
+        """Change or replace `call.obj`, which is None in a deletion. A second run must do no harm.
+
+        The object fits its schema, but is not validated yet. A new one may have no name.
+        """
 
     async def validate(self, call: Call) -> None:
         """Judge the final, valid object, or a deletion. It must change nothing."""
@@ -110,7 +113,8 @@ class Plugin:
 
 def forbid(call: Call, why: str) -> StatusError:
     """The 403 with which a plugin refuses a call."""
-    return errors.forbidden(call.kind.group, call.kind.resource, call.name, why)
+    name = call.name or dig(call.obj, "metadata", "generateName") or "Unknown"
+    return errors.forbidden(call.kind.group, call.kind.resource, name, why)
 
 
 def is_create(call: Call) -> bool:

@@ -17,6 +17,8 @@ from apiserver.registry.call import Call
 POLICY_RESOURCES = frozenset(
     f"{sort}admissionpolic{ending}" for sort in ("mutating", "validating") for ending in ("ies", "ybindings")
 )
+# A policy for all resources must not break the authentication and authorization of other servers.
+REVIEW_GROUPS = ("authentication.k8s.io", "authorization.k8s.io")
 
 
 class Unconfigured(Exception):
@@ -46,6 +48,8 @@ class BoundPolicies(Plugin):
     def handles(self, call: Call) -> bool:
         """Policies never apply to policies: otherwise one that refuses everything could not be deleted."""
         if call.kind.group == GROUP and call.kind.resource in POLICY_RESOURCES:
+            return False
+        if call.kind.group in REVIEW_GROUPS:
             return False
         # Every cluster has the policies of its add-ons. They should not slow down the writes of pods.
         policies = self.context.objects(GROUP, self.policies).scan()

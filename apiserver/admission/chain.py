@@ -3,7 +3,8 @@
 Authorization has decided that the user may write such objects, but it never saw the body. Admission does. It
 has two phases, and in each the plugins run one after another, in the order of plugins.py:
 
-1. `mutate` may change the object, for example mount a service account's token into a pod.
+1. `mutate` may change the object, for example mount a service account's token into a pod. If a webhook or
+   a policy has changed it, the phase runs once more, so that an injected sidecar gets that token too.
 2. `validate` may only refuse. It runs last before the write, so no later plugin can undo what it checked.
 
 Invariants:
@@ -12,7 +13,7 @@ Invariants:
 - A write that loses against another is admitted again. A plugin must cope with seeing one request twice.
 - If a plugin's rules cannot be read, the write is refused: one of them might have forbidden it.
 
-Upstream: `admission/chain.go`.
+Upstream: `admission/chain.go` and `reinvocation.go`.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from apimachinery import errors
 from apiserver.admission.base import Plugin
 from apiserver.admission.metrics import PASSED, PHASES, PLUGINS, REJECTED
 from apiserver.admission.webhookrules import operation_of
-from apiserver.registry.call import Call
+from apiserver.registry.call import Call, Reinvocation
 from apiserver.storage.watchcache import ResourceCache
 from componentbase import tracing
 
@@ -38,7 +39,11 @@ class AdmissionChain:
 
     async def mutate(self, call: Call) -> None:
         with tracing.span("mutating admission"):
+            call.reinvocation = Reinvocation()
             await self._mutating.run_plugins(call)
+            if call.reinvocation.changes:
+                call.reinvocation.round = 1
+                await self._mutating.run_plugins(call)
 
     async def validate(self, call: Call) -> None:
         with tracing.span("validating admission"):

@@ -30,15 +30,15 @@ class NamespaceLifecycle(Plugin):
 
     def handles(self, call: Call) -> bool:
         """Updates always pass: a terminating namespace waits for those that remove finalizers."""
-        return call.old is None or call.verb == "delete"
+        if call.is_for("", "namespaces"):
+            return call.obj is None
+        # A review must not tell everyone which namespaces exist.
+        is_review = call.is_for("authorization.k8s.io", "localsubjectaccessreviews")
+        return call.kind.namespaced and call.old is None and not is_review
 
     async def mutate(self, call: Call) -> None:
-        if (
-            call.is_for("", "namespaces")
-            or not call.kind.namespaced
-            or call.old is not None
-            or call.obj is None
-        ):
+        if call.obj is None:
+            self._admit_deletion_of_namespace(call)
             return
         just_deleted = self._terminating.get(call.namespace, 0.0) > time.monotonic()
         cached = None if just_deleted else self._namespaces.get(call.namespace)
@@ -60,13 +60,12 @@ class NamespaceLifecycle(Plugin):
             ]
             raise error
 
-    async def validate(self, call: Call) -> None:
-        if call.verb == "delete" and call.is_for("", "namespaces") and call.name in IMMORTAL:
+    def _admit_deletion_of_namespace(self, call: Call) -> None:
+        if call.name in IMMORTAL:
             raise forbid(call, "this namespace may not be deleted")
-        if call.verb == "delete" and call.is_for("", "namespaces"):
-            now = time.monotonic()
-            self._terminating = {name: until for name, until in self._terminating.items() if until > now}
-            self._terminating[call.name] = now + LIVE_LOOKUP_SECONDS
+        now = time.monotonic()
+        self._terminating = {name: until for name, until in self._terminating.items() if until > now}
+        self._terminating[call.name] = now + LIVE_LOOKUP_SECONDS
 
 
 def _is_terminating(namespace: Object) -> bool:

@@ -13,7 +13,8 @@ from typing import Any
 from apimachinery import objects as o
 from apimachinery import selectors
 from apimachinery.objects import Object
-from apimachinery.schema.decode import decode, definition_of
+from apimachinery.schema.decode import decode
+from apimachinery.schema.encode import complete
 from apimachinery.scheme import Kind
 from apiserver.admission.base import Context
 from apiserver.admission.webhookrules import matches
@@ -83,17 +84,25 @@ async def as_matched(context: Context, call: Call, rules: Rules, *, exact: bool)
     Its own version comes first, then (unless `exact`) others with the same storage.
     """
     if any(_rule(rule, call) for rule in rules):
-        return call
+        return _with_empty_fields(call)
     if exact:
         return None
     for kind in context.scheme.equivalents(call.kind):
         other = replace(call, kind=kind)
         if any(_rule(rule, other) for rule in rules):
+            _with_empty_fields(call)
             if call.body is None:
                 other.obj = await converted(call.obj, call.kind, kind)
                 other.old = await converted(call.old, call.kind, kind)
             return other
     return None
+
+
+def _with_empty_fields(call: Call) -> Call:
+    """Add what Go's encoder always writes. A webhook's patch may rely on `resources: {}` being there."""
+    if call.obj is not None:
+        complete(call.object_kind, call.obj)
+    return call
 
 
 def _rule(rule: Mapping[str, Any], call: Call) -> bool:
@@ -121,15 +130,13 @@ async def take(call: Call, seen: Call, changed: Object) -> None:
     `changed` is checked against its schema and gets defaults, like an object in a request. Raises StatusError
     if it does not fit its type.
     """
-    assert seen.obj is not None
-    same: Object = {name: seen.obj[name] for name in ("kind", "apiVersion") if name in seen.obj}
-    out: Object = {**changed, **same}
-    definition = definition_of(*seen.type)
-    if definition is not None or call.body is None:
-        out = {**decode(definition or seen.kind, out, strict="Ignore")[0], **same}
-    if call.body is None:
-        if isinstance(seen.kind, CustomKind):
-            seen.kind.prune(out)
-        out = await converted(out, seen.kind, call.kind) or out
-        call.kind.strategy.default(out)
-    call.obj = out
+    kind = seen.object_kind
+    decoded, _ = decode(kind, changed, strict="Ignore")
+    decoded |= {"kind": kind.kind, "apiVersion": kind.api_version}
+    if isinstance(kind, CustomKind):
+        kind.prune(decoded)
+    if call.verb != "connect" and not decoded.get("metadata"):
+        decoded["metadata"] = {}
+    obj = await converted(decoded, kind, call.object_kind) or decoded
+    call.object_kind.strategy.default(obj)
+    call.obj = complete(call.object_kind, obj)

@@ -20,7 +20,6 @@ from apiserver.admission.bindings import BoundPolicies, Unconfigured
 from apiserver.admission.expressions import Facts, met
 from apiserver.admission.matching import Matcher, take
 from apiserver.registry.call import Call
-from apiserver.registry.patching import clone
 from componentbase.cel.expressions import Scope, policy_scope
 from componentbase.cel.runtime import Failed, plain
 from componentbase.cel.timeouts import with_timeout
@@ -34,22 +33,18 @@ class MutatingAdmissionPolicy(BoundPolicies):
     bindings = "mutatingadmissionpolicybindings"
 
     async def mutate(self, call: Call) -> None:
-        """Run the policies in turn. A policy with reinvocation runs again if others
-        have changed the object since.
-        """
+        """Run the policies in turn, each once for each of its bindings."""
         if call.obj is None:
             return
         bindings = self._bindings()
-        bound = [(policy, each) for name, policy in self._policies(bindings) for each in bindings[name]]
-        left = [
-            (policy, binding, clone(call.obj))
-            for policy, binding in bound
-            if await self._carry_out(call, policy, binding)
-            and policy["spec"].get("reinvocationPolicy") == "IfNeeded"
-        ]
-        for policy, binding, made in left:
-            if made != call.obj:
-                await self._carry_out(call, policy, binding)
+        for name, policy in self._policies(bindings):
+            for binding in bindings[name]:
+                who = ("policy", name, binding["metadata"]["name"])
+                before = call.obj
+                if call.reinvocation.should_invoke(who, before) and await self._carry_out(
+                    call, policy, binding
+                ):
+                    call.reinvocation.record(who, policy["spec"].get("reinvocationPolicy"), before, call.obj)
 
     async def _carry_out(self, call: Call, policy: Object, binding: Object) -> bool:
         """Apply a policy for one binding. True if it matches the call."""
@@ -60,6 +55,8 @@ class MutatingAdmissionPolicy(BoundPolicies):
         seen = await matcher.match(policy["spec"].get("matchConstraints") or {})
         if seen is None or seen.obj is None:
             return False
+        seen = replace(seen)  # it may be the call itself, which must get only a decoded object
+        assert seen.obj is not None
         try:
             for params in self._params(policy["spec"], binding["spec"].get("paramRef"), call):
                 seen.obj = await with_timeout(partial(self._mutated, seen, policy["spec"], params))
@@ -111,7 +108,7 @@ class MutatingAdmissionPolicy(BoundPolicies):
         """
         if not isinstance(config, dict):
             raise Failed("the expression did not give an object")
-        kind = self.context.registry.ownership.type_of(seen.kind)
+        kind = self.context.registry.ownership.type_of(seen.object_kind)
         if path := atomic.first(kind, config):
             raise Failed(f"error applying patch: may not mutate atomic arrays, maps or structs: {path}")
         try:

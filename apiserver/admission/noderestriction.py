@@ -24,7 +24,6 @@ from apiserver.auth.authorize import Attributes
 from apiserver.auth.node import LEASE_NAMESPACE, OTHER_NAME, OTHER_NAMESPACE
 from apiserver.kinds.certificates import request_error
 from apiserver.registry.call import Call
-from apiserver.registry.patching import clone
 from apiserver.request.user import NODE_PREFIX
 from componentbase import features
 
@@ -54,13 +53,6 @@ class NodeRestriction(Plugin):
         return call.user.node_name is not None
 
     async def mutate(self, call: Call) -> None:
-        await self._admit(call)
-
-    async def validate(self, call: Call) -> None:
-        if call.obj is None:  # a deletion has no mutating phase
-            await self._admit(call)
-
-    async def _admit(self, call: Call) -> None:
         node = call.user.node_name
         if not node:
             raise forbid(call, f'could not determine node from user "{call.user.name}"')
@@ -154,7 +146,7 @@ def _node(call: Call, node: str) -> str:
         return f'{refusal} modify node "{call.name}"'
     if call.obj is None:
         return ""
-    new, old = call.sent or call.obj, call.old or {}
+    new, old = call.obj, call.old or {}
     labels = _forbidden_labels(o.labels(new), o.labels(old))
     new_source = o.spec(new).get("configSource") not in (None, o.spec(old).get("configSource"))
     if call.old is None:
@@ -191,11 +183,9 @@ def _pod_change(call: Call, node: str) -> str:
 
 def _claim(call: Call, node: str) -> str:
     """A node may change only the size of a claim and the progress of its expansion, in the status."""
-    if call.sent is None or call.old is None:
+    if call.subresource != "status" or call.obj is None or call.old is None:
         return "may only update PVC status"
-    new = clone(call.sent)
-    call.kind.strategy.default(new)
-    if _without_growth(new) != _without_growth(call.old):
+    if _without_growth(call.obj) != _without_growth(call.old):
         return f'node "{node}" is not allowed to {CLAIM_FIELDS}'
     return ""
 

@@ -129,8 +129,13 @@ GATED_OFF = {
 }
 """Plugins that do nothing unless their feature gate is on, for kinds that are not served here."""
 # Upstream has these checks inside its registry, so no flag names them.
-ALWAYS_FIRST: tuple[type[Plugin], ...] = (CertificateRequestor, Privileged)
-ALWAYS_LAST: tuple[type[Plugin], ...] = (AdminAccess, AdminAccessStatus, EscalationCheck)
+ALWAYS_FIRST: tuple[type[Plugin], ...] = (Privileged,)
+ALWAYS_LAST: tuple[type[Plugin], ...] = (
+    CertificateRequestor,
+    AdminAccess,
+    AdminAccessStatus,
+    EscalationCheck,
+)
 
 
 def unknown(enabled: Sequence[str], disabled: Sequence[str]) -> list[str]:

@@ -35,12 +35,24 @@ class Priority(PodPlugin):
     resources = ("pods", "priorityclasses")
 
     def handles(self, call: Call) -> bool:
-        return super().handles(call) or call.is_for("scheduling.k8s.io", "priorityclasses")
+        is_pod = call.is_for("", "pods") and call.obj is not None and not call.subresource
+        return is_pod or call.is_for("scheduling.k8s.io", "priorityclasses")
 
     async def mutate(self, call: Call) -> None:
         if not call.is_for("", "pods") or call.obj is None:
             return
         spec = pod_of(call)["spec"]
+        if call.old is None:
+            await self._set_from_class(call, spec)
+            return
+        # The manifest from which the pod was made lacks these fields, and `kubectl replace` sends it again.
+        stored: PodSpec = call.old["spec"]
+        if "priority" in stored:
+            spec.setdefault("priority", stored["priority"])
+        if "preemptionPolicy" in stored:
+            spec.setdefault("preemptionPolicy", stored["preemptionPolicy"])
+
+    async def _set_from_class(self, call: Call, spec: PodSpec) -> None:
         if spec.get("priorityClassName"):
             priority_class = await self._find_class(call, spec["priorityClassName"])
         else:
@@ -129,25 +141,15 @@ def _tolerates(toleration: Toleration, key: str) -> bool:
 class RuntimeClass(PodPlugin):
     """The plugin that sets overhead, node selector and tolerations from spec.runtimeClassName."""
 
+    def handles(self, call: Call) -> bool:
+        return super().handles(call) and not {"runtimeClassName", "overhead"}.isdisjoint(pod_of(call)["spec"])
+
     async def mutate(self, call: Call) -> None:
         spec = pod_of(call)["spec"]
-        name = spec.get("runtimeClassName")
-        if not name:
-            _refuse_overhead(call, spec)
-            return
-        stored = await self.context.current("node.k8s.io", "runtimeclasses", "", name)
-        if stored is None:
-            raise forbid(call, f'pod rejected: RuntimeClass "{name}" not found')
-        runtime_class = cast("api.RuntimeClass", stored)
-        overhead = (runtime_class.get("overhead") or {}).get("podFixed")
-        if overhead:
-            if spec.get("overhead") not in (None, overhead):
-                raise forbid(
-                    call, "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead"
-                )
-            spec["overhead"] = overhead
-        else:
-            _refuse_overhead(call, spec)
+        runtime_class = await self._find_class(call, spec)
+        if overhead := runtime_class.get("overhead", {}).get("podFixed"):
+            spec.setdefault("overhead", overhead)
+            _check_overhead(call, spec, runtime_class)
         scheduling = runtime_class.get("scheduling") or {}
         for key, value in (scheduling.get("nodeSelector") or {}).items():
             own = spec.setdefault("nodeSelector", {}).setdefault(key, value)
@@ -158,10 +160,27 @@ class RuntimeClass(PodPlugin):
             if toleration not in spec.setdefault("tolerations", []):
                 spec["tolerations"].append(toleration)
 
+    async def validate(self, call: Call) -> None:
+        """A webhook may have changed the class or the overhead."""
+        spec = pod_of(call)["spec"]
+        _check_overhead(call, spec, await self._find_class(call, spec))
 
-def _refuse_overhead(call: Call, spec: PodSpec) -> None:
-    """Refuse an overhead in the pod. Only a RuntimeClass can set it."""
-    if spec.get("overhead"):
+    async def _find_class(self, call: Call, spec: PodSpec) -> api.RuntimeClass:
+        name = spec.get("runtimeClassName")
+        if not name:
+            return {}
+        stored = await self.context.current("node.k8s.io", "runtimeclasses", "", name)
+        if stored is None:
+            raise forbid(call, f'pod rejected: RuntimeClass "{name}" not found')
+        return cast("api.RuntimeClass", stored)
+
+
+def _check_overhead(call: Call, spec: PodSpec, runtime_class: api.RuntimeClass) -> None:
+    """Only a RuntimeClass can set the overhead."""
+    defined = runtime_class.get("overhead", {}).get("podFixed")
+    if defined and spec.get("overhead") != defined:
+        raise forbid(call, "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead")
+    if not defined and spec.get("overhead"):
         why = "Pod Overhead set without corresponding RuntimeClass defined Overhead"
         raise forbid(call, f"pod rejected: {why}")
 
@@ -185,15 +204,15 @@ class TaintNodesByCondition(Plugin):
 class PodTopologyLabels(Plugin):
     """The plugin that copies the zone and region of a node to the pods that are bound to it."""
 
-    resources = ("pods",)
+    resources = ("pods", "bindings")
 
     def handles(self, call: Call) -> bool:
-        return call.is_for("", "pods") and call.old is None and call.subresource in ("", "binding")
+        return not call.kind.group and call.old is None and call.subresource in ("", "binding")
 
     async def mutate(self, call: Call) -> None:
         """The labels of a binding become those of its pod."""
         assert call.obj is not None
-        name = call.obj["target"]["name"] if call.subresource else o.spec(call.obj).get("nodeName")
+        name = o.dig(call.obj, "target", "name") or o.spec(call.obj).get("nodeName")
         node = self.context.cached("", "nodes", "", name) if name else None
         topology = {key: value for key, value in o.labels(node or {}).items() if key in TOPOLOGY_LABELS}
         if topology:

@@ -55,11 +55,11 @@ class PodResizeValidator(Plugin):
         node = await self.context.current("", "nodes", "", name)
         if node is None:
             raise forbid(call, f'node "{name}" not found')
-        if lacking := _lacking(call.obj, node):
-            raise _refusal(call, "NodeCapacity", f"Node didn't have enough allocatable resources: {lacking}")
-        if (system := o.labels(node).get("kubernetes.io/os", "")) != "linux":
+        if (system := o.labels(node).get("kubernetes.io/os", "linux")) != "linux":
             why = f'pod resize is only supported on linux nodes, node "{name}" is "{system}"'
             raise _refusal(call, "UnsupportedPlatform", why)
+        if lacking := _lacking(call.obj, node):
+            raise _refusal(call, "NodeCapacity", f"node didn't have enough allocatable resources: {lacking}")
 
 
 def _lacking(pod: Object, node: Object) -> str:

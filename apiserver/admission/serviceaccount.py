@@ -8,6 +8,7 @@ Upstream: `plugin/pkg/admission/serviceaccount`.
 
 from __future__ import annotations
 
+import asyncio
 import random
 from typing import cast
 
@@ -22,6 +23,7 @@ from apiserver.registry.call import Call
 MOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"  # where every client library looks
 TOKEN_SECONDS = 3607  # the odd number tells the issuer that no user chose it, so it may be extended
 VOLUME_PREFIX = "kube-api-access-"
+DEFAULT_ACCOUNT_DELAYS = (0.05, 0.1, 0.2, 0.4, 0.6)  # seconds between the looks for it
 _RANDOM = random.Random()
 
 
@@ -48,6 +50,12 @@ class ServiceAccount(Plugin):
 
     async def _find_account(self, call: Call, name: str) -> api.ServiceAccount:
         account = await self.context.current("", "serviceaccounts", call.namespace, name)
+        # A controller creates the default account. A manifest with a namespace and its pods may be faster.
+        for seconds in DEFAULT_ACCOUNT_DELAYS:
+            if account is not None or name != "default":
+                break
+            await asyncio.sleep(seconds)
+            account = await self.context.current("", "serviceaccounts", call.namespace, name)
         if account is None:
             missing = f'serviceaccount "{name}" not found'
             raise forbid(call, f"error looking up service account {call.namespace}/{name}: {missing}")

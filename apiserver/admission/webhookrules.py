@@ -44,6 +44,10 @@ def _resource(text: str, resource: str, subresource: str) -> bool:
     return below in ("*", subresource) if slash else not subresource
 
 
+def _type_of(kind: Kind) -> Object:
+    return {"group": kind.group, "version": kind.version, "kind": kind.kind}
+
+
 def _resource_of(kind: Kind) -> Object:
     return {"group": kind.group, "version": kind.version, "resource": kind.resource}
 
@@ -54,11 +58,10 @@ def review(call: Call, uid: str, original: Call | None = None, version: str = "v
     requested = original or call
     request: Object = {
         "uid": uid,
-        "kind": call.type._asdict(),
+        "kind": _type_of(call.object_kind),
         "resource": _resource_of(kind),
-        "requestKind": requested.type._asdict(),
+        "requestKind": _type_of(requested.object_kind),
         "requestResource": _resource_of(requested.kind),
-        "name": call.name,
         "operation": operation,
         "userInfo": call.user.as_dict(),
         "object": call.obj,
@@ -66,8 +69,12 @@ def review(call: Call, uid: str, original: Call | None = None, version: str = "v
         "dryRun": call.dry_run,
         "options": None,
     }
+    if call.name and call.verb != "deletecollection":  # there, only `oldObject` has the name
+        request["name"] = call.name
     if operation != "CONNECT":
-        request["options"] = {"kind": f"{operation.title()}Options", "apiVersion": "meta.k8s.io/v1"}
+        # The options have the type of the operation, so a patch has UpdateOptions.
+        sent = (call.options and call.options.as_sent) or {}
+        request["options"] = {**sent, "kind": f"{operation.title()}Options", "apiVersion": "meta.k8s.io/v1"}
     if call.subresource:
         request["subResource"] = request["requestSubResource"] = call.subresource
     if kind.namespaced:

@@ -16,7 +16,6 @@ from apiserver.admission.matching import as_matched, selected, take
 from apiserver.admission.webhookcall import Invocation, WebhookCaller, annotate_mutation, annotate_patch
 from apiserver.admission.webhookrules import GROUP
 from apiserver.registry.call import Call
-from apiserver.registry.patching import clone
 from apiserver.request.excused import excuse
 from apiserver.storage.watchcache import Derived, ResourceCache
 from componentbase.cel.expressions import CONDITION
@@ -75,31 +74,22 @@ class MutatingAdmissionWebhook(Webhooks):
     mutating = True
 
     async def mutate(self, call: Call) -> None:
-        """Call the webhooks in turn.
-        One with reinvocation is called again if others have changed the object since.
-        """
+        """Call the webhooks in turn. Each sees the patches of those before it."""
         budget = Budget(BUDGET)
-        left = [
-            (hook, clone(call.obj or {}))
-            for hook in self._hooks()
-            if await self._apply(hook, call, budget) and hook.hook.get("reinvocationPolicy") == "IfNeeded"
-        ]
-        for hook, saw in left:
-            if saw != call.obj:
-                await self._apply(replace(hook, round=1), call, budget)
+        reinvocation = call.reinvocation
+        for invocation in self._hooks():
+            hook = invocation.hook
+            who = ("webhook", invocation.configuration, hook["name"])
+            if not reinvocation.should_invoke(who, call.obj):
+                continue
+            seen = await self._seen(hook, call, budget)
+            if seen is None:
+                continue
+            before = call.obj
+            await self._ask_and_patch(replace(invocation, round=reinvocation.round), seen, call)
+            reinvocation.record(who, hook.get("reinvocationPolicy"), before, call.obj)
 
-    async def validate(self, call: Call) -> None:
-        """Mutating webhooks are called for deletions too: they cannot change anything, but may refuse."""
-        budget = Budget(BUDGET)
-        if call.obj is None:
-            for hook in self._hooks():
-                await self._apply(hook, call, budget)
-
-    async def _apply(self, invocation: Invocation, call: Call, budget: Budget) -> bool:
-        """Call the webhook if it matches, and apply its patch. True if it matches."""
-        seen = await self._seen(invocation.hook, call, budget)
-        if seen is None:
-            return False
+    async def _ask_and_patch(self, invocation: Invocation, seen: Call, call: Call) -> None:
         started = time.perf_counter()
         decision = await self._caller.ask(invocation, seen, call)
         excuse(time.perf_counter() - started)
@@ -112,7 +102,6 @@ class MutatingAdmissionWebhook(Webhooks):
                 annotate_patch(call, invocation, decision.patch)
         finally:
             annotate_mutation(call, invocation, mutated=call.obj != before)
-        return True
 
 
 async def _apply_patch(name: str, call: Call, seen: Call, patch: list[Object]) -> None:

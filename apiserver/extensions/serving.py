@@ -113,6 +113,7 @@ def _kind(crd: Object, version: Object, converter: Converter | None) -> CustomKi
         columns=tuple(_columns(version)),
         strategy=replace(strategy, prepare_create=_refuser(crd)) if terminating else strategy,
         scale=scale,
+        scales=_scales_of(spec),
         selectable_fields=tuple(path.lstrip(".") for path in selectable),
         to_storage=_writer(stored, None if stored == api_version else schemas_of(crd)[stored]),
         from_storage=_reader(api_version, None if converter else schemas_of(crd), schema),
@@ -180,6 +181,13 @@ def _reader(
         return obj
 
     return from_storage
+
+
+def _scales_of(spec: Object) -> dict[str, Scale | None]:
+    return {
+        f"{spec['group']}/{version['name']}": _scale(dig(version, "subresources", "scale"))
+        for version in spec["versions"]
+    }
 
 
 def _scale(given: Mapping[str, Any] | None) -> Scale | None:

@@ -15,7 +15,7 @@ from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
 from apimachinery.kinds.common import NONE, column, spec_of, status_of
 from apimachinery.objects import Object
-from apimachinery.scheme import Kind, Strategy
+from apimachinery.scheme import Kind, Strategy, UpdateRules
 from apimachinery.table import human_duration
 from pki.csr import has_valid_signature
 
@@ -238,8 +238,7 @@ KINDS = (
             validate=_validate,
             status_prepare_update=_prepare_status,
             status_validate_update=_validate_status,
-            approval_prepare_update=_prepare_approval,
-            approval_validate_update=_change,
+            subresource_rules={"approval": UpdateRules(_prepare_approval, _change)},
             stamp=_stamp,
             fields=common.status_fields("spec.signerName"),
             has_generation=False,

@@ -10,7 +10,7 @@ from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.common import column, spec_of, status_of
 from apimachinery.objects import Object
-from apimachinery.scheme import Kind, Strategy
+from apimachinery.scheme import Kind, Strategy, UpdateRules
 from apiserver.kinds import workloads
 
 FINALIZER = "kubernetes"
@@ -83,6 +83,7 @@ KINDS = (
             validate=_validate,
             status_prepare_update=workloads.keep_spec_only,
             status_validate_update=_validate_status,
+            subresource_rules={"finalize": UpdateRules(validate=common.revalidate(_validate))},
             fields=_fields,
             has_generation=False,
         ),

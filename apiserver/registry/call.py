@@ -16,12 +16,13 @@ write. Upstream: `admission.Attributes`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind
+from apiserver.registry.patching import clone
 from apiserver.request.user import User
 
 
@@ -35,46 +36,62 @@ class Writer(NamedTuple):
 SELF = Writer("kube-apiserver")  # for the server's own writes
 
 
-class ObjectType(NamedTuple):
-    """The group, version and kind of an object."""
+@dataclass(slots=True)
+class Reinvocation:
+    """Remembers the first round of mutating admission, to decide who takes part in the second.
 
-    group: str
-    version: str
-    kind: str
+    A webhook or a policy does if its reinvocationPolicy is IfNeeded, and the object has changed since.
+    """
+
+    round: int = 0
+    changes: int = 0  # by webhooks and policies
+    _results: dict[Hashable, tuple[int, Object]] = field(default_factory=dict)
+
+    def should_invoke(self, who: Hashable, obj: Object | None) -> bool:
+        if self.round == 0:
+            return True
+        # Built-in plugins do not report their changes. Only the object shows those.
+        return who in self._results and self._results[who] != (self.changes, obj)
+
+    def record(self, who: Hashable, policy: str | None, before: Object | None, after: Object | None) -> None:
+        """Note what a webhook or a policy has made of the object. `policy` is its reinvocationPolicy."""
+        if after != before:
+            self.changes += 1
+        if policy == "IfNeeded" and after is not None:
+            self._results[who] = (self.changes, clone(after))
 
 
 @dataclass(slots=True)
 class Call:
     """One operation on one object."""
 
-    verb: str
+    verb: str  # create, update, patch, apply, delete, deletecollection or connect
     kind: Kind
     namespace: str
-    name: str  # a POST has none in its URL; the registry sets it before admission
+    name: str  # of a POST, it is that in the body. A generated one is empty during mutating admission
     user: User
     subresource: str = ""
     dry_run: bool = False  # every check runs, but nothing may be stored or charged
     obj: Object | None = None
     old: Object | None = None
-    # An update of `status` ignores changes of other fields. This is the object with them, as it was sent.
-    sent: Object | None = None
     options: Any = None  # WriteOptions or DeleteOptions
 
     # The request shares these two, so what is added here reaches the client and the audit log.
     warnings: list[str] = field(default_factory=list)
     annotations: dict[str, str] = field(default_factory=dict)
 
-    # None leaves managedFields alone: an apply has set them already, and bindings and evictions own nothing.
-    writer: Writer | None = SELF
-    # Some subresources have a type of their own, such as Scale or Binding. Admission sees that object, with
-    # its type in `body`. The write of the real object that follows is `admitted`, and skips admission.
-    body: ObjectType | None = None
-    admitted: bool = False
+    writer: Writer | None = SELF  # None leaves managedFields alone
+    body: Kind | None = None  # of a subresource with a kind of its own, such as Scale or Binding
+    admitted: bool = (
+        False  # the writes that carry out an Eviction skip admission, which the Eviction has passed
+    )
+    reinvocation: Reinvocation = field(default_factory=Reinvocation)
+    may_be_stored: bool = False  # the write was sent to etcd, and is not known to have failed
 
     @property
-    def type(self) -> ObjectType:
-        """The type of `obj` and `old`."""
-        return self.body or ObjectType(self.kind.group, self.kind.version, self.kind.kind)
+    def object_kind(self) -> Kind:
+        """The kind of `obj` and `old`."""
+        return self.body or self.kind
 
     def warn(self, texts: Iterable[str]) -> None:
         """Add warnings for the client. Each text is added once, even if the write is tried several times."""

@@ -45,6 +45,10 @@ FIELDS: Mapping[tuple[str, str, str], Mapping[str, str]] = {
     ("", "nodes", ""): _IN_NODE,
     ("", "nodes", "status"): _IN_NODE,
     ("", "pods", ""): _in_pod_spec_at("spec"),
+    ("", "pods", "ephemeralcontainers"): {
+        "ContainerStopSignals": "spec.ephemeralContainers.*.lifecycle.stopSignal",
+        "EnvFiles": "spec.ephemeralContainers.*.env.*.valueFrom.fileKeyRef",
+    },
     ("", "pods", "status"): {
         "DRANodeAllocatableResources": "status.nodeAllocatableResourceClaimStatuses",
         "ImageVolumeWithDigest": f"status.{_CONTAINER_STATUSES}.*.volumeMounts.*.volumeStatus",

@@ -18,65 +18,81 @@ import re
 from collections import Counter
 from collections.abc import Iterable
 
-from apimachinery import errors, field, objects
-from apimachinery.api import ObjectMeta
-from apimachinery.errors import Cause
+from apimachinery import field, objects
+from apimachinery.errors import Cause, StatusError
+from apimachinery.kinds.common import restore
 from apimachinery.objects import Object
+from apimachinery.schema.decode import decode
 from apimachinery.schema.encode import complete
 from apimachinery.scheme import Kind
 from apiserver.registry import gated, metadata
 from apiserver.registry.call import Call
 
-CHECKED_BY_HANDLER = ("binding", "finalize", "ephemeralcontainers", "resize")
-"""Subresources that change what a plain update may not. Their handlers have applied their own rules."""
-
 
 def prepare_create(kind: Kind, obj: Object, now: float) -> None:
+    kind.strategy.default(obj)  # again, for the generated name and for what built-in plugins have added
     gated.drop_disabled_fields(kind, obj)
     kind.strategy.prepare_create(obj)
     kind.strategy.stamp(obj, None, objects.format_time(now))
     complete(kind, obj)  # adds the empty fields that Go's encoder always writes
 
 
-def validate_create(kind: Kind, obj: Object) -> list[Cause]:
+def prepare_update(call: Call, new: Object, old: Object, now: float) -> None:
+    kind = call.kind
+    if call.subresource in ("status", "approval"):
+        _keep_all_but_status(kind, new, old)
+        if "labels" not in new["metadata"]:
+            kind.strategy.default(new)  # a Job without labels takes those of its template, which is back now
+    elif "status" in kind.subresources:
+        restore(new, old, "status")
+    complete(kind, new)  # before the kind's rules, or a missing empty field would look like a change
+    gated.drop_disabled_fields(kind, new, old, call.subresource)
+    kind.strategy.rules_for(call.subresource).prepare(new, old)
+    kind.strategy.stamp(new, old, objects.format_time(now))
+    metadata.bump_generation(kind, new, old, call.subresource)
+
+
+def _keep_all_but_status(kind: Kind, new: Object, old: Object) -> None:
+    """Built-in kinds let such a write change metadata too, unless their own `prepare` resets it."""
+    for name in [*new, *old]:
+        if name not in ("metadata", "status"):
+            restore(new, old, name)
+    if kind.is_custom:
+        kept = dict(old["metadata"])
+        restore(kept, new["metadata"], "managedFields")
+        new["metadata"] = kept
+
+
+def validate(call: Call, obj: Object, old: Object | None) -> list[Cause]:
+    """The faults of a creation or an update. Those of an update may be `field.tolerated`."""
+    if old is None:
+        return _find_creation_faults(call.kind, obj)
+    causes = _find_update_faults(call, obj, old)
+    if causes and not call.kind.is_custom:  # those have a finer rule, in extensions/ratcheting.py
+        current = _as_if_stored_today(call.kind, old)
+        confirmed = {cause.field for cause in _find_update_faults(call, obj, current)}
+        return _ratchet(call, [cause for cause in causes if cause.field in confirmed], old)
+    return causes
+
+
+def _as_if_stored_today(kind: Kind, old: Object) -> Object:
+    """A default that an earlier release did not set must not look like the change of an immutable field."""
+    try:
+        current, _ = decode(kind, old, strict="Ignore")
+    except StatusError:
+        return old
+    kind.strategy.default(current)
+    return complete(kind, current)
+
+
+def _find_creation_faults(kind: Kind, obj: Object) -> list[Cause]:
     return [*metadata.causes(obj, kind), *gated.causes_in_force(kind, kind.strategy.validate(obj))]
 
 
-def check_update_target(call: Call, new: Object) -> None:
-    """Check that an update is for the object in its URL, and names a version if it must. Raises 400, 422."""
-    kind = call.kind
-    metadata.check_namespace(kind, new, call.namespace)
-    metadata.check_name(new, call.name)
-    # An update without a version overwrites whatever is stored. Not every kind permits that.
-    new_metadata: ObjectMeta = new["metadata"]
-    is_unconditional = new_metadata.get("resourceVersion") in (None, "", "0")
-    if is_unconditional and not kind.strategy.allow_unconditional_update:
-        why = "Invalid value: 0: must be specified for an update"
-        cause = Cause("FieldValueInvalid", why, "metadata.resourceVersion")
-        raise errors.invalid(kind.group, kind.resource, call.name, [cause])
-
-
-def prepare_update(call: Call, new: Object, old: Object, now: float) -> None:
-    strategy = call.kind.strategy
-    complete(call.kind, new)  # first, or a missing empty field would look like a change
-    gated.drop_disabled_fields(call.kind, new, old, call.subresource)
-    if call.subresource == "approval":
-        strategy.approval_prepare_update(new, old)
-    elif call.subresource == "status":
-        strategy.status_prepare_update(new, old)
-    elif call.subresource not in CHECKED_BY_HANDLER:
-        strategy.prepare_update(new, old)
-    strategy.stamp(new, old, objects.format_time(now))
-    # The generation counts changes of what the user wants, and the user did not choose the pod's node.
-    if call.subresource != "binding":
-        metadata.bump_generation(call.kind, new, old, call.subresource)
-
-
-def validate_update(call: Call, new: Object, old: Object) -> list[Cause]:
-    causes = _find_update_faults(call, new, old)
-    if causes and not call.kind.is_custom:  # those have a finer rule, in extensions/ratcheting.py
-        causes = _ratchet(call, causes, old)
-    return causes
+def _find_update_faults(call: Call, new: Object, old: Object) -> list[Cause]:
+    causes = metadata.update_causes(new, old, call.kind)
+    causes += call.kind.strategy.rules_for(call.subresource).validate(new, old)
+    return gated.causes_in_force(call.kind, causes, old)
 
 
 def _ratchet(call: Call, causes: list[Cause], old: Object) -> list[Cause]:
@@ -85,8 +101,10 @@ def _ratchet(call: Call, causes: list[Cause], old: Object) -> list[Cause]:
     An earlier release may have stored what is invalid today. Such an object must not be frozen: nobody could
     remove its finalizers. Indexes do not count, because an item moves when one before it is removed.
     """
-    remaining = Counter(map(_without_indexes, validate_create(call.kind, old)))
-    remaining |= Counter(map(_without_indexes, _find_update_faults(call, old, old)))
+    remaining = Counter(map(_without_indexes, _find_creation_faults(call.kind, old)))
+    # Other subresources refuse some objects whatever is sent: a static pod can never be resized.
+    if call.subresource in ("", "status", "approval"):
+        remaining |= Counter(map(_without_indexes, _find_update_faults(call, old, old)))
     ratcheted = []
     for cause in causes:
         fault = _without_indexes(cause)
@@ -99,18 +117,6 @@ def _without_indexes(cause: Cause) -> tuple[str, str]:
     return re.sub(r"\[\d+\]", "[]", cause.field), cause.message
 
 
-def _find_update_faults(call: Call, new: Object, old: Object) -> list[Cause]:
-    strategy = call.kind.strategy
-    causes = metadata.update_causes(new, old, call.kind)
-    if call.subresource == "approval":
-        causes += strategy.approval_validate_update(new, old)
-    elif call.subresource == "status":
-        causes += strategy.status_validate_update(new, old)
-    elif call.subresource not in CHECKED_BY_HANDLER:
-        causes += strategy.update_causes(new, old)
-    return gated.causes_in_force(call.kind, causes, old)
-
-
 def warn_of_tolerated(call: Call, causes: list[Cause]) -> list[Cause]:
     """Send the faults that the stored object had already as warnings. Returns the others."""
     if not causes:
@@ -119,9 +125,7 @@ def warn_of_tolerated(call: Call, causes: list[Cause]) -> list[Cause]:
     return [cause for cause in causes if cause.reason != field.TOLERATED]
 
 
-def find_update_warnings(call: Call, new: Object, old: Object) -> Iterable[str]:
-    if call.subresource in ("status", "approval"):
-        return call.kind.strategy.status_warnings(new, old)
-    if call.subresource in CHECKED_BY_HANDLER:
-        return ()
-    return call.kind.strategy.warnings(new, old)
+def find_warnings(call: Call, obj: Object, old: Object | None) -> Iterable[str]:
+    if old is None:
+        return call.kind.strategy.warnings(obj, None)
+    return call.kind.strategy.rules_for(call.subresource).warnings(obj, old)

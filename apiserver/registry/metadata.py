@@ -8,11 +8,12 @@ from apimachinery import errors, field, meta
 from apimachinery import objects as o
 from apimachinery.errors import Cause
 from apimachinery.field import quote
+from apimachinery.kinds.common import restore
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind
 from apiserver.registry import storageerrors
 
-SYSTEM_FIELDS = ("uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "generation")
+SYSTEM_FIELDS = ("uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "selfLink")
 
 
 def metadata(obj: Object) -> Object:
@@ -28,7 +29,7 @@ def check_namespace(kind: Kind, obj: Object, namespace: str) -> None:
     If the kind has no namespaces, the object loses the one that it names.
     """
     fields = metadata(obj)
-    if not kind.namespaced:
+    if not kind.namespaced or not namespace:  # a Scale has the scope of its object
         fields.pop("namespace", None)
         return
     given = fields.get("namespace") or namespace
@@ -61,7 +62,7 @@ def causes(obj: Object, kind: Kind) -> list[Cause]:
     found = meta.validate_object_meta(obj, kind)
     if hasattr(kind, "schema") or kind.group == "apiextensions.k8s.io":
         found = [cause for cause in found if not cause.message.endswith("nor is it fully qualified")]
-    return found
+    return [*found, *field.at_least("metadata.generation", obj["metadata"].get("generation", 0))]
 
 
 def update_causes(new: Object, old: Object, kind: Kind) -> list[Cause]:
@@ -69,17 +70,48 @@ def update_causes(new: Object, old: Object, kind: Kind) -> list[Cause]:
     if {**new["metadata"], "managedFields": None} == {**old["metadata"], "managedFields": None}:
         return []
     found = meta.validate_object_meta_update(new, old)
-    return found + [cause for cause in causes(new, kind) if cause.field != "metadata.name"]
+    only_at_creation = ("metadata.name", "metadata.generateName")
+    return found + [cause for cause in causes(new, kind) if cause.field not in only_at_creation]
+
+
+def drop_duplicate_owners(obj: Object, *, after_admission: bool = False) -> list[str]:
+    """Keep one of several equal owner references, and return a warning. Operators often append theirs."""
+    references = obj["metadata"].get("ownerReferences") or ()
+    duplicates = field.duplicate_indexes(references) if len(references) > 1 else None
+    if not duplicates:
+        return []
+    obj["metadata"]["ownerReferences"] = [each for at, each in enumerate(references) if at not in duplicates]
+    uids = ", ".join(references[at].get("uid", "") for at in sorted(duplicates))
+    when = " after mutating admission happens" if after_admission else ""
+    return [
+        f".metadata.ownerReferences contains duplicate entries{when}; API server dedups owner references "
+        "in 1.20+, and may reject such requests as early as 1.24; please fix your requests; "
+        f"duplicate UID(s) observed: {uids}"
+    ]
+
+
+def wipe_system_fields(obj: Object) -> None:
+    """Drop what only the server may set. A manifest that was exported from a cluster has it."""
+    fields = metadata(obj)
+    for name in SYSTEM_FIELDS:
+        fields.pop(name, None)
+
+
+def refuse_uid_of_missing_object(kind: Kind, obj: Object, name: str) -> None:
+    """A controller names a UID so that its write cannot bring a deleted object back. Raises 409."""
+    if uid := o.uid(obj):
+        why = f"uid mismatch: the provided object specified uid {uid}, and no existing object was found"
+        raise errors.conflict(kind.group, kind.resource, name, why)
 
 
 def fill_new(kind: Kind, obj: Object, *, now: float, uid: str, rng: Random) -> None:
-    """Set name, uid, creation time and generation of a new object. System fields set
-    by the client are dropped.
-    """
-    fields = metadata(obj)
-    for name in (*SYSTEM_FIELDS, "selfLink"):
-        fields.pop(name, None)
-    if not fields.get("name") and fields.get("generateName"):
+    """Set name, UID, creation time and generation of a new object. Raises 422 if it cannot get a name."""
+    wipe_system_fields(obj)
+    fields = obj["metadata"]
+    if not fields.get("name"):
+        if not fields.get("generateName"):
+            name_is_required = meta.validate_object_meta(obj, kind)[0]
+            raise errors.invalid(kind.group, kind.kind, "", [name_is_required])
         fields["name"] = meta.generate_name(fields["generateName"], rng)
     fields["uid"] = uid
     fields["creationTimestamp"] = o.format_time(now)
@@ -93,33 +125,37 @@ def take_version(obj: Object) -> int:
     return int(version) if version.isascii() and version.isdigit() else 0
 
 
-def keep_stored(kind: Kind, new: Object, old: Object, *, patched: bool = False) -> None:
-    """Take the fields that an update cannot change from the stored object.
-    Raises 409 if the update was meant for another object. A patch that changes the uid is a 422.
+def check_version(kind: Kind, new: Object, old: Object) -> None:
+    """Optimistic concurrency: raises 409 if an update was made from another version than the stored one."""
+    name = old["metadata"]["name"]
+    version = new["metadata"].get("resourceVersion") or "0"
+    if version == old["metadata"]["resourceVersion"]:
+        return
+    if not (version.isascii() and version.isdigit()):
+        raise errors.status(500, "", f"strconv.ParseUint: parsing {quote(version)}: invalid syntax")
+    if version.strip("0"):
+        raise errors.conflict(kind.group, kind.resource, name, storageerrors.MODIFIED)
+    # An update without a version overwrites whatever is stored. Not every kind permits that.
+    if not kind.strategy.allow_unconditional_update:
+        cause = field.invalid("metadata.resourceVersion", 0, "must be specified for an update")
+        raise errors.invalid(kind.group, kind.resource, name, [cause])
+
+
+def keep_system_fields(new: Object, old: Object) -> None:
+    """Take the server's fields from the stored object.
+
+    Another UID or grace period stays, as does the deletionTimestamp of a live object. Validation refuses it.
     """
-    fields, stored = metadata(new), old["metadata"]
+    fields, stored = new["metadata"], old["metadata"]
     if fields == stored:
         return
-    uid = fields.get("uid")
-    if uid and uid != stored["uid"]:
-        if patched:
-            cause = field.immutable("metadata.uid", uid)
-            raise errors.invalid(kind.group, kind.kind, stored["name"], [cause])
-        why = f"Precondition failed: UID in precondition: {uid}, UID in object meta: {stored['uid']}"
-        raise errors.conflict(kind.group, kind.resource, stored["name"], why)
-    version = fields.get("resourceVersion")
-    if version and not (version.isascii() and version.isdigit()):
-        raise errors.status(500, "", f"strconv.ParseUint: parsing {quote(version)}: invalid syntax")
-    if version and int(version) and version != stored["resourceVersion"]:
-        raise errors.conflict(kind.group, kind.resource, stored["name"], storageerrors.MODIFIED)
-    for name in SYSTEM_FIELDS:
+    for name in ("resourceVersion", "generation", "creationTimestamp", "selfLink"):
+        restore(fields, stored, name)
+    if "deletionTimestamp" in stored:
+        fields["deletionTimestamp"] = stored["deletionTimestamp"]
+    for name in ("uid", "deletionGracePeriodSeconds"):
         if name in stored:
-            fields[name] = stored[name]
-        else:
-            fields.pop(name, None)
-    fields["resourceVersion"] = stored["resourceVersion"]
-    if "generateName" in stored:
-        fields.setdefault("generateName", stored["generateName"])
+            fields.setdefault(name, stored[name])
     for name in ("labels", "annotations", "finalizers", "ownerReferences"):
         if name in fields and not fields[name]:
             del fields[name]
@@ -141,32 +177,3 @@ def _desired(obj: Object) -> Object:
     if "spec" in obj:
         return {"spec": obj["spec"]}
     return {key: value for key, value in obj.items() if key not in ("metadata", "status")}
-
-
-_WITH_STATUS = ("managedFields", "resourceVersion")
-
-
-def own_status(kind: Kind, new: Object, old: Object, subresource: str) -> None:
-    """Separate object and status: an update of the object keeps the status, an update
-    of `status` keeps the rest.
-    """
-    if "status" not in kind.subresources:
-        return
-    if subresource in ("status", "approval"):
-        for name in [name for name in new if name not in ("metadata", "status")]:
-            del new[name]
-        new.update({name: value for name, value in old.items() if name not in ("metadata", "status")})
-        if kind.is_custom:  # only the status changes
-            own = {name: value for name, value in metadata(new).items() if name in _WITH_STATUS}
-            new["metadata"] = {**old["metadata"], **own}
-            _keep_or_drop(new["metadata"], own, "managedFields")
-        _keep_or_drop(metadata(new), old["metadata"], "ownerReferences")
-    elif not subresource:
-        _keep_or_drop(new, old, "status")
-
-
-def _keep_or_drop(new: Object, old: Object, name: str) -> None:
-    if name in old:
-        new[name] = old[name]
-    else:
-        new.pop(name, None)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import Any
 
 import orjson
 
@@ -65,7 +66,8 @@ def parse(body: bytes, header: str, kind: Kind, strictness: str = "Ignore") -> P
     document, found = codec.parse_json(body, find_duplicates=strictness != "Ignore")
     duplicates = tuple(map(str, found))  # without their places, which are not those of the patched object
     if media == JSON_PATCH:
-        duplicates = tuple(f"json patch {text}" for text in duplicates)
+        problems = codec.in_order(found, _unknown_members(document))
+        duplicates = tuple(f"json patch {text}" for text in problems)
         return Patch(lambda obj: json_patch.apply(obj, document), duplicates)
     if media == MERGE_PATCH:
         return Patch(lambda obj: merge.apply(obj, document), duplicates)
@@ -74,6 +76,16 @@ def parse(body: bytes, header: str, kind: Kind, strictness: str = "Ignore") -> P
     document = codec.whole_numbers(document)  # Kubernetes merges these patches as untyped numbers
     definition = definition_of(kind.group, kind.version, kind.kind)
     return Patch(lambda obj: strategic.apply(obj, document, definition), duplicates, document)
+
+
+def _unknown_members(operations: Any) -> dict[str, str]:
+    """A text for each misspelt member of a JSON patch, by its path."""
+    unknown = {}
+    for at, operation in enumerate(operations if isinstance(operations, list) else ()):
+        for name in operation if isinstance(operation, dict) else ():
+            if name not in ("op", "path", "from", "value"):
+                unknown[f"[{at}].{name}"] = f'unknown field "[{at}].{name}"'
+    return unknown
 
 
 def is_apply(header: str) -> bool:

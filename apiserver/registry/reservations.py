@@ -9,14 +9,18 @@ between leaks the value, but never gives it out twice. Upstream: `BeginCreate` a
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
+from collections.abc import AsyncIterator, Mapping
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from typing import Protocol
 
 from apimachinery.objects import Object
+from apiserver.registry.call import Call
+
+_NOTHING_TO_RESERVE = nullcontext()
 
 
 class Reservation(Protocol):
-    """The values that were taken for one write. Exactly one of the methods is called."""
+    """The values that were taken for one write. At most one of the methods is called."""
 
     async def commit(self) -> None:
         """The object was written: free the values that only its old state had."""
@@ -30,12 +34,34 @@ class Allocator(Protocol):
         """Take what `new` needs, and fill it in. `old` is None at a creation, and `new` at a deletion."""
 
 
-async def commit_or_roll_back(reservation: Reservation, write: Awaitable[Object]) -> Object:
-    """Run a write, and end its reservation by the outcome."""
+class Allocators:
+    """The allocators of all kinds, by resource. Only Services have one."""
+
+    def __init__(self, by_resource: Mapping[str, Allocator]) -> None:
+        self._by_resource = by_resource
+
+    def reserve(self, call: Call, new: Object, old: Object | None) -> AbstractAsyncContextManager[None]:
+        """Take what `new` needs, for the write in the body of the `async with`."""
+        allocator = self._by_resource.get(call.kind.group_resource)
+        if allocator is None or call.subresource:  # no subresource can change an address or a port
+            return _NOTHING_TO_RESERVE
+        return _reserved(allocator, call, new, old)
+
+    async def release(self, call: Call, deleted: Object) -> None:
+        """Free the values of an object that is gone."""
+        allocator = self._by_resource.get(call.kind.group_resource)
+        if allocator is not None and not call.dry_run:
+            reservation = await allocator.reserve(None, deleted, False)
+            await reservation.commit()
+
+
+@asynccontextmanager
+async def _reserved(allocator: Allocator, call: Call, new: Object, old: Object | None) -> AsyncIterator[None]:
+    reservation = await allocator.reserve(new, old, call.dry_run)
     try:
-        written = await write
+        yield
     except BaseException:  # also if the request is cancelled
-        await reservation.rollback()
+        if not call.may_be_stored:  # otherwise the object may have the values, and the repair decides later
+            await reservation.rollback()
         raise
     await reservation.commit()
-    return written

@@ -241,10 +241,10 @@ WARNINGS, WARNING = 4096, 256
 
 
 def bounded(warnings: list[str]) -> list[str]:
-    """Each warning once, and at most 4096 characters in total. If there are more, each is cut to 256."""
+    """Each warning once. Beyond 4096 characters in all, each is cut to 256, and no further one begins."""
     out = list(dict.fromkeys(warnings))
     if sum(map(len, out)) <= WARNINGS:
         return out
     out = [text[:WARNING] for text in out]
     sizes = accumulate(map(len, out))
-    return [text for text, size in zip(out, sizes, strict=True) if size <= WARNINGS]
+    return [text for text, size in zip(out, sizes, strict=True) if size - len(text) < WARNINGS]

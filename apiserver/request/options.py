@@ -5,7 +5,7 @@ Invalid values raise an error that names the parameter.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -42,6 +42,7 @@ class WriteOptions:
     field_validation: str = "Warn"
     field_manager: str = ""
     force: bool = False  # of PatchOptions, for an apply
+    as_sent: Mapping[str, Any] | None = None  # for admission
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +55,7 @@ class DeleteOptions:
     uid: str = ""
     resource_version: str = ""
     cascades: bool = False  # `orphanDependents: false`, the old form
+    as_sent: Mapping[str, Any] | None = None  # for admission
 
 
 def list_options(info: RequestInfo) -> ListOptions:
@@ -152,7 +154,9 @@ def write_options(info: RequestInfo, *, applies: bool = False) -> WriteOptions:
             causes.insert(0, field.forbidden("force", "may not be specified for non-apply patch"))
     _refuse(_WRITE_KINDS.get(info.verb, "PatchOptions"), causes)
     force = applies and info.flag("force")
-    return WriteOptions(bool(given), validation or "Warn", manager, force)
+    named = {"dryRun": given, "fieldManager": manager, "fieldValidation": validation}
+    as_sent = {name: value for name, value in named.items() if value}
+    return WriteOptions(bool(given), validation or "Warn", manager, force, as_sent)
 
 
 def _refuse(kind: str, causes: list[Cause]) -> None:
@@ -174,24 +178,22 @@ def _dry_run_causes(values: list[Any]) -> Iterator[Cause]:
         yield field.not_supported("dryRun", values, ("All",))
 
 
-def delete_options(info: RequestInfo, body: dict[str, Any] | None) -> DeleteOptions:
-    """Parse DeleteOptions from the body, or from the query if there is no body. Raises 400 and 422."""
-    if body is None:
-        body = {}
-        if info.first("gracePeriodSeconds"):
-            body["gracePeriodSeconds"] = _integer(info, "gracePeriodSeconds")
-        for name in ("propagationPolicy", "dryRun"):
-            if name in info.query:
-                body[name] = info.query[name] if name == "dryRun" else info.first(name)
-        if info.first("orphanDependents"):
-            body["orphanDependents"] = info.flag("orphanDependents")
-    elif body.get("kind", "DeleteOptions") != "DeleteOptions":
-        raise errors.bad_request(f'the body of a DELETE must be DeleteOptions, not "{body.get("kind")}"')
+def delete_options_in_query(info: RequestInfo) -> DeleteOptions:
+    """The options of a DELETE without a body. Raises 400 and 422."""
+    body: dict[str, Any] = {}
+    if info.first("gracePeriodSeconds"):
+        body["gracePeriodSeconds"] = _integer(info, "gracePeriodSeconds")
+    for name in ("propagationPolicy", "dryRun"):
+        if name in info.query:
+            body[name] = info.query[name] if name == "dryRun" else info.first(name)
+    if info.first("orphanDependents"):
+        body["orphanDependents"] = info.flag("orphanDependents")
+    return delete_options(body)
+
+
+def delete_options(body: Mapping[str, Any]) -> DeleteOptions:
+    """Check DeleteOptions that fit their schema. Raises 422."""
     grace, preconditions = body.get("gracePeriodSeconds"), body.get("preconditions") or {}
-    if grace is not None and (not isinstance(grace, int) or isinstance(grace, bool)):
-        raise errors.bad_request("gracePeriodSeconds: must be an integer")
-    if not isinstance(preconditions, dict):
-        raise errors.bad_request("preconditions: must be an object")
     propagation, orphans, dry = (
         body.get("propagationPolicy"),
         body.get("orphanDependents"),
@@ -203,7 +205,9 @@ def delete_options(info: RequestInfo, body: dict[str, Any] | None) -> DeleteOpti
     uid, version = str(preconditions.get("uid") or ""), str(preconditions.get("resourceVersion") or "")
     if grace is not None and grace < 0:
         grace = 1
-    return DeleteOptions(bool(dry), grace, propagation or "", uid, version, cascades=orphans is False)
+    return DeleteOptions(
+        bool(dry), grace, propagation or "", uid, version, cascades=orphans is False, as_sent=body
+    )
 
 
 def _delete_causes(propagation: Any, orphans: Any, dry: Any) -> Iterator[Cause]:
@@ -212,7 +216,7 @@ def _delete_causes(propagation: Any, orphans: Any, dry: Any) -> Iterator[Cause]:
         yield field.invalid("propagationPolicy", propagation, detail)
     if propagation is not None and propagation not in PROPAGATIONS:
         yield field.not_supported("propagationPolicy", propagation, (*PROPAGATIONS, "nil"))
-    yield from _dry_run_causes(dry if isinstance(dry, list) else [dry])
+    yield from _dry_run_causes(dry)
 
 
 def _integer(info: RequestInfo, name: str) -> int:

@@ -3,81 +3,66 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from apimachinery import errors, field
 from apimachinery import objects as o
 from apimachinery.errors import Cause
 from apimachinery.objects import Object
-from apimachinery.schema.decode import decode
 from apimachinery.scheme import Kind, Scheme
 from apiserver.extensions.conditions import with_condition
-from apiserver.registry.call import ObjectType
+from apiserver.registry.call import Call
 from apiserver.registry.deletion import check_preconditions
+from apiserver.registry.patching import clone
 from apiserver.registry.registry import Registry
-from apiserver.request import negotiate
-from apiserver.request.message import AnyResponse, Request, ok
-from apiserver.rest.verbs import Verbs
+from apiserver.registry.virtual import SUCCESS, VirtualResource
 from componentbase import features
 
-BINDING = ObjectType("", "v1", "Binding")
-CREATED = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}
 
+class Bindings(VirtualResource):
+    kind = Kind("", "v1", "Binding", "bindings", namespaced=True)
 
-class Bindings:
-    def __init__(self, registry: Registry, verbs: Verbs, scheme: Scheme) -> None:
+    def __init__(self, registry: Registry, scheme: Scheme, *, is_subresource: bool) -> None:
         self._registry = registry
-        self._verbs = verbs
         self._scheme = scheme
+        self.keeps_system_fields = is_subresource
 
-    async def create(self, request: Request, kind: Kind) -> AnyResponse:
-        """Bind the pod in the URL to a node."""
-        body, _ = await negotiate.read_request_object(request)
-        return await self._bind(request, kind, body)
-
-    async def create_named(self, request: Request) -> AnyResponse:
-        """Bind the pod that the body names. A uid in the body is ignored."""
-        kind = self._scheme.resource("", "v1", "pods")
-        assert kind is not None
-        body, _ = await negotiate.read_request_object(request)
-        given = body.get("metadata")
-        fields = given if isinstance(given, dict) else {}
-        if not fields.get("name"):
+    async def validate(self, call: Call, obj: Object) -> None:
+        if not call.name:
             raise errors.bad_request("Name parameter required.")
-        body = {**body, "metadata": {key: value for key, value in fields.items() if key != "uid"}}
-        name = str(fields["name"])
-        request.info = replace(request.info, resource="pods", name=name, subresource="binding")
-        return await self._bind(request, kind, body)
-
-    async def _bind(self, request: Request, kind: Kind, body: Object) -> AnyResponse:
-        call = self._verbs.make_call(request, kind, "create")
-        binding, _ = decode("io.k8s.api.core.v1.Binding", body, strict=call.options.field_validation)
-        if o.name(binding) != call.name:
+        if o.name(obj) != call.name:
             raise errors.bad_request("name in URL does not match name in Binding object")
-        _check_target(binding.get("target") or {})
-        binding = await self._verbs.admit(call, BINDING, {**binding, "kind": "Binding", "apiVersion": "v1"})
-        node, given = binding["target"]["name"], binding.get("metadata") or {}
+        _check_target(obj.get("target") or {})
 
-        async def assign(pod: Object) -> Object:
-            check_preconditions(kind, pod, given.get("uid", ""), given.get("resourceVersion", ""))
+    async def create(self, call: Call, obj: Object) -> Object:
+        """The Binding has passed the write path. The pod does not: no update may set its node."""
+        pods = self._scheme.resource("", "v1", "pods")
+        assert pods is not None
+        write = Call("update", pods, call.namespace, call.name, call.user, dry_run=call.dry_run)
+        storage = self._registry.storage
+
+        async def bind(pod: Object | None) -> None:
+            if pod is None:
+                raise errors.not_found("", "pods", call.name)
+            check_preconditions(pods, pod, o.uid(obj), o.meta(obj).get("resourceVersion", ""))
             _check_free(pod)
-            pod["spec"]["nodeName"] = node
-            for name in ("labels", "annotations"):
-                if given.get(name):
-                    pod["metadata"][name] = {**(pod["metadata"].get(name) or {}), **given[name]}
-            status = pod.setdefault("status", {})
-            if features.enabled("ClearingNominatedNodeNameAfterBinding"):
-                status.pop("nominatedNodeName", None)
-            status["conditions"] = with_condition(
-                status.get("conditions") or [],
-                {"type": "PodScheduled", "status": "True", "lastProbeTime": None},
-                self._registry.settings.now(),
-            )
-            return pod
+            await storage.update(write, _bound(pod, obj, self._registry.settings.now()), pod)
 
-        call.writer, call.admitted = None, True
-        await self._registry.update(call, assign)
-        return ok(dict(CREATED), 201)
+        await storage.guaranteed_update(write, bind)
+        return SUCCESS
+
+
+def _bound(unbound: Object, binding: Object, now: float) -> Object:
+    pod = clone(unbound)
+    pod["spec"]["nodeName"] = binding["target"]["name"]
+    for name in ("labels", "annotations"):
+        if added := binding["metadata"].get(name):
+            pod["metadata"].setdefault(name, {}).update(added)
+    status = pod.setdefault("status", {})
+    if features.enabled("ClearingNominatedNodeNameAfterBinding"):
+        status.pop("nominatedNodeName", None)
+    scheduled = {"type": "PodScheduled", "status": "True", "lastProbeTime": None}
+    status["conditions"] = with_condition(status.get("conditions") or [], scheduled, now)
+    return pod
 
 
 def _check_target(target: Object) -> None:

@@ -19,23 +19,29 @@ from apimachinery import errors, field
 from apimachinery.errors import StatusError
 from apimachinery.managedfields.manager import metadata_of
 from apimachinery.objects import Object
-from apimachinery.schema.decode import decode
+from apimachinery.schema.decode import decode, strict_error
 from apimachinery.scheme import Kind
-from apiserver.extensions.decoding import prune_unknown
 from apiserver.extensions.serving import CustomKind
 from apiserver.registry import patching
 from apiserver.registry.call import Call
 from apiserver.request import negotiate, options
 from apiserver.request.message import Request
 
+DELETE_OPTIONS = "io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions"
 
-async def read_object(request: Request, kind: Kind, call: Call) -> Object:
+
+async def read_object(
+    request: Request, kind: Kind, call: Call, older_versions: tuple[str, ...] = ()
+) -> Object:
     """The object in the body of a POST or a PUT. Raises 400 and 415."""
     find_duplicates = call.options.field_validation != "Ignore"  # the search takes time
     sent, duplicates = await negotiate.read_request_object(
         request, kind.kind, find_duplicates=find_duplicates
     )
-    obj = fit_to_schema(sent, kind, call, duplicates)
+    if sent.get("apiVersion") in older_versions:
+        sent["apiVersion"] = kind.api_version
+    is_yaml = request.headers.get("content-type", "").startswith(negotiate.YAML)
+    obj = fit_to_schema(sent, kind, call, duplicates, is_json_body=not is_yaml)
     request.named = metadata_of(obj).get("name") or ""  # for the audit log: the URL of a POST has no name
     return obj
 
@@ -51,11 +57,14 @@ async def read_applied_configuration(request: Request, kind: Kind, call: Call) -
 
 async def read_delete_options(request: Request) -> options.DeleteOptions:
     """The options of a DELETE, which clients send in the body or in the query."""
-    sent = None
     body = await request.body()
-    if body.strip():
-        sent, _ = await negotiate.read_request_object(request)
-    return options.delete_options(request.info, sent)
+    if not body.strip():
+        return options.delete_options_in_query(request.info)
+    sent, _ = await negotiate.read_request_object(request)
+    if (sent.get("kind") or "DeleteOptions") != "DeleteOptions":
+        raise errors.bad_request(f'the body of a DELETE must be DeleteOptions, not "{sent["kind"]}"')
+    decoded, _ = decode(DELETE_OPTIONS, sent, strict="Ignore")
+    return options.delete_options(decoded)
 
 
 def patch_object(patch: patching.Patch, stored: Object, kind: Kind, call: Call) -> Object:
@@ -73,25 +82,32 @@ def patch_object(patch: patching.Patch, stored: Object, kind: Kind, call: Call) 
 
 
 def fit_to_schema(
-    sent: Object, kind: Kind, call: Call, duplicates: negotiate.Duplicates = (), *, is_applied: bool = False
+    sent: Object, kind: Kind, call: Call, duplicates: negotiate.Duplicates = (), *, is_json_body: bool = False
 ) -> Object:
     """Check the types of an object's fields, and return it without the unknown ones. Raises 400.
 
     An applied custom resource keeps them until its strategy's `canonicalize`.
     """
     _check_type_matches_url(sent, kind)
-    strictness = call.options.field_validation
-    obj, warnings = decode(kind, sent, strict=strictness, duplicates=duplicates)
-    call.warn(warnings)
+    # Go reports the problems of a JSON body as it meets them. All else is first read into sorted maps.
+    if is_json_body and not kind.is_custom:
+        obj, problems = decode(kind, sent, duplicates=duplicates)
+    else:
+        obj, unknown = decode(kind, sent)
+        problems = [*duplicates, *sorted(unknown)]
     # An empty list means "forget all owners". Decoding drops empty lists, so we use the other spelling.
     if metadata_of(sent).get("managedFields") == []:
         obj["metadata"]["managedFields"] = [{}]
     if isinstance(kind, CustomKind):
+        obj = patching.clone(obj)
         # Upstream does not decode an apply's result again. So validation sees its nulls and unknown fields.
-        if is_applied:
-            obj = patching.clone(obj)
-        else:
-            obj = prune_unknown(obj, kind, strictness, call.warnings)
+        if call.verb != "apply":
+            pruned = sorted(kind.prune(obj), key=lambda path: ".metadata." in path)  # embedded objects last
+            problems += [f'unknown field "{path}"' for path in pruned]
+    if problems and call.options.field_validation == "Strict":
+        raise strict_error(kind.kind, kind.version, problems)
+    if call.options.field_validation == "Warn":
+        call.warn(problems)
     # The first copy puts these two fields in front. The second sets them, if the client left them empty.
     type_fields = {"kind": kind.kind, "apiVersion": kind.api_version}
     return {**type_fields, **obj, **type_fields}
@@ -109,7 +125,7 @@ def _check_type_matches_url(sent: Object, kind: Kind) -> None:
             f"the object provided is unrecognized (must be of type {kind.kind}): {missing}"
         )
     sent_version = sent.get("apiVersion") or kind.api_version
-    if sent_version != kind.api_version:
+    if sent_version not in (kind.api_version, f"{kind.group}/{kind.version}"):  # Go reads "/v1" as "v1"
         raise errors.bad_request(
             f"the API version in the data ({sent_version}) does not match the expected API version "
             f"({kind.api_version})"

@@ -13,7 +13,7 @@ from urllib.parse import quote, unquote
 from apimachinery import errors
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind
-from apiserver.registry.call import Call, ObjectType
+from apiserver.registry.call import Call
 from apiserver.registry.registry import Registry
 from apiserver.request.info import Query
 from apiserver.request.message import AnyResponse, Request
@@ -61,17 +61,15 @@ def admitted(registry: Registry, endpoint: Endpoint) -> Endpoint:
             info.name,
             request.user,
             info.subresource,
-            obj=options_of(name, fields, info.query, info.tail),
             warnings=request.warnings,
             annotations=request.annotations,
             writer=None,
-            body=ObjectType("", "v1", name),
+            body=Kind("", "v1", name, info.subresource, namespaced=False),
         )
-        given = call.obj
-        await registry.admission.mutate(call)
-        await registry.admission.validate(call)
-        if call.obj != given:
-            query, tail = query_of(call.obj or {}, fields, info.query)
+        given = options_of(name, fields, info.query, info.tail)
+        options = await registry.admit_connection(call, given)
+        if options != given:
+            query, tail = query_of(options, fields, info.query)
             request.info = replace(info, query=query, tail=tail)
         return await endpoint(request, kind)
 

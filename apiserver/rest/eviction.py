@@ -6,24 +6,20 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
-from apimachinery import errors, selectors
+from apimachinery import errors, field, selectors
 from apimachinery import objects as o
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
-from apimachinery.schema.decode import decode
 from apimachinery.scheme import Kind, Scheme
 from apiserver.extensions.conditions import with_condition
 from apiserver.registry import deletion
-from apiserver.registry.call import Call, ObjectType
+from apiserver.registry.call import Call
 from apiserver.registry.registry import Registry
-from apiserver.request import negotiate, options
-from apiserver.request.message import AnyResponse, Request, ok
+from apiserver.registry.virtual import SUCCESS, VirtualResource
+from apiserver.request import options
 from apiserver.request.options import DeleteOptions
 from apiserver.request.user import LOOPBACK
-from apiserver.rest.verbs import Verbs
 
-EVICTION = ObjectType("policy", "v1", "Eviction")
-VERSIONS = ("policy/v1", "policy/v1beta1")
 REFUSED = "Cannot evict pod as it would violate the pod's disruption budget."
 TOO_MANY = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."
 MAX_DISRUPTED = 2000  # evicted pods whose deletion the disruption controller has not seen yet
@@ -31,21 +27,26 @@ CONFLICTS, CONFLICT_SECONDS = 20, 0.5
 PROCESSING_SECONDS = 10
 
 
-class Evictions:
-    """The endpoint of pods/eviction."""
+class Evictions(VirtualResource):
+    kind = Kind("policy", "v1", "Eviction", "evictions", namespaced=True)
+    older_versions = ("policy/v1beta1",)
 
-    def __init__(self, registry: Registry, verbs: Verbs, scheme: Scheme) -> None:
+    def __init__(self, registry: Registry, scheme: Scheme) -> None:
         self._registry = registry
-        self._verbs = verbs
         self._scheme = scheme
 
-    async def __call__(self, request: Request, kind: Kind) -> AnyResponse:
-        body, _ = await negotiate.read_request_object(request)
-        call = self._verbs.make_call(request, kind, "create")
-        eviction = await self._verbs.admit(call, EVICTION, _read(body, call))
-        chosen = options.delete_options(request.info, eviction.get("deleteOptions") or {})
+    async def validate(self, call: Call, obj: Object) -> None:
+        if o.name(obj) != call.name:
+            raise errors.bad_request("name in URL does not match name in Eviction object")
+        unsafe = "ignoreStoreReadErrorWithClusterBreakingPotential"
+        if o.dig(obj, "deleteOptions", unsafe):
+            cause = field.invalid(f"deleteOptions.{unsafe}", True, "can not be set for pod eviction")
+            raise errors.invalid(self.kind.group, self.kind.kind, call.name, [cause])
+
+    async def create(self, call: Call, obj: Object) -> Object:
+        chosen = options.delete_options(obj.get("deleteOptions") or {})
         chosen = replace(chosen, dry_run=chosen.dry_run or call.dry_run)
-        call.verb, call.writer, call.admitted, call.dry_run = "delete", None, True, chosen.dry_run
+        call = replace(call, verb="delete", body=None, admitted=True, dry_run=chosen.dry_run)
         for attempt in range(CONFLICTS):
             try:
                 await self._evict(call, chosen)
@@ -55,8 +56,7 @@ class Evictions:
                 if last or chosen.resource_version or not errors.is_conflict(error):
                     raise
             await asyncio.sleep(CONFLICT_SECONDS)
-        status = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}
-        return ok(status, 201)
+        return SUCCESS
 
     async def _evict(self, call: Call, chosen: DeleteOptions) -> None:
         entry = await self._registry.reader.get(call.kind, call.namespace, call.name)
@@ -132,20 +132,6 @@ EVICTED = {
     "message": "Eviction API: evicting",
     "lastProbeTime": None,
 }
-
-
-def _read(body: Object, call: Call) -> Object:
-    """The Eviction in the body. Raises 400 if it has another type or names another pod."""
-    version, kind = body.get("apiVersion") or VERSIONS[0], body.get("kind") or "Eviction"
-    if version not in VERSIONS or kind != "Eviction":
-        raise errors.bad_request(
-            f"the body of an eviction is an Eviction of policy/v1, not {kind} of {version}"
-        )
-    eviction, warnings = decode("io.k8s.api.policy.v1.Eviction", body, strict=call.options.field_validation)
-    call.warnings += warnings
-    if o.name(eviction) != call.name:
-        raise errors.bad_request("name in URL does not match name in Eviction object")
-    return {**eviction, "kind": "Eviction", "apiVersion": VERSIONS[0]}
 
 
 def phase_of(pod: Object) -> str:

@@ -244,8 +244,8 @@ def split_name(text: str) -> tuple[str, str, str]:
 
 
 def _container(pod: Object, wanted: str) -> str:
-    """The name of the requested container. It may be left out if the pod has one regular container, or an
-    annotation that names the default. Raises 400 with Kubernetes' message.
+    """The name of the requested container. It may be left out if the pod has one regular container.
+    The annotation `default-container` is for kubectl alone. Raises 400 with Kubernetes' message.
     """
     spec = pod.get("spec") or {}
     regular, initial, ephemeral = (
@@ -257,9 +257,6 @@ def _container(pod: Object, wanted: str) -> str:
     if not wanted:
         if len(regular) == 1:
             return regular[0]
-        annotated = (pod["metadata"].get("annotations") or {}).get("kubectl.kubernetes.io/default-container")
-        if annotated in known:
-            return str(annotated)
         raise errors.bad_request(
             f"a container name must be specified for pod {name}, choose one of: [{' '.join(known)}]"
         )

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from functools import partial
-from typing import Any
 
 import orjson
 
@@ -15,8 +14,8 @@ from apimachinery.scheme import Kind
 from apiserver.extensions.serving import CustomKind
 from apiserver.registry.reading import Listing
 from apiserver.request import negotiate, protobuf
-from apiserver.request.message import JSON, AnyResponse, Joined, Request, Response, encode, failure
-from apiserver.request.negotiate import PARTIAL, TABLE, MediaType
+from apiserver.request.message import JSON, Joined, Response, encode, failure
+from apiserver.request.negotiate import TABLE, MediaType
 from apiserver.storage import codec
 from apiserver.storage.watchcache import Entry
 from componentbase.clock import RealClock
@@ -214,22 +213,6 @@ def respond(obj: Object, media_type: MediaType, status: int = 200) -> Response:
     if media_type.protobuf:
         return Response(status, protobuf.write(obj), protobuf.MEDIA_TYPE)
     return Response(status, encode(obj), JSON)
-
-
-def negotiated(endpoint: Callable[..., Awaitable[AnyResponse]]) -> Callable[..., Awaitable[AnyResponse]]:
-    """An endpoint that computes an object, whose response has the media type that the client accepts.
-    If there is no such media type, the client gets a 406, and the endpoint is not called.
-    """
-
-    async def checked(request: Request, *rest: Any) -> AnyResponse:
-        media_type = negotiate.choose_media_type(request.headers.get("accept", ""), shapes=(PARTIAL,))
-        response = await endpoint(request, *rest)
-        if media_type == MediaType() or not isinstance(response, Response):
-            return response
-        obj = orjson.loads(response.body if isinstance(response.body, bytes) else b"".join(response.body))
-        return respond(_metadata(obj, media_type) if media_type.shape else obj, media_type, response.status)
-
-    return checked
 
 
 def failed(error: errors.StatusError, accepted: str) -> Response:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -11,13 +11,14 @@ from apimachinery import errors, selectors
 from apimachinery import objects as o
 from apimachinery.field import quote
 from apimachinery.objects import Object
-from apimachinery.schema.decode import decode
+from apimachinery.scheme import Kind
 from apiserver.auth.authorize import Attributes, Decision, Failure, Union
+from apiserver.auth.pending import decided
 from apiserver.auth.rbacauthorizer import RBAC
 from apiserver.auth.selectorattributes import label_selector_of
 from apiserver.auth.tokens import Verifier
-from apiserver.request import negotiate
-from apiserver.request.message import AnyResponse, Request, ok
+from apiserver.registry.call import Call
+from apiserver.registry.virtual import VirtualResource
 from apiserver.request.user import User
 from apiserver.rest import reviewrules
 from apiserver.rest.discovery import Extra
@@ -37,6 +38,30 @@ EXTRAS = (
 SIGNS = {"In": "=", "NotIn": "!="}  # the operators of field selectors
 
 
+class Review(VirtualResource):
+    """One kind of review: the check of its question, and the function that answers it."""
+
+    def __init__(
+        self,
+        resource: str,
+        answer: Callable[[Call, Object], Object],
+        check: Callable[[Call, Object], None] | None = None,
+    ) -> None:
+        extra = next(each for each in EXTRAS if each.resource == resource)
+        self.kind = Kind(extra.group, extra.version, extra.kind, resource, extra.namespaced)
+        self._answer = answer
+        self._check = check
+
+    async def validate(self, call: Call, obj: Object) -> None:
+        if self._check is not None:
+            self._check(call, obj)
+
+    async def create(self, call: Call, obj: Object) -> Object:
+        # An answer may have to wait for a webhook. Only this step is repeated then, and not admission.
+        answered = await decided(self._answer, call, obj)
+        return {"kind": self.kind.kind, "apiVersion": self.kind.api_version, **answered}
+
+
 class Reviews:
     def __init__(
         self,
@@ -53,39 +78,28 @@ class Reviews:
         self._rbac = rbac
         self._verifier = verifier
 
-    def table(self) -> Mapping[tuple[str, str, str], Callable[[Request], Awaitable[AnyResponse]]]:
-        return {
-            (AUTHN, "v1", "selfsubjectreviews"): self.self_review,
-            (AUTHN, "v1", "tokenreviews"): self.token,
-            (AUTHZ, "v1", "localsubjectaccessreviews"): self.access_of,
-            (AUTHZ, "v1", "selfsubjectaccessreviews"): self.own_access,
-            (AUTHZ, "v1", "selfsubjectrulesreviews"): self.own_rules,
-            (AUTHZ, "v1", "subjectaccessreviews"): self.access_of,
-        }
+    def resources(self) -> list[Review]:
+        return [
+            Review("selfsubjectreviews", self.self_review),
+            Review("tokenreviews", self.token, _check_token_review),
+            Review("localsubjectaccessreviews", self.access_of, _check_access_review),
+            Review("selfsubjectaccessreviews", self.own_access, _check_access_review),
+            Review("selfsubjectrulesreviews", self.own_rules, _check_rules_review),
+            Review("subjectaccessreviews", self.access_of, _check_access_review),
+        ]
 
-    async def self_review(self, request: Request) -> AnyResponse:
-        review = await self._read(request, AUTHN, "SelfSubjectReview")
+    def self_review(self, call: Call, _review: Object) -> Object:
         made = o.format_time(time.time())
-        return ok(
-            {
-                **review,
-                "metadata": {"creationTimestamp": made},
-                "status": {"userInfo": request.user.as_dict()},
-            },
-            201,
-        )
+        return {"metadata": {"creationTimestamp": made}, "status": {"userInfo": call.user.as_dict()}}
 
-    async def token(self, request: Request) -> AnyResponse:
-        review = await self._read(request, AUTHN, "TokenReview")
-        spec = review.get("spec") or {}
-        if not spec.get("token"):
-            raise errors.bad_request("token is required for TokenReview in authentication")
+    def token(self, _call: Call, review: Object) -> Object:
+        spec = review["spec"]
         audiences = spec.get("audiences") or []
         user, accepted = self._known(spec["token"], audiences)
         status: Object = {"user": {}, "error": self._why(spec["token"], audiences)}
         if user is not None:
             status = {"authenticated": True, "user": user.as_dict(), "audiences": accepted}
-        return ok({**review, "status": status}, 201)
+        return {**review, "status": status}
 
     def _known(self, token: str, audiences: list[str]) -> tuple[User | None, list[str]]:
         """The user of a token, and the requested audiences for which the token is valid."""
@@ -104,14 +118,10 @@ class Reviews:
         shown = [f"[{' '.join(map(quote, names))}]" for names in (meant, audiences)]
         return f"[{text}, token audiences {shown[0]} is invalid for the target audiences {shown[1]}]"
 
-    async def own_access(self, request: Request) -> AnyResponse:
-        review = await self._read(request, AUTHZ, "SelfSubjectAccessReview")
-        return self._decide(review, request.user, "", own=True)
+    def own_access(self, call: Call, review: Object) -> Object:
+        return self._decide(review, call.user)
 
-    async def access_of(self, request: Request) -> AnyResponse:
-        local = request.info.resource == "localsubjectaccessreviews"
-        name = "LocalSubjectAccessReview" if local else "SubjectAccessReview"
-        review = await self._read(request, AUTHZ, name)
+    def access_of(self, _call: Call, review: Object) -> Object:
         spec = review.get("spec") or {}
         user = User(
             spec.get("user", ""),
@@ -119,24 +129,18 @@ class Reviews:
             spec.get("uid", ""),
             spec.get("extra") or {},
         )
-        return self._decide(review, user, request.info.namespace if local else "", own=False)
+        return self._decide(review, user)
 
-    async def own_rules(self, request: Request) -> AnyResponse:
-        review = await self._read(request, AUTHZ, "SelfSubjectRulesReview")
-        namespace = (review.get("spec") or {}).get("namespace", "")
-        if not namespace:
-            raise errors.bad_request("no namespace on request")
-        rules = [rule.as_dict() for rule in self._rbac.rules_for(request.user, namespace)]
+    def own_rules(self, call: Call, review: Object) -> Object:
+        rules = [rule.as_dict() for rule in self._rbac.rules_for(call.user, review["spec"]["namespace"])]
         status = {
             "resourceRules": [rule for rule in rules if rule.get("resources")],
             "nonResourceRules": [rule for rule in rules if rule.get("nonResourceURLs")],
             "incomplete": False,
         }
-        return ok({**review, "status": status}, 201)
+        return {"metadata": {}, "spec": {}, "status": status}
 
-    def _decide(self, review: Object, user: User, namespace: str, *, own: bool) -> AnyResponse:
-        if causes := list(reviewrules.validate(review, namespace, own=own)):
-            raise errors.invalid(AUTHZ, "", "", causes)
+    def _decide(self, review: Object, user: User) -> Object:
         spec = review.get("spec") or {}
         resource, path = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
         wanted = (
@@ -154,33 +158,23 @@ class Reviews:
             status["evaluationError"] = "spec.resourceAttributes.fieldSelector ignored due to parse error"
         elif not label_selector_of((resource or {}).get("labelSelector") or {})[1]:
             status["evaluationError"] = "spec.resourceAttributes.labelSelector ignored due to parse error"
-        return ok({**review, "status": status}, 201)
-
-    @staticmethod
-    async def _read(request: Request, group: str, kind: str) -> Object:
-        """Read the review. If the request has a namespace, the review gets the same one."""
-        body, _ = await negotiate.read_request_object(request)
-        named, version = body.get("kind") or kind, body.get("apiVersion") or f"{group}/v1"
-        if named != kind:
-            raise errors.bad_request(f'{named} in version "{version}" cannot be handled as a {kind}')
-        area = group.partition(".")[0]
-        review, warnings = decode(f"io.k8s.api.{area}.v1.{kind}", body, strict=_strictness(request))
-        request.warnings += warnings
-        metadata, namespace = dict(review.get("metadata") or {}), request.info.namespace
-        given = metadata.pop("namespace", "")
-        if namespace and given not in ("", namespace):
-            raise errors.bad_request(
-                "the namespace of the provided object does not match the namespace sent on the request"
-            )
-        if namespace:
-            metadata["namespace"] = namespace
-        metadata.setdefault("creationTimestamp", None)
-        return {**review, "kind": kind, "apiVersion": f"{group}/v1", "metadata": metadata}
+        return {**review, "status": status}
 
 
-def _strictness(request: Request) -> Any:
-    value = request.info.first("fieldValidation")
-    return value if value in ("Ignore", "Warn", "Strict") else "Warn"
+def _check_token_review(_call: Call, review: Object) -> None:
+    if not o.spec(review).get("token"):
+        raise errors.bad_request("token is required for TokenReview in authentication")
+
+
+def _check_rules_review(_call: Call, review: Object) -> None:
+    if not o.spec(review).get("namespace"):
+        raise errors.bad_request("no namespace on request")
+
+
+def _check_access_review(call: Call, review: Object) -> None:
+    own = call.kind.resource == "selfsubjectaccessreviews"
+    if causes := list(reviewrules.validate(review, o.namespace(review), own=own)):
+        raise errors.invalid(AUTHZ, "", "", causes)
 
 
 def _attributes(user: User, spec: Mapping[str, Any]) -> Attributes:

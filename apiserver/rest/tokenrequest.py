@@ -4,19 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from apimachinery import errors
+from apimachinery import errors, field
 from apimachinery import objects as o
 from apimachinery.errors import Cause
 from apimachinery.objects import Object
-from apimachinery.schema.decode import decode
-from apimachinery.scheme import Kind, Scheme
+from apimachinery.scheme import Kind, Scheme, Strategy
 from apiserver.auth.externalsigner import SignerFailure
 from apiserver.auth.tokens import Issuer
-from apiserver.registry.call import ObjectType
+from apiserver.registry.call import Call
 from apiserver.registry.registry import Registry
-from apiserver.request import negotiate
-from apiserver.request.message import AnyResponse, Request, ok
-from apiserver.rest.verbs import Verbs
+from apiserver.registry.virtual import VirtualResource
 from componentbase import features
 
 POD_SECONDS, YEAR = 3607, 365 * 24 * 3600
@@ -25,15 +22,19 @@ that read the token only once.
 """
 DEFAULT_SECONDS, MIN_SECONDS, MAX_SECONDS = 3600, 600, 1 << 32
 BOUND_RESOURCES = {"Pod": "pods", "Secret": "secrets", "Node": "nodes"}
-TOKEN_REQUEST = ObjectType("authentication.k8s.io", "v1", "TokenRequest")
-DEFINITION = "io.k8s.api.authentication.v1.TokenRequest"
 
 
-class TokenRequests:
+def _default(request: Object) -> None:
+    request.setdefault("spec", {}).setdefault("expirationSeconds", DEFAULT_SECONDS)
+
+
+class TokenRequests(VirtualResource):
+    kind = Kind("authentication.k8s.io", "v1", "TokenRequest", "token", True, strategy=Strategy(_default))
+    keeps_system_fields = True
+
     def __init__(
         self,
         registry: Registry,
-        verbs: Verbs,
         scheme: Scheme,
         issuer: Issuer | None,
         audiences: Sequence[str],
@@ -46,7 +47,6 @@ class TokenRequests:
         signer; 0 is no limit.
         """
         self._registry = registry
-        self._verbs = verbs
         self._scheme = scheme
         self._issuer = issuer
         self._audiences = list(audiences)
@@ -54,30 +54,32 @@ class TokenRequests:
         self._extended = min(YEAR, signer_longest or YEAR)
         self._extends = extends
 
-    async def __call__(self, request: Request, kind: Kind) -> AnyResponse:
+    async def validate(self, call: Call, obj: Object) -> None:
+        """The request gets the identity of its service account, and the default audiences."""
+        if o.name(obj) not in ("", call.name):
+            why = "must match the service account name if specified"
+            cause = field.invalid("metadata.name", o.name(obj), why)
+            raise errors.invalid(self.kind.group, self.kind.kind, call.name, [cause])
+        account = (await self._registry.reader.get(call.kind, call.namespace, call.name)).decoded()
+        _check_uid(o.uid(obj), account)
+        now = o.format_time(self._registry.settings.now())
+        obj["metadata"] |= {"name": call.name, "uid": o.uid(account), "creationTimestamp": now}
+        obj["spec"].setdefault("audiences", self._audiences)
+        obj.pop("status", None)
+        _check_seconds(obj["spec"]["expirationSeconds"])
+
+    async def create(self, call: Call, obj: Object) -> Object:
         if self._issuer is None:
             raise errors.service_unavailable(
                 "no --service-account-signing-key-file is configured",
                 retry_after=0,
             )
-        info = request.info
-        body, _ = await negotiate.read_request_object(request)
-        requested = _completed(decode(DEFINITION, body)[0], info.namespace)
-        spec = requested.get("spec") or {}
-        seconds = spec.get("expirationSeconds")
-        seconds = DEFAULT_SECONDS if seconds is None else seconds
-        _check_seconds(seconds)
-        account = (await self._registry.reader.get(kind, info.namespace, info.name)).decoded()
-        _check_uid(requested["metadata"].get("uid"), account)
-        requested = await self._verbs.admit(
-            self._verbs.make_call(request, kind, "create"), TOKEN_REQUEST, requested
-        )
-        spec = requested.get("spec") or {}
-        bound = await self._bound(info.namespace, info.name, spec.get("boundObjectRef"))
-        audiences = spec.get("audiences") or self._audiences
+        account, spec = {"metadata": obj["metadata"]}, obj["spec"]
+        audiences, seconds = spec["audiences"], spec["expirationSeconds"]
+        bound = await self._bound(call.namespace, call.name, spec.get("boundObjectRef"))
         if seconds > self._longest:
             text = f"requested expiration of {seconds} seconds shortened to {self._longest} seconds"
-            request.warnings.append(text)
+            call.warn([text])
             seconds = self._longest
         lifetime, warned = seconds, None
         if self._extends and seconds == POD_SECONDS and "pod" in bound and audiences == self._audiences:
@@ -87,23 +89,8 @@ class TokenRequests:
         except SignerFailure as error:
             raise errors.internal_error(f"failed to generate token: {error}") from error
         expires -= lifetime - seconds  # the kubelet renews it then
-        filled = {**spec, "audiences": audiences, "expirationSeconds": seconds}
         status = {"token": token, "expirationTimestamp": o.format_time(expires)}
-        return ok(self._result(account, filled, status), 201)
-
-    def _result(self, account: Object, spec: Object, status: Object) -> Object:
-        """The TokenRequest that the client gets. It has the identity of the service account."""
-        fields = {
-            **{name: account["metadata"][name] for name in ("name", "namespace", "uid")},
-            "creationTimestamp": o.format_time(self._registry.settings.now()),
-        }
-        return {
-            "kind": "TokenRequest",
-            "apiVersion": "authentication.k8s.io/v1",
-            "metadata": fields,
-            "spec": spec,
-            "status": status,
-        }
+        return {**obj, "spec": {**spec, "expirationSeconds": seconds}, "status": status}
 
     async def _bound(self, namespace: str, account: str, ref: Object | None) -> dict[str, dict[str, str]]:
         """The claims that bind the token to an object. For a pod they also name its node."""
@@ -148,16 +135,6 @@ def _typed(ref: Object) -> str:
     """The group and version of a reference, in the format of Go."""
     group, _, version = str(ref.get("apiVersion", "")).rpartition("/")
     return f"{group}/{version}"
-
-
-def _completed(requested: Object, namespace: str) -> Object:
-    """The request with type and metadata filled in. Kubelets leave them out."""
-    if (requested.get("metadata") or {}).get("namespace", namespace) != namespace:
-        raise errors.bad_request(
-            "the namespace of the provided object does not match the namespace sent on the request"
-        )
-    fields = {**(requested.get("metadata") or {}), "namespace": namespace}
-    return {**requested, "kind": "TokenRequest", "apiVersion": "authentication.k8s.io/v1", "metadata": fields}
 
 
 def _check_uid(uid: str | None, account: Object) -> None:

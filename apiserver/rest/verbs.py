@@ -22,25 +22,27 @@ Upstream: `endpoints/handlers`, with one file for each verb.
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
 from apimachinery import errors, table
 from apimachinery.api import ObjectMeta
 from apimachinery.errors import StatusError
-from apimachinery.managedfields.manager import metadata_of
 from apimachinery.managedfields.owners import name_from_agent
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind
 from apiserver.extensions.serving import CustomKind
-from apiserver.registry import metadata, patching
-from apiserver.registry.call import Call, ObjectType, Writer
+from apiserver.registry import patching, views
+from apiserver.registry.call import Call, Writer
 from apiserver.registry.registry import Registry, Replacement
+from apiserver.registry.virtual import VirtualResource
 from apiserver.request import negotiate, options, protobuf
 from apiserver.request.message import JSON, AnyResponse, Request, Stream
 from apiserver.rest import bodies, render, websockets
 from apiserver.rest.dispatch import Watches
 from apiserver.rest.frames import Framer
 from apiserver.rest.watch import Watcher
+from componentbase.tracing.spans import current_span
 
 OK = 200
 CREATED = 201
@@ -72,14 +74,18 @@ class Verbs:
         self.watches = watches
 
     async def get(self, request: Request, kind: Kind) -> AnyResponse:
-        media_type, include = _negotiate_response(request, kind)
         info = request.info
+        view = views.of(info.subresource)
+        media_type, include = _negotiate_response(request, view.kind or kind)
         if info.flag("export"):  # an old client would take the whole object for one that it can create again
             raise errors.bad_request("the export parameter, deprecated since v1.14, is no longer supported")
         entry = await self.registry.reader.get(kind, info.namespace, info.name, info.first("resourceVersion"))
         if media_type.shape == negotiate.PARTIAL_LIST:
             why = f"you requested {media_type.shape}, but the requested object is not a list"
             raise errors.not_acceptable(why)
+        if view.kind is not None:
+            shown = view.show(kind, entry.decoded())
+            return await render.object_response(view.kind, shown, media_type, include)
         return await render.entry_response(kind, entry, media_type, include)
 
     async def list(self, request: Request, kind: Kind) -> AnyResponse:
@@ -115,62 +121,71 @@ class Verbs:
 
     async def create(self, request: Request, kind: Kind) -> AnyResponse:
         media_type, include = _negotiate_response(request, kind)
-        call = self.make_call(request, kind, "create")
+        call = _make_call(request, kind, "create")
         obj = await bodies.read_object(request, kind, call)
         created = await self.registry.create(call, obj)
         return await render.object_response(kind, created, media_type, include, CREATED)
 
+    def create_virtual(self, resource: VirtualResource) -> Callable[..., Awaitable[AnyResponse]]:
+        """The POST of a resource that is not stored. A subresource also gets its parent's kind."""
+
+        async def create(request: Request, kind: Kind = resource.kind) -> AnyResponse:
+            accepted = request.headers.get("accept", "")
+            media_type = negotiate.choose_media_type(accepted, shapes=(negotiate.PARTIAL,))
+            current_span().runs(resource.create)
+            call = _make_call(request, kind, "create")
+            call.body = resource.kind
+            call.writer = None  # what is not stored needs no owners
+            obj = await bodies.read_object(request, resource.kind, call, resource.older_versions)
+            result = await self.registry.create_virtual(call, obj, resource)
+            return await render.object_response(resource.kind, result, media_type, "None", CREATED)
+
+        return create
+
     async def update(self, request: Request, kind: Kind) -> AnyResponse:
         """Replace the whole object. If the body has an outdated resourceVersion, the client gets a 409."""
-        media_type, include = _negotiate_response(request, kind)
-        call = self.make_call(request, kind, "update")
-        sent = await bodies.read_object(request, kind, call)
+        shown = _kind_of_body(request, kind)
+        media_type, include = _negotiate_response(request, shown)
+        call = _make_call(request, kind, "update")
+        sent = await bodies.read_object(request, shown, call)
         replacement = Replacement(sent, lambda: _authorize_creation(request))
         obj, was_created = await self.registry.update(call, replacement)
-        return await render.object_response(kind, obj, media_type, include, CREATED if was_created else OK)
+        return await render.object_response(shown, obj, media_type, include, CREATED if was_created else OK)
 
     async def patch(self, request: Request, kind: Kind) -> AnyResponse:
         """Change a part of the object. If another writer is faster, the patch is applied to its result."""
         content_type = request.headers.get("content-type", "")
         if patching.is_apply(content_type):
             return await self.apply(request, kind)
-        media_type, include = _negotiate_response(request, kind)
-        call = self.make_call(request, kind, "patch")
-        patch = patching.parse(await request.body(), content_type, kind, call.options.field_validation)
+        shown = _kind_of_body(request, kind)
+        media_type, include = _negotiate_response(request, shown)
+        call = _make_call(request, kind, "patch")
+        patch = patching.parse(await request.body(), content_type, shown, call.options.field_validation)
 
         async def patch_stored(stored: Object) -> Object:
-            if not stored:  # this kind lets a PUT create the object, but a patch needs one to start from
-                raise errors.not_found(kind.group, kind.resource, call.name)
-            return bodies.patch_object(patch, stored, kind, call)
+            return bodies.patch_object(patch, stored, shown, call)
 
         obj, _ = await self.registry.update(call, patch_stored)
-        return await render.object_response(kind, obj, media_type, include)
+        return await render.object_response(shown, obj, media_type, include)
 
     async def apply(self, request: Request, kind: Kind) -> AnyResponse:
         """Server-side apply (KEP-555): the client states its fields, whether or not the object exists.
 
         It becomes their owner. To change a field of another owner is a conflict, unless it uses `force`.
         """
-        media_type, include = _negotiate_response(request, kind)
-        call = self.make_call(request, kind, "patch", applies=True)
-        writer = call.writer
-        assert writer is not None
-        call.writer = None  # the merge sets the owners, so the registry must not do it again
-        configuration = await bodies.read_applied_configuration(request, kind, call)
-        ownership = self.registry.ownership
+        shown = _kind_of_body(request, kind)
+        media_type, include = _negotiate_response(request, shown)
+        call = _make_call(request, kind, "apply")
+        configuration = await bodies.read_applied_configuration(request, shown, call)
 
         async def merge_into_stored(stored: Object) -> Object:
             if not stored:
                 _authorize_creation(request)
-                _refuse_creation_with_uid(kind, configuration, call.name)
-            now = self.registry.settings.now()
-            merged = ownership.apply(kind, writer, stored, configuration, now, force=call.options.force)
-            checked = bodies.fit_to_schema(merged, kind, call, is_applied=True)
-            metadata.check_name(checked, call.name)
-            return checked
+            merged = self.registry.ownership.apply(call, stored, configuration, self.registry.settings.now())
+            return bodies.fit_to_schema(merged, shown, call)
 
-        obj, was_created = await self.registry.update(call, merge_into_stored, create_missing=True)
-        return await render.object_response(kind, obj, media_type, include, CREATED if was_created else OK)
+        obj, was_created = await self.registry.update(call, merge_into_stored)
+        return await render.object_response(shown, obj, media_type, include, CREATED if was_created else OK)
 
     async def delete(self, request: Request, kind: Kind) -> AnyResponse:
         """Remove the object, or begin its deletion. One that still exists is returned, with its mark."""
@@ -191,7 +206,7 @@ class Verbs:
         return await render.listing_response(kind, listing, media_type, include, pretty=request.wants_pretty)
 
     async def _make_deletion_call(self, request: Request, kind: Kind, verb: str) -> Call:
-        """Like `make_call`, with DeleteOptions."""
+        """Like `_make_call`, with DeleteOptions."""
         delete_options = await bodies.read_delete_options(request)
         call = _describe_call(request, kind, verb, delete_options)
         # Some kinds leave their pods behind by default, which surprises those who did not choose it.
@@ -199,24 +214,16 @@ class Verbs:
             call.warnings.append(kind.strategy.delete_warning)
         return call
 
-    # The handlers of subresources use these too.
 
-    def make_call(self, request: Request, kind: Kind, verb: str, *, applies: bool = False) -> Call:
-        """Describe a write for the registry and for admission. Raises 400 or 422 for invalid options."""
-        write_options = options.write_options(request.info, applies=applies)
-        return _describe_call(request, kind, verb, write_options, write_options.field_manager)
+def _kind_of_body(request: Request, kind: Kind) -> Kind:
+    """The kind that the client sends and gets: the resource's own, or Scale."""
+    return views.of(request.info.subresource).kind or kind
 
-    async def admit(self, call: Call, body: ObjectType, obj: Object, old: Object | None = None) -> Object:
-        """Pass the body of a subresource through admission, and return it as the plugins have changed it.
 
-        A webhook for `deployments/scale` expects a Scale, and the registry knows only the Deployment. So
-        the handler calls this, and marks the write that follows as `Call.admitted`.
-        """
-        call_with_body = replace(call, body=body, obj=obj, old=old)
-        await self.registry.admission.mutate(call_with_body)
-        await self.registry.admission.validate(call_with_body)
-        assert call_with_body.obj is not None
-        return call_with_body.obj
+def _make_call(request: Request, kind: Kind, verb: str) -> Call:
+    """Describe a write for the registry and for admission. Raises 400 or 422 for invalid options."""
+    write_options = options.write_options(request.info, applies=verb == "apply")
+    return _describe_call(request, kind, verb, write_options, write_options.field_manager)
 
 
 def _describe_call(
@@ -241,6 +248,7 @@ def _describe_call(
         warnings=request.warnings,
         annotations=request.annotations,
         writer=Writer(owner, info.subresource),
+        body=views.of(info.subresource).kind,
     )
 
 
@@ -257,14 +265,6 @@ def _negotiate_response(request: Request, kind: Kind) -> tuple[negotiate.MediaTy
 def _authorize_creation(request: Request) -> None:
     """Raises 403 unless the user may also create the object that the request was allowed to change."""
     request.authorize(replace(request.info, verb="create"))
-
-
-def _refuse_creation_with_uid(kind: Kind, configuration: Object, name: str) -> None:
-    """A controller names a uid so that its apply cannot bring a deleted object back. Raises 409."""
-    uid = metadata_of(configuration).get("uid")
-    if uid:
-        why = f"uid mismatch: the provided object specified uid {uid}, and no existing object was found"
-        raise errors.conflict(kind.group, kind.resource, name, why)
 
 
 def _make_success_status(kind: Kind, deleted: Object) -> Object:

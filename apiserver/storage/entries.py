@@ -14,6 +14,7 @@ import logging
 from functools import lru_cache
 
 from apimachinery.objects import Object
+from apimachinery.schema.decode import decode, definition_of
 from apimachinery.scheme import Kind
 from apiserver.storage import codec, repairs, upstream
 from apiserver.storage.interface import PREFIX
@@ -61,7 +62,17 @@ async def encode_converted(kind: Kind, obj: Object) -> bytes:
         (obj,) = await kind.converter.convert([codec.clone(obj)], kind.converter.storage_version)
     if kind.to_storage:
         obj = kind.to_storage(obj)
+        if not kind.is_custom:
+            _check_schema(kind, obj)
     return codec.to_storage(obj)
+
+
+def _check_schema(kind: Kind, converted: Object) -> None:
+    """Raises 400. A conversion can make fields from free text, and one of a wrong type would break lists."""
+    group, _, version = kind.stored_version.rpartition("/")
+    definition = definition_of(group, version, kind.kind)
+    assert definition is not None
+    decode(definition, {**converted, "metadata": {}}, strict="Ignore")
 
 
 def make_entry(kind: Kind, key: str, obj: Object, revision: int) -> Entry:

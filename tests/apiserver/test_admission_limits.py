@@ -251,9 +251,8 @@ def test_a_resize_must_be_possible_on_the_node() -> None:
         await api.ok("POST", PODS, {**bound, "spec": {**bound["spec"], "nodeName": "n"}})
         assert (await resize(api, "1"))["kind"] == "Pod", "nothing changes"
         assert (await resize(api, "2"))["message"] == 'pods "a" is forbidden: node "n" not found'
-        await api.ok(
-            "POST", "/api/v1/nodes", {"metadata": {"name": "n"}, "status": {"allocatable": {"cpu": "4"}}}
-        )
+        windows = {"name": "n", "labels": {"kubernetes.io/os": "windows"}}
+        await api.ok("POST", "/api/v1/nodes", {"metadata": windows, "status": {"allocatable": {"cpu": "4"}}})
         assert (await resize(api, "2"))["details"]["causes"] == [{"reason": "UnsupportedPlatform"}]
         await api.ok(
             "PATCH", "/api/v1/nodes/n", {"metadata": {"labels": {"kubernetes.io/os": "linux"}}}, headers=MERGE

@@ -11,7 +11,7 @@ from apimachinery.patch import merge
 from apimachinery.protobuf import MEDIA_TYPE
 from apiserver.storage import codec
 from apiserver.storage.interface import PREFIX
-from tests.apiserver.harness import CONFIG_MAPS, Harness, pod, run
+from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, Harness, pod, run
 
 MERGE = {"content-type": "application/merge-patch+json"}
 HELD = {"name": "x", "finalizers": ["example.com/hold"]}
@@ -91,5 +91,17 @@ def test_an_update_repeats_the_checks_of_a_creation() -> None:
         await api.ok("POST", NODES, {"metadata": {"name": "x"}})
         patch = {"spec": {"podCIDR": "10.200.1/24"}}
         await api.fails(422, "Invalid", "PATCH", f"{NODES}/x", patch, headers=MERGE)
+
+    run(test)
+
+
+def test_a_missing_default_is_no_change_of_an_immutable_field() -> None:
+    async def test(api: Harness) -> None:
+        await api.ok("POST", "/api/v1/namespaces/default/serviceaccounts", DEFAULT_ACCOUNT)
+        await store_with_fault(api, PODS, "pods/default/x", pod("x"), {"spec": {"dnsPolicy": None}})
+        await api.fails(
+            422, "Invalid", "PATCH", f"{PODS}/x", {"spec": {"dnsPolicy": "Default"}}, headers=MERGE
+        )
+        await api.ok("PATCH", f"{PODS}/x", {"metadata": {"labels": {"a": "b"}}}, headers=MERGE)
 
     run(test)

@@ -86,6 +86,6 @@ def test_a_request_names_the_code_that_serves_it() -> None:
     requests = [span.attributes for span in spans if "url.path" in span.attributes]
     functions = {request["code.function.name"] for request in requests}
     assert {"Verbs.create", "Verbs.list", "Verbs.get", "Verbs.delete"} <= functions
-    assert len(functions) == len(requests) == 7
+    assert (len(functions), len(requests)) == (6, 7)  # `Verbs.get` serves the Scale too
     files = {request["code.file.path"] for request in requests}
     assert all(file.startswith("apiserver/") and file != "apiserver/rest/traces.py" for file in files)

@@ -360,10 +360,10 @@ def test_a_deletion_spares_a_pod_that_is_created_after_the_mark(monkeypatch: pyt
             monkeypatch.undo()
             await api.ok("DELETE", f"{PODS}/a")
             await api.ok("POST", PODS, pod("a"))
-            await registry._remove_if_unchanged(*arguments)
+            await registry._remove(*arguments)
 
         first = await api.ok("POST", PODS, pod("a"))
-        monkeypatch.setattr(Registry, "_remove_if_unchanged", remove_late)
+        monkeypatch.setattr(Registry, "_remove", remove_late)
         await api.ok("DELETE", f"{PODS}/a")
         assert (await api.ok("GET", f"{PODS}/a"))["metadata"]["uid"] != first["metadata"]["uid"]
 

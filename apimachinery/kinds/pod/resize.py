@@ -1,6 +1,6 @@
 """The two subresources that change a part of a pod's spec: `resize` and `ephemeralcontainers`.
 
-The `take_*` functions copy that part from the sent pod into the stored one. Other changes are ignored.
+The `prepare_*` functions undo all other changes of the sent pod.
 """
 
 from __future__ import annotations
@@ -27,13 +27,19 @@ def _is_mirror(pod: Spec) -> bool:
     return MIRROR in (common.dig(pod, "metadata", "annotations") or {})
 
 
+def _undo_changes(new: Object, old: Object) -> None:
+    new["spec"] = copy.deepcopy(old["spec"])
+    for name in ("labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp"):
+        common.restore(new["metadata"], old["metadata"], name)
+
+
 # -- ephemeral containers -----------------------------------------------------------------------------------
 
 
-def take_ephemeral(sent: Object, stored: Object) -> Object:
-    new = copy.deepcopy(stored)
-    common.restore(new["spec"], sent.get("spec") or {}, "ephemeralContainers")
-    return new
+def prepare_ephemeral(new: Object, old: Object) -> None:
+    wanted = new.get("spec") or {}
+    _undo_changes(new, old)
+    common.restore(new["spec"], wanted, "ephemeralContainers")
 
 
 def validate_ephemeral(new: Spec, old: Spec) -> Iterator[Cause]:
@@ -55,13 +61,13 @@ def validate_ephemeral(new: Spec, old: Spec) -> Iterator[Cause]:
 # -- resize -------------------------------------------------------------------------------------------------
 
 
-def take_resources(sent: Object, stored: Object) -> Object:
+def prepare_resize(new: Object, old: Object) -> None:
     """Take the resources of the pod and its containers, and the resize policies.
 
     A list with other names is taken whole, so that validation refuses it.
     """
-    new = copy.deepcopy(stored)
-    wanted = sent.get("spec") or {}
+    wanted = new.get("spec") or {}
+    _undo_changes(new, old)
     common.restore(new["spec"], wanted, "resources")
     for kind in ("containers", "initContainers"):
         if _names(wanted, kind) != _names(new["spec"], kind):
@@ -70,7 +76,6 @@ def take_resources(sent: Object, stored: Object) -> Object:
         for container, source in zip(new["spec"].get(kind) or (), wanted.get(kind) or (), strict=True):
             for member in ("resources", "resizePolicy"):
                 common.restore(container, source, member)
-    return new
 
 
 def _names(spec: Spec, kind: str) -> list[str]:

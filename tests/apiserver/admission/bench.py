@@ -83,8 +83,7 @@ def admit(plugin: Plugin, made: Call, refusal: str = "") -> Any:
 
     async def both() -> None:
         chain = AdmissionChain([plugin])
-        if made.obj is not None:
-            await chain.mutate(made)
+        await chain.mutate(made)
         await chain.validate(made)
 
     with pytest.raises(errors.StatusError, match=re.escape(refusal)) if refusal else contextlib.nullcontext():

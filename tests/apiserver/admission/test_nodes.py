@@ -130,6 +130,6 @@ def test_a_feature_gate_lifts_a_restriction(gate: str, made: Any, refusal: str) 
 def test_what_a_node_may_change_in_a_claim(metadata: Object, status: Object, allowed: bool) -> None:
     old = named("ns/x", spec={"volumeMode": "Block"}, status={"phase": "Bound"})
     new = named("ns/x", metadata, spec=old["spec"], status=old["status"] | status)
-    made = call("persistentvolumeclaims/status", new, old, user=NODE, sent=new)
+    made = call("persistentvolumeclaims/status", new, old, user=NODE)
     made.kind.strategy.default(old)
     admit(NodeRestriction(context()), made, "" if allowed else "not allowed to update fields")

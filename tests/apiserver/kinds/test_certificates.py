@@ -74,13 +74,13 @@ def test_who_signs_cannot_approve(new: dict[str, Any], expected: list[str]) -> N
 
 
 def test_an_approval_changes_conditions_alone() -> None:
-    rules = KIND.strategy
+    rules = KIND.strategy.rules_for("approval")
     old, new = accepted(KIND, request()), with_status(APPROVED, certificate="eA==")
-    rules.approval_prepare_update(new, old)
-    assert new["status"] == {"conditions": [APPROVED]} and not [*rules.approval_validate_update(new, old)]
+    rules.prepare(new, old)
+    assert new["status"] == {"conditions": [APPROVED]} and not [*rules.validate(new, old)]
     both = with_status(APPROVED, DENIED)
-    assert [cause.field for cause in rules.approval_validate_update(both, old)] == ["status.conditions"]
-    [removed] = rules.approval_validate_update(old, new)
+    assert [cause.field for cause in rules.validate(both, old)] == ["status.conditions"]
+    [removed] = rules.validate(old, new)
     assert "may not remove" in removed.message
 
 

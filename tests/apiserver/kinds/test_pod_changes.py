@@ -143,13 +143,15 @@ def test_a_terminated_container_runs_again_only_if_it_restarts(
         assert list(validate_status(new, old)) == []
 
 
-Take = Callable[[Object, Object], Object]
+Prepare = Callable[[Object, Object], None]
 Check = Callable[[Object, Object], Iterable[Cause]]
 
 
-def by_subresource(take: Take, check: Check, new: Object, old: Object) -> list[str]:
+def by_subresource(prepare: Prepare, check: Check, new: Object, old: Object) -> list[str]:
     stored = accepted(POD, old)
-    found = check(take(accepted(POD, new), stored), stored)
+    sent = accepted(POD, new)
+    prepare(sent, stored)
+    found = check(sent, stored)
     return [f"{cause.field} {cause.reason.removeprefix('FieldValue')}" for cause in found]
 
 
@@ -164,7 +166,7 @@ SIZES = {
 
 @pytest.mark.parametrize(("new", "expected"), SIZES.values(), ids=SIZES)
 def test_resizes(new: Object, expected: list[str]) -> None:
-    assert by_subresource(resize.take_resources, resize.validate_resize, new, ONE) == expected
+    assert by_subresource(resize.prepare_resize, resize.validate_resize, new, ONE) == expected
 
 
 def sized(name: str, cpu: str = "1", **members: Any) -> Object:
@@ -190,7 +192,7 @@ LISTS = {
 @pytest.mark.parametrize(("kind", "new", "old", "expected"), LISTS.values(), ids=LISTS)
 def test_resizes_of_lists(kind: str, new: list[Object], old: list[Object], expected: list[str]) -> None:
     sent, stored = ({**ONE, "spec": {**ONE["spec"], kind: each}} for each in (new, old))
-    assert by_subresource(resize.take_resources, resize.validate_resize, sent, stored) == expected
+    assert by_subresource(resize.prepare_resize, resize.validate_resize, sent, stored) == expected
 
 
 EPHEMERAL = {
@@ -213,7 +215,7 @@ EPHEMERAL = {
 
 @pytest.mark.parametrize(("new", "old", "expected"), EPHEMERAL.values(), ids=EPHEMERAL)
 def test_ephemeral_containers(new: Object, old: Object, expected: list[str]) -> None:
-    assert by_subresource(resize.take_ephemeral, resize.validate_ephemeral, new, old) == expected
+    assert by_subresource(resize.prepare_ephemeral, resize.validate_ephemeral, new, old) == expected
 
 
 SPREAD = {"topologyKey": "a", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}
