@@ -59,7 +59,8 @@ def test_the_files_lie_on_the_base(tmp_path: Path) -> None:
     ]
     assert modes == [0o1777, 0o755, 0o644]
     assert load(*SITE, "--base", "busybox:1.28", "--to", "/tmp") == 0
-    assert len(list(Path("state/images").iterdir())) == 1, "the same files give the same image"
+    kept = {path.name for path in Path("state/images").iterdir()} - {"layers-v1"}
+    assert len(kept) == 1, "the same files give the same image"
 
 
 def test_a_loaded_base_and_a_command(tmp_path: Path) -> None:
