@@ -372,7 +372,8 @@ READER, GATHERS = named(rules=[{"verbs": ["get"], "nonResourceURLs": ["/"]}]), n
     ("made", "may", "refusal"),
     [
         (call("roles", READER), "", 'held:\n{NonResourceURLs:["/"], Verbs:["get"]}'),
-        (call("roles", READER), "escalate roles x", ""),
+        (call("roles", READER, verb="update"), "escalate roles x", ""),
+        (call("roles", READER), "escalate roles x", "not currently held"),
         (call("roles", named()), "", ""),
         (call("roles", READER | named("x", {"finalizers": ["a"]}), READER), "", ""),
         (call("roles", READER | named("x", {"labels": {"a": "b"}}), READER), "", "not currently held"),
