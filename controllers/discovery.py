@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
 from apimachinery import errors
+from apimachinery.schema.responses import META
+from kubeclient import decoding
 from kubeclient.resources import GVR
 from kubeclient.rest import RestClient
 
 PERIOD = 30.0  # seconds after which a controller that holds a result reads it again
+_RESOURCE_NAME = re.compile(r"\w[\w.-]*", re.ASCII)  # what can be a segment of a path
 _AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
 
 
@@ -84,6 +88,8 @@ def _add_group(surface: Surface, group: dict[str, Any]) -> None:
             surface.failed_groups.add(name)
             continue
         for entry in listed.get("resources") or ():
+            if not _RESOURCE_NAME.fullmatch(entry.get("resource", "")):
+                continue
             kind = (entry.get("responseKind") or {}).get("kind", "")
             gvr = GVR(name, version, entry["resource"], entry.get("scope") == "Namespaced", kind)
             found.setdefault(gvr.resource, Discovered(gvr, frozenset(entry.get("verbs") or ())))
@@ -92,16 +98,22 @@ def _add_group(surface: Surface, group: dict[str, Any]) -> None:
 
 async def _add(client: RestClient, surface: Surface, group: str, version: str, path: str) -> None:
     try:
-        found = await fetch(client, path)
+        listed = await fetch_resources(client, path)
     except errors.StatusError as error:
         surface.failures.append(f"{path}: {error}")
         surface.failed_groups.add(group)
         return
-    for entry in found.get("resources") or ():
-        if "/" in entry["name"]:
+    for entry in listed:
+        if not _RESOURCE_NAME.fullmatch(entry["name"]):  # such as a subresource
             continue
-        gvr = GVR(group, version, entry["name"], bool(entry["namespaced"]), entry["kind"])
+        gvr = GVR(group, version, entry["name"], entry.get("namespaced", False), entry.get("kind", ""))
         surface.resources.append(Discovered(gvr, frozenset(entry.get("verbs") or ())))
+
+
+async def fetch_resources(client: RestClient, path: str) -> list[dict[str, Any]]:
+    """The named resources of a group version, which an extension server may serve. Raises StatusError."""
+    found = decoding.decode(await fetch(client, path), META + "APIResourceList")
+    return [entry for entry in found.get("resources", ()) if entry.get("name")]
 
 
 async def fetch(
@@ -117,15 +129,9 @@ async def fetch(
     aggregated API server the response is plain text.
     """
     response = await client.raw("GET", path, params=params, headers={"Accept": accept})
-    try:
-        body = response.json() if response.content else {}
-    except ValueError:
-        body = None
-    if isinstance(body, dict) and response.status < 400:
-        return body
-    if isinstance(body, dict) and body.get("kind") == "Status":
-        raise errors.StatusError(body)
-    if response.status == 404:
-        text = "the server could not find the requested resource"
-        raise errors.StatusError({"kind": "Status", "code": 404, "reason": "NotFound", "message": text})
-    raise errors.internal_error(f"GET {path}: {response.status}")
+    if response.status < 400:
+        return decoding.parse(response.content or b"{}")
+    error = decoding.failure(response.status, response.headers, response.content)
+    if response.status == 404 and not response.content.lstrip().startswith(b"{"):
+        raise errors.status(404, "NotFound", "the server could not find the requested resource")
+    raise error

@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
+from apimachinery import errors, selectors
 from apimachinery import objects as o
-from apimachinery import selectors
 from apimachinery.api import (
     Condition,
     HasMetadata,
@@ -21,7 +21,7 @@ from apimachinery.api import (
 )
 from apimachinery.objects import AnyObject, Object
 from controllers import pods
-from controllers.discovery import fetch
+from controllers.discovery import fetch_resources
 from controllers.podgc import patch_status
 from controllers.runtime import SETTLE_RETRY, Context, Controller, ignore_not_found, in_namespace
 from controllers.scaletargets import NoScale, ScaleTargets
@@ -184,18 +184,26 @@ class DisruptionController(Controller):
             return SETTLE_RETRY
         try:
             return await self._sync_budget(pdb)
-        except (NoScale, ValueError) as error:
-            text = f"Failed to calculate the number of expected pods: {error}"
-            self.warn(pdb, PODDISRUPTIONBUDGETS, "CalculateExpectedPodCountFailed", text)
+        except Exception as error:
+            if isinstance(error, errors.StatusError) and errors.is_conflict(error):
+                raise
+            # The old allowance may be too high by now, so allow nothing (`failSafe`).
             await self._write(pdb, failed_status(pdb, str(error), self.clock.now()))
-            return None
+            if isinstance(error, NoScale | ValueError):
+                return None  # only a change of the budget or its pods can help
+            raise
 
     async def _sync_budget(self, pdb: PodDisruptionBudget) -> float | None:
         selected, now = self._selected(pdb), self.clock.now()
         if not selected:
             self.event(pdb, PODDISRUPTIONBUDGETS, "NoPods", "No matching pods found")
-        scale = await self._scale(pdb, selected) if needs_scale(o.spec(pdb)) else 0
-        need = compute_need(o.spec(pdb), len(selected), scale)
+        try:
+            scale = await self._scale(pdb, selected) if needs_scale(o.spec(pdb)) else 0
+            need = compute_need(o.spec(pdb), len(selected), scale)
+        except Exception as error:
+            text = f"Failed to calculate the number of expected pods: {error}"
+            self.warn(pdb, PODDISRUPTIONBUDGETS, "CalculateExpectedPodCountFailed", text)
+            raise
         disrupted = compute_disrupted(pdb, selected, now)
         for pod in disrupted.failed:
             text = f"Pod was expected by PDB {o.key(pdb)} to be deleted but it wasn't"
@@ -264,7 +272,7 @@ class DisruptionController(Controller):
             if o.uid(scale) == reference["uid"]:
                 return int(o.spec(scale).get("replicas") or 0)
         gvr = await self.scales.resource(api_version, kind)
-        served = (await fetch(self.client, gvr.path().rpartition("/")[0])).get("resources") or ()
+        served = await fetch_resources(self.client, gvr.path().rpartition("/")[0])
         if all(each["name"] != f"{gvr.resource}/scale" for each in served):
             raise NoScale(f"{gvr.qualified} does not implement the scale subresource")
         raise NoScale(f'found no controllers for pod "{o.name(pod)}"')

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
+
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from controllers.discovery import Surface, discover, is_not_served
+from kubeclient import decoding
 from kubeclient.resources import DEPLOYMENTS, GVR, REPLICASETS, REPLICATIONCONTROLLERS, STATEFULSETS
 from kubeclient.rest import RestClient, retry_on_conflict
 
+TIMEOUT = 10.0  # seconds: an extension server that hangs must not take the workers from other objects
 _KNOWN = {
     (gvr.group, gvr.kind): gvr for gvr in (DEPLOYMENTS, REPLICASETS, REPLICATIONCONTROLLERS, STATEFULSETS)
 }
@@ -54,17 +58,29 @@ class ScaleTargets:
     async def _get(self, api_version: str, kind: str, namespace: str, name: str) -> tuple[GVR, Object]:
         gvr = await self.resource(api_version, kind)
         try:
-            return gvr, await self._client.get(gvr, name, namespace, subresource="scale")
+            return gvr, await self._read(gvr, namespace, name)
         except errors.StatusError as error:
             if error.code == 405:
                 raise NoScale(f"{gvr.qualified} has no scale") from error
             raise
 
+    async def _read(self, gvr: GVR, namespace: str, name: str) -> Object:
+        try:
+            async with asyncio.timeout(TIMEOUT):
+                response = await self._client.get(gvr, name, namespace, subresource="scale")
+        except TimeoutError:
+            raise errors.timeout(f'the scale of {gvr.qualified} "{name}" did not arrive in time') from None
+        scale = decoding.decode(response, "io.k8s.api.autoscaling.v1.Scale")
+        if o.spec(scale).get("replicas", 0) < 0:
+            raise decoding.invalid_response("spec.replicas is negative")
+        # The update goes to the object that we asked for, whatever name the response has.
+        return {**scale, "metadata": {**scale.get("metadata", {}), "namespace": namespace, "name": name}}
+
     async def set(self, gvr: GVR, scale: Object, replicas: int) -> None:
         """Write the wanted number. A conflict is retried, since the target's status changes all the time."""
 
         async def attempt() -> None:
-            latest = await self._client.get(gvr, o.name(scale), o.namespace(scale), subresource="scale")
+            latest = await self._read(gvr, o.namespace(scale), o.name(scale))
             if o.uid(latest) != o.uid(scale):  # the number was computed for its predecessor
                 raise errors.not_found(gvr.group, gvr.resource, o.name(scale))
             wanted = {**latest, "spec": {**o.spec(latest), "replicas": replicas}}

@@ -15,10 +15,12 @@ from typing import Any
 from urllib.parse import unquote
 
 from apimachinery.errors import StatusError
+from apimachinery.objects import Object
 from componentbase import clientcerts, tlsutil
 from componentbase.health import Receive, Scope, Send, respond
 from componentbase.tlserrors import log_unverified
-from kubeclient.resources import SUBJECTACCESSREVIEWS, TOKENREVIEWS
+from kubeclient import decoding
+from kubeclient.resources import GVR, SUBJECTACCESSREVIEWS, TOKENREVIEWS
 from kubeclient.rest import ConnectionFailed, RestClient
 
 CACHE = 4096  # cached results of each kind
@@ -131,7 +133,7 @@ class Delegated:
         if known is not None:
             return known
         review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
-        status = (await self._client.create(TOKENREVIEWS, review)).get("status") or {}
+        status = await send_review(self._client, TOKENREVIEWS, review)
         if not status.get("authenticated"):
             return None
         held = status.get("user") or {}
@@ -160,11 +162,20 @@ class Delegated:
         spec["extra"] = {name: list(values) for name, values in user.extra}
         spec["resourceAttributes" if resource is not None else "nonResourceAttributes"] = dict(attributes)
         kind = {"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview"}
-        review = await self._authorizer.create(SUBJECTACCESSREVIEWS, {**kind, "spec": spec})
-        status = review.get("status") or {}
+        status = await send_review(self._authorizer, SUBJECTACCESSREVIEWS, {**kind, "spec": spec})
         decision = bool(status.get("allowed")), str(status.get("reason") or "")
         self._decisions.put(key, decision)
         return decision
+
+
+async def send_review(client: RestClient, gvr: GVR, review: Object) -> Object:
+    """The status of a TokenReview or SubjectAccessReview. Raises StatusError, ConnectionFailed."""
+    package = gvr.group.removesuffix(".k8s.io")
+    schema = {"status": f"io.k8s.api.{package}.{gvr.version}.{gvr.kind}Status"}
+    status: Object = decoding.decode(await client.create(gvr, review), schema).get("status", {})
+    if status.get("allowed") and status.get("denied"):
+        raise decoding.invalid_response("the review both allows and denies")
+    return status
 
 
 def header_lists(scope: Scope) -> dict[str, list[str]]:

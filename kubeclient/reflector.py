@@ -31,6 +31,7 @@ from apimachinery.errors import StatusError, is_gone, is_not_found
 from apimachinery.objects import Object, ObjectT
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock
+from kubeclient.decoding import invalid_response
 from kubeclient.resources import GVR
 from kubeclient.rest import ConnectionFailed, RestClient, WatchEvent
 from kubeclient.store import Change, Store
@@ -157,7 +158,11 @@ class Reflector(Generic[ObjectT]):
         """All objects and the version of their snapshot. Pages keep each response small for the server."""
         page = await self._list_page(limit=PAGE_SIZE)
         items: list[Object] = page.get("items") or []
+        used_tokens: set[str] = set()
         while token := page["metadata"].get("continue"):
+            if token in used_tokens:  # an extension server that ignores the token would fill our memory
+                raise invalid_response("the list repeats a page")
+            used_tokens.add(token)
             try:
                 page = await self._list_page(limit=PAGE_SIZE, token=token)
             except StatusError as error:
@@ -167,7 +172,7 @@ class Reflector(Generic[ObjectT]):
                 items = []
                 page = await self._list_page(limit=0)
             items += page.get("items") or []
-        return items, page["metadata"]["resourceVersion"]
+        return items, page["metadata"].get("resourceVersion", "")
 
     async def _list_page(self, *, limit: int, token: str | None = None) -> Object:
         return await self._client.list(
@@ -216,5 +221,5 @@ class Reflector(Generic[ObjectT]):
                 resource = self.selection.gvr.qualified
                 log.error("Unknown watch event", extra={"type": event.type, "resource": resource})
                 return
-        self.resource_version = obj["metadata"]["resourceVersion"]
+        self.resource_version = obj["metadata"].get("resourceVersion", "")
         self._backoff.reset()

@@ -189,3 +189,6 @@ CUSTOMRESOURCEDEFINITIONS: GVR[api.CustomResourceDefinition] = _of(
 APISERVICES: GVR[api.APIService] = _of(
     "apiregistration.k8s.io", "apiservices", "APIService", namespaced=False
 )
+
+BUILT_IN_GROUPS = frozenset(each.group for each in list(globals().values()) if isinstance(each, GVR))
+"""The groups of the resources above. The API server itself serves them, and no extension server."""

@@ -29,11 +29,12 @@ from apimachinery.objects import AnyObject, Decoded, ObjectT
 from componentbase import tracing, version
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock
+from kubeclient import decoding
 from kubeclient import transport as transports
 from kubeclient.http1.message import ConnectionFailed, NotSent, Request, Response, Stream, Transport
 from kubeclient.ratelimit import TokenBucket
 from kubeclient.requestmetrics import send_and_record
-from kubeclient.resources import GVR
+from kubeclient.resources import BUILT_IN_GROUPS, GVR
 from kubeclient.transport import NotInCluster, Target
 
 __all__ = [
@@ -72,6 +73,7 @@ _WATCH_MINIMUM = 300
 _LONG_BODY = 64 << 10  # bytes
 _ATTEMPTS = 4
 _THROTTLED_ATTEMPTS = 10
+_LONGEST_RETRY_AFTER = 60  # seconds; a longer wait is up to the caller's queue, and must not hold its worker
 
 
 class WatchEvent(NamedTuple):
@@ -172,7 +174,10 @@ class RestClient:
         subresource: str | None = None,
         params: Params | None = None,
     ) -> ObjectT:
-        return await self._call("GET", gvr.path(namespace, name, subresource), params)
+        obj = await self._call("GET", gvr.path(namespace, name, subresource), params)
+        if subresource or gvr.group in BUILT_IN_GROUPS:
+            return obj
+        return cast("Decoded", decoding.decode_object(obj))
 
     async def list(
         self,
@@ -188,7 +193,8 @@ class RestClient:
         """One page: the raw List object. `metadata.continue` is the token for the next page."""
         params = _selection(label_selector, field_selector)
         params |= {"resourceVersion": resource_version, "limit": limit or None, "continue": continue_}
-        return await self._call("GET", gvr.path(namespace), params)
+        page = await self._call("GET", gvr.path(namespace), params)
+        return page if gvr.group in BUILT_IN_GROUPS else cast("Decoded", decoding.decode_list(page))
 
     async def create(
         self,
@@ -283,10 +289,12 @@ class RestClient:
         request.stream = True
         response = await self._send(request)
         if response.status != 200 or response.stream is None:
-            raise _failure(response.status, response.headers, await response.read())
+            raise decoding.failure(response.status, response.headers, await response.read())
         try:
             async for line in _lines(response.stream):
                 event = orjson.loads(line)
+                if gvr.group not in BUILT_IN_GROUPS:
+                    event = decoding.decode_event(event)
                 if event["type"] == "ERROR":
                     raise StatusError(event["object"])
                 yield WatchEvent(event["type"], event["object"])
@@ -339,7 +347,7 @@ class RestClient:
                 return cast("Decoded", _decode(response.content))
             delay = _retry_delay(method, response.status, response.headers, attempt)
             if delay is None:
-                raise _failure(response.status, response.headers, response.content)
+                raise decoding.failure(response.status, response.headers, response.content)
             await self._clock.sleep(delay * (1 + 0.1 * self._rng()))
 
     def _request(
@@ -382,11 +390,10 @@ def _decode(response: bytes) -> dict[str, Any]:
     if large:
         gc.disable()
     try:
-        decoded: dict[str, Any] = orjson.loads(response)
+        return decoding.parse(response)
     finally:
         if large:
             gc.enable()
-    return decoded
 
 
 async def _lines(stream: Stream) -> AsyncIterator[bytes]:
@@ -423,44 +430,13 @@ def _encode(params: Params | None) -> bytes:
 def _retry_delay(method: str, status: int, headers: Mapping[str, str], attempt: int) -> float | None:
     """Seconds until the request may be sent again; None when it may not."""
     wait = headers.get("retry-after", "")
-    if not wait.isdigit():
+    if not wait.isdecimal() or float(wait) > _LONGEST_RETRY_AFTER:
         return None
     if status == 429 and attempt < _THROTTLED_ATTEMPTS:
         return max(float(wait), 0.1)
     if method == "GET" and status >= 500 and attempt < _ATTEMPTS:
         return max(float(wait), 0.1)
     return None
-
-
-_REASONS: dict[int, Callable[[str], StatusError]] = {
-    400: errors.bad_request,
-    401: errors.unauthorized,
-    406: errors.not_acceptable,
-    410: errors.gone,
-    413: errors.too_large,
-    415: errors.unsupported_media_type,
-    429: errors.too_many_requests,
-    503: errors.service_unavailable,
-    504: errors.timeout,
-}
-_PLAIN_REASONS = {403: "Forbidden", 404: "NotFound", 405: "MethodNotAllowed", 409: "Conflict", 422: "Invalid"}
-
-
-def _failure(status: int, headers: Mapping[str, str], response: bytes) -> StatusError:
-    """The server's Status, or a constructed one if the response has none (from a proxy, for example)."""
-    try:
-        body = orjson.loads(response)
-    except orjson.JSONDecodeError:
-        body = None
-    if isinstance(body, dict) and body.get("kind") == "Status":
-        body.setdefault("code", status)
-        return StatusError(body, dict(headers))
-    text = response[:2048].decode("utf-8", "replace").strip() or f"the server returned {status}"
-    made = _REASONS.get(status, errors.internal_error)(text)
-    if reason := _PLAIN_REASONS.get(status):
-        made.status.update(reason=reason, message=text)
-    made.status["code"] = status
-    return StatusError(made.status, {**made.headers, **headers})
 
 
 async def retry_on_conflict(attempt: Callable[[], Any], *, attempts: int = 5) -> Any:

@@ -10,6 +10,7 @@ from typing import NamedTuple
 # name{labels} value [milliseconds]; labels have no escaped quotes, because names are DNS labels.
 _LINE = re.compile(r"^(\w+)(?:\{([^}]*)\})? (\S+)(?: (\d+))?$", re.MULTILINE)
 _LABEL = re.compile(r'(\w+)="([^"]*)"')
+_LAST_TIME = 2**63 / 1e9  # the most that Go's nanoseconds can hold
 
 PodKey = tuple[str, str]  # namespace, name
 
@@ -50,9 +51,12 @@ def parse(text: str) -> Scrape:
         for name, labels, value, millis in _LINE.findall(text):
             given = dict(_LABEL.findall(labels))
             where = (given.get("namespace", ""), given.get("pod", "")), given.get("container", "")
-            found[(name, *where)] = _Raw(float(value), int(millis or 0) / 1000)
+            sample = _Raw(float(value), float(millis or 0) / 1000)
+            # The format also allows NaN, infinity and negative numbers, of which no usage can be made.
+            if 0 <= sample.value < 2**63 and sample.at < _LAST_TIME:
+                found[(name, *where)] = sample
     except ValueError as error:
-        raise BadExposition(str(error)) from error
+        raise BadExposition(str(error)[:200]) from error
     if not found:
         raise BadExposition("no sample in it")
     out = Scrape(node=_point(found, "node", ("", ""), ""))

@@ -14,13 +14,16 @@ import httpx
 from apimachinery import objects as o
 from componentbase import metrics, wellknown
 from componentbase.clock import Clock
-from metricsserver.decode import BadExposition, Scrape, parse
+from componentbase.failures import Contained
+from componentbase.tasks import deadline
+from metricsserver.decode import Scrape, parse
 from metricsserver.storage import Storage
 
 log = logging.getLogger(__name__)
 
 # Usage needs two rounds, so the second one does not wait for the full resolution.
 FIRST_BACKOFF = 5.0
+MAX_BYTES = 16 << 20  # of one response; a container takes about 500
 
 Fetch = Callable[[str, str], Awaitable[str]]  # address, path -> body; raises ScrapeFailed
 
@@ -38,6 +41,7 @@ class Kubelets:
         self, context: ssl.SSLContext, timeout: float, token: Callable[[], str] | None = None
     ) -> None:
         self._token = token
+        self._timeout = timeout
         limits = httpx.Limits(max_keepalive_connections=64, keepalive_expiry=120.0)
         self._client = httpx.AsyncClient(verify=context, timeout=timeout, limits=limits, trust_env=False)
 
@@ -45,14 +49,21 @@ class Kubelets:
         """A page of the kubelet at `host:port`. Raises ScrapeFailed."""
         try:
             headers = {"Authorization": f"Bearer {self._token()}"} if self._token else {}
-            response = await self._client.get(f"https://{address}{path}", headers=headers)
-        except (httpx.HTTPError, OSError) as error:
+            async with (
+                deadline(self._timeout, address),  # that of httpx starts again with every byte
+                self._client.stream("GET", f"https://{address}{path}", headers=headers) as response,
+            ):
+                body = bytearray()
+                async for chunk in response.aiter_bytes():
+                    body += chunk
+                    if len(body) > MAX_BYTES:
+                        raise ScrapeFailed(f"{address}{path} has more than {MAX_BYTES} bytes")
+        except (httpx.HTTPError, httpx.InvalidURL, UnicodeError, OSError) as error:
             raise ScrapeFailed(str(error) or type(error).__name__) from error
+        text = body.decode(errors="replace")
         if response.status_code != 200:
-            raise ScrapeFailed(
-                f"{address}{path} returned {response.status_code}: {response.text[:200].strip()}"
-            )
-        return response.text
+            raise ScrapeFailed(f"{address}{path} returned {response.status_code}: {text[:200].strip()}")
+        return text
 
     async def close(self) -> None:
         await self._client.aclose()
@@ -113,16 +124,13 @@ class Scraper:
         log.debug("scraped", extra={"nodes": len(found), "of": len(nodes)})
 
     async def _scrape_node(self, node: Mapping[str, Any]) -> Scrape | None:
-        address = self._locate(node)
-        if address is None:
-            log.warning("node has no usable address", extra={"node": o.name(node)})
-            return None
-        await self._clock.sleep(self._jitter() * min(4.0, len(self._nodes()) / 50))
-        try:
+        with Contained(log, "failed to scrape node", node=o.name(node)):
+            address = self._locate(node)
+            if address is None:
+                raise ScrapeFailed("the node has no usable address")
+            await self._clock.sleep(self._jitter() * min(4.0, len(self._nodes()) / 50))
             scrape = parse(await self._fetch(address, "/metrics/resource"))
-        except (ScrapeFailed, BadExposition) as error:
-            _scraped.labels("false").inc()
-            log.warning("failed to scrape node: %s", error, extra={"node": o.name(node)})
-            return None
-        _scraped.labels("true").inc()
-        return scrape
+            _scraped.labels("true").inc()
+            return scrape
+        _scraped.labels("false").inc()
+        return None

@@ -18,6 +18,7 @@ from controllers.autoscaling.proposals import Target, propose, title
 from controllers.runtime import Context, Controller, ignore_not_found, in_namespace
 from controllers.scaletargets import NoScale, ScaleTargets
 from kubeclient.resources import GVR, HORIZONTALPODAUTOSCALERS, PODS
+from kubeclient.rest import ConnectionFailed
 
 ZERO = "scaling is disabled since the replica count of the target is zero"
 
@@ -93,7 +94,7 @@ class HorizontalPodAutoscalerController(Controller):
             gvr, scale = await self.targets.get(
                 ref.get("apiVersion", ""), ref["kind"], o.namespace(hpa), ref["name"]
             )
-        except (NoScale, errors.StatusError) as error:
+        except (NoScale, errors.StatusError, ConnectionFailed) as error:
             self.warn(hpa, HORIZONTALPODAUTOSCALERS, "FailedGetScale", str(error))
             text = f"the HPA controller was unable to get the target's current scale: {error}"
             return self._with(status, "AbleToScale", "False", "FailedGetScale", text)

@@ -9,29 +9,42 @@ from urllib.parse import quote
 from apimachinery import errors, quantity, selectors
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from apimachinery.schema.responses import MapOf, Schema
 from componentbase.flags import parse_duration
 from controllers.autoscaling.calculator import NoMetric, Samples
 from controllers.discovery import fetch
 from controllers.scaletargets import NoScale, ScaleTargets
+from kubeclient import decoding
 from kubeclient.rest import ConnectionFailed, RestClient
 
 RESOURCE = "/apis/metrics.k8s.io/v1beta1"
 CUSTOM = "custom.metrics.k8s.io"
 EXTERNAL = "/apis/external.metrics.k8s.io/v1beta1"
 TIMEOUT = 10.0  # seconds: an adapter that hangs must not take the workers from the other autoscalers
+_NAMED: Schema = {"name": "string"}
+_ITEMS: Mapping[str, Schema] = {
+    "resource": {
+        "metadata": _NAMED,
+        "timestamp": "date-time",
+        "window": "string",
+        "containers": [{"name": "string", "usage": MapOf("quantity")}],
+    },
+    "custom": {"describedObject": _NAMED, "timestamp": "date-time", "value": "quantity"},
+    "external": {"timestamp": "date-time", "value": "quantity"},
+}
+"""The schema of one item, for each API."""
 
 
 def samples_of(metrics: Sequence[Object], resource: str, container: str = "") -> Samples:
-    """Each pod's usage from metrics.k8s.io, over all its containers or over one."""
+    """Each pod's usage from metrics.k8s.io, over all its containers or over one. Raises NoMetric."""
     values, since = {}, {}
     for entry in metrics:
         used = [c for c in entry.get("containers") or () if not container or c.get("name") == container]
         found = [c["usage"][resource] for c in used if resource in (c.get("usage") or {})]
         if found and len(found) == len(used):
-            values[o.name(entry)] = sum(quantity.parse(str(text)).milli() for text in found)
+            values[o.name(entry)] = sum(_milli(text) for text in found)
             if entry.get("timestamp"):
-                window = parse_duration(str(entry.get("window") or "0s"))
-                since[o.name(entry)] = o.parse_time(entry["timestamp"]) - window
+                since[o.name(entry)] = _start_of_window(entry)
     return Samples(values, since)
 
 
@@ -92,6 +105,7 @@ class MetricsClient:
         try:
             async with asyncio.timeout(TIMEOUT):
                 found = await fetch(self._client, path, params={k: v for k, v in params.items() if v})
+            found = decoding.decode(found, {"items": [_ITEMS[api]]})
         except (errors.StatusError, ConnectionFailed, TimeoutError) as error:
             cause = str(error) or "context deadline exceeded"
             if api == "resource":
@@ -111,8 +125,19 @@ def _segment(name: str) -> str:
     return quote(name, safe="")
 
 
-def _value(item: Object) -> int:
+def _start_of_window(entry: Object) -> float:
     try:
-        return quantity.parse(str(item.get("value"))).milli()
-    except ValueError as error:
-        raise NoMetric(f"the metrics API returned no quantity: {error}") from error
+        return o.parse_time(entry["timestamp"]) - parse_duration(entry.get("window") or "0s")
+    except ValueError:
+        raise NoMetric("the metrics API returned a window that is no duration") from None
+
+
+def _value(item: Object) -> int:
+    return _milli(item.get("value", "0"))
+
+
+def _milli(amount: str) -> int:
+    thousandths = quantity.parse(amount).milli()
+    if abs(thousandths) >= 2**63:
+        raise NoMetric("the metrics API returned a value that is too large")
+    return thousandths

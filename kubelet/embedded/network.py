@@ -18,7 +18,9 @@ from pathlib import Path
 from typing import Any
 
 from componentbase import installed
+from componentbase.tasks import deadline
 from kubelet.cri.interface import RuntimeFailure
+from kubelet.embedded import cni
 
 CONFIGURATIONS = Path("/etc/cni/net.d")
 ADDRESSES = Path("/run/cni/networks")
@@ -47,7 +49,7 @@ async def _run(argv: Sequence[str], data: str, environment: Mapping[str, str]) -
         *argv, stdin=pipe, stdout=pipe, stderr=pipe, env={**os.environ, **environment}
     )
     try:
-        async with asyncio.timeout(TIMEOUT):
+        async with deadline(TIMEOUT, argv[0]):
             out, err = await process.communicate(data.encode())
     except BaseException:
         if process.returncode is None:
@@ -70,10 +72,12 @@ class PodNetwork:
         self.plugins = plugins or installed.cni_folder()
 
     def configuration(self) -> Mapping[str, Any] | None:
-        """The first network configuration of the node; None if there is none."""
+        """The first network configuration of the node; None if there is none. Raises OSError, ValueError."""
         for path in sorted(self.configurations.glob("*.conflist")):
-            found: Mapping[str, Any] = json.loads(path.read_text())
-            return found
+            try:
+                return cni.decode_network(path.read_bytes())
+            except ValueError as error:
+                raise ValueError(f"{path}: {error}") from None
         return None
 
     @property
@@ -83,17 +87,17 @@ class PodNetwork:
 
     async def connect(self, link: PodLink) -> tuple[dict[str, Any], list[str]]:
         """Connect the pod. Returns the data for `disconnect`, and the addresses. Raises `RuntimeFailure`."""
-        network = self.configuration()
-        if network is None:
-            raise RuntimeFailure("cni plugin not initialized")
         try:
+            network = self.configuration()
+            if network is None:
+                raise RuntimeFailure("cni plugin not initialized")
             if self.real:
                 result = await self._add(network, link)
             else:
                 result = await Bridge(network, self.addresses).add(link)
         except (OSError, TimeoutError, ValueError) as error:
             raise RuntimeFailure(f"failed to setup network for sandbox {link.sandbox}: {error}") from error
-        return {"network": dict(network), "result": result}, addresses_of(result)
+        return {"network": dict(network), "result": result}, cni.addresses_of(result)
 
     async def disconnect(self, link: PodLink, held: Mapping[str, Any]) -> None:
         """Disconnect the pod. Idempotent. Raises `RuntimeFailure`."""
@@ -112,6 +116,8 @@ class PodNetwork:
         try:
             for plugin in network["plugins"]:
                 result = await self._call("ADD", network, plugin, link, result)
+            if not cni.addresses_of(result):
+                raise ValueError("the plugins gave the pod no address")
         except BaseException:
             await asyncio.shield(self._take_back(network, link))
             raise
@@ -148,16 +154,15 @@ class PodNetwork:
         }
         argv = [str(self.plugins / plugin["type"])]
         code, out, err = await _run(argv, json.dumps(document), environment)
+        failed = f'plugin type="{plugin["type"]}" failed ({verb.lower()})'
         if code != 0:
-            message = json.loads(out).get("msg", out) if out.startswith("{") else (err or out)
-            raise OSError(f'plugin type="{plugin["type"]}" failed ({verb.lower()}): {message.strip()}')
-        found: dict[str, Any] = json.loads(out) if out.strip() else dict(previous)
-        return found
-
-
-def addresses_of(result: Mapping[str, Any]) -> list[str]:
-    """The pod's addresses in a CNI result, without prefix lengths."""
-    return [str(each["address"]).partition("/")[0] for each in result.get("ips") or []]
+            raise OSError(f"{failed}: {cni.decode_error(out, err)}")
+        if verb == "DEL" or not out.strip():
+            return dict(previous)
+        try:
+            return cni.decode_result(out)
+        except ValueError as error:
+            raise ValueError(f"{failed}: {error}") from None
 
 
 def hardware_of(address: ipaddress.IPv4Address) -> str:

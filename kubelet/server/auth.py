@@ -11,21 +11,18 @@ from collections import OrderedDict
 from dataclasses import dataclass
 from typing import Any
 
-import orjson
-
 from apimachinery.errors import StatusError
 from componentbase import clientcerts, tlsutil
 from componentbase.clock import Clock
 from componentbase.tlserrors import log_unverified
+from kubeclient.delegated import send_review
+from kubeclient.resources import GVR, SUBJECTACCESSREVIEWS, TOKENREVIEWS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubelet.config.file import KubeletConfig
 
 log = logging.getLogger(__name__)
 
 CACHE = 4096
-JSON = {"Content-Type": "application/json"}
-IDENTITY_REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
-ACCESS_REVIEWS = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 SUBRESOURCES = {
     "stats": "stats",
     "metrics": "metrics",
@@ -110,7 +107,7 @@ class Guard:
         if known is not None:
             return User(known.name, known.uid, known.groups)
         review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
-        status = await self._review(IDENTITY_REVIEWS, review)
+        status = await self._review(TOKENREVIEWS, review)
         if not status.get("authenticated"):
             raise Denied(401, "Unauthorized")
         held = status.get("user") or {}
@@ -147,19 +144,15 @@ class Guard:
                 "resourceAttributes": {**attributes, "name": self._node},
             },
         }
-        allowed = bool((await self._review(ACCESS_REVIEWS, review)).get("allowed"))
+        allowed = bool((await self._review(SUBJECTACCESSREVIEWS, review)).get("allowed"))
         ttl = self._config.authorized_ttl if allowed else self._config.unauthorized_ttl
         self._decisions.put(key, allowed, ttl)
         return allowed
 
-    async def _review(self, path: str, review: dict[str, Any]) -> dict[str, Any]:
+    async def _review(self, gvr: GVR, review: dict[str, Any]) -> dict[str, Any]:
         """Create a review and return its status. Raises `Denied` if the apiserver does not respond."""
         try:
-            response = await self._client.raw("POST", path, body=orjson.dumps(review), headers=JSON)
+            return await send_review(self._client, gvr, review)
         except (StatusError, ConnectionFailed) as error:
             log.warning("review failed: %s", error)
             raise Denied(500, f"Internal Error: {error}") from error
-        if response.status not in (200, 201):
-            raise Denied(500, f"Internal Error: review returned {response.status}")
-        status = response.json().get("status") or {}
-        return dict(status)

@@ -4,10 +4,19 @@ from __future__ import annotations
 
 import asyncio
 from typing import Any
+from unittest.mock import AsyncMock
+
+import pytest
 
 from componentbase.health import Health
 from kubeclient.delegated import ANONYMOUS, Delegated, FrontProxy, Guarded, User
+from kubeclient.http1.message import Response
+from kubeclient.rest import RestClient
+from kubeclient.transport import Target
 from tests.kubeclient.reviews import Reviews, authority, certificate, client
+from tests.kubeclient.scripted import Scripted
+from tests.support.damage import damage
+from tests.support.seeds import seeds
 
 
 def scope(path: str = "/x", *, der: bytes | None = None, **headers: str) -> dict[str, Any]:
@@ -121,3 +130,18 @@ def test_only_an_administrator_needs_no_review() -> None:
         401,
         0,
     )
+
+
+@pytest.mark.parametrize("seed", seeds(30, quick=5))
+@pytest.mark.parametrize("field", ["authenticated", "allowed"])
+def test_a_damaged_refusal_lets_nobody_in(field: str, seed: int) -> None:
+    status = {"authenticated": True, "user": {"username": "a", "groups": ["b"], "extra": {"c": ["d"]}}}
+    review = {"status": {**status, "allowed": True, field: False}}
+    # A repeated field may well end with `true`.
+    damaged = damage(review, f"{field} {seed}", ("wrong type", "null", "absent", "huge", "cut off"))
+    api = RestClient(Target("http://api"), transport=Scripted(lambda _: Response(201, content=damaged.body)))
+    page, send = AsyncMock(), AsyncMock()
+    scope = {"path": "/metrics", "method": "GET", "headers": [(b"authorization", b"Bearer t")]}
+    asyncio.run(Guarded(page, Delegated(api, float))(scope, AsyncMock(), send))
+    assert not page.called, damaged.description
+    assert send.call_args_list[0].args[0]["status"] in (401, 403, 503)
