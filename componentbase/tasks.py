@@ -215,7 +215,8 @@ async def forever(
             delay = backoff.next()
             fields = {"retry": f"{delay:.1f}s"}
             bug = error if is_unforeseen(error) else None
-            log.warning("%s failed: %s: %s", name, type(error).__name__, error, extra=fields, exc_info=bug)
+            level = logging.ERROR if bug else logging.WARNING
+            log.log(level, "%s failed: %s: %s", name, type(error).__name__, error, extra=fields, exc_info=bug)
         else:
             backoff.reset()
             delay = waits.next() if interval > 0 else 0.0

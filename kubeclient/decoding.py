@@ -22,6 +22,7 @@ from apimachinery.schema.responses import META, MapOf, Schema
 
 MAX_MESSAGE = 16_384  # characters; controllers put errors into conditions, which have a limit
 _LIST: Schema = {**responses.TYPE_META, "metadata": META + "ListMeta", "items": ["raw"]}
+_OBJECT: Schema = {"metadata": META + "ObjectMeta"}
 _EVENT: Schema = {"type": "string", "object": MapOf("raw")}
 # Every daemon gets errors. With the built-in type, each would load the table of all schemas (4 MB).
 _STATUS: Schema = {
@@ -74,30 +75,33 @@ def parse(body: bytes) -> Object:
     return document
 
 
-def decode_object(obj: Any, *, needs_name: bool = True) -> Object:
+def decode_object(obj: Any, *, namespaced: bool) -> Object:
     """An object of an unknown kind, whose metadata a controller can rely on. Raises StatusError."""
-    metadata = decode(obj, {"metadata": META + "ObjectMeta"}).get("metadata", {})
-    if needs_name and not metadata.get("name"):
-        raise invalid_response("an object has no name")
+    metadata = decode(obj, _OBJECT).get("metadata", {})
+    if not metadata.get("name") or (namespaced and not metadata.get("namespace")):
+        raise invalid_response("an object lacks its name or namespace")
     for reference in metadata.get("ownerReferences", ()):
         if not all(reference.get(field) for field in _OWNER_FIELDS):
             raise invalid_response("an owner reference is incomplete")
     return {**obj, "metadata": metadata}
 
 
-def decode_list(document: Object) -> Object:
+def decode_list(document: Object, *, namespaced: bool) -> Object:
     """A page of such objects. It has `metadata` and `items`. Raises StatusError."""
     page = decode(document, _LIST)
-    return {"metadata": {}, **page, "items": [decode_object(item) for item in page.get("items", ())]}
+    items = [decode_object(item, namespaced=namespaced) for item in page.get("items", ())]
+    return {"metadata": {}, **page, "items": items}
 
 
-def decode_event(document: Any) -> Object:
+def decode_event(document: Any, *, namespaced: bool) -> Object:
     """An event of a watch of such objects. It has `type` and `object`. Raises StatusError."""
     event: Object = {"type": "", "object": {}, **decode(document, _EVENT)}
     if event["type"] == "ERROR":
         event["object"] = _decode_status(event["object"])
+    elif event["type"] == "BOOKMARK":
+        event["object"] |= {"metadata": {}, **decode(event["object"], _OBJECT)}
     else:
-        event["object"] = decode_object(event["object"], needs_name=event["type"] != "BOOKMARK")
+        event["object"] = decode_object(event["object"], namespaced=namespaced)
     return event
 
 

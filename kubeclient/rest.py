@@ -177,7 +177,7 @@ class RestClient:
         obj = await self._call("GET", gvr.path(namespace, name, subresource), params)
         if subresource or gvr.group in BUILT_IN_GROUPS:
             return obj
-        return cast("Decoded", decoding.decode_object(obj))
+        return cast("Decoded", decoding.decode_object(obj, namespaced=gvr.namespaced))
 
     async def list(
         self,
@@ -194,7 +194,9 @@ class RestClient:
         params = _selection(label_selector, field_selector)
         params |= {"resourceVersion": resource_version, "limit": limit or None, "continue": continue_}
         page = await self._call("GET", gvr.path(namespace), params)
-        return page if gvr.group in BUILT_IN_GROUPS else cast("Decoded", decoding.decode_list(page))
+        if gvr.group in BUILT_IN_GROUPS:
+            return page
+        return cast("Decoded", decoding.decode_list(page, namespaced=gvr.namespaced))
 
     async def create(
         self,
@@ -294,7 +296,7 @@ class RestClient:
             async for line in _lines(response.stream):
                 event = orjson.loads(line)
                 if gvr.group not in BUILT_IN_GROUPS:
-                    event = decoding.decode_event(event)
+                    event = decoding.decode_event(event, namespaced=gvr.namespaced)
                 if event["type"] == "ERROR":
                     raise StatusError(event["object"])
                 yield WatchEvent(event["type"], event["object"])

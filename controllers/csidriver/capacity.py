@@ -14,6 +14,7 @@ from apimachinery.api import Node
 from apimachinery.objects import Object
 from componentbase.csi.client import invoke
 from componentbase.csi.pb import csi_pb2 as pb
+from componentbase.failures import Contained
 from controllers.localpath.plan import Settings
 from controllers.runtime import Context, Periodic, ignore_not_found
 from kubeclient.resources import CSISTORAGECAPACITIES, NODES, STORAGECLASSES
@@ -71,10 +72,15 @@ class CapacityController(Periodic):
         found = await self.client.list(CSISTORAGECAPACITIES, self.settings.namespace, label_selector=selector)
         held = {o.name(each): each for each in found["items"]}
         for name, made in wanted.items():
-            if name not in held:
-                await self.client.create(CSISTORAGECAPACITIES, made, self.settings.namespace)
-            elif held[name].get("capacity") != made["capacity"]:
-                await self.client.update(CSISTORAGECAPACITIES, {**held[name], "capacity": made["capacity"]})
+            with Contained(self.log, "capacity not published", key=name):
+                if name not in held:
+                    await self.client.create(CSISTORAGECAPACITIES, made, self.settings.namespace)
+                elif held[name].get("capacity") != made["capacity"]:
+                    await self.client.update(
+                        CSISTORAGECAPACITIES, {**held[name], "capacity": made["capacity"]}
+                    )
         for name in held.keys() - wanted.keys():
-            call = self.client.delete(CSISTORAGECAPACITIES, name, self.settings.namespace)
-            await ignore_not_found(call)
+            with Contained(self.log, "capacity not withdrawn", key=name):
+                await ignore_not_found(
+                    self.client.delete(CSISTORAGECAPACITIES, name, self.settings.namespace)
+                )

@@ -137,3 +137,9 @@ def test_routes_outside_the_cluster_are_not_ours() -> None:
     made = compute_plan(nodes, have, "10.200.0.0/16")
     assert made.create == (Route("10.200.0.0/24", "10.240.0.21"),)
     assert made.delete == (Route("10.200.7.0/24", "x"),)
+
+
+def test_a_node_with_an_invalid_value_costs_no_other_its_route() -> None:
+    bad = [node("a", "a.example.com", podCIDR="10.200.1.0/24"), node("b", podCIDR="10.200.2/24")]
+    found = compute_plan([*bad, node("c", podCIDR="10.200.3.0/24")], [], "10.200.0.0/16")
+    assert [route.cidr for route in found.create] == ["10.200.3.0/24"]

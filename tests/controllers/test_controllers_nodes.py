@@ -19,8 +19,10 @@ from controllers import taints as tt
 from controllers.nodeipam import CidrSet, CidrSetFull, NodeIPAMController
 from controllers.nodelifecycle import NodeLifecycleController, eviction, health, nodetaints, tainting, zones
 from controllers.options import Options
+from kubeclient.resources import NODES
 from tests.controllers import make
 from tests.controllers.bench import BROKEN, CONFLICT, Bench
+from tests.controllers.world import World
 
 NOW = o.parse_time("2026-01-01T01:00:00Z")
 
@@ -367,3 +369,14 @@ def test_the_start_and_the_end_of_a_full_disruption_are_logged_once(caplog: pyte
         monitor.report("n0", ready)
         monitor.tainted_after()
     assert [caplog.text.count(f"{verb} master disruption") for verb in ("Entering", "Exiting")] == [1, 1]
+
+
+def test_a_node_with_an_invalid_range_stops_no_allocation() -> None:
+    async def scenario() -> None:
+        world = World()
+        world.api.put(NODES, make.node("n1", podCIDR="10.200.1/24"))
+        world.api.put(NODES, make.node("n2"))
+        async with world.running(NodeIPAMController, options=Options(cluster_cidr="10.200.0.0/16")):
+            await world.until(lambda: all("podCIDR" in node["spec"] for node in world.api.all(NODES)))
+
+    virtualtime.run(scenario())

@@ -345,3 +345,11 @@ def test_an_informer_stops_with_its_last_user() -> None:
             task.cancel()
 
     on_loop(test)
+
+
+def test_an_object_that_an_index_cannot_read_is_stored_all_the_same() -> None:
+    store = Store()
+    store.add_index("node", lambda pod: [pod["spec"]["nodeName"]])
+    store.replace([{"metadata": {"name": "bad"}}, {"metadata": {"name": "good"}, "spec": {"nodeName": "n"}}])
+    assert (len(store), store.count("node", "n")) == (2, 1)
+    assert store.remove("bad") is not None

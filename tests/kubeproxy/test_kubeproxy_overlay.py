@@ -183,3 +183,9 @@ def test_a_tunnel_ends_at_the_first_internal_address_of_ipv4() -> None:
         *({"type": "InternalIP", "address": address} for address in ("fd00::1", PEER, "10.240.0.9")),
     ]
     assert compute_tables([peer], OWN, Tables()).routes == {"10.200.1.0/24": PEER}
+
+
+def test_a_node_with_an_invalid_value_costs_no_other_its_tunnel() -> None:
+    bad = [node("a", "a.example.com", "10.200.1.0/24"), node("b", "10.240.0.32", "10.200.2/24")]
+    tables = compute_tables([*bad, node("c", "10.240.0.33", "10.200.3.1/24")], OWN, Tables())
+    assert tables.routes == {"10.200.3.0/24": "10.240.0.33"}

@@ -280,3 +280,14 @@ def test_level_3_logs_the_endpoints_of_a_changed_service(caplog: pytest.LogCaptu
     assert {record.portName for record in caplog.records if hasattr(record, "portName")} == {
         "default/web:http"
     }
+
+
+def test_a_service_that_cannot_be_read_costs_no_other_its_rules(caplog: pytest.LogCaptureFixture) -> None:
+    async def test() -> None:
+        async with proxying() as (api, nft, _):
+            api.put(SERVICES, service("bad", loadBalancerSourceRanges=["10.1/16"]))
+            await eventually(lambda: "Service has no rules" in caplog.messages)
+            api.put(SLICES, slice_of("web", endpoint("10.200.1.6")))
+            await eventually(lambda: "10.200.1.6 . 8080" in "".join(nft.transactions))
+
+    on_loop(test)
