@@ -12,10 +12,11 @@ import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Any
 
-import orjson
+from cryptography import x509
 
 from apimachinery import objects
 from apimachinery.errors import StatusError
+from apimachinery.schema import responses
 from componentbase import log as logs
 from componentbase import secureport, tasks, tlsutil
 from componentbase.backoff import Backoff
@@ -43,15 +44,25 @@ log = logging.getLogger(__name__)
 
 
 async def authentication(client: RestClient) -> Mapping[str, str]:
-    """The settings that the API server publishes for extension servers. Waits until they can be read."""
+    """The settings that the API server publishes for extension servers. Waits until they are usable."""
     backoff = Backoff(0.2, 2.0)
     while True:
         try:
             found = await client.get(CONFIGMAPS, AUTHENTICATION, "kube-system")
-            return dict(found.get("data") or {})
-        except (StatusError, ConnectionFailed) as error:
+            data = dict(found.get("data") or {})
+            _check_settings(data)
+            return data
+        except (StatusError, ConnectionFailed, ValueError) as error:
             log.warning("waiting for %s: %s", AUTHENTICATION, error)
             await asyncio.sleep(backoff.next())
+
+
+def _check_settings(data: Mapping[str, str]) -> None:
+    """Raises ValueError. People can edit the ConfigMap, and a typo must not end the server."""
+    front_proxy(data)
+    for key in ("client-ca-file", "requestheader-client-ca-file"):
+        if data.get(key):
+            x509.load_pem_x509_certificates(data[key].encode())
 
 
 async def follow_authentication(
@@ -77,7 +88,9 @@ def front_proxy(data: Mapping[str, str]) -> FrontProxy | None:
     """The identity of the aggregation layer, from the published settings. Pure."""
 
     def names(key: str) -> tuple[str, ...]:
-        listed: list[str] = orjson.loads(data.get(f"requestheader-{key}") or "[]")
+        listed: list[str] = responses.decode(
+            data.get(f"requestheader-{key}", "").encode() or b"[]", ["string"]
+        )
         return tuple(listed)
 
     bundle = data.get("requestheader-client-ca-file")

@@ -7,7 +7,7 @@ from itertools import groupby
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from controllers.ingress import conditions, grants
+from controllers.ingress import conditions, grants, loadbalancers
 from controllers.ingress.cache import Cache
 from controllers.ingress.listeners import Listener
 from controllers.ingress.model import CONTROLLER, Broken, Certificate, Frontend, Unsupported
@@ -85,9 +85,11 @@ class Gateway:
         if accepted["status"] == "False":
             waiting = Broken("Invalid", accepted["message"])
         elif not address:
-            waiting = Broken(
-                "AddressNotAssigned", "its Service in kube-system has no address or no ready pod"
+            message = (
+                f"the Service {loadbalancers.NAMESPACE}/{loadbalancers.service_name(self.obj)} has no "
+                "address or no ready pod. In a cluster without a load balancer, use its node ports"
             )
+            waiting = Broken("AddressNotAssigned", message)
         return {
             **({} if waiting else {"addresses": [{"type": "IPAddress", "value": address}]}),
             "conditions": [accepted, conditions.unless(self.obj, "Programmed", [waiting] if waiting else [])],

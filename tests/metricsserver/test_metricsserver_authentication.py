@@ -9,10 +9,17 @@ from unittest.mock import AsyncMock
 from componentbase import tasks, virtualtime
 from metricsserver.app import AUTHENTICATION_PERIOD, follow_authentication
 
+TYPOS = (
+    {"client-ca-file": "text"},
+    {"requestheader-client-ca-file": "x", "requestheader-allowed-names": "5"},
+)
 
-def test_the_port_opens_again_only_after_a_change() -> None:
+
+def test_the_port_opens_again_only_after_a_usable_change() -> None:
     client, steps = AsyncMock(), []
-    client.get.side_effect = [{"data": {"ca": ca}} for ca in ("old", "new", "new")]
+    client.get.side_effect = [
+        {"data": data} for data in ({"ca": "old"}, *TYPOS, {"ca": "new"}, {"ca": "new"})
+    ]
 
     async def serve(data: Mapping[str, str]) -> None:
         steps.append(f"open {data['ca']}")
