@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -129,9 +130,11 @@ async def fetch(
     aggregated API server the response is plain text.
     """
     response = await client.raw("GET", path, params=params, headers={"Accept": accept})
-    if response.status < 400:
-        return decoding.parse(response.content or b"{}")
-    error = decoding.failure(response.status, response.headers, response.content)
-    if response.status == 404 and not response.content.lstrip().startswith(b"{"):
+    with contextlib.suppress(errors.StatusError):
+        if response.status < 400:
+            return decoding.parse(response.content or b"{}")
+    if status := decoding.find_status(response.content):
+        raise errors.StatusError({"code": response.status, **status})
+    if response.status == 404:
         raise errors.status(404, "NotFound", "the server could not find the requested resource")
-    raise error
+    raise errors.internal_error(f"GET {path}: {response.status}")

@@ -16,7 +16,7 @@ import orjson
 
 from apimachinery import errors
 from apimachinery.errors import StatusError
-from apimachinery.objects import Object
+from apimachinery.objects import AnyObject, Object
 from apimachinery.schema import responses
 from apimachinery.schema.responses import META, MapOf, Schema
 
@@ -86,7 +86,7 @@ def decode_object(obj: Any, *, namespaced: bool) -> Object:
     return {**obj, "metadata": metadata}
 
 
-def decode_list(document: Object, *, namespaced: bool) -> Object:
+def decode_list(document: AnyObject, *, namespaced: bool) -> Object:
     """A page of such objects. It has `metadata` and `items`. Raises StatusError."""
     page = decode(document, _LIST)
     items = [decode_object(item, namespaced=namespaced) for item in page.get("items", ())]
@@ -110,13 +110,18 @@ def _decode_status(document: Object) -> Object:
     return {**status, "message": status.get("message", "")[:MAX_MESSAGE]}
 
 
-def failure(status: int, headers: Mapping[str, str], response: bytes) -> StatusError:
-    """The server's Status, or a constructed one if the response has none (from a proxy, for example)."""
+def find_status(response: bytes) -> Object | None:
+    """The body as a Status; None if it is none."""
     try:
         body = _decode_status(parse(response))
     except StatusError:
-        body = {}
-    if body.get("kind") == "Status":
+        return None
+    return body if body.get("kind") == "Status" else None
+
+
+def failure(status: int, headers: Mapping[str, str], response: bytes) -> StatusError:
+    """The server's Status, or a constructed one if the response has none (from a proxy, for example)."""
+    if body := find_status(response):
         body.setdefault("code", status)
         return StatusError(body, dict(headers))
     text = response[:2048].decode("utf-8", "replace").strip() or f"the server returned {status}"

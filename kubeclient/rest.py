@@ -174,10 +174,10 @@ class RestClient:
         subresource: str | None = None,
         params: Params | None = None,
     ) -> ObjectT:
-        obj = await self._call("GET", gvr.path(namespace, name, subresource), params)
+        obj: ObjectT = await self._call("GET", gvr.path(namespace, name, subresource), params)
         if subresource or gvr.group in BUILT_IN_GROUPS:
             return obj
-        return cast("Decoded", decoding.decode_object(obj, namespaced=gvr.namespaced))
+        return cast("ObjectT", decoding.decode_object(obj, namespaced=gvr.namespaced))
 
     async def list(
         self,
@@ -193,7 +193,7 @@ class RestClient:
         """One page: the raw List object. `metadata.continue` is the token for the next page."""
         params = _selection(label_selector, field_selector)
         params |= {"resourceVersion": resource_version, "limit": limit or None, "continue": continue_}
-        page = await self._call("GET", gvr.path(namespace), params)
+        page: Decoded = await self._call("GET", gvr.path(namespace), params)
         if gvr.group in BUILT_IN_GROUPS:
             return page
         return cast("Decoded", decoding.decode_list(page, namespaced=gvr.namespaced))

@@ -28,7 +28,9 @@ def test_a_target_that_has_changed_since_it_was_read_is_scaled() -> None:
 
 
 def test_a_conflict_is_retried_with_the_latest_version() -> None:
-    scales = [{"metadata": {"name": "web", "resourceVersion": version}} for version in ("1", "2")]
+    scales = [
+        {"metadata": {"namespace": "a", "name": "web", "resourceVersion": version}} for version in ("1", "2")
+    ]
     client = AsyncMock(RestClient)
     client.get.side_effect = scales
     client.update.side_effect = [errors.conflict("apps", "deployments", "web", "modified"), {}]

@@ -105,7 +105,7 @@ def test_an_owner_that_is_not_cached(
     scale: Any, served: list[str], message: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(
-        "controllers.disruption.fetch",
+        "controllers.discovery.fetch",
         AsyncMock(return_value={"resources": [{"name": each} for each in served]}),
     )
     pods = [MEMBER] if message else [MEMBER, make.pod("q", owner=SET)]

@@ -19,6 +19,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from componentbase import tlsutil
 from componentbase.virtualtime import VirtualClock
 from kubeclient import transport
+from kubeclient.resources import GVR
 from kubeclient.rest import ConnectionFailed
 from kubelet.config.file import KubeletConfig
 from kubelet.server import app
@@ -35,17 +36,6 @@ from tests.support.ports import free_port
 
 
 @dataclass
-class ApiResponse:
-    """The result of `RestClient.raw`."""
-
-    status: int
-    body: dict[str, Any]
-
-    def json(self) -> dict[str, Any]:
-        return self.body
-
-
-@dataclass
 class Reviewer:
     """An apiserver that serves only reviews."""
 
@@ -54,17 +44,16 @@ class Reviewer:
     down: bool = False
     asked: list[dict[str, Any]] = field(default_factory=list)
 
-    async def raw(self, method: str, path: str, *, body: bytes, headers: dict[str, str]) -> ApiResponse:
+    async def create(self, gvr: GVR, review: dict[str, Any]) -> dict[str, Any]:
         if self.down:
             raise ConnectionFailed("refused")
-        review = orjson.loads(body)
         self.asked.append(review)
-        if path.endswith("tokenreviews"):
+        if gvr.resource == "tokenreviews":
             user = self.users.get(review["spec"]["token"])
-            return ApiResponse(201, {"status": {"authenticated": user is not None, "user": user}})
+            return {"status": {"authenticated": user is not None, "user": user}}
         spec = review["spec"]
         key = (spec["user"], spec["resourceAttributes"]["subresource"])
-        return ApiResponse(201, {"status": {"allowed": key in self.allowed}})
+        return {"status": {"allowed": key in self.allowed}}
 
 
 def guard(reviewer: Reviewer, clock: VirtualClock | None = None, **config: Any) -> Guard:
