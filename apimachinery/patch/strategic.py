@@ -77,7 +77,8 @@ class _Merger:
                 # The values in a map of structs have the map's element type, so
                 # `_field` finds nothing for them.
                 out[key] = self.merge(present, value, _struct_of(field))
-        elif isinstance(value, list) and "merge" in _strategies(field):
+        elif isinstance(value, list) and "merge" in _strategies(field) and (present or order is not None):
+            # A list that the object lacks is taken as it is, below. So its items need no merge key.
             out[key] = self._merge_list(present if isinstance(present, list) else [], value, field, order)
         elif isinstance(value, dict) and DIRECTIVE in value:
             out.pop(key, None)  # there is nothing to merge with

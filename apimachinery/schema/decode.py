@@ -169,7 +169,11 @@ def _go_type(kind: Type) -> str:
     if kind[0] == "array":
         return "[]" + _go_type(kind[1])
     if kind[0] == "map":
-        return "v1.ResourceList" if kind[1] == "quantity" else "map[string]" + _go_type(kind[1])
+        return (
+            "v1.ResourceList"
+            if kind[1] in ("quantity", "resource-amount")
+            else "map[string]" + _go_type(kind[1])
+        )
     *_, version, name = str(kind[1]).split(".")
     return f"{version}.{name}"
 
@@ -182,18 +186,27 @@ def _decoder(name: str) -> Decoder:
     """Builds the function for one definition."""
     definition = load()[name]
     fields: dict[str, tuple[type, bool, Decoder]] = {
-        field.name: (_plain(field.type), _keeps_empty(field), _of(UNIONS.get((name, field.name), field.type)))
+        field.name: (_plain(field.type), _keeps_empty(field), _of(_decoded_as(name, field)))
         for field in definition.fields.values()
     }
     return _struct(definition, fields)
 
 
+def _decoded_as(owner: str, field: Field) -> Type:
+    """The type of a field, with what the published schema does not say about it."""
+    if field.type == ["map", "quantity"] and owner.startswith("io.k8s.api.core."):
+        return ["map", "resource-amount"]
+    if field.name == "status" and owner.endswith(".CustomResourceSubresources"):
+        return "empty-struct"
+    return UNIONS.get((owner, field.name), field.type)
+
+
 def _keeps_empty(field: Field) -> bool:
-    """True if a given empty value is kept: a value behind a pointer, or a struct that is always written.
+    """True if a given empty value is kept: one behind a pointer, a struct that is always written, raw JSON.
     Other zeros that are always written are dropped, so that defaults can replace them; `encode.complete`
     adds them again. Empty lists are dropped too.
     """
-    return field.keeps_zero or (field.written and field.type[0] == "ref")
+    return field.keeps_zero or (field.written and (field.type[0] == "ref" or field.type == "raw"))
 
 
 def _struct(definition: Definition, fields: dict[str, tuple[type, bool, Decoder]]) -> Decoder:
@@ -248,11 +261,13 @@ def _lazy(name: str) -> Decoder:
     return decode_ref
 
 
+_ZEROS = {"int32": 0, "int64": 0, "boolean": False, "quantity": "0", "resource-amount": "0", "any": None}
+
+
 def _empty(kind: Type) -> Any:
     """Go's zero value for an element that is null."""
     if isinstance(kind, str):
-        zeros: dict[str, Any] = {"string": "", "int32": 0, "int64": 0, "boolean": False, "quantity": "0"}
-        return zeros.get(kind, "")
+        return _ZEROS.get(kind, "")
     return [] if kind[0] == "array" else {}
 
 
@@ -336,6 +351,17 @@ def _quantity(value: Any, path: Path, unknown: list[Path]) -> Any:
         raise Mismatch(str(error)) from None
 
 
+def _resource_amount(value: Any, path: Path, unknown: list[Path]) -> Any:
+    """A quantity in a ResourceList is rounded up to thousandths. Upstream: `SetDefaults_ResourceList`."""
+    text: str = _quantity(value, path, unknown)
+    if text.endswith(("u", "n")):
+        return quantity.canonical(f"{quantity.parse(text).milli()}m")
+    if "e-" in text:
+        return quantity.canonical(f"{quantity.parse(text).milli()}e-3")
+    return text
+
+
+_ZERO_TIME = datetime.datetime.min.replace(tzinfo=datetime.UTC)  # in Go, it means that no time is set
 _TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)")
 
 
@@ -355,6 +381,8 @@ def _time(layout: str, precision: str) -> Decoder:
             if not found or (exact and size != 7):
                 raise ValueError(value)
             moment = datetime.datetime.fromisoformat(value)
+            if moment.year == 1 and moment == _ZERO_TIME:
+                return None
             if found[2] == "Z" and (exact or not size):
                 return value
             return moment.astimezone(datetime.UTC).replace(tzinfo=None).isoformat(timespec=precision) + "Z"
@@ -369,6 +397,8 @@ def _time(layout: str, precision: str) -> Decoder:
 
 
 def _bytes(value: Any, path: Path, unknown: list[Path]) -> Any:
+    if type(value) is list and all(type(item) is int and 0 <= item <= 255 for item in value):
+        return binascii.b2a_base64(bytes(value), newline=False).decode()  # Go reads any slice from an array
     if type(value) is not str:
         raise _WrongType(_sort(value), "[]uint8")
     try:
@@ -389,6 +419,13 @@ def _raw(value: Any, path: Path, unknown: list[Path]) -> Any:
     return value
 
 
+def _empty_struct(value: Any, path: Path, unknown: list[Path]) -> Any:
+    if type(value) is not dict:
+        raise _WrongType(_sort(value), "struct {}")
+    unknown.extend((path, key) for key in value)
+    return {}
+
+
 def _schema(value: Any, path: Path, unknown: list[Path]) -> Any:
     """A schema in a union. As in Go, its unknown fields are dropped without a warning."""
     return _decoder(SCHEMA)(value, path, [])
@@ -401,8 +438,8 @@ def _schema_or_boolean(value: Any, path: Path, unknown: list[Path]) -> Any:
 
 
 def _schema_or_array(value: Any, path: Path, unknown: list[Path]) -> Any:
-    """Go ignores a value that is neither."""
-    if type(value) is list:
+    """Go ignores a value that is neither, and an empty array."""
+    if type(value) is list and value:
         return [_schema(item, (path, at), unknown) for at, item in enumerate(value)]
     return _schema(value, path, unknown) if type(value) is dict else None
 
@@ -422,6 +459,8 @@ _SCALARS: dict[str, Decoder] = {
     "number": _number,
     "int-or-string": _int_or_string,
     "quantity": _quantity,
+    "resource-amount": _resource_amount,
+    "empty-struct": _empty_struct,
     "date-time": _time("2006-01-02T15:04:05Z07:00", "seconds"),
     "micro-time": _time("2006-01-02T15:04:05.000000Z07:00", "microseconds"),
     "bytes": _bytes,

@@ -155,7 +155,7 @@ def _own(schema: Schema, path: str, within: _Within) -> Iterator[Cause]:
     if schema.get("default") is not None and within.no_default:
         yield field.forbidden(f"{path}.default", f"must not be set {within.no_default}")
     for name in _REFUSED:
-        if schema.get(name):
+        if name in schema:
             yield field.forbidden(f"{path}.{name}", f"{name} is not supported")
     if kind == "null":
         yield field.forbidden(f"{path}.type", "type cannot be set to null, use nullable as an alternative")

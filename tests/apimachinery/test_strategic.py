@@ -240,3 +240,8 @@ def test_a_patch_copies_only_its_path() -> None:
     patched = strategic.apply(original, spec(containers=[{"name": "b", "image": "new"}]), POD)
     assert patched["metadata"] is original["metadata"]
     assert patched["spec"]["containers"][0] is original["spec"]["containers"][0]
+
+
+def test_a_new_list_needs_no_merge_keys() -> None:
+    patch = {"secrets": [{"uid": "a"}]}
+    assert strategic.apply({}, patch, "io.k8s.api.core.v1.ServiceAccount") == patch
