@@ -226,14 +226,16 @@ def validate_owner_references(refs: Sequence[Mapping[str, Any]], path: str) -> I
         controller = str(ref.get("name", ""))
 
 
+def mask_trailing_dash(prefix: str) -> str:
+    """A name's prefix may end with a dash. As in Kubernetes, the character before it is not checked."""
+    return prefix[:-2] + "a" if len(prefix) > 1 and prefix.endswith("-") else prefix
+
+
 def _name_causes(meta: Mapping[str, Any], kind: Kind) -> Iterator[Cause]:
     rule = NAME_RULES[kind.name_rule]
     prefix = meta.get("generateName")
     if prefix:
-        # A dash at the end is valid, because letters follow. As in Kubernetes, the
-        # character before it is not checked.
-        probe = prefix[:-2] + "a" if len(prefix) > 1 and prefix.endswith("-") else prefix
-        for text in rule(probe):
+        for text in rule(mask_trailing_dash(prefix)):
             yield field.invalid("metadata.generateName", prefix, text)
     name = meta.get("name")
     if not name:

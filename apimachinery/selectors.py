@@ -44,6 +44,9 @@ class Requirement(NamedTuple):
             return False
         return found > bound if self.operator == GREATER else found < bound
 
+    def set_text(self) -> str:
+        return f"{self.key} {self.operator} ({','.join(sorted(self.values))})"
+
     def __str__(self) -> str:
         values = sorted(self.values)
         if self.operator == IN and len(values) == 1:
@@ -51,7 +54,7 @@ class Requirement(NamedTuple):
         if self.operator == NOT_IN and len(values) == 1:
             return f"{self.key}!={values[0]}"
         if self.operator in (IN, NOT_IN):
-            return f"{self.key} {self.operator} ({','.join(values)})"
+            return self.set_text()
         if self.operator == EXISTS:
             return self.key
         if self.operator == NOT_EXISTS:
@@ -236,6 +239,15 @@ def from_set(labels: Mapping[str, str]) -> LabelSelector:
 
 
 from_label_selector = label_selector_from
+
+
+def format_label_selector(selector: Mapping[str, Any]) -> str:
+    """A `metav1.LabelSelector` as tables show it: an expression keeps its `in`, even with one value."""
+    texts = [(key, f"{key}={value}") for key, value in (selector.get("matchLabels") or {}).items()]
+    for each in label_selector_from({"matchExpressions": selector.get("matchExpressions")}).requirements:
+        has_set = each.operator in (IN, NOT_IN)
+        texts.append((each.key, each.set_text() if has_set else str(each)))
+    return ",".join(text for _, text in sorted(texts, key=lambda pair: pair[0]))
 
 
 def format_as_go(selector: Mapping[str, Any] | None) -> str:

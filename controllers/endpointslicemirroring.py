@@ -83,7 +83,8 @@ def _groups(endpoints: Endpoints, limit: int) -> tuple[dict[Group, list[Endpoint
 
 
 def _endpoint(address: EndpointAddress, ready: bool) -> Endpoint:
-    out: Endpoint = {"addresses": [address["ip"]], "conditions": {"ready": ready}}
+    canonical = str(ipaddress.ip_address(address["ip"]))  # Endpoints accept other forms, but slices do not
+    out: Endpoint = {"addresses": [canonical], "conditions": {"ready": ready}}
     for part in ("hostname", "nodeName"):
         if address.get(part):
             out[part] = address[part]

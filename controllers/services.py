@@ -70,7 +70,8 @@ def pod_ips(pod: Pod, family: str) -> list[str]:
     single = o.status(pod).get("podIP")
     if not found and single:
         found = [single]
-    return [ip for ip in found if f"IPv{ipaddress.ip_address(ip).version}" == family]
+    # An EndpointSlice accepts only the canonical form of an IPv6 address.
+    return [str(ip) for ip in map(ipaddress.ip_address, found) if f"IPv{ip.version}" == family]
 
 
 def ip_families(service: Service) -> Sequence[str]:

@@ -205,7 +205,8 @@ def ip_warnings(path: str, value: str) -> Iterator[str]:
 
 
 def only(value: Mapping[str, Any], allowed: Container[str], path: str, detail: str) -> Iterator[Cause]:
-    """Refuse members that are not allowed. Zero values count as unset, as in Go."""
+    """Refuse the fields of a decoded struct that are not allowed. Upstream: `validateFieldAllowList`."""
     for name, given in value.items():
-        if name not in allowed and given not in (None, "", 0, [], {}):
+        is_unset = given is None or (name == "resources" and not given)  # a container always has this struct
+        if name not in allowed and not is_unset:
             yield field.forbidden(f"{path}.{name}", detail)

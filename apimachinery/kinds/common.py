@@ -51,7 +51,7 @@ def selector_text(selector: Mapping[str, Any] | None) -> str:
     """A LabelSelector in the format of kubectl."""
     if selector is None:
         return NONE
-    return str(selectors.label_selector_from(selector)) or NONE
+    return selectors.format_label_selector(selector) or NONE
 
 
 def containers_cell(*path: str) -> Callable[[Object], str]:
@@ -83,9 +83,15 @@ def keep_status(new: Object, old: Object) -> None:
 
 
 def keep_spec(new: Object, old: Object) -> None:
-    """An update of the status keeps the spec and the labels."""
+    """An update of the status keeps the spec. For most kinds, it may change the metadata."""
     restore(new, old, "spec")
-    restore(new.setdefault("metadata", {}), old.get("metadata") or {}, "labels")
+
+
+def keep_spec_and_metadata(new: Object, old: Object) -> None:
+    """The stricter rule of some kinds. Upstream: `ResetObjectMetaForStatus`."""
+    keep_spec(new, old)
+    for name in ("labels", "annotations", "finalizers", "ownerReferences"):
+        restore(new["metadata"], old["metadata"], name)
 
 
 def restore(new: Object, old: Mapping[str, Any], name: str) -> None:
@@ -192,13 +198,14 @@ def unique(path: str, key: str, items: Iterable[Mapping[str, Any]]) -> Iterator[
 
 
 _PERCENT = "%"
+_PERCENTAGE = re.compile("[0-9]+%")
 
 
 def int_or_percent(path: str, value: int | str) -> Iterator[Cause]:
     """A number or percentage that is not negative."""
     if isinstance(value, int):
         yield from non_negative(path, value)
-    elif not (value.endswith(_PERCENT) and value[:-1].isdigit()):
+    elif not _PERCENTAGE.fullmatch(value):
         yield field.invalid(
             path,
             value,
@@ -208,7 +215,7 @@ def int_or_percent(path: str, value: int | str) -> Iterator[Cause]:
 
 
 def at_most_whole(path: str, value: int | str) -> Iterator[Cause]:
-    if isinstance(value, str) and value[:-1].isdigit() and int(value[:-1]) > 100:
+    if isinstance(value, str) and _PERCENTAGE.fullmatch(value) and float(value[:-1]) > 100:
         yield field.invalid(path, value, "must not be greater than 100%")
 
 

@@ -16,7 +16,7 @@ from apimachinery.kinds.pod.columns import COLUMNS, row_conditions
 from apimachinery.kinds.pod.defaults import GRACE_SECONDS, default_pod
 from apimachinery.kinds.pod.placement import join_label_keys
 from apimachinery.kinds.pod.spec import validate_pod
-from apimachinery.kinds.pod.status import new_status, pair_addresses, validate_status
+from apimachinery.kinds.pod.status import new_status, pair_addresses, status_warnings, validate_status
 from apimachinery.kinds.pod.warnings import pod_warnings
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy, UpdateRules
@@ -122,6 +122,7 @@ KINDS = (
                 "resize": UpdateRules(resize.prepare_resize, resize.validate_resize),
             },
             warnings=_warnings,
+            status_warnings=status_warnings,
             fields=_fields,
             default_grace_seconds=GRACE_SECONDS,
         ),

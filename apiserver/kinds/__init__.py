@@ -45,6 +45,7 @@ from apiserver.kinds import (
     storagecapacity,
     storageclasses,
     storagedrivers,
+    volumeclaims,
     volumes,
     webhooks,
 )
@@ -63,6 +64,7 @@ SCHEME = Scheme(
         serviceaccounts,
         events,
         volumes,
+        volumeclaims,
         storageclasses,
         storagedrivers,
         storagecapacity,

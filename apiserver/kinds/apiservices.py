@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from apimachinery import field, meta
 from apimachinery.errors import Cause
-from apimachinery.kinds import common
+from apimachinery.kinds import checks, common
 from apimachinery.kinds.common import column, spec_of, status_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
@@ -67,6 +67,12 @@ def _validate(service: Object) -> Iterator[Cause]:
     yield from _where(spec)
 
 
+def _validate_status(new: Object, _old: Object) -> Iterator[Cause]:
+    for at, condition in enumerate(common.status_of(new).get("conditions") or ()):
+        path = f"status.conditions[{at}].status"
+        yield from checks.supported(path, condition.get("status", ""), ("True", "False", "Unknown"))
+
+
 def _where(spec: Object) -> Iterator[Cause]:
     reference, bundle = spec.get("service"), spec.get("caBundle") or ""
     insecure = bool(spec.get("insecureSkipTLSVerify"))
@@ -120,7 +126,8 @@ API_SERVICE = Kind(
         prepare_create=_prepare_create,
         prepare_update=common.keep_status,
         validate=_validate,
-        status_prepare_update=common.keep_spec,
+        status_prepare_update=common.keep_spec_and_metadata,
+        status_validate_update=_validate_status,
         has_generation=False,
         allow_unconditional_update=False,
     ),

@@ -16,7 +16,7 @@ from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.common import NONE, UNKNOWN, column, number, spec_of, status_of
 from apimachinery.scheme import Kind, Strategy
-from apiserver.kinds import autoscalingannotations, workloads
+from apiserver.kinds import autoscalingannotations
 from apiserver.kinds.autoscalingvalidation import SOURCES, validate_spec
 
 DEFAULT_CPU_PERCENT = 80
@@ -123,7 +123,7 @@ KINDS = (
             prepare_create=_prepare_create,
             prepare_update=common.keep_status,
             validate=_validate,
-            status_prepare_update=workloads.keep_spec_only,
+            status_prepare_update=common.keep_spec,
             status_validate_update=_validate_status,
             has_generation=False,
         ),

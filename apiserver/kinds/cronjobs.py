@@ -170,7 +170,7 @@ CRON_JOB = Kind(
         prepare_update=common.keep_status,
         validate=_validate_cron,
         revalidate=_revalidate_cron,
-        status_prepare_update=workloads.keep_spec_only,
+        status_prepare_update=common.keep_spec,
         warnings=_warnings,
     ),
 )

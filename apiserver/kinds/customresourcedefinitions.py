@@ -40,7 +40,11 @@ def _default(crd: Object) -> None:
     if names.get("kind"):
         names["singular"] = names.get("singular") or names["kind"].lower()
         names["listKind"] = names.get("listKind") or f"{names['kind']}List"
-    spec.setdefault("conversion", {"strategy": "None"})
+    conversion = spec.setdefault("conversion", {"strategy": "None"})
+    if conversion.get("webhook") == {}:
+        del conversion["webhook"]
+    if "status" in crd and not crd["status"].get("storedVersions"):
+        _store(crd)
     service = common.dig(spec, "conversion", "webhook", "clientConfig", "service")
     if service is not None:
         service.setdefault("port", 443)
@@ -135,7 +139,7 @@ def _conversion(conversion: Mapping[str, Any]) -> Iterator[Cause]:
     yield from common.one_of(f"{path}.strategy", strategy, CONVERSIONS)
     if strategy != "Webhook":
         for name, given in (("webhookClientConfig", config), ("conversionReviewVersions", versions)):
-            if given:
+            if given not in (None, []):
                 yield field.forbidden(
                     f"{path}.{name}", "should not be set when strategy is not set to Webhook"
                 )
@@ -349,7 +353,9 @@ def _odd_formats(crd: Object) -> list[str]:
 
 
 def _validate_status(new: Object, _old: Object) -> Iterator[Cause]:
-    yield from _stored(new)
+    """The accepted names are empty until the CRD is established."""
+    causes = _names(common.status_of(new).get("acceptedNames") or {}, "status.acceptedNames")
+    yield from (cause for cause in causes if cause.reason != "FieldValueRequired")
 
 
 KINDS = (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from apimachinery import field
+from apimachinery import field, selectors
 from apimachinery import objects as o
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
@@ -65,7 +65,7 @@ TEMPLATE_GENERATION = "deprecated.daemonset.template.generation"
 
 def _prepare_create(daemon_set: Object) -> None:
     daemon_set["status"] = dict.fromkeys(_STATUS_COUNTS, 0)
-    _count_templates(daemon_set, 1)
+    _count_templates(daemon_set, max(_template_count(daemon_set), 1))  # a restored one keeps its count
 
 
 def _count_templates(daemon_set: Object, count: int) -> None:
@@ -75,7 +75,7 @@ def _count_templates(daemon_set: Object, count: int) -> None:
 
 def _template_count(daemon_set: Object) -> int:
     text = o.annotations_of(daemon_set).get(TEMPLATE_GENERATION, "1")
-    return int(text) if text.isdecimal() else 1
+    return selectors.parse_integer(text) or 1
 
 
 def _prepare_update(new: Object, old: Object) -> None:
@@ -85,7 +85,7 @@ def _prepare_update(new: Object, old: Object) -> None:
 
 
 def _prepare_status(new: Object, old: Object) -> None:
-    workloads.keep_spec_only(new, old)
+    common.keep_spec(new, old)
     _count_templates(new, _template_count(old))
 
 

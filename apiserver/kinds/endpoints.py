@@ -182,15 +182,25 @@ def _slice_endpoint(
         if kind == "FQDN":
             yield from _domain_name(here, address)
         elif kind in ADDRESS_TYPES:
-            parsed = ipchecks.parse_ip(address)
-            if parsed and f"IPv{parsed.version}" != kind:
-                yield field.invalid(here, address, f"must be an {kind} address")
-            yield from _address(here, address, known)
+            yield from _slice_address(address, kind, f"{path}.addresses", at, known)
     if endpoint.get("nodeName") is not None:
         yield from common.subdomain(f"{path}.nodeName", endpoint["nodeName"])
     if endpoint.get("hostname") is not None:
         yield from common.label(f"{path}.hostname", endpoint["hostname"])
     yield from _hints(endpoint.get("hints") or {}, f"{path}.hints")
+
+
+def _slice_address(address: str, family: str, path: str, at: int, known: Collection[str]) -> Iterator[Cause]:
+    """IPv6 slices are newer than the rule for canonical addresses, so they must follow it."""
+    here = f"{path}[{at}]"
+    check = ipchecks.canonical_ip if family == "IPv6" else ipchecks.ip
+    if address not in known and (malformed := list(check(here, address))):
+        yield from malformed
+        return
+    parsed = ipchecks.parse_ip(address)
+    if parsed and f"IPv{parsed.version}" != family:
+        yield field.invalid(path, address, f"must be an {family} address")
+    yield from ipchecks.ordinary_ip(here, address)
 
 
 def _domain_name(path: str, value: str) -> Iterator[Cause]:
@@ -246,10 +256,8 @@ def _slice_warnings(item: Object, old: Object | None) -> Iterator[str]:
 
 
 def _slice_ports_cell(item: Object) -> str:
-    ports = item.get("ports") or ()
-    if not ports:
-        return "<unset>"
-    return _shorten([str(port.get("port") or "*") for port in ports])
+    shown = [str(port.get("port", port.get("name", "*"))) for port in item.get("ports") or ()]
+    return _shorten(shown) if any(shown) else "<unset>"
 
 
 def _slice_endpoints_cell(item: Object) -> str:

@@ -133,7 +133,8 @@ def _validate_new_update(new: Object, old: Object) -> Iterator[Cause]:
     """Only the series and the metadata of a new-style event can change."""
     core, before = _as_core(new), _as_core(old)
     for name in _KEPT:
-        if (core.get(name) or None) != (before.get(name) or None):
+        adds_or_removes = name == "related" and (name in core) != (name in before)  # the only pointer
+        if adds_or_removes or (core.get(name) or None) != (before.get(name) or None):
             yield field.immutable(_RENAMED[name] if name == "reportingComponent" else name, core.get(name))
 
 
@@ -194,8 +195,9 @@ def _subobject(event: Object) -> str:
 
 
 def _count(event: Object) -> int:
-    series = (event.get("series") or {}).get("count")
-    return int(series or event.get("count") or event.get("deprecatedCount") or 1)
+    if event.get("series") is not None:
+        return int(event["series"].get("count", 0))
+    return int(event.get("count") or event.get("deprecatedCount") or 1)
 
 
 _COLUMNS = (

@@ -18,7 +18,7 @@ from apiserver.flowcontrol.defaults import DANGLING, GROUP
 PRECEDENCE, MAX_PRECEDENCE = 1000, 10_000
 SHARES, QUEUES, HAND_SIZE, LENGTH_LIMIT = 30, 64, 8, 50
 MAX_QUEUES, MAX_HAND_BITS = 10_000_000, 60
-VERBS = (*("create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch"), "*")
+VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch")
 SUBJECTS = {"Group": "group", "ServiceAccount": "serviceAccount", "User": "user"}
 
 
@@ -82,8 +82,22 @@ def _subject(subject: Mapping[str, Any], path: str) -> Iterator[Cause]:
             yield field.forbidden(
                 f"{path}.{member}", f"{member} is forbidden when subject kind is not '{other}'"
             )
-    if kind == "ServiceAccount" and not dig(subject, "serviceAccount", "namespace"):
-        yield field.required(f"{path}.serviceAccount.namespace", "must specify namespace for service account")
+    if kind == "ServiceAccount" and "serviceAccount" in subject:
+        yield from _service_account(subject["serviceAccount"], f"{path}.serviceAccount")
+
+
+def _service_account(account: Mapping[str, str], path: str) -> Iterator[Cause]:
+    if account.get("name", "") not in ("", "*"):
+        yield from common.subdomain(f"{path}.name", account["name"])
+    if account.get("namespace"):
+        yield from common.label(f"{path}.namespace", account["namespace"])
+    else:
+        yield field.required(f"{path}.namespace", "must specify namespace for service account")
+
+
+def _lone_wildcard(path: str, values: list[str], what: str) -> Iterator[Cause]:
+    if "*" in values and len(values) > 1:
+        yield field.invalid(path, values, f"if '*' is present, must not specify other {what}")
 
 
 def _resource_rule(rule: Mapping[str, Any], path: str) -> Iterator[Cause]:
@@ -92,32 +106,37 @@ def _resource_rule(rule: Mapping[str, Any], path: str) -> Iterator[Cause]:
         values = rule.get(name) or []
         if not values:
             yield field.required(f"{path}.{name}")
-        if "*" in values and len(values) > 1:
-            yield field.invalid(f"{path}.{name}", values, "if '*' is present, must not specify other values")
+        yield from _lone_wildcard(f"{path}.{name}", values, "values")
     if not rule.get("namespaces") and not rule.get("clusterScope"):
         detail = "resource rules that are not cluster scoped must supply at least one namespace"
         yield field.required(f"{path}.namespaces", detail)
+    namespaces = rule.get("namespaces") or []
+    yield from _lone_wildcard(f"{path}.namespaces", namespaces, "namespaces")
+    if "*" not in namespaces:
+        for at, namespace in enumerate(namespaces):
+            yield from common.label(f"{path}.namespaces[{at}]", namespace)
 
 
 def _verbs(rule: Mapping[str, Any], path: str) -> Iterator[Cause]:
     verbs = rule.get("verbs") or []
     if not verbs:
         yield field.required(f"{path}.verbs", "verbs must contain at least one value")
-    if "*" in verbs and len(verbs) > 1:
-        yield field.invalid(f"{path}.verbs", verbs, "if '*' is present, must not specify other verbs")
-    unknown = [verb for verb in verbs if verb not in VERBS and path.rpartition(".")[2].startswith("resource")]
-    if unknown:
-        yield field.not_supported(f"{path}.verbs", verbs, sorted(VERBS))
+    yield from _lone_wildcard(f"{path}.verbs", verbs, "verbs")
+    if "*" not in verbs and not set(verbs).issubset(VERBS):
+        yield field.not_supported(f"{path}.verbs", verbs, VERBS)
 
 
 def _paths(urls: list[str], path: str) -> Iterator[Cause]:
     if not urls:
         yield field.required(path, "nonResourceURLs must contain at least one value")
+    if "*" in urls:
+        yield from _lone_wildcard(path, urls, "non-resource URLs")
+        return
     for at, url in enumerate(urls):
-        if url == "*":
-            continue
         if not url.startswith("/"):
             yield field.invalid(f"{path}[{at}]", url, "must start with slash")
+        elif " " in url:
+            yield field.invalid(f"{path}[{at}]", url, "must not contain white-space")
         elif "//" in url or "*" in url[:-1] or (url.endswith("*") and not url.endswith("/*")):
             yield field.invalid(f"{path}[{at}]", url, "wildcard can only do suffix matching of path elements")
 
@@ -227,6 +246,14 @@ def _mandatory(obj: Object, known: Any) -> Iterator[Cause]:
         yield field.invalid("spec", spec_of(obj), f"spec of '{name}' must equal the fixed value")
 
 
+def _validate_status(new: Object, _old: Object) -> Iterator[Cause]:
+    conditions = status_of(new).get("conditions") or ()
+    yield from common.unique("status.conditions", "type", conditions)
+    for at, condition in enumerate(conditions):
+        if not condition.get("type"):
+            yield field.required(f"status.conditions[{at}].type")
+
+
 def _limited_number(*path: str) -> Any:
     def cell(level: Object) -> str:
         value = dig(level, "spec", "limited", *path)
@@ -252,7 +279,8 @@ def _kind(name: str, resource: str, columns: tuple[Any, ...], **steps: Any) -> K
         strategy=Strategy(
             prepare_create=common.drop_status,
             prepare_update=common.keep_status,
-            status_prepare_update=common.keep_spec,
+            status_prepare_update=common.keep_spec_and_metadata,
+            status_validate_update=_validate_status,
             **steps,
         ),
     )

@@ -11,7 +11,6 @@ from apimachinery.kinds import common
 from apimachinery.kinds.common import column, spec_of, status_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy, UpdateRules
-from apiserver.kinds import workloads
 
 FINALIZER = "kubernetes"
 STANDARD_FINALIZERS = (FINALIZER, "orphan", "foregroundDeletion")
@@ -22,6 +21,7 @@ def _default(namespace: Object) -> None:
     metadata = namespace.setdefault("metadata", {})
     if name := metadata.get("name"):
         metadata.setdefault("labels", {})[NAME_LABEL] = name
+    namespace.setdefault("status", {}).setdefault("phase", "Active")
 
 
 def _prepare_create(namespace: Object) -> None:
@@ -81,9 +81,10 @@ KINDS = (
             prepare_create=_prepare_create,
             prepare_update=_prepare_update,
             validate=_validate,
-            status_prepare_update=workloads.keep_spec_only,
+            status_prepare_update=common.keep_spec,
             status_validate_update=_validate_status,
             subresource_rules={"finalize": UpdateRules(validate=common.revalidate(_validate))},
+            canonicalize=_default,  # a generated name is not known earlier
             fields=_fields,
             has_generation=False,
         ),

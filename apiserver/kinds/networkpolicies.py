@@ -44,6 +44,16 @@ def _revalidate(new: Object, old: Object) -> Iterator[Cause]:
     yield from _spec(spec_of(new), known)
 
 
+def _warnings(policy: Object, _old: Object | None) -> Iterator[str]:
+    for direction, side in (("ingress", "from"), ("egress", "to")):
+        for at, rule in enumerate(spec_of(policy).get(direction) or ()):
+            for index, peer in enumerate(rule.get(side) or ()):
+                block, path = peer.get("ipBlock") or {}, f"spec.{direction}[{at}].{side}[{index}].ipBlock"
+                yield from ipchecks.cidr_warnings(f"{path}.cidr", block.get("cidr", ""))
+                for position, cidr in enumerate(block.get("except") or ()):
+                    yield from ipchecks.cidr_warnings(f"{path}.except[{position}]", cidr)
+
+
 def _spec(spec: Mapping[str, Any], known: Collection[str]) -> Iterator[Cause]:
     yield from selectors.validate_label_selector(spec.get("podSelector") or {}, "spec.podSelector")
     for direction, peers in DIRECTIONS:
@@ -128,6 +138,7 @@ NETWORK_POLICY = Kind(
         default=_default,
         validate=_validate,
         revalidate=_revalidate,
+        warnings=_warnings,
     ),
 )
 

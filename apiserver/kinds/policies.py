@@ -263,7 +263,7 @@ KINDS = (
             prepare_update=common.keep_status,
             validate=_validate_policy,
             revalidate=_revalidate_policy,
-            status_prepare_update=common.keep_spec,
+            status_prepare_update=common.keep_spec_and_metadata,
             status_validate_update=_validate_status,
             allow_unconditional_update=False,
         ),

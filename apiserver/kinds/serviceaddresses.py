@@ -70,6 +70,8 @@ def is_ready(cidr: Object) -> bool:
 
 def _validate_address(address: Object) -> Iterator[Cause]:
     yield from ipchecks.canonical_ip("metadata.name", o.name(address))
+    if prefix := o.meta(address).get("generateName"):
+        yield from ipchecks.canonical_ip("metadata.generateName", prefix)
     parent, path = spec_of(address).get("parentRef"), "spec.parentRef"
     if parent is None:
         yield field.required(path)
@@ -120,7 +122,7 @@ def _validate_cidr_update(new: Object, old: Object) -> Iterator[Cause]:
 def _parent(address: Object) -> str:
     ref: Any = dig(address, "spec", "parentRef") or {}
     resource = f"{ref.get('resource', '')}.{ref['group']}" if ref.get("group") else ref.get("resource", "")
-    return "/".join(part for part in (resource, ref.get("namespace"), ref.get("name")) if part)
+    return "/".join(part for part in (resource.lower(), ref.get("namespace"), ref.get("name")) if part)
 
 
 KINDS = (
@@ -131,7 +133,7 @@ KINDS = (
         resource=ADDRESSES,
         namespaced=False,
         short_names=("ip",),
-        columns=(common.NAME, column("ParentRef", _parent), common.AGE),
+        columns=(common.NAME, column("ParentRef", _parent)),
         strategy=Strategy(
             has_generation=False, validate=_validate_address, validate_update=_validate_address_update
         ),
@@ -155,7 +157,7 @@ KINDS = (
             prepare_update=common.keep_status,
             validate=_validate_cidr,
             validate_update=_validate_cidr_update,
-            status_prepare_update=common.keep_spec,
+            status_prepare_update=common.keep_spec_and_metadata,
         ),
     ),
 )

@@ -25,7 +25,10 @@ def is_headless(spec: Spec) -> bool:
 
 
 def normalize(spec: Object, old: Spec | None) -> None:
-    """Set `clusterIPs` from `clusterIP`, for clients that know only one of them."""
+    """Set `clusterIPs` from `clusterIP`, for clients that know only one of them.
+
+    Upstream: `normalizeClusterIPs`.
+    """
     single, plural = spec.get("clusterIP") or "", spec.get("clusterIPs") or []
     if old is None:
         if single and not plural:
@@ -45,10 +48,13 @@ def normalize(spec: Object, old: Spec | None) -> None:
 
 
 def settle(spec: Object, old: Spec | None, configured: Sequence[str]) -> list[Cause]:
-    """Set ipFamilyPolicy and ipFamilies. Causes mean that this cluster does not support the Service."""
+    """Set ipFamilyPolicy and ipFamilies. Causes mean that this cluster does not support the Service.
+
+    Upstream: `initIPFamilies`.
+    """
     if spec.get("type") == "ExternalName" or _keeps_preference(spec, old):
         return []
-    if not spec.get("ipFamilyPolicy"):
+    if "ipFamilyPolicy" not in spec:
         spec["ipFamilyPolicy"] = _policy(spec, old)
     if found := list(validate(spec)):
         return found
@@ -147,6 +153,8 @@ def _unavailable(spec: Spec, configured: Sequence[str]) -> Iterator[Cause]:
 def validate(spec: Spec, stored: Sequence[str] = ()) -> Iterator[Cause]:
     """Check that clusterIP, clusterIPs, ipFamilies and ipFamilyPolicy are consistent.
     Addresses in `stored` are accepted unchanged.
+
+    Upstream: `ValidateServiceClusterIPsRelatedFields`.
     """
     if spec.get("type") == "ExternalName":
         return
@@ -197,6 +205,8 @@ def _addresses(addresses: list[str], families: list[str], stored: Sequence[str])
 def validate_change(spec: Spec, old: Spec) -> Iterator[Cause]:
     """The first address and family cannot change.
     The second can be added, and removed if the policy allows it.
+
+    Upstream: `validateUpgradeDowngradeClusterIPs` and `validateUpgradeDowngradeIPFamilies`.
     """
     if "ExternalName" in (spec.get("type"), old.get("type")):
         return

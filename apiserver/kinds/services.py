@@ -114,7 +114,7 @@ def _external_ip_cell(service: Object) -> str:
 def _ports_cell(service: Object) -> str:
     shown = []
     for port in spec_of(service).get("ports") or ():
-        node_port = f":{port['nodePort']}" if port.get("nodePort") else ""
+        node_port = f":{port['nodePort']}" if port.get("nodePort", 0) > 0 else ""
         shown.append(f"{port.get('port')}{node_port}/{port.get('protocol')}")
     return ",".join(shown) or NONE
 

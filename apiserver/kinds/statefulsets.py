@@ -54,8 +54,7 @@ def _default(stateful_set: Object) -> None:
     spec.setdefault("replicas", 1)
     spec.setdefault("revisionHistoryLimit", workloads.HISTORY)
     for claim in spec.get("volumeClaimTemplates") or ():
-        claim.setdefault("apiVersion", "v1")
-        claim.setdefault("kind", "PersistentVolumeClaim")
+        claim.update(apiVersion="v1", kind="PersistentVolumeClaim")
         default_claim_template(claim)
         claim.setdefault("status", {}).setdefault("phase", "Pending")
 
@@ -89,7 +88,7 @@ def _validate(stateful_set: Object) -> Iterator[Cause]:
             path = f"spec.persistentVolumeClaimRetentionPolicy.{name}"
             yield field.not_supported(path, policy, ("Retain", "Delete"))
     for at, claim in enumerate(spec.get("volumeClaimTemplates") or ()):
-        yield from validate_claim_spec(claim.get("spec") or {}, f"spec.volumeClaimTemplates[{at}].spec")
+        yield from validate_claim_spec(claim.get("spec", {}), f"spec.volumeClaimTemplates[{at}].spec")
     yield from workloads.counts(spec, "replicas", "minReadySeconds")
     yield from common.non_negative("spec.ordinals.start", common.dig(spec, "ordinals", "start"))
     if service := spec.get("serviceName"):
@@ -117,7 +116,9 @@ def _template(spec: Mapping[str, Any]) -> Object:
         for key, value in (template.get("spec") or {}).items()
         if key not in ("hostname", "subdomain")
     }
-    claimed: list[Object] = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in names]
+    claimed: list[Object] = [
+        {"name": name, "persistentVolumeClaim": {"claimName": name}} for name in dict.fromkeys(names)
+    ]
     others = [volume for volume in pod.get("volumes") or () if volume.get("name") not in names]
     return {**template, "spec": {**pod, "volumes": [*claimed, *others]}}
 
@@ -163,7 +164,7 @@ STATEFUL_SET = Kind(
         validate=_validate,
         revalidate=workloads.on_change(_validate),
         validate_update=_only_mutable,
-        status_prepare_update=workloads.keep_spec_only,
+        status_prepare_update=common.keep_spec,
         status_validate_update=workloads.status_rules(
             ("replicas", *_BOUNDED), _BOUNDED, ready="status.readyReplicas"
         ),

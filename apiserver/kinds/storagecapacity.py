@@ -7,9 +7,10 @@ from collections.abc import Iterator
 from apimachinery import selectors
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
-from apimachinery.kinds.common import column
+from apimachinery.kinds.pod.warnings import OLD_NODE_LABELS, node_term_warnings
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
+from apimachinery.table import CREATED_AT
 
 
 def _validate_capacity(capacity: Object) -> Iterator[Cause]:
@@ -24,6 +25,14 @@ def _update_capacity(new: Object, old: Object) -> Iterator[Cause]:
         yield from common.immutable(name, new.get(name), old.get(name))
 
 
+def _warnings(capacity: Object, _old: Object | None) -> Iterator[str]:
+    topology = capacity.get("nodeTopology") or {}
+    yield from node_term_warnings(topology, "nodeTopology", values=False)
+    for key in topology.get("matchLabels") or {}:
+        if key in OLD_NODE_LABELS:
+            yield f"nodeTopology.matchLabels.{key}: {OLD_NODE_LABELS[key]}"
+
+
 KINDS = (
     Kind(
         group="storage.k8s.io",
@@ -31,14 +40,11 @@ KINDS = (
         kind="CSIStorageCapacity",
         resource="csistoragecapacities",
         namespaced=True,
-        columns=(
-            common.NAME,
-            column("StorageClassName", common.text("storageClassName")),
-            column("Capacity", common.text("capacity")),
-        ),
+        columns=(common.NAME, CREATED_AT),
         strategy=Strategy(
             validate=_validate_capacity,
             validate_update=_update_capacity,
+            warnings=_warnings,
             has_generation=False,
             allow_unconditional_update=False,
         ),

@@ -13,6 +13,7 @@ from apimachinery import objects as o
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
 from apimachinery.kinds.common import column
+from apimachinery.kinds.pod.warnings import OLD_NODE_LABELS
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 
@@ -83,6 +84,13 @@ def _validate_class_update(new: Object, old: Object) -> Iterator[Cause]:
         yield from common.immutable(name, new.get(name), old.get(name))
 
 
+def _class_warnings(storage_class: Object, _old: Object | None) -> Iterator[str]:
+    for at, term in enumerate(storage_class.get("allowedTopologies") or ()):
+        for index, expression in enumerate(term.get("matchLabelExpressions") or ()):
+            if advice := OLD_NODE_LABELS.get(expression.get("key")):
+                yield f"allowedTopologies[{at}].matchLabelExpressions[{index}].key: {advice}"
+
+
 def _class_name(item: Object) -> str:
     default = o.annotations_of(item).get(_DEFAULT_CLASS) == "true"
     return o.name(item) + (" (default)" if default else "")
@@ -107,6 +115,7 @@ STORAGE_CLASS = Kind(
         default=_default_class,
         validate=_validate_class,
         validate_update=_validate_class_update,
+        warnings=_class_warnings,
         has_generation=False,
     ),
 )
@@ -125,7 +134,8 @@ def _validate_attributes(attributes: Object) -> Iterator[Cause]:
 
 def _update_attributes(new: Object, old: Object) -> Iterator[Cause]:
     for name in ("driverName", "parameters"):
-        yield from common.immutable(name, new.get(name), old.get(name))
+        if new.get(name) != old.get(name):
+            yield field.forbidden(name, f"updates to {name} are forbidden.")
 
 
 ATTRIBUTES_CLASS = Kind(

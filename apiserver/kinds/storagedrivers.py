@@ -83,9 +83,10 @@ def _validate_driver_update(new: Object, old: Object) -> Iterator[Cause]:
         yield from common.immutable(f"spec.{shown}", spec_of(new).get(name), spec_of(old).get(name))
 
 
-def _driver_warnings(driver: Object, _old: Object | None) -> Iterator[str]:
+def _driver_warnings(driver: Object, old: Object | None) -> Iterator[str]:
     spec = spec_of(driver)
-    if spec.get("tokenRequests") and spec.get(_IN_SECRETS) is None:
+    has_new_tokens = spec.get("tokenRequests") not in (None, spec_of(old or {}).get("tokenRequests"))
+    if has_new_tokens and _IN_SECRETS not in spec and features.enabled("CSIServiceAccountTokenSecrets"):
         yield (
             f"spec.{_IN_SECRETS} is unset; if supported by this CSI driver, set to true to prevent possible "
             "logging of tokens in volume attributes"
@@ -247,7 +248,7 @@ VOLUME_ATTACHMENT = Kind(
         prepare_update=common.keep_status,
         validate=_validate_attachment,
         validate_update=_validate_attachment_update,
-        status_prepare_update=common.keep_spec,
+        status_prepare_update=common.keep_spec_and_metadata,
         status_validate_update=common.revalidate(_validate_attachment),
         has_generation=False,
         allow_unconditional_update=False,

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
 from apimachinery import field, quantity
+from apimachinery.api import (
+    CSIPersistentVolumeSource,
+    LocalVolumeSource,
+    PersistentVolumeSpec,
+    SecretReference,
+)
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
 from apimachinery.kinds.claimrules import ACCESS_MODES, VOLUME_MODES
 from apimachinery.kinds.pod.placement import validate_node_selector
 from apimachinery.kinds.pod.volumes import driver_name, validate_source
-
-Spec = Mapping[str, object]
 
 RECLAIM_POLICIES = ("Delete", "Recycle", "Retain")
 # In the order of Kubernetes. If there are several sources, the later ones are refused.
@@ -28,9 +32,10 @@ _SECRETS = (
 _INLINE = "may not be specified in the context of inline volumes"
 
 
-def validate(spec: dict[str, object], path: str = "spec") -> Iterator[Cause]:
+def validate(spec: PersistentVolumeSpec, path: str = "spec") -> Iterator[Cause]:
+    """Upstream: `ValidatePersistentVolumeSpec`."""
     yield from _access_modes(spec, path)
-    capacity = common.dig(spec, "capacity") or {}
+    capacity = spec.get("capacity") or {}
     if not capacity:
         yield field.required(f"{path}.capacity")
     if set(capacity) != {"storage"}:
@@ -39,7 +44,7 @@ def validate(spec: dict[str, object], path: str = "spec") -> Iterator[Cause]:
         if quantity.parse(value) <= quantity.ZERO:
             shown = quantity.canonical(value)
             yield field.invalid(f"{path}.capacity[{name}]", shown, "must be greater than zero")
-    policy = common.dig(spec, "persistentVolumeReclaimPolicy")
+    policy = spec.get("persistentVolumeReclaimPolicy")
     if policy:
         yield from checks.supported(f"{path}.persistentVolumeReclaimPolicy", policy, RECLAIM_POLICIES)
     yield from _affinity(spec, path)
@@ -48,21 +53,32 @@ def validate(spec: dict[str, object], path: str = "spec") -> Iterator[Cause]:
     if where and posixpath.normpath(where) == "/" and policy == "Recycle":
         detail = "may not be 'recycle' for a hostPath mount of '/'"
         yield field.forbidden(f"{path}.persistentVolumeReclaimPolicy", detail)
-    if name := common.dig(spec, "storageClassName"):
-        yield from common.subdomain(f"{path}.storageClassName", name)
-    yield from checks.supported(f"{path}.volumeMode", common.dig(spec, "volumeMode"), VOLUME_MODES)
-    name = common.dig(spec, "volumeAttributesClassName")
-    if name == "":
-        yield field.required(f"{path}.volumeAttributesClassName", "an empty string is disallowed")
-    elif name is not None:
+    if class_name := spec.get("storageClassName"):
+        yield from common.subdomain(f"{path}.storageClassName", class_name)
+    yield from checks.supported(f"{path}.volumeMode", spec.get("volumeMode"), VOLUME_MODES)
+    yield from _attributes_class(spec, path)
+
+
+def _attributes_class(spec: PersistentVolumeSpec, path: str) -> Iterator[Cause]:
+    name = spec.get("volumeAttributesClassName")
+    if name is None:
+        return
+    if name:
         yield from common.subdomain(f"{path}.volumeAttributesClassName", name)
+    else:
+        yield field.required(f"{path}.volumeAttributesClassName", "an empty string is disallowed")
+    if "csi" not in spec:
+        yield field.required(f"{path}.csi", "has to be specified when using volumeAttributesClassName")
 
 
-def validate_inline(spec: dict[str, object], path: str) -> Iterator[Cause]:
+def validate_inline(spec: PersistentVolumeSpec, path: str) -> Iterator[Cause]:
     """Validate an inline volume. It must be a CSI volume, and has no claim."""
-    for name in ("claimRef", "capacity", "nodeAffinity", "storageClassName", "volumeMode"):
-        if spec.get(name):
+    for name in ("claimRef", "capacity", "nodeAffinity", "storageClassName"):
+        if name in spec:
             yield field.forbidden(f"{path}.{name}", _INLINE)
+    if spec.get("volumeMode", "Filesystem") != "Filesystem":
+        yield field.forbidden(f"{path}.volumeMode", "may only be Filesystem in the context of inline volumes")
+    yield from _attributes_class(spec, path)
     if spec.get("csi") is None:
         yield field.required(f"{path}.csi", "has to be specified in the context of inline volumes")
     yield from _access_modes(spec, path)
@@ -72,8 +88,8 @@ def validate_inline(spec: dict[str, object], path: str) -> Iterator[Cause]:
     yield from _sources(spec, path)
 
 
-def _access_modes(spec: Spec, path: str) -> Iterator[Cause]:
-    path, modes = f"{path}.accessModes", common.dig(dict(spec), "accessModes") or []
+def _access_modes(spec: PersistentVolumeSpec, path: str) -> Iterator[Cause]:
+    path, modes = f"{path}.accessModes", spec.get("accessModes") or []
     if not modes:
         yield field.required(path)
     for mode in modes:
@@ -82,8 +98,9 @@ def _access_modes(spec: Spec, path: str) -> Iterator[Cause]:
         yield field.forbidden(path, "may not use ReadWriteOncePod with other access modes")
 
 
-def _affinity(spec: dict[str, object], path: str) -> Iterator[Cause]:
-    affinity = common.dig(spec, "nodeAffinity")
+def _affinity(spec: PersistentVolumeSpec, path: str) -> Iterator[Cause]:
+    """Upstream: `validateVolumeNodeAffinity`."""
+    affinity = spec.get("nodeAffinity")
     required = common.dig(spec, "nodeAffinity", "required")
     if affinity is not None and required is None:
         yield field.required(f"{path}.nodeAffinity.required", "must specify required node constraints")
@@ -96,13 +113,13 @@ def _affinity(spec: dict[str, object], path: str) -> Iterator[Cause]:
 # -- sources ------------------------------------------------------------------------------------------------
 
 
-def _sources(spec: Spec, path: str) -> Iterator[Cause]:
+def _sources(spec: PersistentVolumeSpec, path: str) -> Iterator[Cause]:
     """A volume needs exactly one source. If there are several, only the first is validated."""
     given = [name for name in SOURCES if spec.get(name) is not None]
     if not given:
         yield field.required(path, "must specify a volume type")
         return
-    source = common.dig(dict(spec), given[0])
+    source = common.dig(spec, given[0])
     here = f"{path}.{given[0]}"
     match given[0]:
         case "csi":
@@ -113,8 +130,14 @@ def _sources(spec: Spec, path: str) -> Iterator[Cause]:
             yield from validate_source("azureFile", source, here)
             if source.get("secretNamespace") == "":
                 yield field.required(f"{here}.secretNamespace")
-        case "cinder":
-            yield from validate_source("cinder", {**source, "secretRef": None}, here)
+        case "gcePersistentDisk":
+            yield from validate_source("gcePersistentDisk", source, f"{path}.persistentDisk")
+        case "iscsi":
+            yield from validate_source("iscsi", source, here)
+            if "secretRef" in source and not source["secretRef"].get("name"):
+                yield field.required(f"{here}.secretRef.name")
+        case "cinder" | "storageos" as name:
+            yield from validate_source(name, {**source, "secretRef": None}, here)
             yield from _secret(source.get("secretRef"), f"{here}.secretRef")
         case "glusterfs":
             yield from validate_source("glusterfs", source, here)
@@ -126,22 +149,28 @@ def _sources(spec: Spec, path: str) -> Iterator[Cause]:
         yield field.forbidden(f"{path}.{name}", "may not specify more than 1 volume type")
 
 
-def _local(source: Mapping[str, str], path: str) -> Iterator[Cause]:
+def _local(source: LocalVolumeSource, path: str) -> Iterator[Cause]:
     if source.get("path"):
         yield from checks.no_steps_back(f"{path}.path", source["path"])
     else:
         yield field.required(f"{path}.path")
 
 
-def _csi(source: dict[str, dict[str, str]], path: str) -> Iterator[Cause]:
-    yield from driver_name(str(source.get("driver") or ""), f"{path}.driver")
+def _csi(source: CSIPersistentVolumeSource, path: str) -> Iterator[Cause]:
+    """Upstream: `validateCSIPersistentVolumeSource`."""
+    yield from driver_name(source.get("driver", ""), f"{path}.driver")
     if not source.get("volumeHandle"):
         yield field.required(f"{path}.volumeHandle")
     for name in _SECRETS:
-        yield from _secret(source.get(name), f"{path}.{name}")
+        secret: SecretReference | None = common.dig(source, name)
+        yield from _secret(secret, f"{path}.{name}")
+        if secret and secret.get("name"):
+            yield from common.subdomain(f"{path}.{name}.name", secret["name"])
+        if secret and secret.get("namespace"):
+            yield from common.label(f"{path}.{name}.namespace", secret["namespace"])
 
 
-def _secret(reference: Mapping[str, str] | None, path: str) -> Iterator[Cause]:
+def _secret(reference: SecretReference | None, path: str) -> Iterator[Cause]:
     for name in ("name", "namespace") if reference is not None else ():
         if not (reference or {}).get(name):
             yield field.required(f"{path}.{name}")

@@ -110,11 +110,6 @@ def fixed(*names: str) -> UpdateRule:
 # -- status -------------------------------------------------------------------------------------------------
 
 
-def keep_spec_only(new: Object, old: Object) -> None:
-    """An update of the status keeps the spec. It may change labels."""
-    common.restore(new, old, "spec")
-
-
 def status_rules(
     numbers: Sequence[str], bounded: Sequence[str] = (), ready: str = "readyReplicas"
 ) -> UpdateRule:

@@ -61,6 +61,11 @@ RETURNS_DELETED = frozenset(
         "csidrivers",
         "csinodes",
         "volumeattachments",
+        "volumeattributesclasses",
+        "deviceclasses",
+        "resourceclaims",
+        "resourceclaimtemplates",
+        "resourceslices",
     }
 )
 """A DELETE of these returns the removed object, and of all others a Status (`ReturnDeletedObject`)."""

@@ -9,12 +9,15 @@ from typing import Any
 from apimachinery import field
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
+from apimachinery.kinds.jsonannotations import decode_annotation
 from apimachinery.kinds.pod.context import Spec, containers
+from apimachinery.kinds.pod.placement import validate_tolerations
 from apimachinery.kinds.pod.security import profile_of, validate_apparmor
 from apimachinery.objects import Object
 
 MIRROR = "kubernetes.io/config.mirror"
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
+TOLERATIONS = "scheduler.alpha.kubernetes.io/tolerations"
 SECCOMP_POD = "seccomp.security.alpha.kubernetes.io/pod"
 SECCOMP_CONTAINER = "container.seccomp.security.alpha.kubernetes.io/"
 APPARMOR = "container.apparmor.security.beta.kubernetes.io/"
@@ -26,11 +29,14 @@ _APPARMOR_TYPES = {"Unconfined": ("unconfined",), "RuntimeDefault": ("runtime/de
 
 
 def validate_annotations(annotations: Mapping[str, str], spec: Spec, path: str) -> Iterator[Cause]:
+    """Upstream: `ValidatePodSpecificAnnotations`."""
     if MIRROR in annotations and not spec.get("nodeName"):
         detail = "must set spec.nodeName if mirror pod annotation is set"
         yield field.invalid(f"{path}[{MIRROR}]", annotations[MIRROR], detail)
+    if annotations.get(TOLERATIONS):
+        yield from _tolerations(annotations[TOLERATIONS], path)
     cost = annotations.get(DELETION_COST, "0")
-    if not re.fullmatch(r"0|-[0-9]+|[1-9][0-9]*", cost) or not -(2**31) <= int(cost) < 2**31:
+    if not re.fullmatch(r"0|-[0-9]+|[1-9][0-9]*", cost) or not -(2**31) <= float(cost) < 2**31:
         yield field.invalid(f"{path}[{DELETION_COST}]", cost, "must be a 32bit integer")
     names = {container.get("name", "") for container, _ in containers(spec, "")}
     for key, value in annotations.items():
@@ -38,6 +44,16 @@ def validate_annotations(annotations: Mapping[str, str], spec: Spec, path: str) 
             yield from _seccomp_value(value, f"{path}.{key}")
         elif key.startswith(APPARMOR):
             yield from _apparmor_value(key, value, names, f"{path}[{key}]")
+
+
+def _tolerations(text: str, path: str) -> Iterator[Cause]:
+    """The scheduler ignores this annotation. Upstream: `ValidateTolerationsInPodAnnotations`."""
+    try:
+        tolerations = decode_annotation(text, ["array", ["ref", "io.k8s.api.core.v1.Toleration"]])
+    except ValueError as error:
+        yield field.invalid(path, TOLERATIONS, str(error))
+    else:
+        yield from validate_tolerations(tolerations or (), f"{path}.{TOLERATIONS}")
 
 
 def _seccomp_value(value: str, path: str) -> Iterator[Cause]:
@@ -56,7 +72,10 @@ def _apparmor_value(key: str, value: str, names: set[str], path: str) -> Iterato
 
 
 def validate_changes(new: Mapping[str, str], old: Mapping[str, str], path: str) -> Iterator[Cause]:
-    """The mirror annotation of static pods and the AppArmor annotations cannot change."""
+    """The mirror annotation of static pods and the AppArmor annotations cannot change.
+
+    Upstream: `ValidatePodSpecificAnnotationUpdates`.
+    """
     for key in sorted({*new, *old}):
         if new.get(key) == old.get(key):
             continue
@@ -122,7 +141,7 @@ def apparmor_field(value: str) -> dict[str, Any] | None:
 
 
 def copy_apparmor(pod: Object) -> None:
-    """Copy the AppArmor annotations of a new pod to its fields."""
+    """Copy the AppArmor annotations of a new pod to its fields. Upstream: `applyAppArmorVersionSkew`."""
     annotations, spec = pod["metadata"].get("annotations") or {}, pod["spec"]
     if common.dig(spec, "os", "name") == "windows":
         return

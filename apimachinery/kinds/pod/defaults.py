@@ -6,22 +6,31 @@ import re
 from collections.abc import Callable, Iterator
 from typing import cast
 
-from apimachinery import podresources, quantity
-from apimachinery.api import PodTemplateSpec
+from apimachinery import podresources
+from apimachinery.api import ObjectMeta, PodTemplateSpec
 from apimachinery.kinds.pod.handlers import PROBES
 from apimachinery.kinds.pod.placement import PREFERRED
-from apimachinery.objects import Object
+from apimachinery.objects import AnyObject, Object
 from apimachinery.podresources import HUGE_PAGES, supported_for_pods
 
 CONFIG_MODE = 0o644
 TOKEN_SECONDS = 3600
 GRACE_SECONDS = 30
+_INIT_CONTAINER_ANNOTATIONS = [
+    f"pod.{stage}.kubernetes.io/{name}"
+    for stage in ("alpha", "beta")
+    for name in ("init-containers", "init-container-statuses")
+]
 
 
 def default_pod(pod: Object) -> None:
-    """Set the defaults of a pod: those of its spec, and others that templates do not get."""
+    """Set the defaults of a pod: those of its spec, and others that templates do not get.
+
+    Upstream: `SetDefaults_Pod`.
+    """
     spec: Object = pod.setdefault("spec", {})
     default_pod_spec(spec)
+    _drop_removed_annotations(pod.get("metadata", {}))
     if spec["terminationGracePeriodSeconds"] < 0:
         spec["terminationGracePeriodSeconds"] = 1
     spec.setdefault("enableServiceLinks", True)
@@ -37,8 +46,19 @@ def default_pod(pod: Object) -> None:
 
 def default_template(template: PodTemplateSpec) -> None:
     """Set the defaults of a pod template in a workload."""
-    template.setdefault("metadata", {})
+    _drop_removed_annotations(template.setdefault("metadata", {}))
     default_pod_spec(cast(Object, template.setdefault("spec", {})))
+
+
+def _drop_removed_annotations(metadata: ObjectMeta) -> None:
+    """Very old kubelets ran the containers in these. Upstream: `dropInitContainerAnnotations`."""
+    annotations = metadata.get("annotations")
+    if not annotations:
+        return
+    for key in _INIT_CONTAINER_ANNOTATIONS:
+        annotations.pop(key, None)
+    if not annotations:
+        del metadata["annotations"]
 
 
 def containers_of(spec: Object) -> Iterator[Object]:
@@ -48,6 +68,7 @@ def containers_of(spec: Object) -> Iterator[Object]:
 
 
 def default_pod_spec(spec: Object) -> None:
+    """Upstream: `SetDefaults_PodSpec`."""
     spec.setdefault("restartPolicy", "Always")
     spec.setdefault("dnsPolicy", "ClusterFirst")
     spec.setdefault("schedulerName", "default-scheduler")
@@ -61,9 +82,6 @@ def default_pod_spec(spec: Object) -> None:
         default_container(container)
     for volume in spec.get("volumes") or ():
         _default_volume(volume)
-    round_resources(spec.get("overhead"))
-    for part in ("limits", "requests"):
-        round_resources((spec.get("resources") or {}).get(part))
     _default_affinity(spec.get("affinity") or {})
 
 
@@ -78,13 +96,12 @@ def _default_affinity(affinity: Object) -> None:
 
 
 def default_container(container: Object) -> None:
+    """Upstream: `SetDefaults_Container`."""
     container.setdefault("resources", {})
     container.setdefault("terminationMessagePath", "/dev/termination-log")
     container.setdefault("terminationMessagePolicy", "File")
     if "imagePullPolicy" not in container:
         container["imagePullPolicy"] = pull_policy(container.get("image", ""))
-    for part in ("limits", "requests"):
-        round_resources(container["resources"].get(part))
     for port in container.get("ports") or ():
         port.setdefault("protocol", "TCP")
     for variable in container.get("env") or ():
@@ -101,16 +118,21 @@ def default_container(container: Object) -> None:
 _HOST = r"(?:localhost|(?=[^/]*[.:A-Z])[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?(?::[0-9]+)?)/"
 _PART = r"[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*"
 _IMAGE = re.compile(
-    rf"(?:{_HOST})?{_PART}(?:/{_PART})*(?P<tag>:\w[\w.-]{{0,127}})?"
+    rf"(?:{_HOST})?(?P<path>{_PART}(?:/{_PART})*)(?P<tag>:\w[\w.-]{{0,127}})?"
     r"(?P<digest>@[A-Za-z][A-Za-z0-9]*(?:[-_+.][A-Za-z][A-Za-z0-9]*)*:[0-9a-fA-F]{32,})?",
     re.ASCII,
 )
+_IMAGE_ID = re.compile("[0-9a-f]{64}")
+_MAX_IMAGE_PATH = 255
 
 
 def image_tag(image: str) -> str:
     """The tag of an image reference. It is empty for an invalid reference, or for one with only a digest."""
     found = _IMAGE.fullmatch(image)
-    if found is None:
+    if found is None or _IMAGE_ID.fullmatch(image):
+        return ""
+    path = found["path"] if "/" in image else f"library/{found['path']}"
+    if len(path) > _MAX_IMAGE_PATH:
         return ""
     if found["tag"]:
         return found["tag"][1:]
@@ -146,15 +168,6 @@ def _default_source(source: Object) -> None:
 
 
 # -- resources ----------------------------------------------------------------------------------------------
-
-
-def round_resources(resources: Object | None) -> None:
-    """Round amounts up to a thousandth."""
-    for name, text in (resources or {}).items():
-        amount = quantity.parse(text)
-        if amount.amount * 1000 % 1:
-            assert resources is not None
-            resources[name] = str(quantity.parse(f"{amount.milli()}m"))
 
 
 def _default_requests(container: Object) -> None:
@@ -207,7 +220,7 @@ _VOLUMES: dict[str, Object] = {
 }
 
 
-def default_sources(volume: Object) -> None:
+def default_sources(volume: AnyObject) -> None:
     """Set the defaults of a volume's source. PersistentVolumes use it too."""
     for name, defaults in _VOLUMES.items():
         if (source := volume.get(name)) is not None:
@@ -238,6 +251,4 @@ def default_claim_template(claim: Object) -> None:
     claim.setdefault("metadata", {})
     spec = claim.setdefault("spec", {})
     spec.setdefault("volumeMode", "Filesystem")
-    resources = spec.setdefault("resources", {})
-    for part in ("limits", "requests"):
-        round_resources(resources.get(part))
+    spec.setdefault("resources", {})

@@ -172,7 +172,9 @@ def validate_env_from(sources: Sequence[Spec], path: str) -> Iterator[Cause]:
             if not source[name].get("name"):
                 yield field.required(f"{here}.{name}.name")
             else:
-                yield from common.subdomain(f"{here}.{name}.name", source[name]["name"])
+                # Upstream's `validateConfigMapEnvSource` checks this name as if it were a prefix.
+                for problem in meta.dns1123_subdomain(meta.mask_trailing_dash(source[name]["name"])):
+                    yield field.invalid(f"{here}.{name}.name", source[name]["name"], problem)
         if not given:
             yield field.invalid(path, "", "must specify one of: `configMapRef` or `secretRef`")
         elif len(given) > 1:

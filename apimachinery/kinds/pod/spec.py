@@ -25,7 +25,10 @@ PREEMPTION = ("PreemptLowerPriority", "Never")
 
 
 def validate_template(template: Spec, path: str) -> Iterator[Cause]:
-    """Validate the labels, annotations and spec of a template. It cannot have ephemeral containers."""
+    """Validate the labels, annotations and spec of a template. It cannot have ephemeral containers.
+
+    Upstream: `ValidatePodTemplateSpec`.
+    """
     metadata, spec = template.get("metadata") or {}, template.get("spec") or {}
     annotations = metadata.get("annotations") or {}
     yield from meta.validate_labels(metadata.get("labels") or {}, f"{path}.labels")
@@ -39,7 +42,7 @@ def validate_template(template: Spec, path: str) -> Iterator[Cause]:
 
 
 def validate_pod(pod: Spec) -> Iterator[Cause]:
-    """The rules for a pod, at creation and at updates."""
+    """The rules for a pod, at creation and at updates. Upstream: `validatePodMetadataAndSpec`."""
     metadata, spec = pod.get("metadata") or {}, pod.get("spec") or {}
     yield from marks.validate_annotations(metadata.get("annotations") or {}, spec, "metadata.annotations")
     yield from validate_pod_spec(spec, "spec", metadata)
@@ -62,7 +65,10 @@ def _no_tokens(spec: Spec) -> Iterator[Cause]:
 
 
 def validate_pod_spec(spec: Spec, path: str, pod: Spec | None = None) -> Iterator[Cause]:
-    """Validate a pod spec. `pod` is the metadata of a pod, None for a template, which has fewer rules."""
+    """Validate a pod spec. `pod` is the metadata of a pod, None for a template, which has fewer rules.
+
+    Upstream: `ValidatePodSpec`.
+    """
     causes, volumes = validate_volumes(spec.get("volumes") or (), f"{path}.volumes", pod)
     yield from causes
     context = Context(
@@ -127,6 +133,8 @@ def _references(spec: Spec, path: str) -> Iterator[Cause]:
 def _host_network_ports(spec: Spec, path: str, *, is_pod: bool) -> Iterator[Cause]:
     """With `hostNetwork`, a container port and its host port must be equal.
     A template may leave out the host port.
+
+    Upstream: `validatePodHostNetworkDeps`.
     """
     if not spec.get("hostNetwork"):
         return

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
 
 from apimachinery import field, meta
+from apimachinery.api import Container, Pod, PodCondition, PodResourceClaimStatus, PodSpec
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
 from apimachinery.kinds.common import spec_of, status_of
 from apimachinery.kinds.pod import annotations as marks
+from apimachinery.kinds.pod import containerstatus
 from apimachinery.kinds.pod.context import Spec
 from apimachinery.objects import Object
 from apimachinery.qos import compute_qos_class
 
 _SYSTEM_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
-_MAX_IMAGE_REF = 256
 _GATED = {
     "type": "PodScheduled",
     "status": "False",
@@ -43,10 +43,13 @@ def pair_addresses(status: Object) -> None:
         status["podIP"] = addresses[0].get("ip", "")
 
 
-def validate_status(new: Spec, old: Spec) -> Iterator[Cause]:
+def validate_status(new: Pod, old: Pod) -> Iterator[Cause]:
+    """Upstream: `ValidatePodStatusUpdate`."""
     fresh, stored = status_of(new), status_of(old)
     annotations = [common.dig(pod, "metadata", "annotations") or {} for pod in (new, old)]
-    yield from marks.validate_changes(annotations[0], annotations[1], "metadata.annotations")
+    if annotations[0] != annotations[1]:
+        yield from marks.validate_changes(annotations[0], annotations[1], "metadata.annotations")
+        yield from marks.validate_annotations(annotations[0], spec_of(new), "metadata.annotations")
     yield from _conditions(fresh.get("conditions") or ())
     yield from _nominated(fresh.get("nominatedNodeName"), stored.get("nominatedNodeName"), spec_of(old))
     if fresh.get("observedGeneration", 0) < 0:
@@ -54,18 +57,17 @@ def validate_status(new: Spec, old: Spec) -> Iterator[Cause]:
         yield field.invalid("status.observedGeneration", fresh["observedGeneration"], detail)
     yield from common.immutable("status.qosClass", fresh.get("qosClass"), stored.get("qosClass"))
     for kind, listed in (("containerStatuses", "containers"), ("initContainerStatuses", "initContainers")):
-        defined = {item.get("name"): item for item in spec_of(old).get(listed) or ()}
+        defined = {item.get("name"): item for item in common.dig(old, "spec", listed) or ()}
         yield from _no_revival(kind, fresh, stored, defined, spec_of(old))
     yield from _no_revival("ephemeralContainerStatuses", fresh, stored, {}, {})
     yield from _claims(fresh.get("resourceClaimStatuses") or (), spec_of(new))
     yield from _addresses(fresh, stored, "podIP")
     yield from _addresses(fresh, stored, "hostIP")
-    for kind in ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses"):
-        for at, container in enumerate(fresh.get(kind) or ()):
-            yield from _image_volumes(container, f"status.{kind}[{at}]")
+    yield from containerstatus.validate_containers(fresh, spec_of(new))
 
 
-def _conditions(conditions: Sequence[Spec]) -> Iterator[Cause]:
+def _conditions(conditions: Sequence[PodCondition]) -> Iterator[Cause]:
+    """Upstream: `validatePodConditions`."""
     for at, condition in enumerate(conditions):
         here = f"status.conditions[{at}]"
         if condition.get("observedGeneration", 0) < 0:
@@ -75,7 +77,7 @@ def _conditions(conditions: Sequence[Spec]) -> Iterator[Cause]:
             yield from checks.each(f"{here}.Type", condition.get("type", ""), meta.qualified_name)
 
 
-def _nominated(new: str | None, old: str | None, spec: Spec) -> Iterator[Cause]:
+def _nominated(new: str | None, old: str | None, spec: PodSpec) -> Iterator[Cause]:
     if not new or new == old:
         return
     yield from common.subdomain("status.nominatedNodeName", new)
@@ -84,7 +86,8 @@ def _nominated(new: str | None, old: str | None, spec: Spec) -> Iterator[Cause]:
         yield field.forbidden("status.nominatedNodeName", detail)
 
 
-def _claims(statuses: Sequence[Spec], spec: Spec) -> Iterator[Cause]:
+def _claims(statuses: Sequence[PodResourceClaimStatus], spec: PodSpec) -> Iterator[Cause]:
+    """Upstream: `validatePodResourceClaimStatuses`."""
     known = {claim.get("name") for claim in spec.get("resourceClaims") or ()}
     seen: set[str] = set()
     for at, status in enumerate(statuses):
@@ -102,24 +105,17 @@ def _claims(statuses: Sequence[Spec], spec: Spec) -> Iterator[Cause]:
 # -- containers ---------------------------------------------------------------------------------------------
 
 
-def _image_volumes(container: Spec, path: str) -> Iterator[Cause]:
-    for at, mount in enumerate(container.get("volumeMounts") or ()):
-        image = common.dig(mount, "volumeStatus", "image")
-        if image is None:
-            continue
-        here = f"{path}.volumeMounts[{at}].volumeStatus.imageVolumeStatus.imageRef"
-        if not image.get("imageRef"):
-            yield field.required(here, "imageRef must not be empty")
-        elif len(image["imageRef"].encode()) > _MAX_IMAGE_REF:
-            yield field.too_long(here, _MAX_IMAGE_REF)
+def _no_revival(
+    kind: str, new: Spec, old: Spec, defined: Mapping[str, Container], spec: PodSpec
+) -> Iterator[Cause]:
+    """A container that has terminated cannot run again, unless it may restart.
 
-
-def _no_revival(kind: str, new: Spec, old: Spec, defined: Mapping[Any, Spec], spec: Spec) -> Iterator[Cause]:
-    """A container that has terminated cannot run again, unless it may restart."""
+    Upstream: `ValidateContainerStateTransition`.
+    """
     if any(
         rule.get("action") == "RestartAllContainers"
         for listed in ("initContainers", "containers")
-        for item in spec.get(listed) or ()
+        for item in common.dig(spec, listed) or ()
         for rule in item.get("restartPolicyRules") or ()
     ):
         return
@@ -138,7 +134,7 @@ def _no_revival(kind: str, new: Spec, old: Spec, defined: Mapping[Any, Spec], sp
             yield field.forbidden(f"status.{kind}[{at}].state", detail)
 
 
-def _restarts(container: Spec, spec: Spec, code: int) -> bool:
+def _restarts(container: Container, spec: PodSpec, code: int) -> bool:
     """True if a container that terminated with this code restarts."""
     for rule in container.get("restartPolicyRules") or ():
         codes = rule.get("exitCodes") or {}
@@ -152,7 +148,10 @@ def _restarts(container: Spec, spec: Spec, code: int) -> bool:
 
 
 def _addresses(new: Spec, old: Spec, one: str) -> Iterator[Cause]:
-    """Validate `podIP` and `podIPs`, or `hostIP` and `hostIPs`."""
+    """Validate `podIP` and `podIPs`, or `hostIP` and `hostIPs`.
+
+    Upstream: `validatePodIPs` and `validateHostIPs`.
+    """
     many, first = f"{one}s", new.get(one, "")
     path, listed = f"status.{many}", [item.get("ip", "") for item in new.get(many) or ()]
     if not listed:
@@ -165,6 +164,13 @@ def _addresses(new: Spec, old: Spec, one: str) -> Iterator[Cause]:
     if len(listed) > 1 and (len(listed) > 2 or len({_family(address) for address in listed}) != 2):
         detail = "may specify no more than one IP for each IP family"
         yield field.invalid(path, [{"IP": address} for address in listed], detail)
+
+
+def status_warnings(pod: Pod, _old: Pod) -> Iterator[str]:
+    for name in ("podIPs", "hostIPs"):
+        for at, address in enumerate(common.dig(pod, "status", name) or ()):
+            if ":" in address.get("ip", ""):  # a valid IPv4 address has only one form
+                yield from checks.ip_warnings(f"status.{name}[{at}].ip", address["ip"])
 
 
 def _family(address: str) -> int:

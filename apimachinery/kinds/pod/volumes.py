@@ -78,7 +78,7 @@ def _source(volume: Spec, path: str, pod: Spec | None) -> Iterator[Cause]:
         where = _SHOWN_TWICE.get(source, source)
         yield field.forbidden(f"{path}.{where}", "may not specify more than 1 volume type")
     if volume.get("iscsi") is not None:
-        yield from _iscsi_name(volume["iscsi"], name, path)
+        yield from iscsi_name(volume["iscsi"], name, f"{path}.name")
     if first == "ephemeral" and name and pod and pod.get("name"):
         claim = f"{pod['name']}-{name}"
         for problem in meta.dns1123_subdomain(claim):
@@ -155,7 +155,7 @@ def _iscsi(source: Spec, path: str) -> Iterator[Cause]:
     else:
         yield from _iscsi_address(target, f"{path}.iqn")
     yield from _number("lun", checks.between(0, 255))(source, path)
-    if (source.get("chapAuthDiscovery") or source.get("chapAuthSession")) and not source.get("secretRef"):
+    if (source.get("chapAuthDiscovery") or source.get("chapAuthSession")) and "secretRef" not in source:
         yield field.required(f"{path}.secretRef")
     if (initiator := source.get("initiatorName")) is not None:
         yield from _iscsi_address(initiator, f"{path}.initiatorname")
@@ -169,13 +169,13 @@ def _iscsi_address(value: str, path: str) -> Iterator[Cause]:
         yield field.invalid(path, value, "must be valid format")
 
 
-def _iscsi_name(source: Spec, name: str, path: str) -> Iterator[Cause]:
+def iscsi_name(source: Spec, name: str, path: str) -> Iterator[Cause]:
     if source.get("initiatorName") is not None and len(f"{name}:{source.get('targetPortal', '')}") > 64:
         detail = (
             "Total length of <volume name>:<iscsi.targetPortal> must be under 64 characters if "
             "iscsi.initiatorName is specified."
         )
-        yield field.invalid(f"{path}.name", name, detail)
+        yield field.invalid(path, name, detail)
 
 
 def _flocker(source: Spec, path: str) -> Iterator[Cause]:
@@ -256,7 +256,7 @@ def driver_name(name: str, path: str) -> Iterator[Cause]:
     if not name:
         yield field.required(path)
         return
-    if len(name) > meta.LABEL_LIMIT:
+    if len(name.encode()) > meta.LABEL_LIMIT:
         yield field.too_long(path, meta.LABEL_LIMIT)
     for problem in meta.dns1123_subdomain(name.lower()):
         yield field.invalid(path, name, problem)

@@ -35,6 +35,11 @@ OLD_NODE_LABELS = {
     "failure-domain.beta.kubernetes.io/zone": (
         'deprecated since v1.17; use "topology.kubernetes.io/zone" instead'
     ),
+    "app.kubernetes.io/created-by": "deprecated since v1.9",
+    "scheduler.alpha.kubernetes.io/preferAvoidPods": (
+        "deprecated since v1.22; use Taints and Tolerations instead"
+    ),
+    "node-role.kubernetes.io/master": 'use "node-role.kubernetes.io/control-plane" instead',
 }
 _NO_SELECTOR = "a null labelSelector results in matching no pod"
 _WHOLE_BYTES = ("memory", "ephemeral-storage")
@@ -178,7 +183,7 @@ def _profiles(spec: Spec, annotations: Mapping[str, str], prefix: str, *, is_tem
             yield f"{prefix}metadata.annotations[{key}]: {old_seccomp}"
     for container, _ in containers(spec, ""):
         key, own = f"{marks.APPARMOR}{container.get('name', '')}", profile_of(container, "appArmorProfile")
-        if key not in annotations:
+        if key not in annotations or (not is_template and common.dig(spec, "os", "name") == "windows"):
             continue
         wanted, of_pod = marks.apparmor_field(annotations[key]), profile_of(spec, "appArmorProfile")
         # A pod's annotation has already been copied to the field, so the field alone proves nothing.

@@ -19,7 +19,7 @@ def _state(claim: Object) -> str:
     status = status_of(claim)
     states = ["deleted"] if o.is_terminating(claim) else []
     if not status.get("allocation"):
-        return ",".join([*states, "pending"])
+        return ",".join(states) or "pending"
     states.append("allocated")
     return ",".join([*states, "reserved"] if status.get("reservedFor") else states)
 

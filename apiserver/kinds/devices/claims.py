@@ -15,7 +15,7 @@ from apiserver.kinds.devices import parts
 from componentbase.cel.devices import unusable
 
 MODES = ("All", "ExactCount")
-MAX_REQUESTS, MAX_SUBREQUESTS, MAX_SELECTORS, MAX_CONFIGS, MAX_CONSTRAINTS = 32, 8, 32, 32, 32
+MAX_SUBREQUESTS, MAX_SELECTORS, MAX_CONFIGS, MAX_CONSTRAINTS = 8, 32, 32, 32
 MAX_EXPRESSION = 10 * 1024
 
 
@@ -31,6 +31,9 @@ def _default_devices(spec: Object) -> None:
 
 def default_claim(claim: Object) -> None:
     _default_devices(common.spec_for(claim))
+    for result in dig(claim, "status", "allocation", "devices", "results") or ():
+        for toleration in result.get("tolerations") or ():
+            toleration.setdefault("operator", "Equal")
 
 
 def default_template(template: Object) -> None:
@@ -64,7 +67,7 @@ def validate_class(kind: Object) -> Iterator[Cause]:
 def _devices(spec: Mapping[str, Any], path: str) -> Iterator[Cause]:
     devices = spec.get("devices") or {}
     requests = devices.get("requests") or []
-    yield from parts.at_most(f"{path}.requests", requests, MAX_REQUESTS)
+    yield from parts.at_most(f"{path}.requests", requests, parts.MAX_REQUESTS)
     yield from parts.distinct(f"{path}.requests", [request.get("name") for request in requests])
     names = parts.request_names(spec)
     for at, request in enumerate(requests):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
@@ -17,14 +18,13 @@ from apiserver.kinds.devices import parts
 
 MAX_CONSUMERS, MAX_RESULTS, MAX_CONFIGS = 256, 32, 64
 MAX_CONDITIONS, MAX_ADDRESSES = 8, 16
+_UUID = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _MAX_LENGTHS = {"interfaceName": 256, "hardwareAddress": 128}
 
 
 def prepare(new: Object, old: Object) -> None:
     """Only the status changes. A report goes with its device, because whoever deallocates may not know it."""
-    common.keep_spec(new, old)
-    for name in ("annotations", "finalizers", "ownerReferences"):
-        common.restore(new["metadata"], old["metadata"], name)
+    common.keep_spec_and_metadata(new, old)
     freed = _allocated_devices(old) - _allocated_devices(new)
     if freed and status_of(new).get("devices"):
         reports = new["status"].pop("devices")
@@ -82,15 +82,23 @@ def _results(results: Sequence[Mapping[str, Any]], names: set[str], path: str) -
         here, request = f"{path}[{at}]", result.get("request") or ""
         if request not in names:
             yield field.invalid(f"{here}.request", request, parts.UNKNOWN_REQUEST)
-        yield from parts.driver_name(result.get("driver") or "", f"{here}.driver")
-        yield from parts.pool_name(result.get("pool") or "", f"{here}.pool")
-        yield from common.label(f"{here}.device", result.get("device") or "")
+        yield from _device_reference(result, here)
+        yield from parts.binding_conditions(result, here)
+
+
+def _device_reference(entry: Mapping[str, Any], path: str) -> Iterator[Cause]:
+    yield from parts.driver_name(entry.get("driver") or "", f"{path}.driver")
+    yield from parts.pool_name(entry.get("pool") or "", f"{path}.pool")
+    yield from common.label(f"{path}.device", entry.get("device") or "")
+    if "shareID" in entry and not _UUID.fullmatch(entry["shareID"]):
+        yield field.invalid(f"{path}.shareID", entry["shareID"], "must be a UUID in lower case, with dashes")
 
 
 def _reports(reports: Sequence[Mapping[str, Any]], allocated: set[str]) -> Iterator[Cause]:
     yield from parts.distinct("status.devices", [_device_id(report) for report in reports])
     for at, report in enumerate(reports):
         here = f"status.devices[{at}]"
+        yield from _device_reference(report, here)
         if _device_id(report) not in allocated:
             yield field.invalid(here, _device_id(report), "must be an allocated device in the claim")
         conditions = report.get("conditions") or []

@@ -15,6 +15,7 @@ from apimachinery.kinds.pod import volumes
 
 EFFECTS = ("NoExecute", "NoSchedule", "None")
 MAX_IDENTIFIER, MAX_POOL_NAME = 32, 253
+MAX_BINDING_CONDITIONS, MAX_REQUESTS = 4, 32
 MAX_JSON = 10 * 1024
 _IDENTIFIER_TEXT = (
     "a valid C identifier must start with alphabetic character or '_', followed by a string of alphanumeric "
@@ -74,6 +75,24 @@ def pool_name(name: str, path: str) -> Iterator[Cause]:
         yield from common.subdomain(path, part)
 
 
+def binding_conditions(device: Mapping[str, Any], path: str) -> Iterator[Cause]:
+    """The conditions that a pod waits for before it is bound, and those that end the wait with a failure."""
+    names = ("bindingConditions", "bindingFailureConditions")
+    for name, other in (names, names[::-1]):
+        conditions = device.get(name) or []
+        if device.get(other) and not conditions:
+            yield field.invalid(f"{path}.{name}", None, f"{name} are required to use {other}")
+        yield from at_most(f"{path}.{name}", conditions, MAX_BINDING_CONDITIONS)
+        yield from distinct(f"{path}.{name}", conditions)
+        for at, condition in enumerate(conditions):
+            yield from common.qualified(f"{path}.{name}[{at}]", condition)
+    awaited = set(device.get("bindingConditions") or ())
+    for at, condition in enumerate(device.get("bindingFailureConditions") or ()):
+        if condition in awaited:
+            detail = "must not be one of the bindingConditions"
+            yield field.invalid(f"{path}.bindingFailureConditions[{at}]", condition, detail)
+
+
 def request_names(spec: Mapping[str, Any]) -> set[str]:
     requests = (spec.get("devices") or {}).get("requests") or ()
     names = {request.get("name") or "" for request in requests}
@@ -85,6 +104,7 @@ def request_names(spec: Mapping[str, Any]) -> set[str]:
 
 
 def known_requests(given: Mapping[str, Any], names: set[Any], path: str) -> Iterator[Cause]:
+    yield from at_most(path, given.get("requests") or [], MAX_REQUESTS)
     yield from distinct(path, given.get("requests") or [])
     for at, name in enumerate(given.get("requests") or ()):
         if name not in names:

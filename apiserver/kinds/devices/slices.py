@@ -11,7 +11,7 @@ from apimachinery.kinds import checks, common
 from apimachinery.kinds.common import dig, spec_of
 from apimachinery.kinds.pod.placement import validate_node_selector
 from apimachinery.objects import Object
-from apiserver.kinds.devices import parts
+from apiserver.kinds.devices import parts, sharing
 from componentbase.cel.kubernetes import SEMVER_PATTERN
 
 MAX_DEVICES, MAX_DEVICES_WITH_TAINTS_OR_COUNTERS = 128, 64
@@ -43,6 +43,7 @@ def validate(resource: Object) -> Iterator[Cause]:
         detail = "must have exactly one node selector term"
         yield field.invalid("spec.nodeSelector.nodeSelectorTerms", terms, detail)
     yield from _devices(spec)
+    yield from sharing.validate_counter_sets(spec.get("sharedCounters") or (), "spec.sharedCounters")
 
 
 def validate_update(new: Object, old: Object) -> Iterator[Cause]:
@@ -87,6 +88,8 @@ def _devices(spec: Mapping[str, Any]) -> Iterator[Cause]:
     for at, device in enumerate(devices):
         here = f"spec.devices[{at}]"
         yield from _device(device, here)
+        yield from sharing.validate_device(device, here)
+        yield from parts.binding_conditions(device, here)
         if spec.get("perDeviceNodeSelection"):
             yield from _nodes(device, _NODES_OF_DEVICE, here)
         elif any(device.get(name) is not None for name in _NODES_OF_DEVICE):

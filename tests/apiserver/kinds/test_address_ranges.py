@@ -65,3 +65,15 @@ def test_spellings(cidr: str, valid: bool, warning: str | None) -> None:
         assert warnings == []
     else:
         assert len(warnings) == 1 and warning in warnings[0]
+
+
+@pytest.mark.parametrize(
+    ("address", "expected"), [("fd00::1", ""), ("FD00:0::1", "[0] Invalid"), ("10.1.1.1", "Invalid")]
+)
+def test_an_ipv6_slice_has_canonical_addresses(address: str, expected: str) -> None:
+    given = made(
+        kind_of("discovery.k8s.io", "endpointslices"),
+        addressType="IPv6",
+        endpoints=[{"addresses": [address]}],
+    )
+    assert refused(given, below="endpoints[0].addresses") == expected

@@ -95,3 +95,29 @@ def queuing(queues: int, hand_size: int) -> Object:
 def test_limited_levels(limited: Object, expected: str) -> None:
     given = made(LEVEL, spec={"type": "Limited", "limited": {"limitResponse": {"type": "Reject"}, **limited}})
     assert refused(given, below="spec.limited") == expected
+
+
+ALL_RESOURCES = {"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]}
+ALL_URLS = {"verbs": ["*"], "nonResourceURLs": ["*"]}
+
+
+@pytest.mark.parametrize(
+    ("part", "item", "expected"),
+    [
+        ("nonResourceRules", ALL_URLS | {"verbs": ["post"]}, "verbs NotSupported"),
+        ("nonResourceRules", ALL_URLS | {"nonResourceURLs": ["*", "/a"]}, "nonResourceURLs Invalid"),
+        ("nonResourceRules", ALL_URLS | {"nonResourceURLs": ["/a b"]}, "nonResourceURLs[0] Invalid"),
+        ("resourceRules", ALL_RESOURCES | {"namespaces": ["a.b"]}, "namespaces[0] Invalid"),
+        ("resourceRules", ALL_RESOURCES | {"namespaces": ["*", "a"]}, "namespaces Invalid"),
+        (
+            "subjects",
+            {"kind": "ServiceAccount", "serviceAccount": {"name": "*", "namespace": "*"}},
+            "serviceAccount.namespace Invalid",
+        ),
+    ],
+)
+def test_names_and_wildcards(part: str, item: Object, expected: str) -> None:
+    valid = {"subjects": [{"kind": "User", "user": {"name": "a"}}], "nonResourceRules": [ALL_URLS]}
+    spec = {"priorityLevelConfiguration": {"name": "a"}, "rules": [valid | {part: [item]}]}
+    given = made(kind_of("flowcontrol.apiserver.k8s.io", "flowschemas"), spec=spec)
+    assert refused(given, below=f"spec.rules[0].{part}[0]") == expected

@@ -239,3 +239,20 @@ def test_annotation_and_field_agree(key: str, name: str, value: str, profile: Ob
 def test_an_apparmor_annotation_becomes_a_field(given: Object, value: str, expected: Object | None) -> None:
     stored, invalid = write(with_metadata(given, annotations={APPARMOR: value}))
     assert (stored["spec"]["containers"][0].get("securityContext"), invalid) == (expected, [])
+
+
+TOLERATIONS = "scheduler.alpha.kubernetes.io/tolerations"
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [('[{"Key": "a"}]', ""), ("5", "Invalid"), ('[{"key": "a b"}]', f"{TOLERATIONS}[0].key Invalid")],
+)
+def test_the_annotation_for_tolerations(text: str, expected: str) -> None:
+    annotated = with_metadata(pod(), annotations={TOLERATIONS: text})
+    assert refused(annotated, below="metadata.annotations") == expected
+    assert refused(annotated, pod(), below="metadata.annotations", status=True) == expected
+
+
+def test_a_source_of_variables_may_end_with_a_dash() -> None:
+    assert refused(pod(container(envFrom=[{"secretRef": {"name": "a-"}}]))) == ""

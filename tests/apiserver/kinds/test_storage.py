@@ -151,7 +151,7 @@ def test_classes_of_attributes() -> None:
     good = made(ATTRIBUTES, driverName="a.b", parameters={"a": "b"})
     assert wrong(ATTRIBUTES, good) == []
     assert wrong(ATTRIBUTES, made(ATTRIBUTES)) == ["driverName Required", "parameters Required"]
-    assert wrong_update(ATTRIBUTES, {**good, "parameters": {"a": "c"}}, good) == ["parameters Invalid"]
+    assert wrong_update(ATTRIBUTES, {**good, "parameters": {"a": "c"}}, good) == ["parameters Forbidden"]
 
 
 @pytest.mark.parametrize(
@@ -212,7 +212,7 @@ def test_warnings() -> None:
     assert warned(VOLUME, volume()) == warned(CLAIM, claim()) == []
     assert (
         len(warned(VOLUME, volume(persistentVolumeReclaimPolicy="Recycle", capacity={"storage": "1500m"})))
-        == 2
+        == 1
     )
     old = claim()
     old["metadata"]["annotations"] = {"volume.beta.kubernetes.io/storage-class": "x"}

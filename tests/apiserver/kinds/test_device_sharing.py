@@ -1,0 +1,77 @@
+"""Counters, request policies and binding conditions in a ResourceSlice."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from apimachinery.objects import Object
+from tests.apiserver.kinds.helpers import kind_of, made
+from tests.apiserver.kinds.writes import refused
+
+COUNTERS = {"memory": {"value": "1"}}
+
+
+def resource_slice(**spec: Any) -> Object:
+    pool = {"name": "a", "resourceSliceCount": 1}
+    return made(
+        kind_of("resource.k8s.io", "resourceslices"),
+        spec={"driver": "a", "nodeName": "a", "pool": pool, **spec},
+    )
+
+
+@pytest.mark.parametrize(
+    ("device", "expected"),
+    [
+        ({"bindingConditions": ["a"], "bindingFailureConditions": ["b"]}, ""),
+        ({"bindingConditions": ["a"]}, "bindingFailureConditions Invalid"),
+        (
+            {"bindingConditions": ["a"], "bindingFailureConditions": ["a"]},
+            "bindingFailureConditions[0] Invalid",
+        ),
+        (
+            {"bindingConditions": list("abcde"), "bindingFailureConditions": ["f"]},
+            "bindingConditions TooMany",
+        ),
+        ({"consumesCounters": [{"counters": COUNTERS}]}, "consumesCounters[0].counterSet Required"),
+        ({"capacity": {"a": {"value": "1", "requestPolicy": {}}}}, "capacity[a].requestPolicy Forbidden"),
+    ],
+)
+def test_devices(device: Object, expected: str) -> None:
+    assert refused(resource_slice(devices=[{"name": "a", **device}]), below="spec.devices[0]") == expected
+
+
+@pytest.mark.parametrize(
+    ("counter_set", "expected"),
+    [
+        ({"name": "a", "counters": COUNTERS}, ""),
+        ({}, "counters Required, name Required"),
+        ({"name": "a", "counters": {"A": {"value": "1"}}}, "counters[A] Invalid"),
+    ],
+)
+def test_counter_sets(counter_set: Object, expected: str) -> None:
+    assert refused(resource_slice(sharedCounters=[counter_set]), below="spec.sharedCounters[0]") == expected
+
+
+@pytest.mark.parametrize(
+    ("policy", "expected"),
+    [
+        ({"validValues": [2, 8]}, ""),
+        ({"validValues": [2], "default": None}, "default Required"),
+        ({"validValues": [4]}, "validValues Invalid"),
+        ({"validValues": [2, 1]}, "validValues[1] Invalid"),
+        ({"validValues": [2, 9]}, "validValues[1] Invalid"),
+        ({"validValues": [2], "validRange": {"min": 1}}, "Forbidden"),
+        ({"validRange": {"min": 2, "max": 8, "step": 3}}, ""),
+        ({"validRange": {}}, "validRange.min Required"),
+        ({"validRange": {"min": 3}}, "validRange.min Invalid"),
+        ({"validRange": {"min": 1, "max": 9}}, "validRange.max Invalid"),
+        ({"validRange": {"min": 1, "step": 2}}, "validRange.step Invalid"),
+        ({"validRange": {"min": 2, "step": 7}}, "validRange.step Invalid"),
+    ],
+)
+def test_request_policies(policy: Object, expected: str) -> None:
+    capacity = {"a": {"value": 8, "requestPolicy": {"default": 2, **policy}}}
+    given = resource_slice(devices=[{"name": "a", "allowMultipleAllocations": True, "capacity": capacity}])
+    assert refused(given, below="spec.devices[0].capacity[a].requestPolicy") == expected

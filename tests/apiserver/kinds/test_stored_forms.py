@@ -1,0 +1,75 @@
+"""Values that are stored in another form than they were given, and values that only look empty."""
+
+from __future__ import annotations
+
+import pytest
+
+from apimachinery.errors import StatusError
+from apimachinery.objects import Object, dig
+from tests.apiserver.kinds.helpers import cells, kind_of, made, warned
+from tests.apiserver.kinds.podparts import pod
+from tests.apiserver.kinds.writes import refused, with_metadata, write
+
+ACCOUNT = kind_of("", "serviceaccounts")
+LEASE = kind_of("coordination.k8s.io", "leases")
+
+
+def quota(cpu: str) -> Object:
+    return made(kind_of("", "resourcequotas"), spec={"hard": {"cpu": cpu}})
+
+
+@pytest.mark.parametrize(
+    ("given", "path", "expected"),
+    [
+        (quota("0.0001"), "spec.hard.cpu", "1m"),
+        (quota("1e-4"), "spec.hard.cpu", "1e-3"),
+        (made(LEASE, spec={"renewTime": "0001-01-01T00:00:00.000000Z"}), "spec", {}),
+        (made(kind_of("", "secrets"), data={"a": [97]}), "data.a", "YQ=="),
+        (made(ACCOUNT, secrets=[{"name": "a", "namespace": "b"}]), "secrets", [{"name": "a"}]),
+        (
+            with_metadata(pod(), annotations={"pod.beta.kubernetes.io/init-containers": "[]"}),
+            "metadata.annotations",
+            None,
+        ),
+    ],
+)
+def test_stored_values(given: Object, path: str, expected: object) -> None:
+    stored, causes = write(given)
+    assert (dig(stored, *path.split(".")), causes) == (expected, [])
+
+
+def test_empty_parameters_are_parameters() -> None:
+    spec = {"config": [{"opaque": {"driver": "a", "parameters": {}}}]}
+    assert refused(made(kind_of("resource.k8s.io", "deviceclasses"), spec=spec)) == ""
+
+
+def test_the_status_subresource_of_a_crd_is_a_struct() -> None:
+    spec = {"versions": [{"subresources": {"status": True}}]}
+    with pytest.raises(StatusError, match="cannot unmarshal bool"):
+        write(made(kind_of("apiextensions.k8s.io", "customresourcedefinitions"), spec=spec))
+
+
+@pytest.mark.parametrize(
+    ("given", "expected"),
+    [
+        (quota("1"), {"a": "b"}),
+        (made(kind_of("networking.k8s.io", "servicecidrs"), spec={"cidrs": ["10.9.0.0/24"]}), None),
+    ],
+)
+def test_the_status_of_most_kinds_can_change_labels(given: Object, expected: Object | None) -> None:
+    stored, _ = write(with_metadata(given, labels={"a": "b"}), given, status=True)
+    assert stored["metadata"].get("labels") == expected
+
+
+def test_a_table_keeps_the_form_of_a_selector() -> None:
+    kind = kind_of("networking.k8s.io", "networkpolicies")
+    selector = {
+        "matchLabels": {"b": "1"},
+        "matchExpressions": [{"key": "a", "operator": "In", "values": ["1"]}],
+    }
+    assert cells(kind, made(kind, spec={"podSelector": selector}))["Pod-Selector"] == "a in (1),b=1"
+
+
+def test_only_a_new_annotation_for_mountable_secrets_gets_a_warning() -> None:
+    account = with_metadata(made(ACCOUNT), annotations={"kubernetes.io/enforce-mountable-secrets": "true"})
+    assert (len(warned(ACCOUNT, account)), warned(ACCOUNT, account, account)) == (1, [])
