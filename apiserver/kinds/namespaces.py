@@ -84,7 +84,6 @@ KINDS = (
             status_prepare_update=common.keep_spec,
             status_validate_update=_validate_status,
             subresource_rules={"finalize": UpdateRules(validate=common.revalidate(_validate))},
-            canonicalize=_default,  # a generated name is not known earlier
             fields=_fields,
             has_generation=False,
         ),

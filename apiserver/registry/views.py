@@ -152,7 +152,7 @@ def _selector_text(selector: Any) -> str:
     if not isinstance(selector, dict):
         return selector if isinstance(selector, str) else ""
     if any(isinstance(selector.get(key), (dict, list)) for key in ("matchLabels", "matchExpressions")):
-        return str(selectors.label_selector_from(selector))
+        return selectors.format_label_selector(selector)
     return str(selectors.from_set(selector))
 
 

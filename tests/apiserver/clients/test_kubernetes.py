@@ -73,8 +73,8 @@ def test_apps_scale_and_both_versions_of_an_autoscaler(client: Any) -> None:
     first.replace_namespaced_horizontal_pod_autoscaler("web", "default", old)
     kept = second.read_namespaced_horizontal_pod_autoscaler("web", "default")
     assert kept.spec.max_replicas == 9 and [item.resource.name for item in kept.spec.metrics] == [
-        "cpu",
         "memory",
+        "cpu",  # as in Kubernetes, a write of v1 moves it to the end
     ]
     apps.delete_namespaced_deployment("web", "default")
 
