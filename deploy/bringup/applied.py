@@ -94,9 +94,10 @@ def named_file(root: Path) -> Path | None:
 def certified_name(root: Path) -> str | None:
     """The name for which the cluster's kubeconfigs were made. All releases have that file."""
     try:
-        return kubeconfig.read_all(root / "pki" / layout.INSIDE_KUBECONFIG).get("current-context")
+        name = kubeconfig.read_all(root / "pki" / layout.INSIDE_KUBECONFIG).get("current-context")
     except OSError:
         return None
+    return name if isinstance(name, str) else None
 
 
 def name_of(root: Path) -> str:

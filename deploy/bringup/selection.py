@@ -143,7 +143,8 @@ class Selection:
                 return applied.write_recovered(root, recovered)
             return file
         if (recovered := applied.recover(root)) and not _is_default(topology.parse(recovered)):
-            self.warn("this cluster's settings are not known without --topology, until its next `up`")
+            if recovered["name"] != DEFAULT_NAME:  # the labs build theirs without any `up`
+                self.warn("this cluster's settings are not known without --topology, until its next `up`")
             return applied.write_recovered(root, recovered)
         if self.name not in (None, DEFAULT_NAME) and folder.is_state(root):
             self._refuse_lost_file(root)
@@ -190,13 +191,19 @@ def provide_kubeconfig(found: Topology, state: State) -> None:
     A full disk must not keep `down` from working. A command that needs the file reports its absence.
     """
     pki = state.kubeconfig.parent
-    with contextlib.suppress(OSError):
+    with contextlib.suppress(OSError, folder.NotOurs):
         if not (pki / layout.INSIDE_KUBECONFIG).exists() or not folder.is_state(state.root):
             return
         if address := started.api_address(state.run):  # running hosts know it best
             layout.write_commands_kubeconfig(pki, found.name, f"https://{address}")
-        elif not state.kubeconfig.exists():
+        elif not state.kubeconfig.exists() and _may_describe(found, state.root):
             layout.write_commands_kubeconfig(pki, found.name, found.outside_server)
+
+
+def _may_describe(found: Topology, root: Path) -> bool:
+    """False if the default topology stands in for a lost one, so its address is that of another cluster."""
+    is_the_same_kind = found.on_machines or not folder.examine(root).machines
+    return is_the_same_kind and (not _is_default(found) or applied.certified_name(root) == found.name)
 
 
 def refuse_taken_address(found: Topology, state: State) -> None:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import sys
 
+from deploy import topology
 from deploy.access import kubeconfig
 from deploy.bringup import down
-from deploy.machines import facts, up
+from deploy.machines import facts, roster, up
+from deploy.topology import Host, origin
 from hardway.chaos import commands as chaos
 from hardway.cli.context import Context
 
@@ -33,16 +35,28 @@ def clean(context: Context) -> int:
     return code
 
 
+def _given_up(context: Context) -> list[Host]:
+    """Lost machines that the user has deleted from the file. `up` may never be able to apply that."""
+    try:
+        listed = topology.load(origin.of(context.state.root / origin.APPLIED).file).hosts
+    except (OSError, ValueError):
+        return []
+    names = {host.name for host in listed}
+    return [host for host in context.topology.hosts if host.name not in names and roster.problem(host)]
+
+
 def down_on_machines(context: Context, word: str = "stop") -> int:
-    others = []
+    others, given_up = [], _given_up(context)
+    for host in given_up:
+        print(f"{host.name}: left alone, since it is not reachable, and the topology no longer lists it")
     with context.lock():
         for role in ("worker", "balancer", "controller"):
-            hosts = context.topology.by_role(role)
+            hosts = [host for host in context.topology.by_role(role) if host not in given_up]
             stopped = up.each(hosts, lambda host: up.take_down(host, context.state, word))
             others += [host.name for host, done in zip(hosts, stopped, strict=True) if not done]
     for name in others:
         print(f"{name}: left alone, since {facts.ANOTHER}")
-    print(f"stopped {len(context.topology.hosts) - len(others)} hosts")
+    print(f"stopped {len(context.topology.hosts) - len(others) - len(given_up)} hosts")
     return 0
 
 

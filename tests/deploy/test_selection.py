@@ -131,6 +131,8 @@ def test_a_cluster_of_a_release_is_found_without_its_file(file: Path) -> None:
     file.write_text(TEXT + "typo: 1")
     for found in (current("small"), current(file=file)):
         assert (found.name, found.outside, found.hosts) == (before.name, before.outside, before.hosts)
+    selection.provide_kubeconfig(topology.load(topology.TOPOLOGIES / "lab.yaml"), state)
+    assert not state.kubeconfig.exists(), "the default address is that of another cluster"
     selection.provide_kubeconfig(found, state)
     assert kubeconfig.load(state.kubeconfig).server == "https://127.0.0.1:1"
     with pytest.raises(TopologyError, match="give its --topology"):

@@ -25,7 +25,7 @@ from apimachinery.objects import Object
 from deploy import topology
 from deploy.access.api import Api
 from deploy.addons.folders import REMOVED
-from deploy.bringup import down
+from deploy.bringup import applied, down
 from deploy.machines import addonfolders, firewalls, nodeports, plan
 from deploy.machines.up import Up
 from deploy.plan.state import State
@@ -389,3 +389,21 @@ def test_a_command_asks_only_its_own_api(
         assert machines.hardway(*line.split()) == 1
         assert other.connections() == 0
     assert re.search("404|501", capsys.readouterr().err), "its own API has refused the first request"
+
+
+def test_down_stops_the_applied_hosts_but_a_lost_one_that_the_file_drops(
+    machines: Machines, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def take_down(host: topology.Host, state: State, word: str) -> bool:
+        stopped.add(host.name)
+        return True
+
+    stopped, file = set[str](), machines.state.with_name("far.yaml")
+    monkeypatch.setattr("deploy.machines.up.take_down", take_down)
+    State("far", machines.state).make()
+    applied.Snapshot.of(file).record(machines.state)
+    without_workers = [host for host in DOCUMENT["hosts"] if host["role"] != "worker"]
+    file.write_text(json.dumps({**DOCUMENT, "hosts": without_workers}))
+    shutil.rmtree(machines.folder("worker-1"))
+    assert machines.hardway("down") == 0
+    assert stopped == HOSTS.keys() - {"worker-1"}
