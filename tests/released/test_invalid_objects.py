@@ -11,7 +11,8 @@ import pytest
 import yaml
 
 from apimachinery.objects import Object
-from deploy.access.api import MERGE, Api
+from deploy.access.api import Api
+from deploy.addons.apply import MERGE
 from tests.e2e.cluster import Cluster, eventually, run, small_topology
 from tests.released.version import Version
 
