@@ -9,6 +9,7 @@ from hardway.cli.context import Context
 from hardway.labs import command as labs
 from hardway.labs import text
 from hardway.labs.exercises import command as exercises
+from hardway.labs.exercises import workspace
 from hardway.labs.exercises.catalogue import EXERCISES
 
 
@@ -67,8 +68,14 @@ def lab(context: Context) -> int:
 
 
 def _list_labs(arguments: argparse.Namespace) -> int:
-    found = text.load()
-    lines = (f"{each.number:02}  {each.title:<46} {each.path}" for each in found)
-    data = [{"name": f"{each.number:02}", "title": each.title, "path": str(each.path)} for each in found]
+    copy = workspace.location()
+    lines, data = [], []
+    for each in text.load():
+        exercise = EXERCISES.get(each.number)
+        progress = workspace.progress(copy, exercise) if exercise else ""
+        lines.append(f"{each.number:02}  {each.title:<46} {progress:<13} {each.path}")
+        data.append(
+            {"name": f"{each.number:02}", "title": each.title, "path": str(each.path), "progress": progress}
+        )
     output.show(arguments, "\n".join(lines), data)
     return 0

@@ -60,9 +60,23 @@ def passes_simulation(exercise: Exercise) -> bool:
     from hardway.labs.exercises import simulation
 
     print("simulation: ", end="", flush=True)
-    problem = simulation.find_problem()
+    problem = simulation.find_problem(exercise)
     print("passed" if problem is None else f"FAILED\n\n{problem}")
     return problem is None
+
+
+def passes(exercise: Exercise, lab: text.Lab, *, simulate: bool) -> bool:
+    """The result is recorded before each stage, because the learner's code may end this process."""
+    workspace.record_result(ROOT, exercise, workspace.FAILED)
+    if not passes_cases(exercise, lab):
+        return False
+    workspace.record_result(ROOT, exercise, workspace.CASES_PASSED)
+    if not simulate:
+        return True
+    if not passes_simulation(exercise):
+        return False
+    workspace.record_result(ROOT, exercise, workspace.PASSED)
+    return True
 
 
 def run(action: str, number: int) -> int:
@@ -79,8 +93,7 @@ def run(action: str, number: int) -> int:
         raise ValueError(f"lab check: you have not begun lab {number} in {ROOT}: `hardway lab {number}` does")
     sources.drop_stale_bytecode(file for each in EXERCISES.values() for file in each.functions)
     print(f"Lab {number}, {lab.title}, in {ROOT}", flush=True)
-    passed = passes_cases(exercise, lab) and (action == "cases" or passes_simulation(exercise))
-    return 0 if passed else 1
+    return 0 if passes(exercise, lab, simulate=action != "cases") else 1
 
 
 def main() -> int:

@@ -11,6 +11,7 @@ class Exercise:
     lab: int
     grader: str  # a module in `graders`
     functions: Mapping[str, Sequence[str]]  # by file
+    unreliable_network: bool = False  # its simulation ends with one
 
 
 _VOTE = {
@@ -81,8 +82,8 @@ _SERVICE_RULES = {
 EXERCISES = {
     exercise.lab: exercise
     for exercise in (
-        Exercise(31, "vote", _VOTE),
-        Exercise(32, "commit", _COMMIT),
+        Exercise(31, "vote", _VOTE, unreliable_network=True),
+        Exercise(32, "commit", _COMMIT, unreliable_network=True),
         Exercise(33, "revisions", _REVISIONS),
         Exercise(34, "rbac", _RBAC),
         Exercise(35, "workqueue", _WORK_QUEUE),

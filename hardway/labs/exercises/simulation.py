@@ -11,16 +11,37 @@ import tempfile
 from pathlib import Path
 
 from hardway.chaos import expectations
+from hardway.chaos.catalogue import FAULTS
 from hardway.chaos.schema import Scenario, Step
 from hardway.chaos.simulation import debugger, images, runner, workers
 from hardway.chaos.simulation.plan import LIGHT_WORK, Plan
 from hardway.chaos.simulation.user import manifests
 from hardway.chaos.simulation.user.actions import Action
+from hardway.labs.exercises.catalogue import Exercise
 
 SEED = 1
 
 
-def _story() -> Plan:
+def _network_faults(start: float) -> list[Step]:
+    """Packets are late or lost, and one leader after another is cut off.
+
+    Clients still reach such a leader, so it appends entries that its successor must replace.
+    """
+
+    def step(at: float, fault: str, target: str, seconds: float, values: dict[str, object]) -> Step:
+        return Step(start + at, fault, target, seconds, FAULTS[fault].values(values))
+
+    from_peers = {"from": "controllers", "traffic": "store-peers"}
+    steps = [
+        step(0, "loss", "controller-0", 36, {"from": "controllers", "percent": 5}),
+        step(0, "delay", "controller-1", 36, {"ms": 30, "jitter": 25}),
+    ]
+    for number, direction in enumerate(("both", "out", "in") * 2):
+        steps.append(step(1 + 6 * number, "partition", "leader", 4, {**from_peers, "direction": direction}))
+    return steps
+
+
+def _story(exercise: Exercise) -> Plan:
     labels = {"app": "web"}
     template = manifests.pod_template("web", images.CRASHES_ONCE, ["init container"])
     deployment = {"replicas": 3, "selector": {"matchLabels": labels}, "template": template}
@@ -33,22 +54,23 @@ def _story() -> Plan:
         Action(12, "patch", "Deployment", "web", "default", {"spec": new_image}, comment="a new image"),
         Action(24, "scale", "Deployment", "web", "default", {"spec": {"replicas": 1}}),
     )
-    # The fault comes last, because the rules for rollouts and scheduling pause after it.
-    kill = Step(26, "kill", "leader/etcdlite")
+    steps = [Step(26, "kill", "leader/etcdlite")]
+    if exercise.unreliable_network:
+        steps += _network_faults(30)
     scenario = Scenario(
         name="exercises",
         title="A Deployment is rolled out, and etcd's leader dies",
         why="It needs the code of every exercise.",
-        length=kill.at,
-        steps=(kill,),
+        length=steps[-1].at,
+        steps=tuple(steps),
         work=LIGHT_WORK,
     )
     return Plan(scenario, SEED, actions)
 
 
-def find_problem() -> str | None:
+def find_problem(exercise: Exercise) -> str | None:
     """Run the story, and describe the first broken rule. The logs are kept only then."""
-    plan = _story()
+    plan = _story(exercise)
     log = Path(tempfile.mkdtemp(prefix="hardway-simulation-"), "daemons.log")
     with debugger.on_terminal():
         worker = workers.Worker(plan, lambda: runner.run_plan(plan, log, say=lambda line: None))

@@ -6,6 +6,7 @@ Invariants:
 - A function is emptied only while it is ours, and only after its file has been committed as it was.
 - `.exercises/NN` says that an exercise has begun. It is in the commit that empties the functions, so it stays
   true when the learner reverts that commit or changes the branch.
+- `.exercises/NN.result` has the result of its last check, as text for `lab list`. Git ignores it.
 """
 
 from __future__ import annotations
@@ -29,7 +30,9 @@ VARIABLE = "HARDWAY_EXERCISES"
 ORIGINAL = "original"
 RECORDS = ".exercises"
 FORMAT = "1"
-IGNORED = ("__pycache__/", ".*_cache/", ".hypothesis/", "/.state/", "/activate")
+IGNORED = ("__pycache__/", ".*_cache/", ".hypothesis/", "/.state/", "/activate", f"/{RECORDS}/*.result")
+FAILED, CASES_PASSED, PASSED = "failed", "cases passed", "passed"
+RESULTS = (FAILED, CASES_PASSED, PASSED)
 GIT_TIMEOUT = 120.0
 
 
@@ -48,6 +51,21 @@ def exists(root: Path) -> bool:
 
 def has_begun(root: Path, exercise: Exercise) -> bool:
     return (root / RECORDS / str(exercise.lab)).exists()
+
+
+def record_result(root: Path, exercise: Exercise, result: str) -> None:
+    atomicfile.write(root / RECORDS / f"{exercise.lab}.result", result.encode(), durable=False)
+
+
+def progress(root: Path, exercise: Exercise) -> str:
+    """One of RESULTS, `begun` or `not begun`. The copy of an older version records no results."""
+    result = "not begun"
+    with contextlib.suppress(OSError):
+        if has_begun(root, exercise):
+            result = "begun"
+            recorded = (root / RECORDS / f"{exercise.lab}.result").read_text(errors="replace")
+            result = recorded if recorded in RESULTS else result
+    return result
 
 
 def create(root: Path) -> None:

@@ -67,6 +67,26 @@ MISTAKES = [
     ("_external_chain", "if port.node:", "if True:", "loadable"),
     ("_refusal", "if port.cluster", "if False", "no-endpoint"),
     ("_add_cluster_ip", "if not port.affinity_seconds", "if True", "affinity"),
+    # These need an input in which two similar values differ.
+    ("Log.is_up_to_date", ">= self.last", ">= self.stable", "election-restriction"),
+    ("_become_candidate", "raft.log.last,", "raft.log.stable,", "campaign"),
+    ("_count_vote", "transfer=False", "transfer=True", "next-role"),
+    ("handle_pre_vote", "raft.vote in (NOBODY, ", "is_free_to_vote_for(raft, ", "pre-vote"),
+    ("handle_append", "< log.committed", "< log.applied", "already-committed"),
+    (
+        "handle_append",
+        "min(request.commit, last_matching)",
+        "request.commit and last_matching",
+        "follower-commit",
+    ),
+    ("maybe_commit", "if log.applied <", "if log.committed <", "membership"),
+    ("maybe_commit", "<= log.committed", "<= log.applied", "announce"),
+    ("rule_allows", "path_matches(rule, request.path)", "bool(rule.paths)", "whole-rule"),
+    ("WorkQueue._become_queued", "self._wake_", "len(self._queued) == 1 and self._wake_", "wake-up"),
+    ("WorkQueue.get", "self._wait_for_wake_up()", "asyncio.sleep(0)", "wake-up"),
+    ("compute_status", ".items() <=", ".items() <", "status"),
+    ("compute_pod_actions", " and container.alive", "", "restart-all"),
+    ("_Planner._plan_start", "if last is None", "if not (last and last.attempt)", "attempts"),
 ]
 # These behave differently from ours, in ways that the pages allow.
 OTHER_SOLUTIONS = [
@@ -141,6 +161,11 @@ def test_another_right_solution_passes(name: str, old: str, new: str) -> None:
     assert grade_with(name, old, new) is None
 
 
+def test_the_example_for_a_commit_of_an_old_term_loses_a_write() -> None:
+    failure = grade_with("maybe_commit", "log.term(majority_index) != raft.term", "False")
+    assert failure is not None and "That overwrites entry 1" in str(failure.case)
+
+
 def test_the_input_of_a_failure_is_the_smallest() -> None:
     failure = grade_with("Log.is_up_to_date", "last_term != self.last_term", "False")
     assert failure is not None and isinstance(failure.error, BrokenRule)
@@ -150,6 +175,7 @@ def test_the_input_of_a_failure_is_the_smallest() -> None:
 @pytest.mark.parametrize("lab", EXERCISES)
 def test_the_page_has_the_functions_and_the_rules_of_its_grader(lab: int) -> None:
     exercise, rules = EXERCISES[lab], grading.rules_of(PAGES[lab])
+    assert "## Hints\n\n<details>" in PAGES[lab]
     for name in itertools.chain(exercise.functions, *exercise.functions.values()):
         assert f"`{name}`" in PAGES[lab]
     source = (ROOT / f"hardway/labs/exercises/graders/{exercise.grader}.py").read_text()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import subprocess
@@ -129,6 +130,11 @@ def test_a_learners_session(tmp_path: Path) -> None:
     workspace._git(root, "checkout", workspace.ORIGINAL, "--", str(queue))
     assert "edge cases: passed" in hardway("lab", "check", "35", "--no-simulation", code=0)
     assert "a cluster needs lab 31 too" in hardway("lab", "check", "35", code=1)
+    progress = {
+        each["name"]: each["progress"] for each in json.loads(hardway("lab", "list", "-o", "json", code=0))
+    }
+    assert [progress[name] for name in ("30", "31", "32", "35")] == ["", "begun", "not begun", "cases passed"]
+    assert b".result" not in workspace._git(root, "status", "--porcelain")
 
     before = contents(root)
     hardway("clean", code=0)

@@ -17,18 +17,26 @@ def _on_majority(values: list[int]) -> list[int]:
     return [value for value in values if 2 * sum(other >= value for other in values) > len(values)]
 
 
-def check_reached(values: list[int]) -> None:
-    """Voters 1, 2, ... have these values. `nothing` is -1."""
-    by_voter = {NodeId(voter): value for voter, value in enumerate(values, 1)}
-    found = quorum.reached(frozenset(by_voter), by_voter.__getitem__, -1)
-    expect("majority", "reached", found, max(_on_majority(values), default=-1))
+def check_reached(values: list[int], nothing: int) -> None:
+    """Voters 10, 20, ... have these values."""
+    by_voter = {NodeId(10 * voter): value for voter, value in enumerate(values, 1)}
+    found = quorum.reached(frozenset(by_voter), by_voter.__getitem__, nothing)
+    expect("majority", "reached", found, max(_on_majority(values), default=nothing))
 
 
 def check_append(
-    log: list[int], committed: int, prev_index: int, prev_term: int, entries: list[int], commit: int
+    log: list[int],
+    committed: int,
+    prev_index: int,
+    prev_term: int,
+    entries: list[int],
+    commit: int,
+    compacted: int = 0,
 ) -> None:
-    """Member 1 has `log` and `committed`. The rest is an AppendRequest of member 2. An entry is its term."""
-    raft = make_member(log, committed=committed)
+    """Member 1 has `log` and `committed`. It has applied only the entries that it has `compacted`, if any.
+    The rest is an AppendRequest of member 2. An entry is its term.
+    """
+    raft = make_member(log, committed=committed, compacted=compacted)
     before = [prev_term] * prev_index
     sent = members.make_entries(before + entries)[prev_index:]
     request = m.AppendRequest(PEER, SELF, TERM, *members.end_of(before), Index(commit), sent)
@@ -37,7 +45,7 @@ def check_append(
     reply = raft.held[0] if len(raft.held) == 1 and not raft.outbox else None
     require("acknowledge", isinstance(reply, m.AppendReply), f"sent: {members.sent_by(raft)}")
     assert isinstance(reply, m.AppendReply)
-    stored = [raft.log.term(Index(index)) for index in range(1, raft.log.last + 1)]
+    stored = log[:compacted] + [entry.term for entry in raft.log.slice(Index(compacted + 1), raft.log.last)]
     if prev_index < committed:
         expect("already-committed", "the log and its commit", (stored, raft.log.committed), (log, committed))
         expect("already-committed", "the reply", reply, m.AppendReply(SELF, PEER, TERM, Index(committed)))
@@ -58,12 +66,37 @@ def check_append(
     expect("acknowledge", "the reply", reply, m.AppendReply(SELF, PEER, TERM, last_sent))
 
 
-def check_commit(log: list[int], match: list[int], committed: int = 0, pending_conf_index: int = 0) -> None:
-    """Member 1 leads term 3, and calls `maybe_commit`. `log` has the term of each entry.
-    `match` is for voters 1, 2, ... A learner has the whole log, a read waits, and `applied` is `committed`.
+def check_acknowledgement(member: int, leader: int, term: int, unsynced: int) -> None:
+    """A member has two entries, of which `unsynced` are not on disk. Its leader sends both again."""
+    raft = make_member([term, term], member=member, term=term, unsynced=unsynced)
+    entries = members.make_entries([term, term])
+    request = m.AppendRequest(NodeId(leader), raft.id, raft.term, *members.end_of([]), Index(2), entries)
+    replication.handle_append(raft, request)
+    expect("follower-commit", "log.committed", raft.log.committed, 2)
+    expect("acknowledge", "sent", raft.held, [m.AppendReply(raft.id, request.sender, raft.term, Index(2))])
+
+
+def check_lost_write(log: list[int], match: list[int]) -> None:
+    """Member 1 leads term 3. It has just copied its entry 1, of term 1, to member 2. So a majority has it.
+    But member 3 has led term 2, and has another entry 1. If member 1 dies now, member 2 votes for member 3,
+    whose log ends in a later term. That overwrites entry 1, so no client may have heard that it is committed.
     """
-    raft = make_member(log, voters=len(match), committed=committed)
-    raft.enter_role(Role.LEADER, TERM)
+    check_commit(log, match)
+
+
+def check_commit(
+    log: list[int],
+    match: list[int],
+    term: int = TERM,
+    committed: int = 0,
+    applied: int = 0,
+    pending_conf_index: int = 0,
+) -> None:
+    """Member 1 leads `term`, and calls `maybe_commit`. `log` has the term of each entry.
+    `match` is for voters 1, 2, ... A learner has the whole log, and a read waits. Other indexes are 0.
+    """
+    raft = make_member(log, term=term, voters=len(match), committed=committed, applied=applied)
+    raft.enter_role(Role.LEADER, Term(term))
     raft.leader = SELF
     raft.track_members()
     for member, index in [*enumerate(match, 1), (LEARNER, len(log))]:
@@ -75,9 +108,9 @@ def check_commit(log: list[int], match: list[int], committed: int = 0, pending_c
     def objection(index: int) -> str | None:
         if index > max(_on_majority(match)):
             return "majority"
-        if committed < pending_conf_index < index:
+        if applied < pending_conf_index < index:
             return "membership"
-        return "own-term" if log[index - 1] != TERM else None
+        return "own-term" if log[index - 1] != term else None
 
     found = raft.log.committed
     rose = found > committed
@@ -90,7 +123,7 @@ def check_commit(log: list[int], match: list[int], committed: int = 0, pending_c
     expect("announce", "the read still waits", bool(raft.reads_before_first_commit), not rose)
 
 
-def _shared(log: list[int], other: list[int] | list[Term | None]) -> int:
+def _shared(log: list[int], other: list[int]) -> int:
     """The number of entries with which both logs begin."""
     return max(length for length in range(len(log) + 1) if log[:length] == other[:length])
 
@@ -102,31 +135,42 @@ def _appends(logs: list[list[int]]) -> Iterator[Case]:
         if any(ours == theirs for ours, theirs in zip(log[shared:], leader_log[shared:], strict=False)):
             continue  # by Log Matching, logs that have parted never agree again
         for start, end in multisets(range(len(leader_log) + 1), 2, shortest=2):
-            yield from combinations(
-                check_append,
-                log=[log],
-                committed={0, shared},
-                prev_index=[start],
-                prev_term=[leader_log[start - 1] if start else 0],
-                entries=[leader_log[start:end]],
-                commit={0, len(leader_log)},
-            )
+            for committed, compacted in sorted({(0, 0), (shared, 0), (shared, shared)}):
+                yield from combinations(
+                    check_append,
+                    log=[log],
+                    committed=[committed],
+                    compacted=[compacted],
+                    prev_index=[start],
+                    prev_term=[leader_log[start - 1] if start else 0],
+                    entries=[leader_log[start:end]],
+                    commit=range(len(leader_log) + 1),
+                )
 
 
 def plain_cases() -> Iterator[Case]:
     matches = sequences(range(3), 3, shortest=3)
-    yield from combinations(check_reached, values=matches)
+    yield from combinations(check_reached, values=matches, nothing=[0])
     for log in ([], [1], [2]):
         yield case(check_append, log=log, committed=0, prev_index=1, prev_term=1, entries=[3], commit=1)
-    yield from combinations(check_commit, log=[[3, 3]], match=matches)
+    yield from combinations(check_commit, log=[[3, 3]], match=matches, term=[3])
 
 
 def edge_cases() -> Iterator[Case]:
-    yield from combinations(check_reached, values=sequences(range(3), 5))
+    yield from combinations(check_reached, values=sequences(range(3), 5), nothing=[-1, 7])
     yield from _appends(multisets([1, 2], 3))
+    yield from combinations(check_acknowledgement, member=[2], leader=[1, 3], term=[1, 5], unsynced=range(3))
+    yield case(check_lost_write, log=[1, 3], match=[2, 1, 0])
     matches = sequences(range(3), 4, shortest=1)
-    yield from combinations(check_commit, log=[[2, 3], [3, 3]], match=matches, committed=range(3))
-    matches = multisets(range(4), 3, shortest=3)
-    yield from combinations(
-        check_commit, log=[[3, 3, 3], [2, 3, 3]], match=matches, committed=range(3), pending_conf_index=[2]
-    )
+    for log in ([2, 3], [3, 3], [3, 5]):
+        yield from combinations(check_commit, log=[log], match=matches, term=log[-1:], committed=range(3))
+    for applied, committed in multisets(range(3), 2, shortest=2):
+        yield from combinations(
+            check_commit,
+            log=[[3, 3, 3], [2, 3, 3], [2, 2, 3]],
+            match=multisets(range(4), 3, shortest=3),
+            term=[3],
+            committed=[committed],
+            applied=[applied],
+            pending_conf_index=sorted({0, applied, *range(committed, 4)}),
+        )

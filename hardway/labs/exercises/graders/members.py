@@ -5,7 +5,7 @@ from __future__ import annotations
 from etcdlite.raft.log import Log
 from etcdlite.raft.messages import Message
 from etcdlite.raft.state import Raft, RaftConfig
-from etcdlite.raft.types import NO_INDEX, NO_TERM, ConfState, Entry, EntryKind, HardState, Index, NodeId, Term
+from etcdlite.raft.types import ConfState, Entry, EntryKind, HardState, Index, NodeId, Term
 
 SELF = NodeId(1)
 PEER = NodeId(2)
@@ -17,11 +17,24 @@ def make_entries(terms: list[int]) -> list[Entry]:
     return [Entry(Term(term), Index(index), EntryKind.NORMAL, b"") for index, term in enumerate(terms, 1)]
 
 
-def make_member(log: list[int], *, voters: int = 3, committed: int = 0) -> Raft:
-    """Member 1, a follower in term 3. It has applied all that is committed."""
+def make_member(
+    log: list[int],
+    *,
+    member: int = SELF,
+    term: int = TERM,
+    voters: int = 3,
+    committed: int = 0,
+    applied: int = 0,
+    compacted: int = 0,
+    unsynced: int = 0,
+) -> Raft:
+    """A follower. Its first `compacted` entries are gone, and its last `unsynced` ones are not on disk."""
     members = ConfState(frozenset(map(NodeId, range(1, voters + 1))), frozenset({LEARNER}))
-    stored = Log(NO_INDEX, NO_TERM, make_entries(log), Index(committed), Index(committed))
-    return Raft(RaftConfig(id=SELF, random=lambda limit: 0), stored, HardState(TERM), members)
+    applied = max(applied, compacted)
+    stored = Log(*end_of(log[:compacted]), make_entries(log)[compacted:], Index(committed), Index(applied))
+    stored.stable = Index(len(log) - unsynced)
+    config = RaftConfig(id=NodeId(member), random=lambda limit: 0)
+    return Raft(config, stored, HardState(Term(term)), members)
 
 
 def end_of(log: list[int]) -> tuple[Index, Term]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
@@ -21,10 +22,17 @@ from kubelet.pods.observed import (
 
 NOW = 1000.0
 EXITED_AT = 995.0
-ATTEMPT = 2
+ATTEMPTS = (0, 2)
 RESTARTING = ("Always", "OnFailure")
 POLICIES = (*RESTARTING, "Never")
-STATES = {"created": CREATED, "unknown": UNKNOWN, "succeeded": EXITED, "failed": EXITED}
+STATES = {
+    "created": CREATED,
+    "unknown": UNKNOWN,
+    "succeeded": EXITED,
+    "failed": EXITED,
+    "outdated, exited": EXITED,
+    "failed for good": EXITED,
+}
 PROBES = {
     "liveness failed": plan.ProbeResults(live=False),
     "startup failed": plan.ProbeResults(startup=False),
@@ -40,8 +48,10 @@ def _make_pod(containers: Mapping[str, str], policy: str) -> Pod:
     pod: Pod = {"metadata": {"name": "web"}, "spec": {"containers": [], "restartPolicy": policy}}
     for name, state in containers.items():
         container: Container = {"name": name, "image": "server"}
-        if name == "sidecar":
+        if name.startswith("sidecar"):
             container["restartPolicy"] = "Always"
+        if state == "failed for good":
+            container["restartPolicy"] = "Never"
         if state in (*PROBES, "startup pending"):
             container["startupProbe"] = {"exec": {"command": ["check"]}}
             container["livenessProbe"] = {"exec": {"command": ["check"]}}
@@ -54,13 +64,13 @@ def _make_pod(containers: Mapping[str, str], policy: str) -> Pod:
     return pod
 
 
-def _make_container(name: str, state: str) -> ContainerView:
+def _make_container(name: str, state: str, attempt: int) -> ContainerView:
     image = "older" if state == "old image" else "server"
     digest = "" if state == "no hash" else hash_container({"name": name, "image": image})
-    view = ContainerView(f"id-{name}", name, "sandbox-0", ATTEMPT, STATES.get(state, RUNNING), digest)
-    view = replace(view, created_at=900.0, started_at=900.0, outdated=state == "outdated")
+    view = ContainerView(f"id-{name}", name, "sandbox-0", attempt, STATES.get(state, RUNNING), digest)
+    view = replace(view, created_at=900.0, started_at=900.0, outdated=state.startswith("outdated"))
     if view.state == EXITED:
-        return replace(view, finished_at=EXITED_AT, exit_code=int(state == "failed"))
+        return replace(view, finished_at=EXITED_AT, exit_code=int(state != "succeeded"))
     return view
 
 
@@ -79,17 +89,21 @@ def check_plan(
     policy: str,
     sandboxes: Sequence[str],
     right_plan: list[str],
-    backoff: float = 0.0,
+    backoff: float,
+    attempt: int,
 ) -> None:
-    """It is time 1000. The containers are in the oldest sandbox, with attempt 2, and any exit was at 995.
+    """It is time 1000. The containers are in the oldest sandbox, with `attempt`, and any exit was at 995.
     `init` is an init container, `sidecar` a sidecar, and `debug` ephemeral. Sandboxes are oldest first.
     A `dead` one is not ready, and has not been `stopped` yet.
+    A container that has `failed for good` has its own policy Never.
     """
     boxes = [
         SandboxView(f"sandbox-{n}", n, state == "ready", stopped=state == "stopped")
         for n, state in enumerate(sandboxes)
     ]
-    existing = {name: _make_container(name, state) for name, state in containers.items() if state != "absent"}
+    existing = {
+        name: _make_container(name, state, attempt) for name, state in containers.items() if state != "absent"
+    }
     actions = plan.compute_pod_actions(
         _make_pod(containers, policy),
         PodView("uid", sandboxes=tuple(reversed(boxes)), containers=tuple(existing.values())),
@@ -101,8 +115,10 @@ def check_plan(
     if actions.create_sandbox:
         expect("attempts", "the attempt of the sandbox", actions.attempt, len(sandboxes))
     for start in actions.start:
-        attempt = ATTEMPT + 1 if start.name in existing else 0
-        expect("attempts", "the start", start, plan.StartContainer(start.name, attempt, _is_init(start.name)))
+        following = attempt + 1 if start.name in existing else 0
+        expect(
+            "attempts", "the start", start, plan.StartContainer(start.name, following, _is_init(start.name))
+        )
     for kill in actions.kill:
         expect(rule, "the id to kill", kill.id, existing[kill.name].id)
 
@@ -115,12 +131,13 @@ def _row(
     backoff: float = 0.0,
     **containers: str,
 ) -> Iterator[Case]:
-    for policy in policies:
+    for policy, attempt in itertools.product(policies, ATTEMPTS):
         inputs = {
             "containers": containers,
             "policy": policy,
             "sandboxes": list(sandboxes),
             "backoff": backoff,
+            "attempt": attempt,
         }
         yield case(check_plan, rule=rule, **inputs, right_plan=right_plan)
 
@@ -160,6 +177,10 @@ def _sandbox_cases() -> Iterator[Case]:
     yield from _row("init-order", ["start init"], RESTARTING, second, init="succeeded", app="failed")
     yield from _row("start", ["start db"], ["OnFailure"], second, app="succeeded", db="failed")
     yield from _row("restart-all", ["kill app (RestartAllContainers)"], app="outdated", db="absent")
+    yield from _row("restart-all", ["start app"], RESTARTING, app="outdated, exited")
+    yield from _row(
+        "new-sandbox", [new, "start sidecar"], sandboxes=[], sidecar="absent", init="absent", app="absent"
+    )
     yield from _row("finished", ["kill_pod"], ["Never"], init="failed", app="absent")
     yield from _row("finished", ["kill_pod"], ["Never"], sidecar="running", app="failed")
 
@@ -173,6 +194,9 @@ def _order_cases() -> Iterator[Case]:
     yield from _row("initialized", ["start app"], RESTARTING, init="absent", app="failed")
     yield from _row(
         "initialized", ["start sidecar", "start db"], sidecar="failed", app="running", db="absent"
+    )
+    yield from _row(
+        "initialized", ["start sidecar2"], sidecar="startup pending", sidecar2="failed", app="running"
     )
     for state in ("absent", "succeeded", "failed"):
         yield from _row("sidecars", ["start sidecar"], sidecar=state, app="absent")
@@ -188,6 +212,9 @@ def _order_cases() -> Iterator[Case]:
 def _container_cases() -> Iterator[Case]:
     yield from _row("restart", [], ["OnFailure", "Never"], app="succeeded", db="running")
     yield from _row("restart", [], ["Never"], app="failed", db="running")
+    yield from _row("restart", [], app="failed for good", db="running")
+    both_wait = ["app waits until 1015", "db waits until 1015"]
+    yield from _row("back-off", both_wait, RESTARTING, backoff=20, app="failed", db="failed")
     yield from _row("back-off", ["app waits until 1005"], RESTARTING, backoff=10, app="failed")
     yield from _row(
         "back-off", ["init waits until 1005"], RESTARTING, backoff=10, init="failed", app="absent"

@@ -31,7 +31,9 @@ PHASES = {
 def _make_pod(name: str, description: str) -> Pod:
     state, _, node = description.partition(" on ")
     since = objects.format_time(NOW - READY_SECONDS)
-    labels = {"app": "web", "tier": "other" if state == "adopted" else "front", "zone": "a"}
+    labels = {"app": "web", "tier": "other" if state == "adopted" else "front"}
+    if state != "running":  # a pod may have more labels than its template, or just those
+        labels["zone"] = "a"
     pod: Pod = {
         "metadata": {"name": name, "uid": f"uid-{name}", "labels": labels, "creationTimestamp": since},
         "spec": {"containers": []},
@@ -164,7 +166,7 @@ def edge_cases() -> Iterator[Case]:
     states = [*ACTIVE, *INACTIVE]
     yield from combinations(check_active, pod=states)
     yield from combinations(
-        check_available, pod=["ready"], min_ready_seconds=[0, 10, 11], has_time=[True, False]
+        check_available, pod=["ready"], min_ready_seconds=[0, 1, 10, 11], has_time=[True, False]
     )
     mixes = sequences([state for state in states if state != "adopted"], 2)
     mixes += sequences(["pending", "ready", "terminating"], 3, shortest=3)

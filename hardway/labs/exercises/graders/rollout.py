@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from fractions import Fraction
 
 from apimachinery import objects
-from apimachinery.api import Deployment, ReplicaSet
+from apimachinery.api import Deployment, ReplicaSet, ReplicaSetStatus
 from controllers.deployment import rollout
 from hardway.labs.exercises.cases import Case, case, combinations, expect, require, sequences
 
@@ -30,6 +30,15 @@ def _make_deployment(replicas: int, surge: int | str, unavailable: int | str) ->
     }
 
 
+def _make_status(size: int, available: int) -> ReplicaSetStatus:
+    """A pod too many still exists, and all are ready. Neither number must count."""
+    pods = max(size, available) + 1
+    status: ReplicaSetStatus = {"replicas": pods, "readyReplicas": pods}
+    if available:
+        status["availableReplicas"] = available
+    return status
+
+
 def _make_sets(counts: list[Counts]) -> list[ReplicaSet]:
     """The new set, and then older and older ones."""
     return [
@@ -39,7 +48,7 @@ def _make_sets(counts: list[Counts]) -> list[ReplicaSet]:
                 "creationTimestamp": objects.format_time(1000 - age),
             },
             "spec": {"replicas": size, "selector": {}},
-            "status": {"replicas": size, "availableReplicas": available} if available else {"replicas": size},
+            "status": _make_status(size, available),
         }
         for age, (size, available) in enumerate(counts)
     ]
@@ -90,7 +99,9 @@ def _take_step(deployment: Deployment, counts: list[Counts]) -> list[int]:
 
 
 def check_step(replicas: int, surge: int, unavailable: int, new: Counts, old: list[Counts]) -> None:
-    """`compute_rolling` gets these ReplicaSets, each as (size, available pods)."""
+    """`compute_rolling` gets these ReplicaSets, each as (size, available pods).
+    Their statuses count more pods than that as `replicas` and `readyReplicas`.
+    """
     new_after, *old_after = _take_step(_make_deployment(replicas, surge, unavailable), [new, *old])
     new_before, new_available = new
     old_before = [size for size, _ in old]

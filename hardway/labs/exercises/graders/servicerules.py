@@ -129,7 +129,9 @@ def edge_cases() -> Iterator[Case]:
     yield from combinations(
         check_connections, **common, endpoints=endpoints, local_policy=policies, affinity_seconds=[0, 60]
     )
-    yield from combinations(check_connections, **common, endpoints=endpoints, protocol=["udp"])
+    yield from combinations(
+        check_connections, **common, endpoints=endpoints, local_policy=["", "external"], protocol=["udp"]
+    )
     yield from combinations(
         check_connections,
         **common,

@@ -5,11 +5,30 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Iterator
+from typing import Any
 
-from hardway.labs.exercises.cases import Case, case, combinations, expect, require, sequences
+from hardway.labs.exercises.cases import Case, combinations, expect, require, sequences
 from kubeclient.workqueue import FailureLimiter, QueueShutDown, WorkQueue
 
 TURNS = 6  # of the event loop, in which a woken worker must have its key
+
+
+class _CountingLoop(asyncio.SelectorEventLoop):
+    """It counts the steps of all tasks. A worker that really waits takes none."""
+
+    steps = 0
+
+    def call_soon(self, *arguments: Any, **options: Any) -> asyncio.Handle:  # type: ignore[override]
+        self.steps += 1
+        return super().call_soon(*arguments, **options)
+
+
+async def _others_are_busy() -> bool:
+    loop = asyncio.get_running_loop()
+    assert isinstance(loop, _CountingLoop)
+    before = loop.steps
+    await asyncio.sleep(0)
+    return loop.steps > before + 1
 
 
 class _Observer:
@@ -37,15 +56,11 @@ class _Observer:
         if verb == "cancel":
             self.workers.pop(0).cancel()
             return "wake-up"
-        if verb == "add_and_get":
-            # This worker runs first, so one that `add` has woken finds nothing.
-            self._start_worker()
-            return self._add(key)
         self._start_worker()
         return "in-order"
 
     def _start_worker(self) -> None:
-        self.workers.append(asyncio.get_running_loop().create_task(self._get()))  # `asyncio.run` ends it
+        self.workers.append(asyncio.get_running_loop().create_task(self._get()))  # the runner ends it
 
     def _add(self, key: str) -> str:
         self.queue.add(key)
@@ -91,19 +106,22 @@ class _Observer:
         if self.workers:
             require("wake-up", not self.due, f"a worker still waits, though {self.due} is queued")
             require("shutdown", not self.is_shut_down, "a worker still waits")
+            require("wake-up", not await _others_are_busy(), "a worker without a key runs all the time")
 
 
 def check_calls(calls: list[str]) -> None:
     """A new queue gets these calls. Each `get` is a new worker, and `cancel` cancels the first that waits.
-    In `add_and_get`, a new worker takes the key before a woken one runs.
+    No worker runs between the calls that `+` joins.
     """
 
     async def play() -> None:
         observer = _Observer()
-        for call in calls:
-            await observer.check(observer.perform(call))
+        for burst in calls:
+            rules = [observer.perform(call) for call in burst.split(" + ")]
+            await observer.check(rules[-1])
 
-    asyncio.run(play())
+    with asyncio.Runner(loop_factory=_CountingLoop) as runner:
+        runner.run(play())
 
 
 def check_backoff(failures: int, base: float, maximum: float) -> None:
@@ -121,11 +139,11 @@ def check_backoff(failures: int, base: float, maximum: float) -> None:
     expect("back-off", "the delay after forget", limiter.delay_after_failure("a", failures), base)
 
 
-def check_overall_rate(keys: int) -> None:
-    """So many keys fail at time 0. The limiter has base=0.25, rate=1 and burst=1."""
+def check_overall_rate(keys: int, interval: float) -> None:
+    """So many keys fail, `interval` seconds apart. The limiter has base=0.25, rate=1 and burst=1."""
     limiter: FailureLimiter[int] = FailureLimiter(base=0.25, rate=1, burst=1)
     for key in range(keys):
-        delay, wanted = limiter.delay_after_failure(key, 0.0), key or 0.25
+        delay, wanted = limiter.delay_after_failure(key, key * interval), max(key * (1 - interval), 0.25)
         require("overall-rate", math.isclose(delay, wanted), f"delay {key + 1}: {delay}, must be {wanted}")
 
 
@@ -148,9 +166,14 @@ def edge_cases() -> Iterator[Case]:
         "add a, get, get, add a, done a",
         "add a, get, add a, done a, add a, done a, get",
         "add a, get, add a, shut_down, done a, get, get",
-        "get, add_and_get a, add b",
+        "get, get + add a, add b",  # the new worker is faster than the woken one
+        "get, get, get, add a + add b + add c",
+        "get, get, add a + cancel",
+        "get, get, add a + shut_down",
+        "add b, add a, add c, add b, get, get, done a, add b, get, done b, get",
+        "add a, add b, get, get, get, get, add a + add b, done b + done a",
         "get, get, cancel, add a",
     )
     yield from combinations(check_calls, calls=stories)
-    yield from combinations(check_backoff, failures=[4, 1100], base=[0.5], maximum=[3.0, 1e6])
-    yield case(check_overall_rate, keys=3)
+    yield from combinations(check_backoff, failures=[4, 1100], base=[0.5], maximum=[0.5, 3.0, 1e6])
+    yield from combinations(check_overall_rate, keys=[3], interval=[0.0, 0.5, 2.0])
