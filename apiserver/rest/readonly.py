@@ -16,6 +16,7 @@ from apiserver.request.message import AnyResponse, Request
 from apiserver.rest.leaseholder import Handler
 from kubeclient.transport import Target
 
+REASON = "this server is read-only, and reaches no nodes or pods"
 _REVIEWS = ("authentication.k8s.io", "authorization.k8s.io")  # `kubectl auth can-i` stores nothing
 
 
@@ -25,8 +26,7 @@ def only_reads(response: Handler) -> Handler:
     async def checked(request: Request) -> AnyResponse:
         info = request.info
         if not _is_harmless(info):
-            why = "this server is read-only, and reaches no nodes or pods"
-            raise errors.forbidden(info.group, info.resource, info.name, why)
+            raise errors.forbidden(info.group, info.resource, info.name, REASON)
         return await response(request)
 
     return checked

@@ -49,10 +49,11 @@ def serve(snapshot: Path, encryption: Path | None, *, skip_hash_check: bool) -> 
             warn_of_copied_database(snapshot)
         etcd_url = f"https://{LOOPBACK}:{stack.enter_context(_reserved_port())}"
         port = stack.enter_context(_reserved_port())
-        pki = _make_pki(folder, port)
+        pki = make_pki(folder, port)
+        flags = serving_flags(pki, port) | _storage_flags(etcd_url, encryption)
         daemons = [
             stack.enter_context(_running("etcdlite", _etcd_flags(etcd_url), folder)),
-            stack.enter_context(_running("apiserver", _apiserver_flags(etcd_url, port, encryption), folder)),
+            stack.enter_context(_running("apiserver", flags, folder)),
         ]
         _wait_until_ready(daemons, port, pki)
         print(f"Serving revision {revision}, read-only, until Ctrl-C. In another terminal:")
@@ -83,7 +84,7 @@ def _reserved_port() -> Iterator[int]:
         yield holder.getsockname()[1]
 
 
-def _make_pki(folder: Path, port: int) -> layout.Inventory:
+def make_pki(folder: Path, port: int) -> layout.Inventory:
     url = f"https://{LOOPBACK}:{port}"
     names = layout.ClusterNames(
         name=NAME,
@@ -112,7 +113,8 @@ def _etcd_flags(url: str) -> dict[str, str]:
     return flags
 
 
-def _apiserver_flags(etcd_url: str, port: int, encryption: Path | None) -> dict[str, str]:
+def serving_flags(pki: layout.Inventory, port: int) -> dict[str, str]:
+    """The flags of a read-only API server that only the holders of these certificates can use."""
     return {
         "read-only": "true",
         "bind-address": LOOPBACK,
@@ -120,12 +122,17 @@ def _apiserver_flags(etcd_url: str, port: int, encryption: Path | None) -> dict[
         "secure-port": str(port),
         "anonymous-auth": "false",  # the snapshot's own roles may grant them anything
         "authorization-mode": "Node,RBAC",
-        "client-ca-file": "pki/ca.pem",
-        "tls-cert-file": "pki/apiserver.pem",
-        "tls-private-key-file": "pki/apiserver-key.pem",
+        "client-ca-file": str(pki.path("ca.pem")),
+        "tls-cert-file": str(pki.path("apiserver.pem")),
+        "tls-private-key-file": str(pki.path("apiserver-key.pem")),
         "service-account-issuer": "https://kubernetes.default.svc",
-        "service-account-key-file": "pki/service-account.pem",
-        "service-account-signing-key-file": "pki/service-account-key.pem",
+        "service-account-key-file": str(pki.path("service-account.pem")),
+        "service-account-signing-key-file": str(pki.path("service-account-key.pem")),
+    }
+
+
+def _storage_flags(etcd_url: str, encryption: Path | None) -> dict[str, str]:
+    return {
         "etcd-servers": etcd_url,
         "etcd-cafile": "pki/etcd-ca.pem",
         "etcd-certfile": "pki/etcd-client.pem",  # it names the user root, in case that etcd had users

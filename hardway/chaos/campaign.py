@@ -123,10 +123,6 @@ def _say(result: CheckResult) -> None:
         print(f"    and {len(result.violations) - SHOWN} more")
 
 
-def _seconds(value: float | None) -> str:
-    return "never" if value is None else f"{value:.2f} s"
-
-
 def summary(results: Sequence[Result]) -> str:
     """A table with one row per scenario."""
     head = ("SCENARIO", "FAULTS", "ETCD", "API", "UNKNOWN", "NO WRITE FOR", "BACK AFTER", "VIOLATIONS")
@@ -136,7 +132,7 @@ def summary(results: Sequence[Result]) -> str:
         unknown = sum(call.unknown for call in run.etcd.calls)
         unknown += sum(len(each.unknown) for each in run.counters.keys.values())
         acknowledged = (len(run.etcd_writes()), len(run.counters.writes))
-        times = (_seconds(evaluation.gap), _seconds(evaluation.back.all))
+        times = report.recovery_times(run, evaluation)
         rows.append(
             (run.scenario.name, len(run.strikes), *acknowledged, unknown, *times, evaluation.violations)
         )

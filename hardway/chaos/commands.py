@@ -25,7 +25,7 @@ Commands = argparse._SubParsersAction
 def options(chaos: argparse.ArgumentParser) -> None:
     """Declare the actions of `chaos`, which `run` executes, except for `list` and simulations."""
     chaos.set_defaults(chaos_run=_run, scenarios=[], seed=None, report=None)
-    chaos.set_defaults(simulate=False, length=None, only=None)
+    chaos.set_defaults(simulate=False, length=None, only=None, stop_at=None, command=[])
     actions = chaos.add_subparsers(
         metavar="action", dest="action", help="none: run all scenarios that come with Hardway"
     )

@@ -7,8 +7,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from hardway.chaos.checker.history import Call, History
+from hardway.chaos.checker.violation import Violation
 from hardway.chaos.counters import Counters
 from hardway.chaos.elections import Election
+from hardway.chaos.failure.journal import Journal
 from hardway.chaos.load.rollout import Rollout
 from hardway.chaos.load.service import Look, Seen
 from hardway.chaos.schema import Scenario
@@ -88,6 +90,9 @@ class Simulated:
     actions: list[tuple[float, str]] = field(default_factory=list)  # what the user did, and when
     results: list[CheckResult] = field(default_factory=list)  # of the judges
     elections: list[Election] = field(default_factory=list)
+    violations: list[Violation] = field(default_factory=list)  # of the judges, in their order
+    journal: Journal = field(default_factory=Journal)
+    log: str = ""  # the file with the logs of all daemons
     cut_short: bool = False  # it ended at a violation, so the record of its clients is not complete
 
 
@@ -130,6 +135,11 @@ class Run:
             step = self.scenario.steps[strike.step]
             events.append((strike.asked, " ".join([str(strike), *step.options])))
         return sorted((at - self.start, text) for at, text in events)
+
+    @property
+    def measures_recovery(self) -> bool:
+        """False without a fault, and for a run that ended before it could recover."""
+        return bool(self.strikes) and not (self.simulated and self.simulated.cut_short)
 
     @property
     def healed(self) -> float:

@@ -1,12 +1,21 @@
-"""The report of a campaign: one HTML file without scripts or other files, for light and dark mode. Pure."""
+"""The report of a campaign: one HTML file without scripts or other files, for light and dark mode. Pure.
+
+It begins with the first violation of each failed run. Then come an overview, and each run in full.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from html import escape
+from pathlib import PurePath
+from urllib.parse import quote
 
 from hardway.chaos import elections, timeline
+from hardway.chaos.checker.violation import Violation
 from hardway.chaos.expectations import Evaluation
+from hardway.chaos.failure import page as failure_page
+from hardway.chaos.failure.journal import Journal
+from hardway.chaos.failure.rows import explain
 from hardway.chaos.record import CheckResult, Run
 
 SHOWN = 30
@@ -33,7 +42,7 @@ svg { width: 100%; height: auto; margin: .6rem 0; }
 svg text { fill: var(--fg); font: 12px system-ui, sans-serif; } svg .name { fill: var(--dim); }
 svg .small { fill: var(--dim); font-size: 10.5px; } svg .on { fill: #fff; }
 svg .grid { stroke: var(--rule); stroke-width: .6; } svg .band { fill: var(--band); }
-svg .fault { fill: var(--fault); } svg .failed { fill: var(--bad); }
+svg .fault { fill: var(--fault); } svg .action { fill: var(--etcd); } svg .failed { fill: var(--bad); }
 svg .good { fill: var(--good); opacity: .55; } svg .warn { fill: var(--warn); } svg .bad { fill: var(--bad); }
 svg .unknown { fill: var(--rule); } svg .host0 { fill: var(--h0); } svg .host1 { fill: var(--h1); }
 svg .host2 { fill: var(--h2); } svg .host3 { fill: var(--h3); } svg .host4 { fill: var(--h4); }
@@ -57,6 +66,13 @@ def _seconds(value: float | None) -> str:
     return "never" if value is None else f"{value:.2f} s"
 
 
+def recovery_times(run: Run, evaluation: Evaluation) -> tuple[str, str]:
+    """The columns "no write for" and "back after"."""
+    if not run.measures_recovery:
+        return "-", "-"
+    return _seconds(evaluation.gap), _seconds(evaluation.back.all)
+
+
 def count_violations(number: int) -> str:
     return "1 violation" if number == 1 else f"{number} violations"
 
@@ -75,8 +91,7 @@ def _overview(pairs: Sequence[tuple[Run, Evaluation]]) -> str:
             len(run.strikes),
             len(run.etcd_writes()),
             len(run.counters.writes),
-            _seconds(evaluation.gap),
-            _seconds(evaluation.back.all),
+            *recovery_times(run, evaluation),
         )
         cells = "".join(f'<td class="n">{number}</td>' for number in numbers)
         link = f'<a href="#{name}">{escape(run.scenario.title)}</a>'
@@ -88,29 +103,50 @@ def _overview(pairs: Sequence[tuple[Run, Evaluation]]) -> str:
     return f"<table><tr><th>scenario</th>{head}<th>result</th></tr>{''.join(rows)}</table>"
 
 
+def _is_idle(check: CheckResult) -> bool:
+    return check.holds and check.judged == 0
+
+
 def _check_row(check: CheckResult) -> str:
     mark = '<span class="held">&#10003;</span>' if check.holds else '<span class="violated">&#10007;</span>'
+    if _is_idle(check):
+        mark = '<span class="dim">&ndash;</span>'
+    counts = "" if check.judged is None else f"{check.judged} judged, {check.excused} excused"
     broken = ""
     if check.violations:
         shown = "\n".join(check.violations[:SHOWN])
         more = len(check.violations) - SHOWN
         tail = f"\nand {more} more" if more > 0 else ""
         broken = f"<pre>{escape(shown + tail)}</pre>"
-    return f"<tr><td>{mark}</td><td>{escape(check.check)}</td><td>{escape(check.meaning)}{broken}</td></tr>"
+    return (
+        f"<tr><td>{mark}</td><td>{escape(check.check)}</td><td>{escape(check.meaning)}{broken}</td>"
+        f'<td class="n item dim">{counts}</td></tr>'
+    )
 
 
 def _checks(run: Run, evaluation: Evaluation) -> str:
     """The judges of a simulation have many rules. Those that held are folded away."""
     folded = [check for check in run.simulated.results if check.holds] if run.simulated else []
     shown = [check for check in evaluation.results if check not in folded]
-    table = f"<table>{''.join(map(_check_row, shown))}</table>"
-    if not folded:
-        return table
-    summary = f"<summary>{len(folded)} further promises of Kubernetes held</summary>"
-    return f"{table}<details>{summary}<table>{''.join(map(_check_row, folded))}</table></details>"
+    idle = [check for check in folded if _is_idle(check)]
+    held = [check for check in folded if not _is_idle(check)]
+    parts = [_check_table(shown)]
+    for checks, summary in (
+        (held, f"Further promises of Kubernetes that held: {len(held)}"),
+        (idle, f"Rules that judged nothing: {', '.join(check.check for check in idle)}"),
+    ):
+        if checks:
+            parts.append(f"<details><summary>{escape(summary)}</summary>{_check_table(checks)}</details>")
+    return "".join(parts)
+
+
+def _check_table(checks: Sequence[CheckResult]) -> str:
+    return f"<table>{''.join(map(_check_row, checks))}</table>"
 
 
 def _strikes(run: Run) -> str:
+    if not run.strikes:
+        return ""
     rows = "".join(
         f'<tr><td class="n">{one.asked - run.start:.1f} s</td><td>{escape(str(one))}</td>'
         f'<td class="n">{max(0.0, one.ended - one.began):.1f} s</td><td>{escape(one.error)}</td></tr>'
@@ -130,7 +166,8 @@ def _simulation(run: Run) -> str:
         '<p class="simulated"><strong>This run was simulated.</strong> '
         "The real daemons ran on a simulated clock, network and disk, and no container ran. "
         "Its times say nothing about the speed of a real cluster. "
-        f"Seed {run.seed}, history <code>{escape(run.simulated.history_hash)}</code>.</p>"
+        f"Seed {run.seed}, history <code>{escape(run.simulated.history_hash)}</code>. "
+        f"{escape('; '.join(run.simulated.settings))}</p>"
     )
 
 
@@ -147,18 +184,58 @@ def _elections(run: Run) -> str:
     return elections.draw(run.simulated.elections, run.members, run.start)
 
 
+def _recovery(run: Run, evaluation: Evaluation) -> str:
+    if not run.measures_recovery:
+        return ""
+    back = ", ".join(f"{name} {_seconds(time)}" for name, time in evaluation.back.parts.items())
+    return (
+        f'<p class="dim">After the last fault: {escape(back)}. '
+        f"Longest time without an acknowledged write to etcd: {_seconds(evaluation.gap)}.</p>"
+    )
+
+
+def _log_link(run: Run) -> str:
+    """The file lies beside the report, so the link survives a move of both."""
+    if run.simulated is None or not run.simulated.log:
+        return ""
+    name = PurePath(run.simulated.log).name
+    return (
+        f'<p class="dim">The logs of all daemons: <a class="log" href="{quote(name)}">{escape(name)}</a></p>'
+    )
+
+
+def _first_violation(run: Run, evaluation: Evaluation) -> Violation:
+    """The judges watch the run. The scenario's own checks come at its end."""
+    if run.simulated and run.simulated.violations:
+        return run.simulated.violations[0]
+    check = next(check for check in evaluation.results if not check.holds)
+    end = max([run.start, run.end, *(strike.asked for strike in run.strikes)])
+    return Violation(check.check, check.violations[0], at=end)
+
+
+def _failure(run: Run, evaluation: Evaluation) -> str:
+    violation = _first_violation(run, evaluation)
+    promise = next(check.meaning for check in evaluation.results if check.check == violation.rule)
+    explanation = explain(run, run.simulated.journal if run.simulated else Journal(), violation)
+    footer = f'<p class="dim">Again: <code>{escape(run.replay)}</code></p>'
+    if run.simulated and 0 < run.start <= violation.at:
+        option = f"--stop-at {failure_page.seconds_into(run, violation.at)}s"
+        footer += (
+            f'<p class="dim">Add <code class="stop">{option}</code> for a shell in which kubectl reads '
+            "the cluster of that moment.</p>"
+        )
+    return failure_page.draw(run, explanation, promise, footer + _log_link(run))
+
+
 def _scenario(run: Run, evaluation: Evaluation) -> str:
     scenario = run.scenario
-    back = ", ".join(f"{name} {_seconds(time)}" for name, time in evaluation.back.parts.items())
     return (
         f'<section id="{escape(scenario.name)}">'
         f"<h2>{escape(scenario.title)} <small>{_mark(evaluation)}</small></h2>"
         f"<p>{escape(scenario.why)}</p>{_simulation(run)}{timeline.draw(run)}"
-        f'<p class="dim">After the last fault: {escape(back)}. '
-        f"Longest time without an acknowledged write to etcd: {_seconds(evaluation.gap)}.</p>"
-        f"{_checks(run, evaluation)}"
+        f"{_recovery(run, evaluation)}{_checks(run, evaluation)}"
         f"{_strikes(run)}{_actions(run)}{_elections(run)}"
-        f'<p class="dim">Again: <code>{escape(run.replay)}</code></p></section>'
+        f'<p class="dim">Again: <code>{escape(run.replay)}</code></p>{_log_link(run)}</section>'
     )
 
 
@@ -175,8 +252,10 @@ def page(title: str, pairs: Sequence[tuple[Run, Evaluation]]) -> str:
     return (
         '<!doctype html><html lang="en"><head><meta charset="utf-8">'
         '<meta name="viewport" content="width=device-width, initial-scale=1">'
-        f"<title>Chaos: {escape(title)}</title><style>{STYLE}{elections.STYLE}</style></head><body>"
+        f"<title>Chaos: {escape(title)}</title><style>{STYLE}{elections.STYLE}{failure_page.STYLE}</style>"
+        "</head><body>"
         f'<h1>Chaos</h1><p class="dim">{escape(title)}</p><p class="{kind}"><strong>{words}</strong></p>'
+        f"{''.join(_failure(run, evaluation) for run, evaluation in pairs if evaluation.violations)}"
         f'{_overview(pairs)}<p class="small">{legend}</p>'
         f"{''.join(_scenario(run, evaluation) for run, evaluation in pairs)}</body></html>\n"
     )

@@ -59,7 +59,8 @@ class _Picture:
     def __init__(self, run: Run) -> None:
         self.run = run
         self.start = run.start
-        self.end = max(run.end, run.start + 1.0)
+        self.violations = run.simulated.violations[:1] if run.simulated else []
+        self.end = max(run.end, run.start + 1.0, *(violation.at for violation in self.violations))
         self.parts: list[str] = []
         self.y = 8.0
 
@@ -105,6 +106,21 @@ class _Picture:
             where, anchor = (x - 4, "end") if self.is_late(one) else (x + 5, "start")
             self.parts.append(_text(where, y + 13, str(one), "label", anchor))
 
+    def actions(self, top: float, height: float) -> None:
+        assert self.run.simulated is not None
+        for at, text in self.run.simulated.actions:
+            self.parts.append(
+                _rect(self.x(at), top, 2.0, height, "action", f"{at - self.start:.1f} s: {text}")
+            )
+
+    def violation(self, top: float, height: float) -> None:
+        """A line through all lanes above."""
+        (violation,) = self.violations
+        x = self.x(violation.at)
+        self.parts.append(_rect(x - 1, 0, 3.0, top + height, "bad", violation.what))
+        where, anchor = (x - 6, "end") if x > WIDTH / 2 else (x + 6, "start")
+        self.parts.append(_text(where, top + 13, violation.rule, "label", anchor))
+
     def leader(self, top: float, height: float) -> None:
         for reign in leaders(self.run.samples):
             if reign.end < self.start:
@@ -132,8 +148,8 @@ class _Picture:
 
     def throughput(self, top: float, height: float) -> None:
         series = [
-            ("etcd", histogram(self.run.etcd_acknowledged(), self.start, self.end)),
-            ("api", histogram(self.run.api_acknowledged(), self.start, self.end)),
+            ("etcd", histogram(self.run.etcd_acknowledged(), self.start, self.run.end)),
+            ("api", histogram(self.run.api_acknowledged(), self.start, self.run.end)),
         ]
         most = max(1, *(max(counts) for _, counts in series))
         for kind, counts in series:
@@ -207,12 +223,16 @@ def draw(run: Run) -> str:
         return ""
     picture = _Picture(run)
     picture.lane("faults", (max(picture.fault_rows(), default=0) + 1) * (BAR + 2), picture.faults)
+    if run.simulated and run.simulated.actions:
+        picture.lane("actions", BAR, picture.actions)
     picture.lane("leader", BAR, picture.leader)
     picture.lane("members", 10.0 * len(run.members), picture.members)
     picture.lane("writes", LANE, picture.throughput)
     picture.lane("errors", LANE / 2, picture.errors)
     picture.lane("Deployment", LANE / 2, picture.deployment)
     picture.lane("Service", 10.0 * len(run.workers), picture.service)
+    if picture.violations:
+        picture.lane("violation", BAR, picture.violation)
     bands = picture.bands()
     picture.axis()
     words = f"Timeline of {run.scenario.title}: faults, leaders, members, writes, errors, Deployment, Service"

@@ -32,6 +32,8 @@ def is_simulated(arguments: argparse.Namespace) -> bool:
         return True
     if arguments.length is not None or arguments.only is not None or schema.GENERATED in arguments.scenarios:
         raise ValueError(f"chaos: the scenario `{schema.GENERATED}`, --length and --only need --simulate")
+    if arguments.stop_at is not None:
+        raise ValueError("chaos: a real cluster cannot stop its time, so runs with --stop-at need --simulate")
     return False
 
 
@@ -43,6 +45,10 @@ def simulate(arguments: argparse.Namespace) -> int:
     # Imported here, because it loads all daemons.
     from hardway.chaos.simulation import commands
 
+    if arguments.stop_at is not None and "--" in sys.argv:
+        # argparse has taken the words of the command for further scenarios.
+        arguments.command = sys.argv[sys.argv.index("--") + 1 :]
+        del arguments.scenarios[len(arguments.scenarios) - len(arguments.command) :]
     return commands.run(arguments)
 
 

@@ -69,12 +69,18 @@ def tell(cluster: ClusterState, obj: Object) -> list[Moment]:
     return sorted([*preemptions.values(), *others], key=lambda each: each.time)
 
 
+def of_change(old: Object, new: Object) -> list[Moment]:
+    """The moments that one write has added to an object's own fields."""
+    known = {(each.time, each.text) for each in _facts(old, set())}
+    return [each for each in _facts(new, set()) if (each.time, each.text) not in known]
+
+
 def _preemptions(cluster: ClusterState, pod: Object) -> Iterator[Moment]:
     """Also those of the pod's predecessors, which no longer exist."""
     for event in preemption.events_of(cluster, pod):
         metadata = {"namespace": o.namespace(pod), "name": event["involvedObject"].get("name", "")}
         victim = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata}
-        yield replace(_of_event(victim, event), text=preemption.describe(cluster, event))
+        yield replace(of_event(victim, event), text=preemption.describe(cluster, event))
 
 
 def _request(obj: Object) -> Moment:
@@ -94,7 +100,7 @@ def _request(obj: Object) -> Moment:
 def _of_family(cluster: ClusterState, obj: Object, birth: Moment, seen: set[str]) -> list[Moment]:
     """Nothing happens to an object before its birth, although a daemon may record the birth a bit later."""
     seen.add(o.uid(obj))
-    events = sorted((_of_event(obj, each) for each in cluster.events(obj)), key=lambda each: each.time)
+    events = sorted((of_event(obj, each) for each in cluster.events(obj)), key=lambda each: each.time)
     moments = [birth, *_in_order(birth, events, list(_facts(obj, {each.reason for each in events})))]
     own = list(moments)
     if Ref.to(obj)[:2] == ("v1", "Pod"):
@@ -138,7 +144,7 @@ def _after_children(moments: list[Moment], obj: Object) -> list[Moment]:
     return rest
 
 
-def _of_event(obj: Object, event: Object) -> Moment:
+def of_event(obj: Object, event: Object) -> Moment:
     """An event has whole seconds, but its name ends in the nanoseconds of its first occurrence."""
     time = o.parse_time(event.get("eventTime") or event.get("firstTimestamp")) or o.created_at(event)
     if (suffix := SUFFIX.search(o.name(event))) and abs(int(suffix[1], 16) / 1e9 - time) < 1:

@@ -35,7 +35,7 @@ from kubelet.pods.spec import known_containers
 from kubelet.runtime.logfiles import LogFiles
 from kubelet.sync.admitting import Admitter
 from kubelet.sync.configuring import ConfigBuilder, ContainerStart
-from kubelet.sync.prober import Outcome
+from kubelet.sync.prober import Outcome, RunAction
 from kubelet.sync.resizing import Resizer
 from kubelet.sync.statuses import StatusManager
 from kubelet.volumes.manager import DEVICES, VolumeManager
@@ -218,7 +218,7 @@ class HollowKubelet(Kubelet):
 
     config_builder_type = HollowConfigBuilder
     claim_manager_type = HollowClaims
-    run_action = staticmethod(_healthy)
+    run_action: RunAction = staticmethod(_healthy)
 
     def __init__(
         self,

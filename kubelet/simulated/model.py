@@ -30,7 +30,7 @@ from kubelet.pods.observed import POD_UID, ContainerView
 from kubelet.simulated.hollow import HollowRuntime
 from kubelet.sync.configuring import ContainerStart
 from kubelet.sync.executor import Executor
-from kubelet.sync.prober import Outcome
+from kubelet.sync.prober import Outcome, RunAction
 from kubelet.sync.probeworkers import LIVENESS, Key, Probes
 
 KILLED = 137
@@ -217,7 +217,7 @@ class ModelKubelet(Kubelet):
 
     executor_type = ModelExecutor
     probes_type = ModelProbes
-    run_action = staticmethod(run_handler)
+    run_action: RunAction = staticmethod(run_handler)
     runtime: ModelRuntime
     executor: ModelExecutor
 

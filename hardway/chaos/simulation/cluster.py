@@ -27,6 +27,7 @@ from typing import Any, Final, TypeVar
 import orjson
 
 from apimachinery.errors import StatusError
+from apimachinery.objects import Object
 from apiserver import encryptionconfig
 from apiserver.request.info import RequestInfo
 from apiserver.request.message import Request
@@ -117,6 +118,8 @@ class SimulatedCluster:
         self._lease_holders: dict[str, str] = {}
         self._share_of_failing_writes = 0.0
         self._hosts = {host.name: Installation(machine, topology, host, self.pki) for host in topology.hosts}
+        for installation in self._hosts.values():
+            installation.runtime.read_key = self._read_key
         self._units = {
             (host, unit): Supervised(machine, installation, unit, self._report)
             for host, installation in self._hosts.items()
@@ -304,6 +307,9 @@ class SimulatedCluster:
     def proxy_rules(self, host: str) -> RuleSet | None:
         """None from a power loss until kube-proxy's first sync."""
         return self._hosts[host].packet_filter.rules
+
+    def _read_key(self, key: bytes) -> Object | None:
+        return self.commits.objects.get(key)
 
     def history_hash(self) -> str:
         """A hash of every byte that any process has received so far, with its time."""

@@ -7,6 +7,7 @@ import contextlib
 import itertools
 import math
 import os
+import pickle
 import shutil
 import signal
 import sys
@@ -19,7 +20,7 @@ from hardway.chaos import campaign, schema
 from hardway.chaos.record import Run
 from hardway.chaos.runner import Say
 from hardway.chaos.schema import GENERATED, Scenario
-from hardway.chaos.simulation import debugger, faults, runner, workers
+from hardway.chaos.simulation import debugger, faults, frozen, runner, workers
 from hardway.chaos.simulation.options import DEFAULT_LENGTH, DEFAULT_TIME
 from hardway.chaos.simulation.plan import Plan, generate_plan
 from hardway.chaos.simulation.search import Failure, Search, print_history
@@ -34,6 +35,8 @@ def run(arguments: argparse.Namespace) -> int:
             signal.signal(number, signal.default_int_handler)
     if arguments.action == "search":
         return _search(arguments)
+    if arguments.stop_at is not None:
+        return _stop_and_look(arguments)
     return _run_scenarios(arguments)
 
 
@@ -80,6 +83,49 @@ def _log_file(report: Path, scenario: Scenario) -> Path:
     return report.with_suffix(f".{scenario.name}.log")
 
 
+def _note_log(run: Run, log: Path) -> None:
+    assert run.simulated is not None
+    run.simulated.log = str(log)
+
+
+def _stop_and_look(arguments: argparse.Namespace) -> int:
+    """Only the user's command writes to standard output, so that it can go into a pipe."""
+    if len(arguments.scenarios) != 1:
+        raise ValueError("chaos: --stop-at needs one scenario; a command goes after --")
+    if arguments.report is not None:
+        raise ValueError("chaos: a run with --stop-at writes no --report")
+    command = arguments.command or [os.environ.get("SHELL") or "/bin/sh"]
+    if shutil.which(command[0]) is None:
+        raise ValueError(f"chaos: {command[0]}: no such program")
+    (name,) = arguments.scenarios
+    plan = _plan(_read_scenarios([name], arguments).get(name), arguments.seed, arguments)
+    with tempfile.TemporaryDirectory(prefix="hardway-frozen-") as folder:
+        with contextlib.redirect_stdout(sys.stderr):
+            store = _run_until(plan, arguments.stop_at, Path(folder))
+            print(
+                f"Stopped at {store.seconds:.3f} s, at revision {store.revision}. The cluster is read-only."
+            )
+            if not arguments.command:
+                print("In this shell, kubectl reads it. `exit` ends it.")
+        return frozen.run_command(store, command, Path(folder))
+
+
+def _run_until(plan: Plan, seconds: float, folder: Path) -> frozen.FrozenStore:
+    """Raises ValueError if the run ends earlier."""
+    file = folder / "store"
+    stop = runner.Stop(seconds, lambda store: file.write_bytes(pickle.dumps(store)))
+    with debugger.on_terminal():
+        worker = workers.Worker(plan, lambda: runner.run_plan(plan, Path(os.devnull), print, stop))
+        with contextlib.closing(worker):
+            run = worker.result()
+    if not file.exists():
+        raise ValueError(f"chaos: the run has failed before --stop-at: {run.broken}")
+    store: frozen.FrozenStore = pickle.loads(file.read_bytes())
+    if store.seconds < seconds - runner.POLL:
+        raise ValueError(f"chaos: --stop-at: this run ends at {store.seconds:.3f}s")
+    return store
+
+
 def _run_scenarios(arguments: argparse.Namespace) -> int:
     names = arguments.scenarios or list(_shipped_names())
     from_files = _read_scenarios(names, arguments)
@@ -91,7 +137,9 @@ def _run_scenarios(arguments: argparse.Namespace) -> int:
         log = _log_file(report, scenario)
         print(f"logs: {log}")
         with contextlib.closing(workers.Worker(plan, lambda: runner.run_plan(plan, log, say))) as worker:
-            return worker.result()
+            run = worker.result()
+        _note_log(run, log)
+        return run
 
     simulated = campaign.Campaign(CLUSTER, run_scenario, report, in_real_time=False)
     with debugger.on_terminal():
@@ -139,6 +187,7 @@ def _tell(failure: Failure, report: Path) -> None:
     print_history(failure.result)
     log = _log_file(report, failure.result.run.scenario)
     shutil.copyfile(failure.log, log)
+    _note_log(failure.result.run, log)
     campaign.write_report(report, CLUSTER, [failure.result])
     print(f"logs: {log}")
     print(f"report: {report}")

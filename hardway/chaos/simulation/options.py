@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import re
 from collections.abc import Callable, Collection
 from pathlib import Path
@@ -28,6 +29,12 @@ def add_to_run(run: argparse.ArgumentParser) -> None:
     _add_length(run)
     run.add_argument(
         "--only", type=parse_numbers, metavar="N,N-N", help=f"of `{GENERATED}`, only these faults and actions"
+    )
+    run.add_argument(
+        "--stop-at",
+        type=_moment,
+        metavar="TIME",
+        help="stop the simulation then, and run a shell or the command after `--`, in which kubectl reads it",
     )
 
 
@@ -76,6 +83,15 @@ def _duration(text: str) -> float:
     if not 1 <= seconds <= LONGEST:
         raise problem
     return seconds
+
+
+def _moment(text: str) -> float:
+    """The output of a run has plain seconds, so the unit may be left out."""
+    with contextlib.suppress(ValueError):
+        seconds = parse_duration(f"{text}s" if re.fullmatch(r"[0-9.]+", text) else text)
+        if seconds >= 0:
+            return seconds
+    raise argparse.ArgumentTypeError(f"{text!r} is not a time since the start, such as 18.6s")
 
 
 def _whole(least: int, most: int = 10**9) -> Callable[[str], int]:

@@ -10,18 +10,20 @@ import asyncio
 import copy
 import time
 import traceback
+from collections.abc import Callable
 from pathlib import Path
-from typing import TextIO
+from typing import NamedTuple, TextIO
 
-from componentbase.log import LineFormatter
 from hardway.chaos.record import CheckResult, Run, Simulated
 from hardway.chaos.runner import Execution, Say, describe_error
 from hardway.chaos.simulation import rafttrace
 from hardway.chaos.simulation.cluster import LogEntry, SimulatedCluster, simulate
+from hardway.chaos.simulation.frozen import FrozenStore
 from hardway.chaos.simulation.judges.judges import Judges
 from hardway.chaos.simulation.judges.rules.catalogue import RULES
 from hardway.chaos.simulation.machine import patches
 from hardway.chaos.simulation.plan import Plan
+from hardway.chaos.simulation.recorder import Recorder
 from hardway.chaos.simulation.testbed import SimulatedTestbed
 from hardway.chaos.simulation.user.actions import Action
 from hardway.chaos.simulation.user.perform import perform
@@ -29,12 +31,19 @@ from hardway.chaos.simulation.user.perform import perform
 POLL = 0.5  # seconds between two looks at the judges
 
 
-def run_plan(plan: Plan, log: Path, say: Say) -> Run:
+class Stop(NamedTuple):
+    """The run ends `at` seconds after its start, also if a rule fails earlier. `keep` gets etcd's content."""
+
+    at: float
+    keep: Callable[[FrozenStore], object]
+
+
+def run_plan(plan: Plan, log: Path, say: Say, stop: Stop | None = None) -> Run:
     """Run a plan, in a process that has run no other. All daemons log to the file `log`."""
     # Each line is written at once, so the log is complete at a breakpoint and after a crash.
     with log.open("w", encoding="utf-8", buffering=1) as file:
         try:
-            return simulate(plan.seed, lambda cluster: _Simulation(cluster, plan, file, say).run())
+            return simulate(plan.seed, lambda cluster: _Simulation(cluster, plan, file, say, stop).run())
         except Exception as error:
             traceback.print_exception(error, file=file)
             return Run(
@@ -43,11 +52,16 @@ def run_plan(plan: Plan, log: Path, say: Say) -> Run:
 
 
 class _Simulation:
-    def __init__(self, cluster: SimulatedCluster, plan: Plan, log: TextIO, say: Say) -> None:
+    def __init__(
+        self, cluster: SimulatedCluster, plan: Plan, log: TextIO, say: Say, stop: Stop | None
+    ) -> None:
         self._cluster = cluster
         self._plan = plan
         self._log = log
         self._print = say
+        self._stop = stop
+        self._frozen: FrozenStore | None = None
+        self._recorder = Recorder(cluster)
         self._simulated = Simulated(plan.options, cut_short=True)
         self._judges = Judges(cluster)
         self._trace = rafttrace.RaftTrace(cluster)
@@ -63,11 +77,23 @@ class _Simulation:
         with patches.raft_observed(rafttrace.INPUTS, self._trace.note_input):
             # The machine owns this task, and ends it with all others when we return.
             work = asyncio.get_running_loop().create_task(self._work(), name="plan")
-            while not work.done() and not self._judges.violations:
+            while not work.done() and not self._is_over():
                 await asyncio.wait([work], timeout=POLL)
         if work.done():
             work.result()
-        return self._record()
+        if self._stop and self._execution.run.start:
+            self._stop.keep(self._frozen or self._recorder.freeze(self._execution.run.start))
+        run = self._record()
+        assert run.simulated is not None
+        run.simulated.violations = list(self._judges.violations)
+        run.simulated.journal = self._recorder.journal  # it is too large for the copy of the record
+        return run
+
+    def _is_over(self) -> bool:
+        return bool(self._frozen if self._stop else self._judges.violations)
+
+    def _freeze(self) -> None:
+        self._frozen = self._recorder.freeze(self._execution.run.start)
 
     async def _work(self) -> None:
         async with self._client, self._judges.watching():
@@ -86,10 +112,13 @@ class _Simulation:
 
     async def _act(self) -> None:
         """Perform the user's actions. A slow one does not hold up the next."""
+        if self._stop:  # a timer of our own loop would change the history
+            self._cluster.machine.timeline.call_later(self._stop.at, self._freeze)
         async with asyncio.TaskGroup() as group:
             for action in self._plan.actions:
                 await self._execution.sleep_until(action.at)
-                self._announce(str(action))
+                self._say(f"{self._elapsed()}  {action}")
+                self._recorder.note_action(action)
                 self._simulated.actions.append((time.monotonic(), str(action)))
                 self._judges.note_action(action)
                 group.create_task(perform(self._client, action), name="action")
@@ -99,15 +128,16 @@ class _Simulation:
         return f"{(at or time.monotonic()) - start:6.1f} s" if start else "  set-up"
 
     def _announce(self, text: str) -> None:
+        self._recorder.note(text)
         self._say(f"{self._elapsed()}  {text}")
 
     def _say(self, line: str) -> None:
-        self._print(line)
+        if self._frozen is None:
+            self._print(line)
         print(line, file=self._log)
 
     def _write_log(self, entry: LogEntry) -> None:
-        line = LineFormatter(entry.unit).format(entry.record)
-        print(f"{self._elapsed()}  {entry.host}/{entry.unit} {line}", file=self._log)
+        print(f"{self._elapsed()}  {self._recorder.note_log(entry)}", file=self._log)
 
     def _record(self) -> Run:
         now = time.monotonic()

@@ -13,6 +13,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
+from apimachinery import objects as o
+from apimachinery.objects import Object
 from componentbase.virtualtime import EPOCH
 from hardway.chaos.simulation.images import annotations_of_image
 from hardway.chaos.simulation.machine.processes import Host, Machine
@@ -45,8 +47,8 @@ class SimulatedRuntime(ModelRuntime):
         self._chance = timeline.random(f"runtime of {host.name}")
         self._pod_numbers = itertools.cycle(_POD_NUMBERS)
         self._subscribers: list[Callable[[], None]] = []
-        self.namespaces: dict[str, Annotations] = {}
-        """The cluster keeps these annotations up to date, since a kubelet may not read namespaces."""
+        self.read_key: Callable[[bytes], Object | None] = lambda key: None
+        """The cluster sets this. It looks into etcd, since a kubelet may not read namespaces."""
 
     def running(self) -> list[Container]:
         found = []
@@ -66,7 +68,7 @@ class SimulatedRuntime(ModelRuntime):
         )
 
     def namespace_annotations(self, namespace: str) -> Annotations:
-        return self.namespaces.get(namespace, {})
+        return o.annotations_of(self.read_key(f"/registry/namespaces/{namespace}".encode()) or {})
 
     def _image_annotations(self, container_id: str) -> Annotations:
         return annotations_of_image(self._image_name(container_id))

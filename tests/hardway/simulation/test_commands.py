@@ -89,7 +89,9 @@ def test_a_few_seeds_pass(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.parametrize("line", ["generated", "leader-killed --only 3", "--length 1m"])
+@pytest.mark.parametrize(
+    "line", ["generated", "leader-killed --only 3", "--length 1m", "leader-killed --stop-at 0"]
+)
 def test_options_of_simulations_are_refused_for_a_real_cluster(
     line: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -139,6 +141,55 @@ def test_time_stands_still_at_a_breakpoint(tmp_path: Path) -> None:
     assert "(Pdb) 0.0\n" in debugged
     assert value(debugged, "history") == value(chaos(tmp_path, line, statement="pass"), "history")
     assert "VIOLATED" not in chaos(tmp_path, line, statement=BREAKPOINT, typed="quit\n", exit_code=130)
+
+
+DARK_SCENARIO = """
+name: dark
+title: No API server and no member of etcd runs
+length: 60s
+workload: {storeClients: 1, apiWriters: 1, replicas: 1, pause: 3s}
+faults: [{at: 1s, fault: power-off, target: controllers, for: 50s}]
+"""
+LOOK = """
+kubectl get deployments -A --no-headers
+kubectl get nodes --chunk-size=1 -o name
+kubectl delete namespace chaos-dark
+server=$(kubectl config view -o 'jsonpath={..server}')
+echo "server: $server"
+kubectl --kubeconfig=/dev/null --server="$server" --insecure-skip-tls-verify --token=x get --raw /api
+exit 7
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.needs("kubectl")
+@pytest.mark.parametrize("command", ["", "-- sh -s --"])
+def test_kubectl_reads_the_stopped_cluster(
+    tmp_path: Path, command: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SHELL", "/bin/sh")
+    file = tmp_path / "dark.yaml"
+    file.write_text(DARK_SCENARIO)
+    output = chaos(tmp_path, f"run {file} --simulate --stop-at 20s {command}", typed=LOOK, exit_code=7)
+    assert re.search(r"(?m)^chaos-dark +web +1/1 +1 +1 +2\ds$", output), output  # the age is simulated
+    assert "node/worker-0\nnode/worker-1\nnode/worker-2\n" in output
+    assert "forbidden: the simulation has stopped at 20 s" in output
+    assert value(output, "server").startswith("https://127.0.0.1:")
+    assert "You must be logged in" in output
+    assert list(tmp_path.iterdir()) == [file]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        ("generated --only none --stop-at 1h -- true", "this run ends at"),
+        ("generated --stop-at 1s kubectl", "a command goes after --"),
+        ("generated --stop-at 1s -- no-such-program", "no such program"),
+    ],
+)
+def test_a_stop_that_cannot_work_is_refused(tmp_path: Path, words: str, message: str) -> None:
+    assert message in chaos(tmp_path, f"run --simulate {words}", exit_code=1)
 
 
 @pytest.mark.slow

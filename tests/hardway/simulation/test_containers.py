@@ -7,7 +7,7 @@ import pytest
 
 from apimachinery import objects as o
 from hardway.chaos.simulation.cluster import simulate
-from kubeclient.resources import PODS
+from kubeclient.resources import NAMESPACES, PODS
 
 pytestmark = pytest.mark.slow
 
@@ -71,13 +71,20 @@ async def live_and_go(client, pod, namespace="default"):
 def fates():
     async def main(cluster):
         async with cluster.client() as client, asyncio.TaskGroup() as group:
-            lives = {}
+            slow = {"name": "slow", "annotations": {"simulate.hardway.dev/stop-seconds": "9"}}
+            await client.create(NAMESPACES, {"metadata": slow})
+            await asyncio.sleep(1)
+            lives = {"heir": group.create_task(live_and_go(client, make_pod("heir", {}, {}, []), "slow"))}
             for name, row in PODS_AND_FATES.items():
                 lives[name] = group.create_task(live_and_go(client, make_pod(name, *row[:3])))
                 await asyncio.sleep(1)
         return {name: life.result() for name, life in lives.items()}
 
     return simulate(1, main, controllers=1, workers=1)
+
+
+def test_a_pod_follows_its_namespace(fates):
+    assert 9 <= fates["heir"][-1] < 9 + SLACK
 
 
 @pytest.mark.parametrize("name", PODS_AND_FATES)

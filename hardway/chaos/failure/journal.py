@@ -1,0 +1,56 @@
+"""What a run has recorded for its report. All times are monotonic seconds. Pure."""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from apimachinery.objects import Object
+
+KEPT = 10_000  # of each kind of entry; a long run keeps its latest
+
+
+class Write(NamedTuple):
+    """One committed write. `old` is None for a creation, and `new` for a removal."""
+
+    at: float
+    revision: int
+    old: Object | None
+    new: Object | None
+    writer: str
+    request: str = ""
+
+    @property
+    def object(self) -> Object:
+        return self.new or self.old or {}
+
+
+class UserAction(NamedTuple):
+    at: float
+    text: str
+    kind: str
+    name: str
+    body: Object  # its manifest, patch or options
+
+
+class LogLine(NamedTuple):
+    at: float
+    daemon: str  # host/unit
+    text: str
+    is_warning: bool  # or worse
+
+
+@dataclass
+class Journal:
+    initial: list[Object] = field(default_factory=list)
+    """The objects that existed before the first write."""
+    writes: deque[Write] = field(default_factory=lambda: deque(maxlen=KEPT))
+    actions: deque[UserAction] = field(default_factory=lambda: deque(maxlen=KEPT))
+    logs: deque[LogLine] = field(default_factory=lambda: deque(maxlen=KEPT))
+    notes: deque[tuple[float, str]] = field(default_factory=lambda: deque(maxlen=KEPT))
+    """The phases of the run, and the exits of daemons."""
+
+    @property
+    def is_full(self) -> bool:
+        return len(self.writes) == KEPT

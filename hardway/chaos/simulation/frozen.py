@@ -1,0 +1,141 @@
+"""`--stop-at`: a command reads the cluster as it was at one moment of a simulation.
+
+The simulation's process writes etcd's keys to a folder, and ends. Then this process, which was never patched,
+serves them with a real API server. So it works even at a moment when no simulated server was up.
+
+The server is that of `etcd snapshot serve`: read-only, on loopback, and only for holders of a certificate.
+The certificates are new, since anybody could derive the simulation's keys from its seed. No etcd runs, which
+would let Events expire.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+import socket
+import sys
+from collections.abc import AsyncGenerator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NoReturn
+
+from apiserver import options, tls
+from apiserver.admission import plugins
+from apiserver.app import Server
+from apiserver.rest import readonly, render
+from apiserver.storage.interface import Batch, Compacted, FutureRevision, Page, Refused, Stored
+from componentbase import tasks
+from componentbase.clock import RealClock
+from componentbase.flags import Values
+from componentbase.http.server import listen, serve
+from deploy.etcdtools import serve as snapshots
+
+START_SECONDS = 120.0
+STOP_SECONDS = 5.0
+
+
+@dataclass(frozen=True)
+class FrozenStore:
+    """A `Store` with one revision, which describes the methods."""
+
+    keys: dict[str, Stored]
+    revision: int
+    seconds: float  # since the start of the scenario
+    time_of_day: float
+
+    async def current_revision(self) -> int:
+        return self.revision
+
+    async def lack_of_space(self) -> str:
+        return ""
+
+    async def get(self, key: str) -> tuple[Stored | None, int]:
+        return self.keys.get(key), self.revision
+
+    async def is_current(self, key: str, revision: int) -> bool:
+        return key in self.keys and self.keys[key].revision == revision
+
+    async def list(self, prefix: str, *, start: str = "", limit: int = 0, revision: int = 0) -> Page:
+        if revision > self.revision:
+            raise FutureRevision(f"the simulation has stopped at revision {self.revision}")
+        if 0 < revision < self.revision:
+            raise Compacted(revision)
+        found = [self.keys[key] for key in sorted(self.keys) if key.startswith(prefix) and key >= start]
+        return Page(found[: limit or None], self.revision, len(found))
+
+    async def watch(self, start: int) -> AsyncGenerator[Batch, None]:
+        yield Batch(self.revision)
+        await asyncio.Event().wait()
+
+    async def _refuse(self, *arguments: object, **options: object) -> NoReturn:
+        raise Refused("the simulation has stopped")
+
+    create = update = delete = _refuse
+
+
+class _StoppedClock(RealClock):
+    def __init__(self, time_of_day: float) -> None:
+        self._time_of_day = time_of_day
+
+    def now(self) -> float:
+        return self._time_of_day
+
+
+def run_command(store: FrozenStore, command: Sequence[str], folder: Path) -> int:
+    """Run a command with KUBECONFIG, and return its exit code. Raises OSError."""
+    render.CLOCK = _StoppedClock(store.time_of_day)
+    readonly.REASON = (
+        f"the simulation has stopped at {store.seconds:g} s, so this cluster is read-only, "
+        "and has no nodes or pods to reach"
+    )
+    with listen(snapshots.LOOPBACK, 0) as listener:
+        port = listener.getsockname()[1]
+        pki = snapshots.make_pki(folder, port)
+        flags = [f"--{name}={value}" for name, value in snapshots.serving_flags(pki, port).items()]
+        values = options.declare_flags(plugins.describe()).parse(flags)
+        # kubectl would keep a cache for each port in the user's home.
+        variables = {"KUBECONFIG": str(pki.admin_kubeconfig), "KUBECACHEDIR": str(folder / "cache")}
+        return asyncio.run(_serve_during(command, variables, values, store, listener))
+
+
+async def _serve_during(
+    command: Sequence[str],
+    variables: dict[str, str],
+    values: Values,
+    store: FrozenStore,
+    listener: socket.socket,
+) -> int:
+    server = Server(values, store)
+    async with server.running(), tasks.Background("frozen") as background:
+        async with tasks.deadline(START_SECONDS, "the start of the API server"):
+            await server.cacher.ready.wait()
+            await server.custom_resources.settle()
+        context = tls.serving_context(values)
+        background.spawn("listener", serve(server.app, sock=listener, ssl_context=context, shutdown_grace=0))
+        return await _run_in_foreground(command, variables)
+
+
+async def _run_in_foreground(command: Sequence[str], variables: dict[str, str]) -> int:
+    try:
+        process = await asyncio.create_subprocess_exec(*command, env={**os.environ, **variables})
+    except OSError as error:
+        print(f"hardway: {command[0]}: {error.strerror}", file=sys.stderr)
+        return 126
+
+    def send(number: int) -> None:
+        with contextlib.suppress(ProcessLookupError):
+            process.send_signal(number)
+
+    def hang_up() -> None:
+        send(signal.SIGHUP)  # an interactive shell ignores SIGTERM
+        loop.call_later(STOP_SECONDS, send, signal.SIGKILL)
+
+    loop = asyncio.get_running_loop()
+    loop.add_signal_handler(signal.SIGINT, lambda: None)  # the terminal sends Ctrl-C to the command too
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+            loop.add_signal_handler(number, hang_up)
+    code = await process.wait()
+    return code if code >= 0 else 128 - code
