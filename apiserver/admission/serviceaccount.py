@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+from collections.abc import Iterator
 from typing import cast
 
 from apimachinery import api, meta
@@ -18,12 +19,14 @@ from apimachinery.kinds.pod.annotations import MIRROR
 from apimachinery.objects import Object
 from apiserver.admission.base import Plugin, forbid, is_create, pod_of
 from apiserver.auth import references
+from apiserver.kinds.serviceaccounts import ENFORCE_SECRETS
 from apiserver.registry.call import Call
 
 MOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"  # where every client library looks
 TOKEN_SECONDS = 3607  # the odd number tells the issuer that no user chose it, so it may be extended
 VOLUME_PREFIX = "kube-api-access-"
 DEFAULT_ACCOUNT_DELAYS = (0.05, 0.1, 0.2, 0.4, 0.6)  # seconds between the looks for it
+_TRUE = ("1", "t", "T", "true", "True", "TRUE")  # as Go reads a boolean
 _RANDOM = random.Random()
 
 
@@ -31,9 +34,11 @@ class ServiceAccount(Plugin):
     resources = ("pods",)
 
     def handles(self, call: Call) -> bool:
-        return call.is_for("", "pods") and is_create(call)
+        return call.is_for("", "pods") and (is_create(call) or call.subresource == "ephemeralcontainers")
 
     async def mutate(self, call: Call) -> None:
+        if call.subresource:
+            return
         pod = pod_of(call)
         spec = pod.setdefault("spec", {})
         if MIRROR in (pod["metadata"].get("annotations") or {}):
@@ -47,6 +52,21 @@ class ServiceAccount(Plugin):
             _mount_token(spec)
         if not spec.get("imagePullSecrets") and account.get("imagePullSecrets"):
             spec["imagePullSecrets"] = account["imagePullSecrets"]
+
+    async def validate(self, call: Call) -> None:
+        """Judge the final pod. A webhook may have changed its account, or added a Secret."""
+        pod = pod_of(call)
+        spec = pod["spec"]
+        if MIRROR in pod["metadata"].get("annotations", {}):
+            _refuse_credentials_in_mirror_pod(call, pod)
+            return
+        if not spec.get("serviceAccountName"):
+            raise forbid(call, f"no service account specified for pod {call.namespace}/{call.name}")
+        account = await self._find_account(call, spec["serviceAccountName"])
+        if account["metadata"].get("annotations", {}).get(ENFORCE_SECRETS) in _TRUE:
+            if call.subresource:
+                spec = {"ephemeralContainers": spec.get("ephemeralContainers", [])}
+            _refuse_unlisted_secrets(call, spec, account)
 
     async def _find_account(self, call: Call, name: str) -> api.ServiceAccount:
         account = await self.context.current("", "serviceaccounts", call.namespace, name)
@@ -74,6 +94,41 @@ def _refuse_credentials_in_mirror_pod(call: Call, pod: Pod) -> None:
         projected = volume.get("projected") or {}
         if any("serviceAccountToken" in source for source in projected.get("sources") or ()):
             raise forbid(call, "a mirror pod may not use ServiceAccountToken volume projections")
+
+
+def _refuse_unlisted_secrets(call: Call, spec: PodSpec, account: api.ServiceAccount) -> None:
+    """An account can limit its pods to the Secrets that it lists."""
+    why = f"is not allowed because service account {account['metadata']['name']} does not reference that"
+    listed = {secret.get("name") for secret in account.get("secrets", ())}
+    for user, name in _mounted_secrets(spec):
+        if name not in listed:
+            raise forbid(call, f'{user} secret.secretName="{name}" {why} secret')
+    listed = {secret.get("name") for secret in account.get("imagePullSecrets", ())}
+    for at, secret in enumerate(spec.get("imagePullSecrets", ())):
+        if secret.get("name") not in listed:
+            raise forbid(
+                call, f'imagePullSecrets[{at}].name="{secret.get("name", "")}" {why} imagePullSecret'
+            )
+
+
+def _mounted_secrets(spec: PodSpec) -> Iterator[tuple[str, str]]:
+    """What uses a Secret, in the words of a message, and the Secret's name."""
+    for volume in spec.get("volumes", ()):
+        if "secret" in volume:
+            yield "volume with", volume["secret"].get("secretName", "")
+    containers: list[Container | api.EphemeralContainer] = [
+        *spec.get("initContainers", ()),
+        *spec.get("containers", ()),
+        *spec.get("ephemeralContainers", ()),
+    ]
+    for container in containers:
+        who = f"container {container['name']}"
+        for variable in container.get("env", ()):
+            if key := variable.get("valueFrom", {}).get("secretKeyRef"):
+                yield f"{who} with envVar {variable['name']} referencing", key.get("name", "")
+        for source in container.get("envFrom", ()):
+            if "secretRef" in source:
+                yield f"{who} with envFrom referencing", source["secretRef"].get("name", "")
 
 
 def _wants_token(spec: PodSpec, account: api.ServiceAccount) -> bool:

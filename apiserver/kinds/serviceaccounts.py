@@ -9,7 +9,7 @@ from apimachinery.kinds import common
 from apimachinery.objects import annotations_of
 from apimachinery.scheme import Kind, Strategy
 
-_ENFORCE_SECRETS = "kubernetes.io/enforce-mountable-secrets"
+ENFORCE_SECRETS = "kubernetes.io/enforce-mountable-secrets"
 
 
 def _prepare(account: ServiceAccount, _old: ServiceAccount | None = None) -> None:
@@ -19,9 +19,9 @@ def _prepare(account: ServiceAccount, _old: ServiceAccount | None = None) -> Non
 
 
 def _warnings(account: ServiceAccount, old: ServiceAccount | None) -> Iterator[str]:
-    if _ENFORCE_SECRETS in annotations_of(account) and _ENFORCE_SECRETS not in annotations_of(old or {}):
+    if ENFORCE_SECRETS in annotations_of(account) and ENFORCE_SECRETS not in annotations_of(old or {}):
         yield (
-            f"metadata.annotations[{_ENFORCE_SECRETS}]: deprecated in v1.32+; "
+            f"metadata.annotations[{ENFORCE_SECRETS}]: deprecated in v1.32+; "
             "prefer separate namespaces to isolate access to mounted secrets"
         )
 

@@ -62,7 +62,7 @@ CALLS = {
         (Privileged, "jobs", "create update"),
         (resize.NodeDeclaredFeatureValidator, "pods", "resize"),
         (resize.PodResizeValidator, "pods", "resize"),
-        (ServiceAccount, "pods", "create"),
+        (ServiceAccount, "pods", "create ephemeralcontainers"),
         (storage.DefaultStorageClass, CLAIMS, "create"),
         (storage.DefaultIngressClass, "ingresses", "create"),
         (storage.StorageObjectInUseProtection, CLAIMS, "create"),
