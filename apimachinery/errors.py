@@ -160,7 +160,7 @@ def gone(message: str) -> StatusError:
 
 
 def too_large(message: str) -> StatusError:
-    return status(413, "RequestEntityTooLarge", message)
+    return status(413, "RequestEntityTooLarge", f"Request entity too large: {message}")
 
 
 def too_many_requests(message: str, retry_after: int = 1) -> StatusError:

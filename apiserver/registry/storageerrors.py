@@ -20,6 +20,9 @@ from apiserver.storage.interface import (
 )
 
 MODIFIED = "the object has been modified; please apply your changes to the latest version and try again"
+# kube-apiserver meets the same limit of gRPC before it sends. Users search for its words.
+_TOO_LARGE_TO_RECEIVE = "grpc: received message larger than max"
+_TOO_LARGE_TO_SEND = "rpc error: code = ResourceExhausted desc = trying to send message larger than max"
 
 
 def as_status(error: StorageError, kind: Kind | None = None, name: str = "") -> StatusError:
@@ -42,7 +45,7 @@ def as_status(error: StorageError, kind: Kind | None = None, name: str = "") -> 
     if isinstance(error, Unavailable):
         return errors.service_unavailable(f"etcd is unavailable: {error}")
     if isinstance(error, Refused):  # runbooks quote etcd's words, and a retry would not help
-        return errors.status(500, "", str(error))
+        return errors.status(500, "", str(error).replace(_TOO_LARGE_TO_RECEIVE, _TOO_LARGE_TO_SEND))
     if isinstance(error, Undecodable):
         return unreadable(kind, [str(error)])
     return errors.internal_error(f"storage: {error}")

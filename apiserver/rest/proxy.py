@@ -61,14 +61,16 @@ class BackendProxy:
         else:
             chosen = next((port for port in ports if wanted in (port.get("name"), str(port["port"]))), None)
         if chosen is None:
-            raise errors.service_unavailable(f'no service port "{wanted}" found for service "{name}"')
+            raise errors.service_unavailable(
+                f'no service port "{wanted}" found for service "{name}"', retry_after=0
+            )
         kind = self._scheme.resource("discovery.k8s.io", "v1", "endpointslices")
         found = []
         for entry in self._registry.cacher.of(kind).scan(f"{namespace}/") if kind else ():
             if entry.labels.get(backends.SERVICE_NAME) == name:
                 found += backends.ready(entry.decoded(), chosen.get("name", ""))
         if not found:
-            raise errors.service_unavailable(f'no endpoints available for service "{name}"')
+            raise errors.service_unavailable(f'no endpoints available for service "{name}"', retry_after=0)
         return random.choice(found)
 
 

@@ -84,6 +84,8 @@ class Resources:
             request.warnings.append(DEPRECATED[requested])
         virtual = self._virtual.get(requested)
         if virtual is not None and not info.subresource:
+            if info.name and "get" not in virtual:  # what is not stored has no URL of its own
+                raise unknown_resource()
             if info.verb not in virtual:
                 raise errors.method_not_supported(info.group, info.resource, info.verb)
             note_routed(request, deprecated=deprecated)

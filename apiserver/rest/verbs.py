@@ -165,6 +165,8 @@ class Verbs:
         shown = _kind_of_body(request, kind)
         media_type, include = _negotiate_response(request, shown)
         call = _make_call(request, kind, "patch")
+        if kind.is_custom and content_type.startswith(patching.STRATEGIC_PATCH):  # not even for its Scale
+            raise errors.unsupported_media_type("strategic merge patch format is not supported")
         patch = patching.parse(await request.body(), content_type, shown, call.options.field_validation)
 
         async def patch_stored(stored: Object) -> Object:
