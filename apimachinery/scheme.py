@@ -98,6 +98,7 @@ class Strategy:
     validate_update: Callable[[OfKind, OfKind], Iterable[Cause]] = _accept_update
     status_prepare_update: Callable[[OfKind, OfKind], None] = _keep_update
     status_validate_update: Callable[[OfKind, OfKind], Iterable[Cause]] = _accept_update
+    status_keeps_metadata: tuple[str, ...] = ()  # the fields that a write of the status cannot change or own
     subresource_rules: Mapping[str, UpdateRules] = field(default_factory=dict, hash=False)
     warnings: Callable[[OfKind, OfKind | None], Iterable[str]] = _no_warnings
     status_warnings: Callable[[OfKind, OfKind], Iterable[str]] = _no_warnings

@@ -18,6 +18,8 @@ from apimachinery.table import AGE, NAME, NONE, UNKNOWN, Since, labels_text
 __all__ = ["AGE", "NAME", "NONE", "UNKNOWN", "Since", "dig", "labels_text", "spec_of", "status_of"]
 
 ALL = ("all",)
+USER_METADATA = ("labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp")
+"""The metadata that the stricter subresources cannot change. Upstream: `ResetObjectMetaForStatus`."""
 
 
 def spec_for(obj: Object) -> Object:
@@ -85,13 +87,6 @@ def keep_status(new: Object, old: Object) -> None:
 def keep_spec(new: Object, old: Object) -> None:
     """An update of the status keeps the spec. For most kinds, it may change the metadata."""
     restore(new, old, "spec")
-
-
-def keep_spec_and_metadata(new: Object, old: Object) -> None:
-    """The stricter rule of some kinds. Upstream: `ResetObjectMetaForStatus`."""
-    keep_spec(new, old)
-    for name in ("labels", "annotations", "finalizers", "ownerReferences"):
-        restore(new["metadata"], old["metadata"], name)
 
 
 def restore(new: Object, old: Mapping[str, Any], name: str) -> None:

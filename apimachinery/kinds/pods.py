@@ -54,8 +54,6 @@ def _warnings(pod: Object, old: Object | None) -> Iterator[str]:
 
 def _status_prepare(new: Object, old: Object) -> None:
     common.restore(new, old, "spec")
-    for name in ("ownerReferences", "deletionTimestamp"):
-        common.restore(new.setdefault("metadata", {}), old.get("metadata") or {}, name)
     status, stored = new.setdefault("status", {}), status_of(old)
     pair_addresses(status)
     # Old kubelets leave out fields that they do not know.
@@ -116,6 +114,7 @@ KINDS = (
             revalidate=revalidate,
             validate_update=validate_update,
             status_prepare_update=_status_prepare,
+            status_keeps_metadata=("ownerReferences", "deletionTimestamp"),
             status_validate_update=validate_status,
             subresource_rules={
                 "ephemeralcontainers": UpdateRules(resize.prepare_ephemeral, resize.validate_ephemeral),

@@ -29,11 +29,6 @@ def _default(deployment: Object) -> None:
     spec.setdefault("progressDeadlineSeconds", PROGRESS_SECONDS)
 
 
-def _prepare_status(new: Object, old: Object) -> None:
-    common.keep_spec(new, old)
-    common.restore(new["metadata"], old["metadata"], "labels")
-
-
 def validate_rolling(rolling: Mapping[str, Any], path: str) -> Iterator[Cause]:
     """maxUnavailable and maxSurge are numbers or percentages. They cannot both be zero."""
     unavailable, surge = rolling.get("maxUnavailable", 0), rolling.get("maxSurge", 0)
@@ -101,7 +96,8 @@ KINDS = (
             validate=_validate,
             revalidate=workloads.on_change(_validate),
             validate_update=workloads.fixed("selector"),
-            status_prepare_update=_prepare_status,
+            status_prepare_update=common.keep_spec,
+            status_keeps_metadata=("labels",),
             status_validate_update=workloads.status_rules(
                 ("replicas", *_BOUNDED, "unavailableReplicas", "terminatingReplicas"), _BOUNDED
             ),

@@ -279,7 +279,8 @@ def _kind(name: str, resource: str, columns: tuple[Any, ...], **steps: Any) -> K
         strategy=Strategy(
             prepare_create=common.drop_status,
             prepare_update=common.keep_status,
-            status_prepare_update=common.keep_spec_and_metadata,
+            status_prepare_update=common.keep_spec,
+            status_keeps_metadata=common.USER_METADATA,
             status_validate_update=_validate_status,
             **steps,
         ),

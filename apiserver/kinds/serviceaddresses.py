@@ -157,7 +157,8 @@ KINDS = (
             prepare_update=common.keep_status,
             validate=_validate_cidr,
             validate_update=_validate_cidr_update,
-            status_prepare_update=common.keep_spec_and_metadata,
+            status_prepare_update=common.keep_spec,
+            status_keeps_metadata=common.USER_METADATA,
         ),
     ),
 )

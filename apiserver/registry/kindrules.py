@@ -41,8 +41,6 @@ def prepare_update(call: Call, new: Object, old: Object, now: float) -> None:
     kind = call.kind
     if call.subresource in ("status", "approval"):
         _keep_all_but_status(kind, new, old)
-        if "labels" not in new["metadata"]:
-            kind.strategy.default(new)  # a Job without labels takes those of its template, which is back now
     elif "status" in kind.subresources:
         restore(new, old, "status")
     complete(kind, new)  # before the kind's rules, or a missing empty field would look like a change
@@ -53,7 +51,7 @@ def prepare_update(call: Call, new: Object, old: Object, now: float) -> None:
 
 
 def _keep_all_but_status(kind: Kind, new: Object, old: Object) -> None:
-    """Built-in kinds let such a write change metadata too, unless their own `prepare` resets it."""
+    """Built-in kinds let such a write change metadata too, unless their strategy says otherwise."""
     for name in [*new, *old]:
         if name not in ("metadata", "status"):
             restore(new, old, name)
@@ -61,6 +59,11 @@ def _keep_all_but_status(kind: Kind, new: Object, old: Object) -> None:
         kept = dict(old["metadata"])
         restore(kept, new["metadata"], "managedFields")
         new["metadata"] = kept
+        return
+    for name in kind.strategy.status_keeps_metadata:
+        restore(new["metadata"], old["metadata"], name)
+    if "labels" in old["metadata"] and "labels" not in new["metadata"]:
+        kind.strategy.default(new)  # a Job without labels takes those of its template, which is back now
 
 
 def validate(call: Call, obj: Object, old: Object | None) -> list[Cause]:

@@ -62,7 +62,9 @@ def causes(obj: Object, kind: Kind) -> list[Cause]:
     found = meta.validate_object_meta(obj, kind)
     if hasattr(kind, "schema") or kind.group == "apiextensions.k8s.io":
         found = [cause for cause in found if not cause.message.endswith("nor is it fully qualified")]
-    return [*found, *field.at_least("metadata.generation", obj["metadata"].get("generation", 0))]
+    if generation := obj["metadata"].get("generation"):
+        found += field.at_least("metadata.generation", generation)
+    return found
 
 
 def update_causes(new: Object, old: Object, kind: Kind) -> list[Cause]:

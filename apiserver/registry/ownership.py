@@ -94,6 +94,8 @@ def _ignored(kind: Kind, subresource: str, live: Object) -> FieldSet | None:
     if kind.resource == "certificatesigningrequests" and not subresource:
         return {**SPEC, **STATUS}  # clients do not own the request or its status
     if subresource in ("status", "approval"):
+        if kept := kind.strategy.status_keeps_metadata:
+            return {**SPEC, "f:metadata": {fieldset.field(name): {} for name in kept}}
         return {**SPEC, **METADATA} if kind.is_custom else SPEC
     if subresource == "ephemeralcontainers":
         return {**METADATA, **STATUS, "f:spec": _all_fields_but("PodSpec", "ephemeralContainers")}

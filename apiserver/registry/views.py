@@ -89,7 +89,8 @@ class ScaleView(View):
         deletion.check_preconditions(kind, old, objects.uid(scale))
         new = clone(old)
         _put(new, (kind.scale or Scale()).spec_replicas, replicas)
-        if version := scale["metadata"].get("resourceVersion"):
+        version = scale["metadata"].get("resourceVersion")
+        if version not in (None, "0"):  # without one, the write is unconditional for every kind
             new["metadata"]["resourceVersion"] = version
         return _with_owners(new, _merge_owners(kind, _owners_of(old), _owners_of(wanted)))
 

@@ -138,6 +138,7 @@ GENERAL_RULES: list[tuple[str, str, Object, int]] = [
     ("POST", CONFIG_MAPS, named("b", generation=-1), 422),
     ("PUT", f"{DEFAULT}/endpoints/a", named(uid="deleted"), 409),
     ("PUT", f"{DEFAULT}/endpoints/a", named(), 201),
+    ("PUT", f"{DEFAULT}/bindings/a", named(), 404),
     ("DELETE", f"{PODS}/a", {"orphanDependents": "no"}, 400),
 ]
 
@@ -191,6 +192,69 @@ def test_a_pod_waits_for_the_default_account() -> None:
             await asyncio.sleep(0.5)  # on virtual time
             await api.ok("POST", f"{DEFAULT}/serviceaccounts", DEFAULT_ACCOUNT)
         assert creation.result().status_code == 201
+
+    run(test)
+
+
+def test_an_account_can_limit_the_secrets_of_its_pods() -> None:
+    def uses_of(secret: str) -> list[Object]:
+        container = {"name": "c", "image": "i"}
+        variable = {"name": "V", "valueFrom": {"secretKeyRef": {"name": secret, "key": "k"}}}
+        return [
+            {"containers": [container], "volumes": [{"name": "v", "secret": {"secretName": secret}}]},
+            {"containers": [container], "imagePullSecrets": [{"name": secret}]},
+            {"containers": [{**container, "env": [variable]}]},
+            {"containers": [{**container, "envFrom": [{"secretRef": {"name": secret}}]}]},
+        ]
+
+    async def test(api: Harness) -> None:
+        account = named("default", annotations={"kubernetes.io/enforce-mountable-secrets": "true"})
+        account["secrets"] = account["imagePullSecrets"] = [{"name": "listed"}]
+        await api.ok("POST", f"{DEFAULT}/serviceaccounts", account)
+        for spec in uses_of("listed"):
+            await api.ok("POST", f"{PODS}?dryRun=All", named() | {"spec": spec})
+        for spec in uses_of("other"):
+            await api.fails(403, "Forbidden", "POST", PODS, named() | {"spec": spec})
+
+    run(test)
+
+
+def test_a_write_of_the_status_owns_no_label_that_it_cannot_set() -> None:
+    async def test(api: Harness) -> None:
+        await api.ok("POST", DEPLOYMENTS, named() | {"spec": WORKLOAD})
+        patch = named(labels={"ignored": ""}, annotations={"taken": ""})
+        written = str(await api.ok("PATCH", f"{DEPLOYMENTS}/a/status", patch, headers=MERGE))
+        assert "f:taken" in written
+        assert "ignored" not in written
+
+    run(test)
+
+
+def test_a_service_without_endpoints_asks_for_no_retry() -> None:
+    async def test(api: Harness) -> None:
+        await api.ok("POST", f"{DEFAULT}/services", named() | {"spec": {"ports": [{"port": 80}]}})
+        response = await api.call("POST", f"{DEFAULT}/services/a/proxy/")
+        assert (response.status_code, response.headers.get("retry-after")) == (503, None)
+
+    run(test)
+
+
+def test_strict_validation_names_each_problem_once() -> None:
+    body = b'{"metadata": {"name": "a", "name": "a"}, "z": 1, "z": 2, "b": 3}'
+    operations = [{"op": "add", "path": "/z", "vaule": 1}, {"op": "add", "path": "/b", "value": 1}]
+
+    async def test(api: Harness) -> None:
+        refusal = await api.fails(400, "BadRequest", "POST", f"{CONFIG_MAPS}?fieldValidation=Strict", body)
+        assert refusal["message"].endswith(
+            'duplicate field "metadata.name", unknown field "z", unknown field "b"'
+        )
+        await api.ok("POST", CONFIG_MAPS, named())
+        path, headers = (
+            f"{CONFIG_MAPS}/a?fieldValidation=Strict",
+            {"content-type": "application/json-patch+json"},
+        )
+        refusal = await api.fails(422, "Invalid", "PATCH", path, operations, headers=headers)
+        assert refusal["message"].endswith('unknown field "[0].vaule", unknown field "b", unknown field "z"')
 
     run(test)
 

@@ -29,7 +29,7 @@ def _is_mirror(pod: Spec) -> bool:
 
 def _undo_changes(new: Object, old: Object) -> None:
     new["spec"] = copy.deepcopy(old["spec"])
-    for name in ("labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp"):
+    for name in common.USER_METADATA:
         common.restore(new["metadata"], old["metadata"], name)
 
 

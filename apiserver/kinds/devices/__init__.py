@@ -51,6 +51,7 @@ KINDS = (
             validate=claims.validate_claim,
             validate_update=claims.validate_update,
             status_prepare_update=claimstatus.prepare,
+            status_keeps_metadata=common.USER_METADATA,
             status_validate_update=claimstatus.validate,
             has_generation=False,
         ),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 
+from apimachinery.kinds.common import restore
 from apimachinery.objects import Object
 from apimachinery.schema.decode import decode
 from apiserver.kinds import SCHEME
@@ -28,6 +29,8 @@ def write(new: Object, old: Object | None = None, *, status: bool = False) -> tu
         result, unknown_fields = decode(kind, copy.deepcopy(new))
         assert unknown_fields == []
         strategy.default(result)
+        for name in strategy.status_keeps_metadata if status else ():
+            restore(result["metadata"], stored["metadata"], name)
         (strategy.status_prepare_update if status else strategy.prepare_update)(result, stored)
         causes = (strategy.status_validate_update if status else strategy.update_causes)(result, stored)
     return result, sorted({f"{cause.field} {cause.reason.removeprefix('FieldValue')}" for cause in causes})
