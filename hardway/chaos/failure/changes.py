@@ -18,6 +18,10 @@ VALUE_IN_LINE = 48  # characters
 LONGEST_DETAILS = 8000  # characters
 _BOOKKEEPING = ("managedFields", "resourceVersion")
 _ITEM_KEYS = ("type", "name", "ip", "addresses")  # one of these identifies the items of most lists
+_CONDITION = re.compile(r"status\.conditions\[(.*)\]\.status")
+_MAJOR = re.compile(
+    r"status\.(phase|conditions\[Ready\]\.status)|.*(restartCount|deletionGracePeriodSeconds)"
+)
 # These fields change along with others, which say more.
 _MINOR = re.compile(r"(Time|Timestamp|At|[gG]eneration|ID|message|reason)$|^metadata\.annotations")
 
@@ -104,13 +108,17 @@ def describe(write: Write) -> tuple[str, str]:
     fields = list(compare(_presentable(write.old, kind), _presentable(write.new, kind)))
     details = "\n".join(field.format(LONGEST_DETAILS) for field in fields)
     told = [moment.text for moment in story.of_change(write.old, write.new)]
-    line = "; ".join(told) if told and kind == "Pod" else "; ".join([*told, *_main_fields(fields)])
+    if told and kind == "Pod":  # each of its moments changes a dozen fields
+        fields = [field for field in fields if _MAJOR.fullmatch(field.path)]
+    line = "; ".join([*told, *_main_fields(fields)])
     return line or "no visible field has changed", _shorten(details, LONGEST_DETAILS)
 
 
 def _main_fields(fields: list[FieldChange]) -> Iterator[str]:
     main = [field for field in fields if not _MINOR.search(field.path)] or fields
+    main = sorted(main, key=lambda field: not _MAJOR.fullmatch(field.path))
     for field in main[:FIELDS_IN_LINE]:
-        yield field.format(VALUE_IN_LINE)
+        short_path = _CONDITION.sub(r"\1", field.path)
+        yield field._replace(path=short_path).format(VALUE_IN_LINE)
     if len(main) > FIELDS_IN_LINE:
         yield f"and {len(main) - FIELDS_IN_LINE} more"

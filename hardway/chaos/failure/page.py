@@ -41,7 +41,7 @@ def _logs(run: Run, row: Row) -> str:
     lines = [f"{seconds_into(run, line.at)} {line.daemon} {line.text}" for line in row.logs]
     if row.log_count > len(lines):
         lines.append(f"The log file has {row.log_count - len(lines)} more lines of this time.")
-    return "\n".join(lines) or "No daemon logged anything at this time."
+    return "\n".join(lines)
 
 
 def _row(run: Run, explanation: Explanation, row: Row) -> str:
@@ -50,12 +50,14 @@ def _row(run: Run, explanation: Explanation, row: Row) -> str:
     is_open = is_offending or (row.kind == "violation" and row.logs)
     emphasis = " subject" if row.about in explanation.subjects else ""
     details = f'<pre class="details">{escape(row.details)}</pre>' if row.details else ""
+    logs = f'<pre class="logs">{escape(_logs(run, row))}</pre>' if row.logs else ""
+    unfolded = details + logs or "<pre>No log line belongs to this row.</pre>"
     return (
         f'<details class="{classes}"{" open" if is_open else ""}><summary>'
         f'<span class="time">{seconds_into(run, row.at)} s</span> <span class="who">{escape(row.who)}</span> '
         f'<span><span class="about{emphasis}">{escape(row.about)}</span> {escape(row.text)}</span> '
         f'<span class="count">{row.log_count or ""}</span></summary>'
-        f'<div class="beside">{details}<pre class="logs">{escape(_logs(run, row))}</pre></div></details>'
+        f'<div class="beside">{unfolded}</div></details>'
     )
 
 

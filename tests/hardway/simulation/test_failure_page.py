@@ -46,6 +46,7 @@ def test_the_page_begins_with_the_failure_and_its_writer(tmp_path, monkeypatch):
         assert page.text(".finding").startswith("Pod default/shop-")
         assert "/kubelet" in page.text(".writer")
         assert "status.conditions[Ready].status: False → True" in page.text(".offending .details")
+        assert "Probe failed" in page.text(".offending .logs")
         writers = iter(page.all(".rows > .row .who"))
         for wanted in (
             "user",
@@ -60,10 +61,8 @@ def test_the_page_begins_with_the_failure_and_its_writer(tmp_path, monkeypatch):
         is_shown = "return document.querySelector(arguments[0]).checkVisibility()"
         assert not page.run(is_shown, ".row.action .details")
         page.click(".row.action summary")
-        assert page.run(is_shown, ".row.action .logs")
+        assert page.run(is_shown, ".row.action .details")
         assert MARKUP in page.text(".row.action .details")
-        page.click(".row.fault summary")
-        assert "/etcdlite" in page.text(".row.fault .logs")
         assert page.all("img") == []
         assert page.run("return document.documentElement.scrollWidth <= innerWidth")
         assert page.complaints() == []
