@@ -5,13 +5,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import urllib.parse
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from controllers.addons.plan import ENSURE_EXISTS, FIELD_MANAGER, MODE_LABEL
-from deploy.access.api import Api, APIError, collection_path
+from deploy.access.api import Api, APIError, Unreachable, collection_path
 from deploy.addons import HINT_FOR_HELM
 
 NOT_FOUND, CONFLICT = 404, 409
@@ -62,11 +63,43 @@ def _is_ours(found: Object, manifest: Object) -> bool:
 
 def _settle(api: Api, obj: Object) -> None:
     metadata = obj["metadata"]
-    path = collection_path(str(obj["kind"]), metadata.get("namespace"))
+    collection = collection_path(str(obj["kind"]), metadata.get("namespace"))
+    path = f"{collection}/{urllib.parse.quote(str(metadata['name']))}"
     if metadata["labels"][MODE_LABEL] == ENSURE_EXISTS:
-        _create(api, path, obj)
-        return
-    path = f"{path}/{urllib.parse.quote(str(metadata['name']))}"
+        with excused_if_stored(api, path, {}):
+            _create(api, collection, obj)
+    else:
+        with excused_if_stored(api, path, obj):
+            _apply_and_take_over(api, path, obj)
+
+
+@contextlib.contextmanager
+def excused_if_stored(api: Api, path: str, wanted: Object) -> Iterator[None]:
+    """Ignore the failure of a write, if the object at `path` has all of `wanted` already.
+
+    Admission also sees a write that changes nothing. The user's webhooks are down when a cluster restarts.
+    """
+    try:
+        yield
+    except (APIError, Unreachable) as failure:
+        if isinstance(failure, APIError) and failure.code == CONFLICT:
+            raise
+        with contextlib.suppress(APIError):
+            if _contains(api.get(path), wanted):
+                return
+        raise
+
+
+def _contains(found: object, wanted: object) -> bool:
+    """The API adds defaults, and leaves out empty values."""
+    if isinstance(found, dict) and isinstance(wanted, dict):
+        return all(_contains(found.get(key), value) for key, value in wanted.items())
+    if isinstance(found, list) and isinstance(wanted, list):
+        return len(found) == len(wanted) and all(map(_contains, found, wanted))
+    return found == wanted or (found is None and not wanted)
+
+
+def _apply_and_take_over(api: Api, path: str, obj: Object) -> None:
     found = _apply(api, path, obj)
     if entries := taken_over(found["metadata"].get("managedFields") or ()):
         version = found["metadata"]["resourceVersion"]

@@ -13,7 +13,7 @@ from apimachinery.objects import Object
 from deploy.access.api import Api, APIError, collection_path
 from deploy.access.goals import Goal
 from deploy.access.readiness import refused
-from deploy.addons.apply import APPLY, CONFLICT
+from deploy.addons.apply import APPLY, CONFLICT, excused_if_stored
 
 NAMESPACE, NAME, ROLE = "kube-public", "cluster-info", "hardway:cluster-info"
 RBAC = "rbac.authorization.k8s.io"
@@ -56,7 +56,8 @@ def publish(api: Api, wanted: list[Object]) -> None:
     for obj in wanted:
         path = f"{collection_path(obj['kind'], NAMESPACE)}/{obj['metadata']['name']}"
         try:
-            api.request("PATCH", f"{path}?fieldManager=hardway-up", obj, APPLY)
+            with excused_if_stored(api, path, obj):
+                api.request("PATCH", f"{path}?fieldManager=hardway-up", obj, APPLY)
         except APIError as error:
             if error.code != CONFLICT:
                 raise

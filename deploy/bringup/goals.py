@@ -196,9 +196,13 @@ class Goals:
         needed = [self._image(host, building) for building in (self.images.basic, self.images.dns)]
         written = partial(self._write_manifests, host, needed)
         yield Goal(f"{host.name}: manifests of the control plane written", written, acts=True, early=True)
-        labels = {"metadata": {"labels": staticpods.NODE_LABELS}}
-        label = partial(self.api.request, "PATCH", f"/api/v1/nodes/{host.name}", labels, MERGE)
+        label = partial(self._label_as_control_plane, host)
         yield Goal(f"{host.name}: labelled as control plane", partial(refused, label), acts=True)
+
+    def _label_as_control_plane(self, host: Host) -> None:
+        path, labels = f"/api/v1/nodes/{host.name}", {"metadata": {"labels": staticpods.NODE_LABELS}}
+        with apply.excused_if_stored(self.api, path, labels):
+            self.api.request("PATCH", path, labels, MERGE)
 
     def _write_manifests(self, host: Host, needed: Sequence[ImageGoal]) -> str | None:
         """Write the host's missing manifests once it has their images.

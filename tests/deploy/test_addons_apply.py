@@ -87,6 +87,20 @@ def test_existing_objects_are_taken_over_and_old_fields_go(api: Api) -> None:
     ]
 
 
+def test_a_webhook_that_is_down_fails_only_a_change(api: Api) -> None:
+    objects = everything()
+    apply.settle(api, objects)
+    refusing = Mock(get=api.get, request=Mock(side_effect=APIError(500, "failed calling webhook")))
+    apply.settle(refusing, objects)
+    service = next(obj for obj in objects if obj["kind"] == "Service")
+    for change in (
+        {"spec": {"selector": {"new": "label"}}},
+        {"metadata": {**service["metadata"], "name": "new"}},
+    ):
+        with pytest.raises(APIError, match="webhook"):
+            apply.settle(refusing, [service | change])
+
+
 HINT = {addons.HINT_FOR_HELM: "a hint"}
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import tempfile
 from collections.abc import Iterator
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 
@@ -62,7 +63,7 @@ def test_all_daemons_run_and_each_object_can_be_deleted(release: Version, cluste
     then = release.python("-m", "hardway", "--topology", str(cluster.topology), "--state", str(cluster.state))
     run([*then, "up"], timeout=400)
     run([*then, "stop", "controller-0", "controllers"])  # it would give the Node a valid range first
-    with Api.from_kubeconfig(cluster.kubeconfig) as api:
+    with closing(Api.from_kubeconfig(cluster.kubeconfig)) as api:
         for path, steps in INVALID.items():
             store(api, steps.get("via", path), steps)
     cluster.hardway("down")
@@ -72,7 +73,7 @@ def test_all_daemons_run_and_each_object_can_be_deleted(release: Version, cluste
     cluster.kubectl("create", "deployment", "works", "--image=busybox:1.35", "--", "sleep", "3600")
     cluster.kubectl("rollout", "status", "deployment/works", "--timeout=120s", timeout=150)
     assert "five" in cluster.kubectl("describe", "hpa,deployments")  # it reads protobuf
-    with Api.from_kubeconfig(cluster.kubeconfig) as api:
+    with closing(Api.from_kubeconfig(cluster.kubeconfig)) as api:
         for path, steps in INVALID.items():
             resource, name = path.split("/")[-2:]
             assert name in cluster.kubectl("get", resource)
