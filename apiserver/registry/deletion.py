@@ -73,10 +73,24 @@ def plan(kind: Kind, stored: Object, options: DeleteOptions, now: float) -> Dele
         del fields["deletionGracePeriodSeconds"]
         if generation:
             fields["generation"] = generation
+        obj["status"] = _terminating_crd_status(obj.get("status") or {}, now)
     if kind.group == "" and kind.resource == "namespaces":
         del fields["deletionGracePeriodSeconds"]
         obj["status"] = {**(obj.get("status") or {}), "phase": "Terminating"}
     return DeletePlan("mark", obj)
+
+
+def _terminating_crd_status(status: Object, now: float) -> Object:
+    """A CRD has the condition Terminating from the moment of its deletion. Its controller updates it."""
+    pending = {
+        "type": "Terminating",
+        "status": "True",
+        "lastTransitionTime": o.format_time(now),
+        "reason": "InstanceDeletionPending",
+        "message": "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon",
+    }
+    others = [each for each in status.get("conditions") or () if each.get("type") != "Terminating"]
+    return {**status, "conditions": [*others, pending]}
 
 
 def _mark(fields: Object, now: float, grace: int) -> None:

@@ -80,3 +80,12 @@ def test_a_crd_with_the_name_of_a_built_in_resource_is_established_and_has_no_ef
         assert before and (await api.ok("GET", path))["items"] == before
 
     run(body)
+
+
+def test_the_response_to_a_deletion_has_the_condition_terminating() -> None:
+    async def body(api: Harness) -> None:
+        await define(api)
+        deleted = await api.ok("DELETE", f"{CRDS}/widgets.stable.example.com")
+        assert conditions.is_true(deleted, conditions.TERMINATING)
+
+    run(body)
