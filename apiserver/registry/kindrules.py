@@ -1,7 +1,7 @@
 """Applies the rules of a kind to an object that is about to be written.
 
 The registry is the same for all kinds. What makes a pod differ from a ConfigMap is in the kind's `Strategy`,
-which has three sorts of rules. They run in this order, between mutating and validating admission:
+which has its defaults and three sorts of rules. Those run in this order, between the phases of admission:
 
 1. *prepare* silently sets what is not the client's to decide: a new pod is always Pending.
 2. *validate* finds what is wrong. It finds all faults, so that the user can repair them in one go.
@@ -29,6 +29,12 @@ from apiserver.registry import gated, metadata
 from apiserver.registry.call import Call
 
 
+def set_defaults(kind: Kind, obj: Object, old: Object | None) -> None:
+    kind.strategy.default(obj)
+    if old is not None:
+        complete(kind, obj)  # the stored object has its empty fields, and their lack would look like a change
+
+
 def prepare_create(kind: Kind, obj: Object, now: float) -> None:
     kind.strategy.default(obj)  # again, for the generated name and for what built-in plugins have added
     gated.drop_disabled_fields(kind, obj)
@@ -43,7 +49,6 @@ def prepare_update(call: Call, new: Object, old: Object, now: float) -> None:
         _keep_all_but_status(kind, new, old)
     elif "status" in kind.subresources:
         restore(new, old, "status")
-    complete(kind, new)  # before the kind's rules, or a missing empty field would look like a change
     gated.drop_disabled_fields(kind, new, old, call.subresource)
     kind.strategy.rules_for(call.subresource).prepare(new, old)
     kind.strategy.stamp(new, old, objects.format_time(now))

@@ -105,7 +105,7 @@ class Registry:
         if self.settings.trace_objects:
             traceannotations.keep_stored(obj, old)
         # 2. Default.
-        call.object_kind.strategy.default(obj)
+        kindrules.set_defaults(call.object_kind, obj, old)
         # 3. Track managed fields. So nobody owns what admission adds.
         obj = self.ownership.track(call, obj, old, self.settings.now())
         # 4. Mutating admission.

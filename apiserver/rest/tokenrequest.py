@@ -8,6 +8,7 @@ from apimachinery import errors, field
 from apimachinery import objects as o
 from apimachinery.errors import Cause
 from apimachinery.objects import Object
+from apimachinery.schema.encode import complete
 from apimachinery.scheme import Kind, Scheme, Strategy
 from apiserver.auth.externalsigner import SignerFailure
 from apiserver.auth.tokens import Issuer
@@ -66,6 +67,7 @@ class TokenRequests(VirtualResource):
         obj["metadata"] |= {"name": call.name, "uid": o.uid(account), "creationTimestamp": now}
         obj["spec"].setdefault("audiences", self._audiences)
         obj.pop("status", None)
+        complete(self.kind, obj)
         _check_seconds(obj["spec"]["expirationSeconds"])
 
     async def create(self, call: Call, obj: Object) -> Object:

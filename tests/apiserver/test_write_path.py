@@ -259,6 +259,17 @@ def test_strict_validation_names_each_problem_once() -> None:
     run(test)
 
 
+def test_an_empty_field_that_is_left_out_is_no_change() -> None:
+    async def test(api: Harness) -> None:
+        drivers = "/apis/storage.k8s.io/v1/csidrivers"
+        driver = named() | {"spec": {"tokenRequests": [{}]}}  # it is stored with `audience: ""`
+        created = await api.ok("POST", drivers, driver)
+        sent = driver | {"metadata": created["metadata"]}
+        assert await api.ok("PUT", f"{drivers}/a?fieldManager=other", sent) == created
+
+    run(test)
+
+
 def slow_store(api: Harness, monkeypatch: pytest.MonkeyPatch, check: Callable[[bytes], None]) -> None:
     """Updates take time, so that writers overlap. `check` sees each value first, and may raise."""
     update = api.store.update
