@@ -6,6 +6,7 @@ an unknown image fails, as at a registry. The clock is a parameter, so that test
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Callable, Iterable, MutableSequence
 from dataclasses import dataclass, field
@@ -299,4 +300,4 @@ class FakeRuntime:
 
 
 def _hex(name: str) -> str:
-    return name.encode().hex().ljust(64, "0")[:64]
+    return hashlib.sha256(name.encode()).hexdigest()

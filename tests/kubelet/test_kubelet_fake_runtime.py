@@ -48,3 +48,9 @@ def test_a_sandbox_takes_only_its_own_containers_along() -> None:
     ]
     with pytest.raises(NotFound, match="sandbox"):
         run(runtime.create_container(sandbox, pb.ContainerConfig(), pb.PodSandboxConfig()))
+
+
+def test_images_whose_names_begin_alike_have_different_ids() -> None:
+    runtime = FakeRuntime(lambda: 0.0)
+    runtime.add_images(["an-application-with-a-long-name:1", "an-application-with-a-long-name:2"])
+    assert len({image.id for image in runtime.images.values()}) == len(runtime.images)
