@@ -26,6 +26,7 @@ from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
 from hardway.chaos.simulation.judges.judges import Judges
 from hardway.chaos.simulation.rafttrace import RaftTrace
 from hardway.chaos.simulation.schedule import API_SERVERS, LONG, WORKERS, Kind
+from hardway.chaos.simulation.settings import Settings
 from hardway.chaos.simulation.supervisor import Exit
 from hardway.chaos.simulation.testbed import SimulatedTestbed
 from kubeclient.http1.message import ConnectionFailed
@@ -98,7 +99,7 @@ async def _disturb(judges: Judges, cluster: SimulatedCluster) -> None:
     testbed = SimulatedTestbed(cluster, judges, RaftTrace(cluster))
     while True:
         await asyncio.sleep(chance.uniform(10, 140))
-        (step,) = chance.choice(SURVIVABLE).steps(chance, at=0.0)
+        (step,) = chance.choice(SURVIVABLE).steps(chance, 0.0, Settings())
         struck = targets.resolve(step.target, targets.Choice(cluster.view(), chance))
         undo = await testbed.inject(step, struck)
         try:

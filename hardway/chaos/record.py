@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import shlex
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from hardway.chaos.cases import Tally
 from hardway.chaos.checker.history import Call, History
 from hardway.chaos.checker.violation import Violation
 from hardway.chaos.counters import Counters
@@ -89,6 +91,8 @@ class Simulated:
     seconds: float = 0.0  # of simulated time
     actions: list[tuple[float, str]] = field(default_factory=list)  # what the user did, and when
     results: list[CheckResult] = field(default_factory=list)  # of the judges
+    cases: Tally = field(default_factory=Tally)
+    situations: Counter[str] = field(default_factory=Counter)  # how often each rare one was reached
     elections: list[Election] = field(default_factory=list)
     violations: list[Violation] = field(default_factory=list)  # of the judges, in their order
     journal: Journal = field(default_factory=Journal)

@@ -16,7 +16,7 @@ from hardway.chaos import targets
 from hardway.chaos.faults.fault import FaultError
 from hardway.chaos.load import api, etcd, rollout, service, setup
 from hardway.chaos.record import Run, Strike
-from hardway.chaos.schema import Scenario, Step
+from hardway.chaos.schema import Moment, Scenario, Step
 from hardway.chaos.testbed import READY_TIMEOUT, NotReady, Testbed, Undo
 from kubeclient.resources import NAMESPACES
 from kubeclient.rest import ConnectionFailed, RestClient
@@ -44,6 +44,7 @@ class Execution:
     namespace: str
     say: Say
     alongside: Callable[[], Awaitable[None]] | None = None
+    wait_for_moment: Callable[[Moment], Awaitable[None]] | None = None
 
     def __post_init__(self) -> None:
         work = self.scenario.work
@@ -159,6 +160,8 @@ class Execution:
         struck: list[str] = []
         for number in range(step.times):
             await self.sleep_until(step.at + number * step.every)
+            if step.moment and self.wait_for_moment:
+                await self.wait_for_moment(step.moment)
             chosen = await self.choose(step, chance, struck)
             strike = Strike(index, step.fault, tuple(str(target) for target in chosen), time.monotonic())
             self.run.strikes.append(strike)

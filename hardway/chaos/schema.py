@@ -78,6 +78,15 @@ class Work:
 
 
 @dataclass(frozen=True)
+class Moment:
+    """A generated fault may wait for a situation of the simulated cluster, and strike `delay` after it."""
+
+    situation: str
+    delay: float
+    timeout: float = 22.0  # seconds, after which it strikes anyway; enough for the takeover of a lease
+
+
+@dataclass(frozen=True)
 class Step:
     """One step of the schedule. Times are seconds since the load became steady."""
 
@@ -90,6 +99,7 @@ class Step:
     times: int = 1
     until: str | None = None
     optional: bool = False  # it is left out if its target is a leader, and there is none
+    moment: Moment | None = None
 
     @property
     def entry(self) -> Entry:
@@ -109,7 +119,8 @@ class Step:
     @property
     def ends(self) -> float:
         """The latest time at which the fault is in force."""
-        return self.at + self.every * (self.times - 1) + (self.duration or 0.0)
+        waiting = self.moment.timeout + self.moment.delay if self.moment else 0.0
+        return self.at + waiting + self.every * (self.times - 1) + (self.duration or 0.0)
 
 
 @dataclass(frozen=True)

@@ -15,9 +15,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import math
 import tempfile
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from http import HTTPStatus
 from pathlib import Path
@@ -42,7 +43,7 @@ from hardway.chaos.simulation.commits import Commits, Diverged, Restored
 from hardway.chaos.simulation.daemons import Flags, Installation, make_topology
 from hardway.chaos.simulation.machine import patches, taps
 from hardway.chaos.simulation.machine.disk import Disk
-from hardway.chaos.simulation.machine.processes import Machine
+from hardway.chaos.simulation.machine.processes import Machine, Process
 from hardway.chaos.simulation.runtime import Container
 from hardway.chaos.simulation.supervisor import Exit, Supervised
 from hardway.chaos.targets import View
@@ -79,14 +80,19 @@ class ApiRequest:
 
 
 def simulate(
-    seed: int, main: Callable[[SimulatedCluster], Awaitable[T]], *, controllers: int = 3, workers: int = 3
+    seed: int,
+    main: Callable[[SimulatedCluster], Awaitable[T]],
+    *,
+    controllers: int = 3,
+    workers: int = 3,
+    flags: Mapping[str, Flags] | None = None,
 ) -> T:
     """Start a cluster, and run `main` once it is ready. Inside, `asyncio` and `time` are virtual.
 
     The same seed gives the same history in a process that has run no daemon before, with the same
     PYTHONHASHSEED. Raises the errors of `main` and of observers, and Stuck for an endless loop in a daemon.
     """
-    topology = make_topology(controllers, workers)
+    topology = make_topology(controllers, workers, flags or {})
     with tempfile.TemporaryDirectory(prefix="hardway-simulation-") as folder:
         machine = Machine(seed, Path(folder).resolve())
         with patches.applied(machine):
@@ -117,6 +123,10 @@ class SimulatedCluster:
         self.commits = Commits(machine, encryption.of("secrets"), self._report)
         self._lease_holders: dict[str, str] = {}
         self._share_of_failing_writes = 0.0
+        self.powered_off_at: dict[str, float] = {}
+        self._skews_pass_at = -math.inf
+        self.compaction_limit: Callable[[], float] = lambda: math.inf
+        """The API servers compact etcd no further. An observer may still need the history after it."""
         self._hosts = {host.name: Installation(machine, topology, host, self.pki) for host in topology.hosts}
         for installation in self._hosts.values():
             installation.runtime.read_key = self._read_key
@@ -141,6 +151,7 @@ class SimulatedCluster:
             patches.observed(_LogHandler(self._report_log), self._report_request),
             taps.instances_listed(self.machine, Reflector),
             taps.instances_listed(self.machine, Cacher),
+            patches.compaction_limited(lambda: self.compaction_limit()),
             taps.writes_followed(self.commits),
             patches.writes_failing(lambda: chance.random() < self._share_of_failing_writes),
         ):
@@ -240,6 +251,7 @@ class SimulatedCluster:
 
     def power_off(self, host: str) -> None:
         """Unsynced writes are lost or torn, containers and rules are gone, and no peer is told."""
+        self.powered_off_at[host] = self.commits.now
         self.machine.power_off(host)
         for unit in self.units(host):
             self.kill(host, unit)
@@ -254,7 +266,15 @@ class SimulatedCluster:
 
     def skew_clock(self, host: str, seconds: float) -> None:
         """Set the error of a host's time of day; 0 corrects it. Monotonic time and timers do not change."""
+        jump = abs(self.machine.hosts[host].clock_skew - seconds)
+        self._skews_pass_at = max(self._skews_pass_at, self.commits.now + jump)
         self.machine.hosts[host].clock_skew = seconds
+
+    @property
+    def wrong_clocks_until(self) -> float:
+        """The time at which all clocks are right, and all timestamps and timers of wrong ones have passed."""
+        skews = sum(abs(host.clock_skew) for host in self.machine.hosts.values())
+        return max(self._skews_pass_at, self.commits.now + skews if skews else -math.inf)
 
     def fail_writes(self, share: float) -> None:
         """Let a share of the API's writes fail without an effect. Reads and watches still work."""
@@ -276,13 +296,8 @@ class SimulatedCluster:
         process = self._units[host, "etcdlite"].process
         return process.state.get(EtcdServer) if process else None
 
-    def reflectors(self) -> Iterator[tuple[str, Reflector[Any]]]:
-        """The reflector of each informer that runs and has listed, with the name of its daemon."""
-        for supervised in self._units.values():
-            if process := supervised.process:
-                for reflector in process.state.get(Reflector, ()):
-                    if reflector.has_listed.is_set():
-                        yield str(process), reflector
+    def processes(self, *units: str) -> list[Process]:
+        return [each.process for (_, unit), each in self._units.items() if each.process and unit in units]
 
     def etcd_leader(self) -> str | None:
         """Of the members that believe to lead, the one with the latest term."""
@@ -298,6 +313,9 @@ class SimulatedCluster:
 
     def containers(self, host: str) -> list[Container]:
         return self._hosts[host].runtime.running()
+
+    def sandboxes(self, host: str) -> list[str]:
+        return self._hosts[host].runtime.ready_sandboxes()
 
     def host_of_pod(self, address: str) -> str | None:
         """The worker on which a container runs with this address."""

@@ -174,6 +174,8 @@ def _search(arguments: argparse.Namespace) -> int:
         except KeyboardInterrupt:
             search.progress.say("Interrupted.")
             exit_code = 130
+        if search.passed:
+            search.progress.say(search.coverage())
         search.progress.say(search.summary())
         if search.failure is not None:
             _tell(search.failure, _report_file(arguments.report))

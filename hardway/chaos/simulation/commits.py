@@ -54,7 +54,7 @@ class Diverged(NamedTuple):
 
 
 class Finished(NamedTuple):
-    """A request that is over. Without a response, its status is 0."""
+    """A request that is over. `taps.WritePath` describes its status."""
 
     request: Writer
     status: int
@@ -95,7 +95,8 @@ class Commits:
         self._hashes: dict[int, int] = {}
 
     @property
-    def _now(self) -> float:
+    def now(self) -> float:
+        """The true time, whatever the clock of the current process says."""
         return EPOCH + self._machine.timeline.now
 
     def note_restore(self) -> None:
@@ -105,15 +106,15 @@ class Commits:
 
     def traffic_of(self, process: Process) -> Traffic:
         if Traffic not in process.state:
-            process.state[Traffic] = Traffic(self._now)
+            process.state[Traffic] = Traffic(self.now)
         traffic: Traffic = process.state[Traffic]
         return traffic
 
     def _new_writer(self) -> Writer:
         process = self._machine.current
         has_caches = process is not self._machine.user
-        current_at = self.traffic_of(process).current_at if has_caches else self._now
-        return Writer(str(process), process.pid, sent_at=self._now, current_at=current_at)
+        current_at = self.traffic_of(process).current_at if has_caches else self.now
+        return Writer(str(process), process.pid, sent_at=self.now, current_at=current_at)
 
     # -- the way of a request --------------------------------------------------------------------------------
 
@@ -132,7 +133,7 @@ class Commits:
         def note_end(status: int) -> None:
             writer.has_failed = not HTTPStatus.OK <= status < HTTPStatus.BAD_REQUEST
             traffic.pending.remove(writer)
-            traffic.finished.append(Finished(writer, status, self._now))
+            traffic.finished.append(Finished(writer, status, self.now))
 
         return note_end
 
@@ -187,7 +188,7 @@ class Commits:
         if old or new:
             expected = o.revision_of(old) if old else 0
             writer = self._swaps.get((pair.key, expected, hash(pair.value))) or Writer()
-            self._report(Change(self._now, pair.mod_revision, old, new, writer))
+            self._report(Change(self.now, pair.mod_revision, old, new, writer))
 
     def _decode(self, pair: KeyValue) -> Object | None:
         """None for a deletion, for the keys of other programs, and for the API servers' own records."""

@@ -44,10 +44,13 @@ _OTHER_FLAGS: Final[Mapping[str, Flags]] = {
 _WITHOUT_CGROUPS: Final = configs.Machine(restrict_oom=False, limits=False, seccomp=False)
 
 
-def make_topology(controllers: int, workers: int) -> Topology:
-    """The usual cluster in this size. Raises TopologyError."""
+def make_topology(controllers: int, workers: int, flags: Mapping[str, Flags]) -> Topology:
+    """The usual cluster in this size, with further flags for some units. Raises TopologyError."""
     document = sizes.sized(yamldoc.load(DEFAULT.read_bytes()), controllers, workers)
-    document["units"] = {unit: {"flags": flags} for unit, flags in _OTHER_FLAGS.items()}
+    document["units"] = {
+        unit: {"flags": {**_OTHER_FLAGS.get(unit, {}), **flags.get(unit, {})}}
+        for unit in {**_OTHER_FLAGS, **flags}
+    }
     return topologies.parse(document)
 
 

@@ -5,15 +5,18 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import tempfile
+import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 
 from componentbase import wellknown
-from etcdlite.client import EtcdError
+from etcdlite.client import EtcdClient, EtcdError
 from hardway.chaos.faults.fault import FaultError
 from hardway.chaos.simulation.cluster import SimulatedCluster
 
 SNAPSHOT_ROUNDS = 4
+REPLACEMENT_SECONDS = 180.0
+RETRY_SECONDS = 2.0
 
 
 async def member_lacking(cluster: SimulatedCluster, host: str) -> str | None:
@@ -46,13 +49,25 @@ async def _read_snapshot(cluster: SimulatedCluster) -> bytes:
 
 
 async def remove_and_add(cluster: SimulatedCluster, host: str) -> None:
-    """Replace the member of a host in the list of members. Raises FaultError."""
+    """Replace the member of a host in the list of members. It outlasts other faults. Raises FaultError."""
     others = [other for other in cluster.hosts("controller") if other != host]
+    deadline = time.monotonic() + REPLACEMENT_SECONDS
     async with cluster.etcd_client(others) as etcd:
-        try:
-            for member in (await etcd.member_list(linearizable=True)).members:
-                if member.name == host:
-                    await etcd.member_remove(member.ID)
-            await etcd.member_add(f"https://{cluster.address(host)}:{wellknown.ETCD_PEER_PORT}")
-        except EtcdError as error:
-            raise FaultError(f"the member of {host} cannot be replaced: {error}") from None
+        while True:
+            try:
+                await _replace(etcd, f"https://{cluster.address(host)}:{wellknown.ETCD_PEER_PORT}")
+                return
+            except EtcdError as error:
+                if time.monotonic() > deadline:
+                    raise FaultError(f"the member of {host} cannot be replaced: {error}") from None
+            await asyncio.sleep(RETRY_SECONDS)
+
+
+async def _replace(etcd: EtcdClient, peer_url: str) -> None:
+    """Go on from wherever the last attempt has failed. Raises EtcdError."""
+    for member in (await etcd.member_list(linearizable=True)).members:
+        if peer_url in member.peerURLs:
+            if not member.name:
+                return  # this is the new one, which has not started yet
+            await etcd.member_remove(member.ID)
+    await etcd.member_add(peer_url)

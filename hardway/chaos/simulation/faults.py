@@ -16,12 +16,13 @@ from etcdlite.client import EtcdError
 from hardway.chaos import daemons, disks, links
 from hardway.chaos import targets as selectors
 from hardway.chaos.catalogue import Values
+from hardway.chaos.faults.fault import FaultError
 from hardway.chaos.schema import Scenario
 from hardway.chaos.simulation import etcdadmin
 from hardway.chaos.simulation.cluster import SimulatedCluster
 from hardway.chaos.simulation.daemons import UNITS
 from hardway.chaos.simulation.machine.processes import USER
-from hardway.chaos.simulation.schedule import CONTROLLERS, WORKERS
+from hardway.chaos.simulation.settings import Settings
 from hardway.chaos.targets import Target
 
 Targets = tuple[Target, ...]
@@ -218,7 +219,8 @@ class Faults:
     async def torn_wal(self, targets: Targets, values: Values) -> InForce:
         host = targets[0].host
         with self._down([(host, MEMBER)]):
-            disks.tear_log(self._cluster.data_dir(host))
+            with contextlib.suppress(FaultError):  # a member that has just been replaced has no log yet
+                disks.tear_log(self._cluster.data_dir(host))
             yield
             await asyncio.sleep(START_SECONDS)
 
@@ -314,7 +316,7 @@ def why_not_simulated(scenario: Scenario) -> str | None:
         if unit is not None and not any(unit in units for units in UNITS.values()):
             return f"the unit {unit} cannot be simulated; it needs a real cluster"
         try:
-            selectors.check(step.target, (*CONTROLLERS, *WORKERS))
+            selectors.check(step.target, Settings().hosts("controller") + Settings().hosts("worker"))
         except selectors.TargetError as error:
             return str(error)
     return None

@@ -11,6 +11,8 @@ from kubelet.pods.behaviour import DOMAIN, Annotations, Behaviour, of_container
 SLOW_TO_STOP = "server:slow-to-stop"
 NEVER_READY = "server:never-ready"
 CRASHES_ONCE = "server:crashes-once"
+SLOW_TO_START = "server:slow-to-start"
+HANGS_ONCE = "server:hangs-once"
 SUCCEEDS = "task:succeeds"
 FAILS = "task:fails"
 
@@ -18,6 +20,8 @@ _SETTINGS = {
     SLOW_TO_STOP: {"stop-seconds": "8.5"},
     NEVER_READY: {"start-seconds": "never"},
     CRASHES_ONCE: {"run-seconds": "6", "exit": "1", "times": "1"},
+    SLOW_TO_START: {"start-seconds": "3"},
+    HANGS_ONCE: {"live": "false", "times": "1"},
     SUCCEEDS: {"run-seconds": "3"},
     FAILS: {"run-seconds": "2", "exit": "1"},
 }

@@ -1,19 +1,20 @@
 """The plan of one simulated run: a scenario, a seed, and what the user does. Pure.
 
-The scenario `generated` has no file: its seed and its length decide its faults and the user's actions. These
-events are numbered in the order of their times. A shrunk plan is a list of such numbers, so it fits on a
-command line.
+The scenario `generated` has no file: its seed and its length decide its cluster, its faults and the user's
+actions. These events are numbered in the order of their times. A shrunk plan is a list of such numbers, so it
+fits on a command line.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from random import Random
 
 from hardway.chaos.schema import GENERATED, Scenario, Step, Work
 from hardway.chaos.simulation.options import DEFAULT_LENGTH, format_numbers
-from hardway.chaos.simulation.schedule import WORKERS, generate_faults
+from hardway.chaos.simulation.schedule import generate_faults
+from hardway.chaos.simulation.settings import Settings, generate_settings
 from hardway.chaos.simulation.user.actions import Action
 from hardway.chaos.simulation.user.generator import generate_actions
 from hardway.chaos.simulation.user.manifests import TAINT
@@ -41,12 +42,18 @@ class Plan:
     seed: int
     actions: tuple[Action, ...] = ()
     options: tuple[str, ...] = ()
+    settings: Settings = field(default_factory=Settings)
+
+
+def _settings_of(seed: int) -> Settings:
+    return generate_settings(Random(f"{seed}/settings"))
 
 
 def generate_events(seed: int, length: float) -> dict[int, Event]:
     """The faults and actions of a seed, by their numbers."""
-    actions = generate_actions(Random(f"{seed}/user"), length, WORKERS)
-    faults = generate_faults(Random(f"{seed}/faults"), length, [action.at for action in actions])
+    settings = _settings_of(seed)
+    actions = generate_actions(Random(f"{seed}/user"), length, settings.hosts("worker"))
+    faults = generate_faults(Random(f"{seed}/faults"), length, settings, actions)
     events: list[Event] = [*faults, *actions]
     events.sort(key=lambda event: event.at)
     return dict(enumerate(events, start=1))
@@ -76,4 +83,4 @@ def generate_plan(seed: int, length: float, only: Collection[int] | None = None)
         seed=seed,
     )
     actions = tuple(event for event in events if isinstance(event, Action))
-    return Plan(scenario, seed, actions, tuple(options))
+    return Plan(scenario, seed, actions, tuple(options), _settings_of(seed))

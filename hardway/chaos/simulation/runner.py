@@ -18,6 +18,7 @@ from hardway.chaos.record import CheckResult, Run, Simulated
 from hardway.chaos.runner import Execution, Say, describe_error
 from hardway.chaos.simulation import rafttrace
 from hardway.chaos.simulation.cluster import LogEntry, SimulatedCluster, simulate
+from hardway.chaos.simulation.coverage import Coverage
 from hardway.chaos.simulation.frozen import FrozenStore
 from hardway.chaos.simulation.judges.judges import Judges
 from hardway.chaos.simulation.judges.rules.catalogue import RULES
@@ -25,8 +26,8 @@ from hardway.chaos.simulation.machine import patches
 from hardway.chaos.simulation.plan import Plan
 from hardway.chaos.simulation.recorder import Recorder
 from hardway.chaos.simulation.testbed import SimulatedTestbed
-from hardway.chaos.simulation.user.actions import Action
 from hardway.chaos.simulation.user.perform import perform
+from hardway.chaos.simulation.user.webhook import Webhook
 
 POLL = 0.5  # seconds between two looks at the judges
 
@@ -43,7 +44,15 @@ def run_plan(plan: Plan, log: Path, say: Say, stop: Stop | None = None) -> Run:
     # Each line is written at once, so the log is complete at a breakpoint and after a crash.
     with log.open("w", encoding="utf-8", buffering=1) as file:
         try:
-            return simulate(plan.seed, lambda cluster: _Simulation(cluster, plan, file, say, stop).run())
+            settings = plan.settings
+            with settings.limits_applied():
+                return simulate(
+                    plan.seed,
+                    lambda cluster: _Simulation(cluster, plan, file, say, stop).run(),
+                    controllers=settings.controllers,
+                    workers=settings.workers,
+                    flags=settings.flags,
+                )
         except Exception as error:
             traceback.print_exception(error, file=file)
             return Run(
@@ -62,20 +71,30 @@ class _Simulation:
         self._stop = stop
         self._frozen: FrozenStore | None = None
         self._recorder = Recorder(cluster)
-        self._simulated = Simulated(plan.options, cut_short=True)
+        self._simulated = Simulated(plan.options, plan.settings.describe(), cut_short=True)
         self._judges = Judges(cluster)
+        self._coverage = Coverage(cluster)
+        self._webhook = Webhook()
         self._trace = rafttrace.RaftTrace(cluster)
         self._testbed = SimulatedTestbed(cluster, self._judges, self._trace)
         self._client = cluster.client()
         namespace = f"chaos-{plan.scenario.name}"
         self._execution = Execution(
-            self._testbed, plan.scenario, plan.seed, self._client, namespace, self._say, self._act
+            self._testbed,
+            plan.scenario,
+            plan.seed,
+            self._client,
+            namespace,
+            self._say,
+            self._act,
+            self._coverage.wait_for,
         )
 
     async def run(self) -> Run:
         self._cluster.on_log(self._write_log)
-        with patches.raft_observed(rafttrace.INPUTS, self._trace.note_input):
-            # The machine owns this task, and ends it with all others when we return.
+        with patches.raft_observed(rafttrace.INPUTS, self._trace.note_input), self._coverage.counting():
+            # The machine owns these tasks, and ends them with all others when we return.
+            self._cluster.machine.user.start(self._webhook.run)
             work = asyncio.get_running_loop().create_task(self._work(), name="plan")
             while not work.done() and not self._is_over():
                 await asyncio.wait([work], timeout=POLL)
@@ -101,11 +120,15 @@ class _Simulation:
             self._simulated.cut_short = False
             if run.broken or run.lacking:
                 return
-            self._judges.note_action(Action(0.0, "delete", "Namespace", self._execution.namespace))
             await self._execution.tidy()
             self._announce("waiting until the cluster is quiet")
             await self._judges.check_convergence()
             if not self._judges.violations:
+                self._announce("filling each node with a pod")
+                await self._judges.check_capacity()
+            if not self._judges.violations:
+                # Every run has the elections that follow, so they show nothing about its reach.
+                self._simulated.situations = self._coverage.reached.copy()
                 self._announce("restarting all daemons")
                 self._trace.note_fault("all daemons are restarted")
                 await self._judges.check_restart()
@@ -120,8 +143,7 @@ class _Simulation:
                 self._say(f"{self._elapsed()}  {action}")
                 self._recorder.note_action(action)
                 self._simulated.actions.append((time.monotonic(), str(action)))
-                self._judges.note_action(action)
-                group.create_task(perform(self._client, action), name="action")
+                group.create_task(perform(self._client, self._webhook.add_certificate(action)), name="action")
 
     def _elapsed(self, at: float = 0.0) -> str:
         start = self._execution.run.start
@@ -145,6 +167,8 @@ class _Simulation:
         simulated.history_hash = self._cluster.history_hash()
         simulated.seconds = now
         simulated.elections = self._trace.elections
+        simulated.cases = self._judges.tally
+        simulated.situations = simulated.situations or self._coverage.reached
         simulated.results = self._results()
         run = self._execution.run
         run.simulated = simulated
@@ -157,12 +181,15 @@ class _Simulation:
         return copy.deepcopy(run) if simulated.cut_short else run
 
     def _results(self) -> list[CheckResult]:
-        """The violated rules in the order of their violations. Only a run without any has checked all."""
+        """All rules. The violated ones come first, in the order of their violations."""
         by_rule: dict[str, list[str]] = {}
         for violation in self._judges.violations:
             when = self._elapsed(violation.at).strip()
             by_rule.setdefault(violation.rule, []).append(f"at {when}: {violation.what}")
-        run = self._execution.run
-        if by_rule or run.broken or run.lacking:
-            return [CheckResult(rule, RULES[rule], tuple(found)) for rule, found in by_rule.items()]
-        return [CheckResult(rule, meaning) for rule, meaning in RULES.items()]
+        cases = self._judges.tally
+        return [
+            CheckResult(
+                rule, RULES[rule], tuple(by_rule.get(rule, ())), cases.judged[rule], cases.excused[rule]
+            )
+            for rule in {**by_rule, **RULES}
+        ]

@@ -59,6 +59,10 @@ class SimulatedRuntime(ModelRuntime):
                 found.append(Container(pod.namespace, pod.name, pod.uid, name, status.id, image))
         return found
 
+    def ready_sandboxes(self) -> list[str]:
+        """The UID of each one's pod."""
+        return [each.metadata.uid for each in self._sandboxes.values() if each.state == pb.SANDBOX_READY]
+
     def has_container_at(self, address: str) -> bool:
         """True if a container serves in the pod with this address."""
         return any(

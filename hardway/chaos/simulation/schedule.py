@@ -3,48 +3,54 @@
 Each schedule has only a few kinds of faults (swarm testing). In an even mix, one fault hides the effect of
 another: a daemon that is killed often never keeps a stale cache for long enough to act on it.
 
-Faults come in bursts. Many promises hold only in the calm between them.
+Faults come in bursts. The user goes on after one, and meets the state that it has left in the daemons.
 """
 
 from __future__ import annotations
 
 import bisect
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from random import Random
 
+from componentbase import wellknown
 from hardway.chaos.catalogue import SCHEDULABLE, Value
-from hardway.chaos.schema import Step
-from hardway.chaos.simulation.user.generator import BUSY, ROUND
+from hardway.chaos.schema import Moment, Step
+from hardway.chaos.simulation.settings import Settings
+from hardway.chaos.simulation.situations import Situation
+from hardway.chaos.simulation.user.actions import Action
+from hardway.chaos.simulation.user.generator import ROUND
 
-Targets = tuple[str | tuple[str, ...], ...]
-"""The choices for a fault. The targets of an inner tuple are struck together."""
-
-CONTROLLERS = ("controller-0", "controller-1", "controller-2")
-WORKERS = ("worker-0", "worker-1", "worker-2")
-
-# Hosts are named, and not left to `any-worker`. So a fault keeps its target when others are left out.
-MEMBERS = ("leader/etcdlite", "leader/etcdlite", *(f"{host}/etcdlite" for host in CONTROLLERS))
-API_SERVERS = tuple(f"{host}/apiserver" for host in CONTROLLERS)
-ELECTED = ("scheduler-holder/scheduler", "controllers-holder/controllers")
-KUBELETS = tuple(f"{host}/kubelet" for host in WORKERS)
-PROXIES = tuple(f"{host}/kubeproxy" for host in WORKERS)
-NODE_AGENTS: Targets = (*KUBELETS, KUBELETS, KUBELETS, PROXIES)
-CONTROL_PLANE = ("leader", "controllers-holder", "scheduler-holder", *CONTROLLERS)
+# `one-ROLE` becomes the name of one host, and `each-ROLE` a step for every host. They are not left to the
+# selectors of a run. So a fault keeps its target when others are left out.
+MEMBERS = ("leader/etcdlite", "one-controller/etcdlite")
+API_SERVERS = ("one-controller/apiserver",)
+MANAGER = "controllers-holder/controllers"
+ELECTED = ("scheduler-holder/scheduler", MANAGER)
+WORKERS = ("one-worker",)
+KUBELETS = ("one-worker/kubelet", "each-worker/kubelet")
+NODE_AGENTS = (*KUBELETS, *KUBELETS, "each-worker/kubeproxy")
+CONTROL_PLANE = ("leader", "controllers-holder", "scheduler-holder", "one-controller", "one-controller")
 
 # Seconds. They lie on both sides of an election timeout, of a leader's lease, and of a node's grace period.
 SHORT = (0.5, 2.0, 6.0, 20.0)
 LONG = (2.0, 10.0, 30.0, 70.0)
-MEAN_PAUSES = (6.0, 10.0, 15.0)  # between the starts of two faults
+MEAN_PAUSES = (5.0, 8.0, 12.0)  # between the starts of two faults
 # So long after an action, the daemons are in the middle of their work.
 REACTION_TIMES = (0.01, 0.03, 0.1, 0.3)
 DIRECTIONS = ("both", "in", "out")
 
-SHARE_WITHOUT_FAULTS = 0.1
-SHARE_ONLY_ON_WORKERS = 0.2  # some promises hold only while the control plane has fresh caches
-SHARE_WITH_RESTORE = 0.25  # of the others
-CALM_START = 45.0  # seconds in each of the user's rounds before the burst
+SHARE_WITHOUT_FAULTS = 0.03
+# In these runs the leaders live long, and gather much state. Further controllers would only cost CPU there.
+SHARE_ONLY_ON_WORKERS = 0.5  # of the clusters with one controller
+SHARE_WITH_RESTORE = 0.15  # of the others
+SHARE_WITH_NEW_MEMBER = 0.2  # of those without a restore
+SHARE_WITH_LOST_NODE = 0.3
+BURST_STARTS = (8.0, 20.0, 35.0)  # seconds into each of the user's rounds
+BURST = 70.0  # seconds
 CALM_AROUND_RESTORE = 15.0  # seconds
+# Seconds without a Node. Its pods are deleted after 40 to 60.
+NODE_ABSENCES = (1.0, 20.0, 70.0)
 
 
 @dataclass(frozen=True)
@@ -52,118 +58,215 @@ class Kind:
     """A fault, with the choices for its target, its duration and its parameters."""
 
     fault: str
-    targets: Targets
+    targets: tuple[str, ...]
     durations: tuple[float | None, ...] = SHORT
     parameters: dict[str, tuple[Value, ...]] = field(default_factory=dict)
+    moments: tuple[Situation, ...] = ()
+    """It waits for one of these."""
 
-    def steps(self, random: Random, at: float) -> list[Step]:
+    def steps(self, random: Random, at: float, settings: Settings) -> list[Step]:
         parameters = {name: random.choice(values) for name, values in self.parameters.items()}
-        values = SCHEDULABLE[self.fault].values(parameters)
-        duration = random.choice(self.durations)
-        chosen = random.choice(self.targets)
-        targets = (chosen,) if isinstance(chosen, str) else chosen
-        return [
-            Step(
-                at=round(at, 2),
-                fault=self.fault,
-                target=target,
-                duration=duration,
-                values=values,
-                optional=True,
-            )
-            for target in targets
-        ]
+        if settings.controllers == 1:
+            parameters.pop("from", None)  # it has no other controller to be cut off from
+        moment = None
+        if self.moments:
+            moment = Moment(random.choice(self.moments).value, random.choice((0.0, 0.003, *REACTION_TIMES)))
+        step = Step(
+            at=round(at, 2),
+            fault=self.fault,
+            target=random.choice(self.targets),
+            duration=random.choice(self.durations),
+            values=SCHEDULABLE[self.fault].values(parameters),
+            optional=True,
+            moment=moment,
+        )
+        return [replace(step, target=target) for target in _name_hosts(step.target, random, settings)]
+
+
+def _name_hosts(target: str, random: Random, settings: Settings) -> list[str]:
+    who, slash, unit = target.partition("/")
+    how_many, _, role = who.partition("-")
+    if how_many not in ("one", "each"):
+        return [target]
+    hosts = settings.hosts(role) if how_many == "each" else [random.choice(settings.hosts(role))]
+    return [f"{host}{slash}{unit}" for host in hosts]
 
 
 @dataclass(frozen=True)
 class Pair:
-    """Two faults that reach a rare path only together. The second begins while the first lasts."""
+    """Two faults that reach a rare path only together. The second begins while the first lasts.
+
+    A second one without targets strikes the host of the first. One with a moment waits from the start on.
+    """
 
     first: Kind
     second: Kind
 
-    def steps(self, random: Random, at: float) -> list[Step]:
-        first = self.first.steps(random, at)
+    def steps(self, random: Random, at: float, settings: Settings) -> list[Step]:
+        first = self.first.steps(random, at, settings)
         ends = first[0].ends
-        second_at = random.choice((random.uniform(at, ends), ends))
-        return first + self.second.steps(random, second_at)
+        second_at = at if self.second.moments else random.choice((random.uniform(at, ends), ends))
+        second = replace(self.second, targets=self.second.targets or (first[0].target.partition("/")[0],))
+        return first + second.steps(random, second_at, settings)
 
+
+_CONNECTIONS: dict[str, tuple[Value, ...]] = {"connection": ("watches", "watches", "requests", "all")}
+_POD_MOMENTS = (Situation.BINDING, Situation.POD_DELETION, Situation.POD_END)
+_BRIEFLY = (0.5, 2.0)
+_ABSENCES = (6.0, 9.0, 20.0)
 
 ON_WORKERS = (
     Kind("kill", NODE_AGENTS, LONG),
+    Kind("kill", ("each-worker/kubelet",), (0.5, 2.0, 10.0), moments=_POD_MOMENTS),
+    Kind("restart", NODE_AGENTS, (None,)),
     Kind("pause", NODE_AGENTS, LONG),
     Kind("power-off", WORKERS, LONG),
     Kind("partition", WORKERS, LONG, {"direction": DIRECTIONS}),
-    Kind("lose-responses", (WORKERS,), LONG),
-    Kind("clock", KUBELETS, LONG, {"seconds": (-90, -5, 5, 90)}),
+    Kind("lose-responses", ("each-worker",), LONG),
+    Kind("stall", NODE_AGENTS, LONG, _CONNECTIONS),
+    Kind("loss", WORKERS, SHORT, {"percent": (10, 40)}),
+    Kind("clock", ("one-worker/kubelet",), LONG, {"seconds": (-90, -5, 5, 90)}),
+)
+# The node returns around the end of its grace period, or of its pods' short toleration, or after both.
+_LOSSES = (55.0, 65.0, 85.0, 85.0)
+LOST_NODE = (
+    Kind("power-off", WORKERS, _LOSSES),
+    Kind("partition", WORKERS, _LOSSES),
+    Kind("kill", KUBELETS, _LOSSES),
+)
+ON_ETCD = (
+    Kind("kill", MEMBERS),
+    Kind("torn-wal", MEMBERS),
+    Kind("pause", MEMBERS),
+    Kind("power-off", ("leader", "controllers", "all", "one-controller", "one-controller")),
+    Kind(
+        "partition",
+        ("leader", "one-controller"),
+        SHORT,
+        {"direction": DIRECTIONS, "traffic": ("store-peers",)},
+    ),
+    Kind("disk-slow", ("leader", "controllers"), SHORT, {"ms": (50, 400)}),
+    Kind("disk-full", ("leader", "one-controller")),
 )
 ON_CONTROL_PLANE = (
-    Kind("kill", MEMBERS),
     Kind("kill", API_SERVERS),
     Kind("kill", ELECTED),
+    Kind("kill", (MANAGER,), _BRIEFLY, moments=(Situation.POD_CREATION, *_POD_MOMENTS)),
     Kind("restart", (*MEMBERS, *API_SERVERS, *ELECTED), (None,)),
-    Kind("pause", (*MEMBERS, *API_SERVERS)),
-    Kind("pause", ELECTED),
-    Kind("power-off", ("leader", "controllers", "controllers", "all", *CONTROLLERS)),
+    Kind("restart", ELECTED, (None,), moments=(Situation.POD_CREATION, *_POD_MOMENTS)),
+    Kind("pause", API_SERVERS),
+    Kind("pause", ELECTED, (6.0, 25.0), moments=(Situation.POD_CREATION,)),
+    # The daemon goes on with a cache that lacks its own writes.
+    Kind("stall", ELECTED, _ABSENCES, {"connection": ("watches",)}, moments=(Situation.POD_CREATION,)),
+    Kind("stall", ELECTED, SHORT, _CONNECTIONS),
+    Kind("stall", API_SERVERS, SHORT, {"connection": ("all",), "port": (wellknown.ETCD_PORT,)}),
     Kind("partition", CONTROL_PLANE, SHORT, {"direction": DIRECTIONS, "from": ("everyone", "controllers")}),
-    Kind(
-        "partition", ("leader", *CONTROLLERS), SHORT, {"direction": DIRECTIONS, "traffic": ("store-peers",)}
-    ),
     Kind("lose-responses", CONTROL_PLANE),
+    Kind("loss", CONTROL_PLANE, SHORT, {"percent": (5, 30)}),
     Kind("delay", CONTROL_PLANE, SHORT, {"ms": (20, 200, 800)}),
-    Kind("disk-slow", ("leader", "controllers"), SHORT, {"ms": (50, 400)}),
     Kind("clock", (*API_SERVERS, *ELECTED), SHORT, {"seconds": (-20, -2, 2, 20)}),
+    Kind("balancer", ("balancer",)),
+    Kind("sleep", ("all",), (2.0, 20.0)),
 )
-COMPACTION = Kind("compact", ("all",), (None,))
 # No other faults send so many daemons down their error paths.
 FAILING_REQUESTS = (
     Kind("fail-writes", ("all",), (6.0, 20.0), {"percent": (15, 40)}),
-    Kind("lose-responses", (CONTROLLERS, WORKERS), (6.0, 20.0)),
+    Kind("lose-responses", ("each-controller", "each-worker"), (6.0, 20.0)),
 )
-_ABSENCES = (6.0, 9.0, 20.0)
-_KILL_API_SERVERS = Kind("kill", (API_SERVERS,), (0.5,))
-PAIRS = (
+_KILL_LEADER = Kind("kill", ("leader/etcdlite",), (2.0, 6.0))
+_CUT_OFF_LEADER = Kind("partition", ("leader",), (3.0, 6.0), {"traffic": ("store-peers",)})
+ETCD_PAIRS = (
     # A member that lacks entries takes part in an election.
-    Pair(Kind("kill", MEMBERS, (2.0, 6.0)), Kind("kill", ("leader/etcdlite",), (2.0, 6.0))),
+    Pair(Kind("kill", MEMBERS, (2.0, 6.0)), _KILL_LEADER),
+    # A new leader is lost before it has committed anything, or the voters forget what is not on disk.
+    Pair(_CUT_OFF_LEADER, replace(_KILL_LEADER, moments=(Situation.ELECTION,))),
+    Pair(_KILL_LEADER, replace(_CUT_OFF_LEADER, moments=(Situation.ELECTION,))),
+    Pair(
+        _CUT_OFF_LEADER,
+        Kind("kill", ("each-controller/etcdlite",), _BRIEFLY, moments=(Situation.VOTE, Situation.TRUNCATION)),
+    ),
+    # A member dies while it installs a snapshot.
+    Pair(
+        Kind("kill", ("one-controller/etcdlite",), _ABSENCES),
+        Kind("power-off", (), _BRIEFLY, moments=(Situation.SNAPSHOT,)),
+    ),
+    # The power fails while much is written, but not yet synced.
+    Pair(Kind("disk-slow", ("controllers",), (2.0,), {"ms": (400,)}), Kind("power-off", ("controllers",))),
+)
+_KILL_API_SERVERS = Kind("kill", ("each-controller/apiserver",), (0.5,))
+_COMPACTION = Kind("compact", ("all",), (None,))
+WATCH_PAIRS = (
     # A watch must be resumed at a server that does not have the missed changes.
     Pair(
         Kind("partition", ("workers", "scheduler-holder", "controllers-holder"), _ABSENCES), _KILL_API_SERVERS
     ),
-    Pair(Kind("pause", (*ELECTED, KUBELETS, PROXIES), _ABSENCES), _KILL_API_SERVERS),
-    Pair(Kind("partition", CONTROL_PLANE, _ABSENCES), COMPACTION),
-    # The power fails while much is written, but not yet synced.
-    Pair(Kind("disk-slow", ("controllers",), (2.0,), {"ms": (400,)}), Kind("power-off", ("controllers",))),
+    Pair(
+        Kind("pause", (*ELECTED, "each-worker/kubelet", "each-worker/kubeproxy"), _ABSENCES),
+        _KILL_API_SERVERS,
+    ),
+    # The same for a leader, which keeps its lease, and so its memory.
+    Pair(Kind("stall", ELECTED, _ABSENCES, {"connection": ("watches",)}), _KILL_API_SERVERS),
+    # A watch cache must be filled again, under the watches of its clients.
+    Pair(Kind("partition", CONTROL_PLANE, (9.0, 20.0), {"from": ("controllers",)}), _COMPACTION),
+    # A new leader is replaced while it starts.
+    Pair(
+        Kind("kill", (MANAGER,), _BRIEFLY),
+        Kind("restart", (MANAGER,), (None,), moments=(Situation.TAKEOVER,)),
+    ),
 )
 RESTORE = Kind("restore", ("all",), (10.0, 25.0), {"revision": ("bumped", "kept", "kept")})
+NEW_MEMBER = Kind("replace-member", ("leader", "one-controller"), (None,))
 
 
-def generate_faults(random: Random, seconds: float, action_times: Sequence[float] = ()) -> list[Step]:
+def generate_faults(
+    random: Random, seconds: float, settings: Settings, actions: Sequence[Action] = ()
+) -> list[Step]:
     """The faults that begin within `seconds`, in their order. Some are aimed at the user's actions."""
-    dice = random.random()
-    if dice < SHARE_WITHOUT_FAULTS:
-        return []
-    times = _choose_times(random, seconds, action_times)
-    if dice < SHARE_WITHOUT_FAULTS + SHARE_ONLY_ON_WORKERS:
-        return _scatter(random, random.sample(ON_WORKERS, 3), times)
-    kinds: list[Kind | Pair] = [random.choice(PAIRS)]
+    steps = [step for step in _restarts_for_deleted_nodes(random, actions) if step.at < seconds]
+    if random.random() < SHARE_WITHOUT_FAULTS:
+        return steps
+    if random.random() < SHARE_WITH_LOST_NODE and seconds > BURST:
+        steps += random.choice(LOST_NODE).steps(random, random.uniform(5, BURST / 2), settings)
+    times = _choose_times(random, seconds, [action.at for action in actions])
+    if settings.controllers == 1 and random.random() < SHARE_ONLY_ON_WORKERS:
+        steps += _scatter(random, random.sample(ON_WORKERS, 3), times, settings)
+    else:
+        steps += _scatter(random, _choose_kinds(random, settings), times, settings)
+        at = random.uniform(seconds * 0.2, seconds * 0.7)
+        if random.random() < SHARE_WITH_RESTORE:
+            steps = _with_restore(steps, *RESTORE.steps(random, at, settings))
+        elif random.random() < SHARE_WITH_NEW_MEMBER and settings.controllers > 1:
+            steps += NEW_MEMBER.steps(random, at, settings)
+    return sorted(steps, key=lambda step: step.at)
+
+
+def _choose_kinds(random: Random, settings: Settings) -> list[Kind | Pair]:
+    kinds: list[Kind | Pair] = [random.choice(WATCH_PAIRS), random.choice(ON_ETCD)]
+    if settings.controllers > 1:
+        kinds.append(random.choice(ETCD_PAIRS))
     kinds += random.sample(ON_CONTROL_PLANE, random.randint(1, 3))
     kinds += random.sample(ON_WORKERS, random.randint(0, 2))
     kinds += random.sample(FAILING_REQUESTS, random.randint(0, 2))
-    steps = _scatter(random, kinds, times)
-    if random.random() < SHARE_WITH_RESTORE:
-        (restore,) = RESTORE.steps(random, random.uniform(seconds * 0.2, seconds * 0.8))
-        return _with_restore(steps, restore)
-    return steps
+    return kinds
+
+
+def _restarts_for_deleted_nodes(random: Random, actions: Sequence[Action]) -> list[Step]:
+    """A kubelet registers its Node only at its start."""
+    return [
+        Step(round(action.at + random.choice(NODE_ABSENCES), 2), "restart", f"{action.name}/kubelet")
+        for action in actions
+        if (action.verb, action.kind) == ("delete", "Node")
+    ]
 
 
 def _choose_times(random: Random, seconds: float, action_times: Sequence[float]) -> list[float]:
     """Independent times within the bursts. So some faults overlap, and some are far apart."""
     rate = 1 / random.choice(MEAN_PAUSES)
-    calm_start = min(CALM_START, seconds / 2)
+    calm_start = min(random.choice(BURST_STARTS), seconds / 2)
     times = []
     at = calm_start
     while at < seconds:
-        if calm_start <= at % ROUND < BUSY:
+        if calm_start <= at % ROUND < calm_start + BURST:
             times.append(at)
         at += random.expovariate(rate)
         next_action = bisect.bisect(action_times, at)
@@ -172,9 +275,10 @@ def _choose_times(random: Random, seconds: float, action_times: Sequence[float])
     return times
 
 
-def _scatter(random: Random, kinds: Sequence[Kind | Pair], times: Sequence[float]) -> list[Step]:
-    steps = [step for at in times for step in random.choice(kinds).steps(random, at)]
-    return sorted(steps, key=lambda step: step.at)
+def _scatter(
+    random: Random, kinds: Sequence[Kind | Pair], times: Sequence[float], settings: Settings
+) -> list[Step]:
+    return [step for at in times for step in random.choice(kinds).steps(random, at, settings)]
 
 
 def _with_restore(steps: list[Step], restore: Step) -> list[Step]:

@@ -5,21 +5,27 @@ from __future__ import annotations
 import contextlib
 import itertools
 import sys
+import textwrap
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from hardway.chaos import campaign
 from hardway.chaos.campaign import Result
+from hardway.chaos.cases import Tally
 from hardway.chaos.expectations import decide
 from hardway.chaos.record import Run
 from hardway.chaos.simulation import workers
+from hardway.chaos.simulation.judges.rules.catalogue import RULES
 from hardway.chaos.simulation.plan import Plan, generate_events, generate_plan
 from hardway.chaos.simulation.shrink import Numbers, Shrinker
+from hardway.chaos.simulation.situations import Situation
 from hardway.chaos.simulation.workers import Worker
 
 SHOWN_EVENTS = 30
+WIDTH = 100
 PROGRESS_INTERVAL = 10.0  # seconds between two lines, if the output is no terminal
 
 
@@ -60,6 +66,8 @@ class Search:
         self.passed = 0
         self.failed = 0
         self.simulated_seconds = 0.0
+        self.cases = Tally()
+        self.situations: Counter[str] = Counter()  # the runs that have reached each
         self.failure: Failure | None = None  # the first one, as far as it is shrunk
         self.progress = Progress()
         self._simulate = simulate
@@ -87,9 +95,30 @@ class Search:
         )
         return f"{self.passed} passed, {self.failed} failed, {simulated}"
 
+    def coverage(self) -> str:
+        """What the runs have judged and reached. Their success says nothing about the rest."""
+        cases = self.cases
+        lines = [f"{'RULE':22}{'JUDGED':>9}{'EXCUSED':>9}   JUDGED DURING FAULTS"]
+        for rule in RULES:
+            share = _share(cases.judged_in_faults[rule], cases.excused_in_faults[rule])
+            lines.append(f"{rule:22}{cases.judged[rule]:9}{cases.excused[rule]:9}   {share}")
+        share = _share(cases.judged_in_faults.total(), cases.excused_in_faults.total())
+        lines += [f"{'all':22}{cases.judged.total():9}{cases.excused.total():9}   {share}", ""]
+        lines.append("RUNS   SITUATION")
+        lines += [f"{runs:4}   {situation}" for situation, runs in self.situations.most_common()]
+        for title, names in (
+            ("Not reached", [each for each in Situation if not self.situations[each]]),
+            ("These rules judged nothing", [rule for rule in RULES if not cases.judged[rule]]),
+        ):
+            if names:
+                lines += ["", textwrap.fill(f"{title}: {'; '.join(names)}.", WIDTH)]
+        return "\n".join(["", *lines, ""])
+
     def _count(self, result: Result, log: Path) -> None:
         assert result.run.simulated is not None
         self.simulated_seconds += result.run.simulated.seconds
+        self.cases.add(result.run.simulated.cases)
+        self.situations.update(result.run.simulated.situations.keys())
         if not result.evaluation.violations:
             self.passed += 1
             log.unlink()
@@ -149,6 +178,11 @@ class Search:
             for worker in self._running:
                 worker.close()
             self._running.clear()
+
+
+def _share(judged: int, excused: int) -> str:
+    total = judged + excused
+    return f"{100 * judged // total} % of {total}" if total else "-"
 
 
 def _first_violation(result: Result) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import time
 from collections.abc import AsyncIterator
 
@@ -21,6 +22,7 @@ from hardway.chaos.targets import Target, View
 from hardway.chaos.testbed import Undo
 from kubeproxy.trace import Packet, Tracer
 
+LOG_INTERVAL = 5.0  # seconds
 HARMLESS = ("compact", "small-disk", "watched-disk", "power-on")
 """These faults excuse nothing: all promises hold meanwhile."""
 
@@ -46,7 +48,7 @@ class SimulatedTestbed:
         targets = step.entry.check(self._cluster, targets)
         async with contextlib.AsyncExitStack() as in_force:
             if step.fault not in HARMLESS:
-                in_force.enter_context(self._judges.during_fault(target.host for target in targets))
+                in_force.enter_context(self._judges.during_fault())
             await in_force.enter_async_context(SIMULATED[step.fault](self._faults, targets, step.values))
             self._trace.note_fault(f"{step.fault} {', '.join(map(str, targets))}")
             return in_force.pop_all().aclose
@@ -88,8 +90,12 @@ class SimulatedTestbed:
         async with asyncio.TaskGroup() as group:
             running = group.create_task(load.run(), name="etcd clients")
             await load.ready.wait()
+            cluster.compaction_limit = lambda: min(load.logged, load.reached) or 1
+            reading = group.create_task(self._keep_reading_log(load), name="etcd's log")
             yield
+            reading.cancel()
             load.stop.set()
+        cluster.compaction_limit = lambda: math.inf
         run.etcd = running.result()
 
     def add_etcd_record(self, run: Run) -> None:
@@ -100,10 +106,16 @@ class SimulatedTestbed:
             run.samples = [Sample(*sample) for sample in recorder.samples]
             run.bindings = recorder.bindings
 
-    async def _compactable_revision(self) -> int:
-        """The checker and the judges need every change. What they have not yet read must stay."""
-        if self._load is None:
-            return self._judges.history.revision
+    async def _keep_reading_log(self, load: etcd.Load) -> None:
+        """A seed may let the API servers compact far more often than the load expects."""
         async with self._cluster.etcd_client() as client:
-            await self._load.read_log(client, self._load.reached)
-        return min(self._load.logged, self._load.reached, self._judges.history.revision)
+            while True:
+                await asyncio.sleep(LOG_INTERVAL)
+                await load.read_log(client, load.reached)
+
+    async def _compactable_revision(self) -> int:
+        """The checker needs every change. What it has not yet read must stay."""
+        if self._load is not None:
+            async with self._cluster.etcd_client() as client:
+                await self._load.read_log(client, self._load.reached)
+        return int(min(self._cluster.commits.revision, self._cluster.compaction_limit()))

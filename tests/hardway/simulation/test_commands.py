@@ -85,7 +85,12 @@ def value(output: str, name: str) -> str:
 
 def test_a_few_seeds_pass(tmp_path: Path) -> None:
     """It has no mark although it is slow, so that `make test` simulates the whole cluster."""
-    assert "3 passed, 0 failed" in chaos(tmp_path, "search --seeds 3 --length 15s --jobs 1 --shrink 0")
+    output = chaos(tmp_path, "search --seeds 3 --length 15s --jobs 1 --shrink 0")
+    assert "3 passed, 0 failed" in output
+    assert re.search(r"(?m)^Raft +[1-9]\d+ +0 ", output)
+    reached, _, not_reached = " ".join(output.split()).partition("Not reached:")
+    assert "3 a pod is bound" in reached
+    assert "a deleted Node's pod is collected" in not_reached
     assert list(tmp_path.iterdir()) == []
 
 

@@ -3,16 +3,25 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import subprocess
 import sys
 from pathlib import Path
 from random import Random
 
 import pytest
+import yaml
 
+from apiserver.storage.etcd import EtcdStore
+from apiserver.storage.interface import Stored
+from apiserver.storage.watchcache import ResourceCache
+from componentbase import wellknown
 from controllers.garbage.monitors import Monitors
+from etcdlite.client import EtcdClient
+from etcdlite.raft import reads
 from hardway.chaos.simulation.cluster import simulate
-from hardway.chaos.simulation.judges.judges import Judges
+from hardway.chaos.simulation.judges.judges import MAX_REPEATS, Judges
+from hardway.chaos.simulation.judges.rules.catalogue import LIVENESS, RULES, SAFETY
 from hardway.chaos.simulation.user import manifests
 from hardway.chaos.simulation.user.actions import Action
 from hardway.chaos.simulation.user.generator import DEFINITION
@@ -20,6 +29,7 @@ from hardway.chaos.simulation.user.perform import perform
 from kubeclient.rest import RestClient
 from kubeproxy.proxy import Proxy
 
+ORDINARY = Path(__file__).with_name("ordinary.yaml").read_text()
 SERVICE = {"spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}}
 ACTIONS = (
     Action(0, "create", "Service", "web", "default", SERVICE),
@@ -72,20 +82,99 @@ async def broken_rules(cluster):
         for action in ACTIONS:
             await asyncio.sleep(1)
             performed.append(action)
-            judges.note_action(action)
             assert await perform(client, action) == ""
         await judges.check_convergence()
         await judges.check_restart()
     return {violation.rule for violation in judges.violations}
 
 
+def break_the_storage(patch):
+    """Stale reads and short leases in etcd. Lost writes and lost events in the API servers."""
+    grant, update, apply = EtcdClient.lease_grant, EtcdStore.update, ResourceCache.apply
+
+    async def lose_write(store, key, value, expected, **options):
+        if key.endswith("/judges"):
+            return Stored(key, value, await store.current_revision())
+        return await update(store, key, value, expected, **options)
+
+    def lose_event(cache, key, revision, entry):
+        return None if key == "default/lost" else apply(cache, key, revision, entry)
+
+    patch.setattr(reads, "lease_read_index", lambda raft: raft.log.applied)
+    patch.setattr(EtcdClient, "lease_grant", lambda client, ttl: grant(client, ttl // 5))
+    patch.setattr(EtcdStore, "update", lose_write)
+    patch.setattr(ResourceCache, "apply", lose_event)
+
+
+async def broken_during_a_partition(cluster):
+    patch = pytest.MonkeyPatch()
+    patch.setattr("hardway.chaos.simulation.judges.judges.MAX_VIOLATIONS", 1000)
+    judges = Judges(cluster)
+    leader = cluster.etcd_leader()
+    async with judges.watching(), cluster.client(leader) as client:
+        with judges.during_fault():
+            follower = next(host for host in cluster.hosts("controller") if host != leader)
+            cluster.network.block(leader, follower, ports=[wellknown.ETCD_PEER_PORT])
+            await asyncio.sleep(1)
+            break_the_storage(patch)
+            for name in ("lost", "seen"):
+                manifest = manifests.pod_template(name, "server:1", ())
+                assert await perform(client, Action(0, "create", "Pod", name, "default", manifest)) == ""
+            logging.getLogger().error("unexpected", exc_info=KeyError("key"))
+            for _ in range(2 * MAX_REPEATS + 1):
+                await client.raw("GET", "/version")
+            await asyncio.sleep(25)
+            return {violation.rule for violation in judges.violations}
+
+
+async def objections_to_ordinary_manifests(cluster):
+    restart = {"spec": {"template": {"metadata": {"annotations": {"restartedAt": "now"}}}}}
+    judges = Judges(cluster)
+    async with judges.watching(), cluster.client() as client:
+        for obj in yaml.safe_load_all(ORDINARY):
+            action = Action(0, "create", obj["kind"], obj["metadata"]["name"], "default", obj)
+            assert await perform(client, action) == ""
+        await asyncio.sleep(15)
+        for kind, name in (("Deployment", "shop"), ("StatefulSet", "db"), ("DaemonSet", "agent")):
+            assert await perform(client, Action(0, "patch", kind, name, "default", restart)) == ""
+        await asyncio.sleep(15)
+        assert await perform(client, Action(0, "drain", "Node", "worker-0")) == ""
+        await judges.check_convergence()
+        await judges.check_capacity()
+        await judges.check_restart()
+    return judges.violations
+
+
+def in_new_process(story):
+    command = [sys.executable, "-m", "tests.hardway.simulation.test_judges", story]
+    return subprocess.check_output(command, text=True, cwd=Path(__file__).parents[3]).strip()
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("rule", FAULTS)
 def test_a_fault_breaks_its_rule(rule):
-    command = [sys.executable, "-m", "tests.hardway.simulation.test_judges", rule]
-    assert subprocess.check_output(command, text=True, cwd=Path(__file__).parents[3]).strip() == rule
+    assert in_new_process(rule) == rule
+
+
+@pytest.mark.slow
+def test_the_checks_of_responses_and_caches_fail_during_a_fault():
+    """The other rules fail in test_rules.py and test_liveness.py, or run only after the last fault."""
+    others = {rule.name for rule in (*SAFETY, *LIVENESS)} | {"restart", "totals"}
+    assert set(in_new_process("partition").splitlines()) - others == RULES.keys() - others
+
+
+@pytest.mark.slow
+def test_no_rule_objects_to_ordinary_manifests():
+    assert in_new_process("ordinary") == ""
 
 
 if __name__ == "__main__":
-    FAULTS[sys.argv[1]](pytest.MonkeyPatch())
-    print(*simulate(1, broken_rules, controllers=1, workers=1))
+    match sys.argv[1]:
+        case "partition":
+            found = simulate(1, broken_during_a_partition, controllers=3, workers=1)
+        case "ordinary":
+            found = simulate(1, objections_to_ordinary_manifests, controllers=1, workers=2)
+        case rule:
+            FAULTS[rule](pytest.MonkeyPatch())
+            found = simulate(1, broken_rules, controllers=1, workers=1)
+    print(*found, sep="\n")

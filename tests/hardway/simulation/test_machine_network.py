@@ -144,7 +144,7 @@ async def test_faults_spare_new_connections_and_other_ports(machine, server, rea
 
 def test_tls_checks_both_certificates():
     async def main(machine):
-        path = layout.generate(machine.folder, make_topology(1, 1).cluster_names()).path
+        path = layout.generate(machine.folder, make_topology(1, 1, {}).cluster_names()).path
         serving = tlsutil.server_context(
             path("apiserver.pem"), path("apiserver-key.pem"), path("ca.pem"), True
         )

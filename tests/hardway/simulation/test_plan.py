@@ -5,36 +5,66 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 from random import Random
+from unittest.mock import Mock
 
 import pytest
 
-from hardway.chaos import schema
+from apiserver.kinds import SCHEME
+from apiserver.storage.cacher import Cacher
+from apiserver.storage.watchcache import Entry
+from hardway.chaos import schema, targets
 from hardway.chaos.record import Run, Simulated
 from hardway.chaos.simulation import faults
 from hardway.chaos.simulation.judges.verdicts import RECOVERY
 from hardway.chaos.simulation.options import format_numbers, parse_numbers
 from hardway.chaos.simulation.plan import generate_events, generate_plan
 from hardway.chaos.simulation.schedule import generate_faults
+from hardway.chaos.simulation.settings import Settings
 from hardway.chaos.simulation.shrink import Numbers, Shrinker
 from hardway.cli import app
 
-SCHEDULES = [generate_faults(Random(seed), 120) for seed in range(100)]
+SCHEDULES = [generate_faults(Random(seed), 120, Settings()) for seed in range(200)]
 
 
 def test_all_faults_occur_but_never_in_one_schedule() -> None:
-    wanted = {"kill", "pause", "power-off", "partition", "lose-responses", "clock", "compact", "restore"}
-    wanted.add("fail-writes")
+    # These three only prepare or end another fault.
+    wanted = faults.SIMULATED.keys() - {"small-disk", "watched-disk", "power-on"}
     used = [{step.fault for step in steps} for steps in SCHEDULES]
-    assert wanted <= set().union(*used) <= faults.SIMULATED.keys()
+    assert set().union(*used) == wanted
     assert not any(wanted <= each for each in used)
     assert set() in used
 
 
-def test_a_long_run_has_calm_periods_in_which_all_rules_apply() -> None:
+def test_a_long_run_has_calm_periods_in_which_no_daemon_has_an_excuse() -> None:
     for seed in range(50):
-        steps = [step for step in generate_faults(Random(seed), 900) if step.fault != "restore"]
-        recovery = max(RECOVERY.values())
-        assert not [step for step in steps if step.at < 645 and step.ends + recovery > 600]
+        steps = generate_faults(Random(seed), 900, Settings())
+        in_bursts = [step for step in steps if step.fault not in ("restore", "replace-member")]
+        assert not [step for step in in_bursts if step.at < 605 and step.ends + RECOVERY > 600]
+
+
+def test_seeds_choose_clusters_and_strike_only_their_hosts() -> None:
+    plans = [generate_plan(seed, 120) for seed in range(40)]
+    assert {plan.settings.controllers for plan in plans} == {1, 3, 5}
+    assert {plan.settings.workers for plan in plans} == {2, 3, 4}
+    assert any(step.moment for plan in plans for step in plan.scenario.steps)
+    for plan in plans:
+        workers = plan.settings.hosts("worker")
+        assert {action.name for action in plan.actions if action.kind == "Node"} <= set(workers)
+        for step in plan.scenario.steps:
+            targets.check(step.target, plan.settings.hosts("controller") + workers)
+
+
+def test_a_limit_holds_only_during_its_run() -> None:
+    def kept_events() -> int:
+        cache = Cacher(Mock(), [kind]).of(kind)
+        for revision in range(1, 10):
+            cache.apply("key", revision, Entry("key", "", "key", revision, b"", b"", {}, {}))
+        return cache.latest - cache.floor
+
+    kind = next(iter(SCHEME))
+    with Settings(limits={"events in a watch cache": 4}).limits_applied():
+        assert kept_events() == 4
+    assert kept_events() == 9
 
 
 def test_no_fault_overlaps_a_restore() -> None:

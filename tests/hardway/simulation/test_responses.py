@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hardway.chaos.simulation.judges import restart
+from hardway.chaos.simulation.judges.history import describe
 from hardway.chaos.simulation.judges.responses import Query, Read, WatchStep, Write
 from tests.hardway.simulation.states import container, history_of, make, merged, node, pod
 
@@ -61,9 +62,10 @@ HEARTBEAT = {"conditions": [{"type": "Ready", "status": "True", "lastHeartbeatTi
 )
 def test_the_effects_of_a_restart(changes, effects):
     history = history_of(POD, *changes)
-    assert list(restart.changes_by_restart([POD, node()], history.changes)) == effects
+    found = restart.changes_by_restart([POD, node()], history.changes, history)
+    assert [f"{describe(obj)} {effect}" for obj, effect in found] == effects
 
 
 def test_a_restart_leaves_containers_alone():
-    effects = restart.containers_by_restart([container("p"), container("q")], [container("q")])
+    effects = restart.containers_by_restart([container("p"), container("q")], history_of(container("q")))
     assert list(effects) == ["a stopped the container main of default/p"]

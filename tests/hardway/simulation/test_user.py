@@ -26,6 +26,11 @@ def test_each_seed_uses_a_part_and_a_few_seeds_use_everything():
     lines = "\n".join(str(action) for run in runs for action in run)
     for words in ("--force", "--cascade=orphan", "--cascade=foreground", "delete namespace team", "serve v2"):
         assert words in lines
+    for words in ("delete node", "create horizontalpodautoscaler", "create mutatingwebhook", "delete secret"):
+        assert words in lines
+    bodies = json.dumps([action.body for run in runs for action in run])
+    for field in ("livenessProbe", "startupProbe", "preStop", "configMap", "podFailurePolicy", "podAffinity"):
+        assert f'"{field}"' in bodies
 
 
 def test_ten_hours_use_few_names():

@@ -1,10 +1,12 @@
 """Judges a simulated cluster by the promises of etcd and Kubernetes.
 
-The judges watch etcd itself, so they see every change of every object, in one order.
+The judges see every change of every object at its commit, with its writer (`../commits.py`).
 
-history.py     the stored objects, their latest changes, and what the user asked for (pure)
+history.py     the stored objects, and their latest changes (pure)
 rules/         what a change may do, and what the cluster must reach (pure)
-verdicts.py    decides when a rule applies, and when the wait for it is over (pure)
+verdicts.py    applies the rules, and decides when the wait for one is over (pure)
+delays.py      measures which daemons a fault holds up
+raft.py        checks Raft's safety rules across the members (pure)
 responses.py   compares the API's responses with the history (pure)
 informers.py   compares the daemons' caches with the history (pure)
 restart.py     compares the cluster before and after a restart (pure)

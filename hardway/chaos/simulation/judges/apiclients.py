@@ -5,19 +5,23 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
+import re
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Mapping
+from http import HTTPStatus
 from random import Random
+
+import orjson
 
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from hardway.chaos.checker.violation import Violation
 from hardway.chaos.load.api import FAILURES
+from hardway.chaos.simulation.judges.etcdclients import Listener
 from hardway.chaos.simulation.judges.history import History
 from hardway.chaos.simulation.judges.responses import Query, Read, Response, WatchStep, Write
-from hardway.chaos.simulation.judges.restart import PROBE
-from hardway.chaos.simulation.judges.rules.lifecycle import served_versions
+from hardway.chaos.simulation.judges.rules.lifecycle import PROBE, served_versions
 from hardway.chaos.simulation.user.actions import RESOURCES, WIDGETS
 from hardway.chaos.simulation.user.manifests import WIDGET_VERSIONS
 from kubeclient.resources import CONFIGMAPS, GVR
@@ -28,6 +32,7 @@ INTERVAL = 4.0  # seconds between two rounds of writes and reads
 IDLE_INTERVAL = 20.0  # the same, once nothing has happened for that long
 TIMEOUT = 5.0
 WATCH_SECONDS = 20  # watches are short, so that they are often resumed
+FARTHEST_BACK = 60  # changes of one kind, for the start of a watch
 MAX_WAITING = 5000  # responses that wait for the history
 
 THE_PROBE = Query("ConfigMap", NAMESPACE, PROBE)
@@ -66,12 +71,12 @@ class ApiClients:
         servers: Mapping[str, RestClient],
         history: History,
         random: Random,
-        report: Callable[[Violation], None],
+        listener: Listener,
     ) -> None:
         self._servers = servers
         self._history = history
         self._random = random
-        self._report = report
+        self._listener = listener
         self._waiting: deque[Response] = deque(maxlen=MAX_WAITING)
         self._acknowledged = 0  # the highest revision of a write
 
@@ -79,6 +84,7 @@ class ApiClients:
         async with asyncio.TaskGroup() as group:
             for query in WATCHED:
                 group.create_task(self._keep_watching(query), name=f"watch {query}")
+            group.create_task(self._keep_reading_the_past(is_idle), name="reads of the past")
             for number in itertools.count():
                 await self._write_and_read(number)
                 await asyncio.sleep(IDLE_INTERVAL if is_idle() else INTERVAL)
@@ -90,8 +96,9 @@ class ApiClients:
             if max(response.revision, response.since) > self._history.revision:
                 self._waiting.append(response)
             elif response.since >= self._history.oldest_revision:
+                self._listener.count(response.rule)
                 for problem in response.problems(self._history):
-                    self._report(Violation(response.rule, f"{response.server}: {problem}"))
+                    self._listener.report(Violation(response.rule, f"{response.server}: {problem}"))
 
     @property
     def _floor(self) -> int:
@@ -147,7 +154,7 @@ class ApiClients:
                     what = (
                         f"showed revision {response.revision}, and a later write got {o.revision_of(result)}"
                     )
-                    self._report(Violation(response.rule, f"{response.server} {what}"))
+                    self._listener.report(Violation(response.rule, f"{response.server} {what}"))
 
     async def _try_to_destroy(self, client: RestClient) -> None:
         """Send a request that must have no effect. The safety rules notice if it has one."""
@@ -176,8 +183,13 @@ class ApiClients:
             if errors.is_not_found(error):
                 self._waiting.append(Read(server, THE_PROBE, floor, floor, []))
 
-    async def _list(self, server: str, query: Query, limit: int = 0, resource: GVR | None = None) -> int:
-        """List all pages, and return their revision. Raises the errors of a request."""
+    async def _list(
+        self, server: str, query: Query, limit: int = 0, resource: GVR | None = None, pause: float = 0.0
+    ) -> int:
+        """List all pages, and return their revision. Raises the errors of a request.
+
+        With a `pause` after the first page, any server gets the request for the next.
+        """
         floor, token = self._floor, None
         pages: list[Object] = []
         while token or not pages:
@@ -191,10 +203,81 @@ class ApiClients:
             )
             pages.append(page)
             token = page["metadata"].get("continue")
+            if token and pause and len(pages) == 1:
+                await asyncio.sleep(pause)
+                server = self._pick_server()
         revision = o.revision_of(pages[0])
         items = [item for page in pages for item in page["items"]]
         self._waiting.append(Read(server, query, floor, revision, items))
         return revision
+
+    async def _keep_reading_the_past(self, is_idle: Callable[[], bool]) -> None:
+        """These requests reach the edges of the watch cache's window, and of etcd's history."""
+        while True:
+            await asyncio.sleep(IDLE_INTERVAL if is_idle() else INTERVAL)
+            server, query = self._pick_server(), self._random.choice(QUERIES)
+            with contextlib.suppress(*FAILURES):
+                async with asyncio.timeout(WATCH_SECONDS):
+                    if self._history.restored_at > 0:
+                        await self._list(server, query)  # only this makes sure that the server has noticed
+                    await self._random.choice((self._list_at_version, self._list_by_watch))(server, query)
+                    with contextlib.suppress(errors.StatusError):
+                        await self._watch_from_the_edge(server, query)
+                    await self._list(server, query, limit=4, pause=self._random.choice((0.5, 2.0, 12.0)))
+
+    async def _list_at_version(self, server: str, query: Query) -> None:
+        floor = max(self._floor - self._random.choice((0, 0, 5, 50)), self._history.oldest_revision)
+        match = self._random.choice(("Exact", "NotOlderThan"))
+        if content := await self._get(server, query, resourceVersion=floor, resourceVersionMatch=match):
+            listed = orjson.loads(content)
+            revision = floor if match == "Exact" else o.revision_of(listed)
+            self._waiting.append(Read(server, query, floor, revision, listed["items"]))
+
+    async def _list_by_watch(self, server: str, query: Query) -> None:
+        """The first events of a streaming list are the state at the bookmark that follows them."""
+        floor = self._floor
+        params = {"watch": True, "sendInitialEvents": True, "allowWatchBookmarks": True, "timeoutSeconds": 2}
+        content = await self._get(server, query, **params, resourceVersionMatch="NotOlderThan")
+        items: list[Object] = []
+        position = 0
+        for event in map(orjson.loads, content.splitlines()):
+            if event["type"] == "ERROR":
+                return
+            if position:
+                self._waiting.append(WatchStep(server, query, position, event["type"], event["object"]))
+            elif event["type"] == "BOOKMARK":
+                self._waiting.append(Read(server, query, floor, o.revision_of(event["object"]), items))
+            else:
+                items.append(event["object"])
+                continue
+            position = o.revision_of(event["object"])
+
+    async def _get(self, server: str, query: Query, **params: object) -> bytes:
+        """The body of the response, or nothing after an error. Raises ConnectionFailed."""
+        params |= {"labelSelector": _label_selector(query), "fieldSelector": _field_selector(query)}
+        path = RESOURCES[query.kind].path(query.namespace)
+        response = await self._servers[server].raw("GET", path, params=params)
+        return response.content if response.status == HTTPStatus.OK else b""
+
+    async def _watch_from_the_edge(self, server: str, query: Query) -> None:
+        """A server that refuses an old revision names its oldest one. A watch from there misses nothing."""
+        query = Query(query.kind)
+        changes = self._history.changes_between(query.kind, 0, self._history.revision)
+        if not changes:
+            return
+        start = self._random.choice(changes[-FARTHEST_BACK:]).revision - 1
+        try:
+            await self._read_first_event(server, query, start)
+        except errors.StatusError as error:
+            if oldest := re.search(r"too old resource version: \d+ \((\d+)\)", str(error)):
+                await self._read_first_event(server, query, int(oldest[1]) - self._random.choice((0, 1)))
+
+    async def _read_first_event(self, server: str, query: Query, start: int) -> None:
+        client = self._servers[server]
+        events = client.watch(RESOURCES[query.kind], resource_version=str(start), timeout_seconds=2)
+        async with contextlib.aclosing(events):
+            if event := await anext(events, None):
+                self._waiting.append(WatchStep(server, query, start, event.type, event.object))
 
     async def read_everything(self) -> None:
         """List each kind at each server, while no CRD changes. Raises the errors of a request."""
@@ -212,7 +295,7 @@ class ApiClients:
             response = await self._servers[server].raw("GET", path)
             if response.status == (404 if is_served else 200):
                 what = f"{server}: {path} returns {response.status}, which contradicts the CRD"
-                self._report(Violation(Read.rule, what))
+                self._listener.report(Violation(Read.rule, what))
         if is_served:
             await self._list(server, Query(WIDGETS.kind), resource=resource)
 

@@ -9,17 +9,11 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Protocol
 
-import orjson
-
-from apimachinery import objects as o
-from apimachinery.objects import Object
 from etcdlite.client import EtcdClient, EtcdError, prefix_end
 from etcdlite.pb.kv_pb2 import Event, KeyValue
 from hardway.chaos.checker.violation import Violation
-from hardway.chaos.simulation.judges.history import Change
+from hardway.chaos.simulation.commits import PREFIX
 
-PREFIX = b"/registry/"
-EVENTS = PREFIX + b"events/"
 LEASED_KEY = PREFIX + b"judges"
 LEASE_SECONDS = 5
 SILENCE = 3.0  # seconds until the watch tries the next member; the leaders renew their leases every 2 s
@@ -29,19 +23,7 @@ READ_INTERVAL = 4.0  # seconds
 
 class Listener(Protocol):
     def report(self, *violations: Violation) -> None: ...
-    def on_list(self, objects: list[Object], revision: int) -> None: ...
-    def on_changes(self, changes: list[Change], revision: int) -> None: ...
-
-
-def _decode(stored: KeyValue | None) -> Object | None:
-    """The API object of a key. None for Events, for what is encrypted, and for the servers' own records."""
-    if stored is None or stored.key.startswith(EVENTS) or not stored.value.startswith(b"{"):
-        return None
-    obj: Object = orjson.loads(stored.value)
-    if not o.uid(obj):
-        return None
-    obj["metadata"]["resourceVersion"] = str(stored.mod_revision)
-    return obj
+    def count(self, rule: str) -> None: ...
 
 
 class EtcdClients:
@@ -66,7 +48,6 @@ class EtcdClients:
         response = await member.range(PREFIX, prefix_end(PREFIX))
         self._stored = {stored.key: stored for stored in response.kvs}
         self._revision = response.header.revision
-        self._listener.on_list([obj for obj in map(_decode, response.kvs) if obj], self._revision)
 
     async def _watch(self, host: str, member: EtcdClient) -> None:
         watch = member.watch(PREFIX, prefix_end(PREFIX), start_revision=self._revision + 1, prev_kv=False)
@@ -77,11 +58,12 @@ class EtcdClients:
                 if batch.compacted:
                     self._revision = 0
                 elif batch.events:
-                    changes = [self._apply(host, event) for event in batch.events]
-                    self._revision = changes[-1].revision
-                    self._listener.on_changes([change for change in changes if change.object], self._revision)
+                    for event in batch.events:
+                        self._apply(host, event)
+                    self._revision = batch.events[-1].kv.mod_revision
 
-    def _apply(self, host: str, event: Event) -> Change:
+    def _apply(self, host: str, event: Event) -> None:
+        self._listener.count("etcd members")
         key, revision = event.kv.key, event.kv.mod_revision
         old = self._stored.pop(key, None)
         if event.type == Event.DELETE:
@@ -92,7 +74,6 @@ class EtcdClients:
         if not follows or revision <= self._revision:
             what = f"{host} sent a change of {key.decode()} at {revision} that does not follow the one before"
             self._listener.report(Violation("etcd members", what))
-        return Change(time.time(), revision, _decode(old), _decode(self._stored.get(key)))
 
     async def compare_members(self) -> None:
         """Check that each member has what the watch has shown. Raises EtcdError."""
@@ -115,6 +96,7 @@ class EtcdClients:
             try:
                 if not is_calm():
                     response = await self._members[host].range(LEASED_KEY, timeout=SILENCE)
+                    self._listener.count("etcd members")
                     if response.header.revision < floor:
                         what = f"{host} served a read at {response.header.revision}, after revision {floor}"
                         self._listener.report(Violation("etcd members", what))
@@ -136,6 +118,7 @@ class EtcdClients:
                     # Each new leader gives every lease its whole time again.
                     if is_calm() and time.monotonic() > expiry + LEASE_SECONDS:
                         self._listener.report(Violation("etcd leases", "a key outlives its lease"))
+                self._listener.count("etcd leases")
                 if time.monotonic() < expiry:
                     self._listener.report(
                         Violation("etcd leases", "a key was deleted before its lease ended")

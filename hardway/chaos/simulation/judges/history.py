@@ -1,53 +1,29 @@
-"""What the judges know: the objects in etcd, their latest changes, the nodes, and the user's actions. Pure.
+"""What the judges know: the objects in etcd, their latest changes with their writers, and the nodes. Pure.
+
+A daemon decides from its cache, and its request may arrive late. So a rule asks whether a write was right in
+any state that its writer may have seen. `lag` says how far back these states go. It is measured for each
+write, so it grows only for a daemon that a fault really holds up.
 
 Everything here has a bound, so the memory does not grow with the length of a run.
 """
 
 from __future__ import annotations
 
+import math
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any, NamedTuple, cast
 
 from apimachinery import objects as o
 from apimachinery.objects import AnyObject, Object, ObjectT
-from hardway.chaos.simulation.user.actions import Action
+from hardway.chaos.simulation.changes import Change
 from kubeproxy.rules import RuleSet
 
-KEPT_CHANGES = 2000
+KEPT_CHANGES = 4000
 LAG = 3.0
-"""Seconds from the state that a daemon saw to the write that it caused, at most, while no fault is active."""
-ACTION_SECONDS = 15.0
-"""Seconds from the start of an action to its last write, at most, while no fault is active."""
-
-
-@dataclass(frozen=True, slots=True)
-class Change:
-    """One write of an object. `old` is None for a creation, and `new` for a removal."""
-
-    at: float
-    revision: int
-    old: Any
-    new: Any
-
-    @property
-    def object(self) -> Any:
-        return self.new or self.old
-
-    @property
-    def kind(self) -> str:
-        return str(self.object["kind"])
-
-    @property
-    def is_update(self) -> bool:
-        return self.old is not None and self.new is not None
-
-    @property
-    def begins_deletion(self) -> bool:
-        if self.old is None or o.is_terminating(self.old):
-            return False
-        return self.new is None or o.is_terminating(self.new)
+"""Seconds from the state that a daemon saw to the write that it caused, at most, if nothing holds it up."""
+ELECTIONS = {"kube-system/kube-scheduler": "scheduler", "kube-system/kube-controller-manager": "controllers"}
+"""The leases of the leaders, and the units that compete for them."""
 
 
 class Container(NamedTuple):
@@ -61,49 +37,85 @@ class Container(NamedTuple):
     image: str
 
 
+class Delay(NamedTuple):
+    """A fault has last held up a daemon's work `at` this time. Its last good moment was `since`."""
+
+    since: float
+    at: float
+    reason: str
+
+
+class Leader(NamedTuple):
+    """The process that holds a lease."""
+
+    pid: int
+    since: float
+    renewed_at: float
+
+
 def describe(obj: AnyObject) -> str:
     return f"{obj['kind']} {o.key(obj)}"
 
 
 class History:
-    """The history from one list of etcd on. A restore begins a new one."""
+    """The history from one list of etcd on. A restore begins a new one. Times are true seconds since 1970."""
 
     def __init__(self, objects: Iterable[Object] = (), revision: int = 0) -> None:
         self.now = 0.0
-        """The true time, in seconds since 1970."""
-        self.disturbed_since: float | None = None
-        """While faults disturb the control plane, a cache or a request may be as old as this time."""
+        self.lag = LAG
+        """The writer of the change that is being judged may have missed the changes of so many seconds."""
         self.containers: Sequence[Container] = ()
         self.proxy_rules: Mapping[str, RuleSet] = {}
-        self._asked_at: dict[tuple[str, str, str, str], float] = {}
+        self.delays: dict[str, Delay] = {}
+        """By unit for the control plane, and by `host/unit` for a node."""
+        self.restored_at = -math.inf
+        self.powered_off_at: dict[str, float] = {}
+        self.wrong_clocks_until = -math.inf
+        """Up to this time, a clock is wrong, or a timestamp or timer of a wrong clock has not passed."""
+        self.refused_until: dict[str, float] = {}
+        """By the UID of each workload whose last pod was not admitted: when its back-off ends."""
         self.begin(objects, revision)
 
     def begin(self, objects: Iterable[Object], revision: int) -> None:
         """Forget all changes, and go on from these objects."""
+        self.began_at = self.now
+        self.first_revision = revision
         self.revision = revision
         self.oldest_revision = revision
         """The states from this revision on can be rebuilt."""
         self.changes: deque[Change] = deque()
         self.job_pods: dict[str, Counter[str]] = {}
-        """By the UID of each Job whose creation was seen: how many pods it had, and how many succeeded."""
+        """By the UID of each Job whose creation was seen: the counts of `_count_job_pods`."""
+        self.leaders: dict[str, Leader] = {}
+        self._changes_by_kind: dict[str, deque[Change]] = {}
         self._by_kind: dict[str, dict[str, Object]] = {}
         self._by_uid: dict[str, Object] = {}
         self._changed_at: dict[str, float] = {}
+        self._created_at: dict[str, float] = {}
         for obj in objects:
             self._store(obj)
 
     def apply(self, change: Change) -> None:
-        if change.old is not None:
+        uid = o.uid(change.object)
+        if change.old is None:
+            self._created_at[uid] = self.now
+        else:
             del self._by_kind[change.kind][o.key(change.old)]
             self._by_uid.pop(o.uid(change.old), None)
-            self._changed_at.pop(o.uid(change.old), None)
-        if change.new is not None:
+        if change.new is None:
+            for by_uid in (self._changed_at, self._created_at, self.job_pods, self.refused_until):
+                by_uid.pop(uid, None)
+        else:
             self._store(change.new)
         self._count_job_pods(change)
+        self._note_leader(change)
         self.revision = change.revision
         self.changes.append(change)
+        self._changes_by_kind.setdefault(change.kind, deque()).append(change)
         if len(self.changes) > KEPT_CHANGES:
-            self.oldest_revision = self.changes.popleft().revision
+            forgotten = self.changes.popleft()
+            self._changes_by_kind[forgotten.kind].popleft()
+            self.oldest_revision = forgotten.revision
 
     def _store(self, obj: Object) -> None:
         self._by_kind.setdefault(obj["kind"], {})[o.key(obj)] = obj
@@ -111,15 +123,23 @@ class History:
         self._changed_at[o.uid(obj)] = self.now
 
     def _count_job_pods(self, change: Change) -> None:
+        """Count all pods of a Job, those that succeeded, and those of them that nobody had deleted."""
         if change.kind == "Job" and change.old is None:
             self.job_pods[o.uid(change.new)] = Counter()
-        elif change.kind == "Job" and change.new is None:
-            self.job_pods.pop(o.uid(change.old), None)
         elif change.kind == "Pod" and (owner := o.controller_of(change.object)):
             counts = self.job_pods.get(owner["uid"], Counter())
-            phases = [o.dig(pod, "status", "phase") for pod in (change.old, change.new)]
+            before, after = (o.dig(pod, "status", "phase") for pod in (change.old, change.new))
             counts["total"] += change.old is None
-            counts["succeeded"] += phases[0] != "Succeeded" and phases[1] == "Succeeded"
+            if before != "Succeeded" and after == "Succeeded":
+                counts["succeeded"] += 1
+                counts["undisturbed"] += not o.is_terminating(change.new)
+
+    def _note_leader(self, change: Change) -> None:
+        unit = ELECTIONS.get(o.key(change.object)) if change.kind == "Lease" else None
+        if unit and change.writer.unit == unit:
+            former = self.leaders.get(unit)
+            since = former.since if former and former.pid == change.writer.pid else self.now
+            self.leaders[unit] = Leader(change.writer.pid, since, self.now)
 
     # -- the present -----------------------------------------------------------------------------------------
 
@@ -160,30 +180,50 @@ class History:
     def unchanged_for(self, obj: AnyObject) -> float:
         return self.now - self._changed_at[o.uid(obj)]
 
-    def recent_changes(self, kind: str, seconds: float = LAG) -> Iterator[Change]:
-        """The changes that a daemon may not have seen when it decided, newest first."""
-        for change in reversed(self.changes):
-            if change.at < self.now - seconds:
+    def created_at(self, obj: AnyObject) -> float:
+        """Unlike the creationTimestamp, this is true. Listed objects are older than everything."""
+        return self._created_at.get(o.uid(obj), -math.inf)
+
+    def lag_of(self, daemon: str) -> float:
+        """The lag of a write that rests on the work of another daemon, such as a status."""
+        delay = self.delays.get(daemon)
+        if delay is None or delay.at < self.now - self.lag:
+            return self.lag
+        return max(self.lag, self.now - delay.since + LAG)
+
+    def recent_changes(self, kind: str, seconds: float | None = None) -> Iterator[Change]:
+        """The changes that the writer may not have seen, or those of the last `seconds`. Newest first."""
+        since = self.now - (self.lag if seconds is None else seconds)
+        for change in reversed(self._changes_by_kind.get(kind, ())):
+            if change.at < since:
                 return
-            if change.kind == kind:
-                yield change
+            yield change
 
-    def recent_versions(self, obj: ObjectT) -> list[ObjectT]:
-        """The versions of an object that a daemon may have seen when it decided."""
-        earlier = [change.old for change in self.recent_changes(obj["kind"]) if change.old]
-        return [obj, *(cast("ObjectT", old) for old in earlier if o.uid(old) == o.uid(obj))]
+    def recent_changes_of(self, obj: AnyObject, seconds: float | None = None) -> list[Change]:
+        changes = self.recent_changes(obj["kind"], seconds)
+        return [change for change in changes if o.uid(change.object) == o.uid(obj)]
 
-    def recent_objects(self, kind: str) -> list[Any]:
+    def recent_versions(self, obj: ObjectT, seconds: float | None = None) -> list[ObjectT]:
+        """The versions of an object that the writer may have seen."""
+        changes = self.recent_changes_of(obj, seconds)
+        return [obj, *(cast("ObjectT", change.old) for change in changes if change.old)]
+
+    def recent_objects(self, kind: str, seconds: float | None = None) -> list[Any]:
         """The recent versions of all objects of a kind, also of those that are gone."""
-        return self.all(kind) + [change.old for change in self.recent_changes(kind) if change.old]
+        return self.all(kind) + [change.old for change in self.recent_changes(kind, seconds) if change.old]
+
+    def recent_namesakes(self, kind: str, key: str, seconds: float | None = None) -> list[Any]:
+        """All that the writer may have seen under a key. None stands for a time without such an object."""
+        changes = self.recent_changes(kind, seconds)
+        return [self.get(kind, key), *(change.old for change in changes if o.key(change.object) == key)]
 
     def changes_between(self, kind: str, after: int, until: int) -> list[Change]:
         """The changes with a revision in (after, until], oldest first."""
         found = []
-        for change in reversed(self.changes):
+        for change in reversed(self._changes_by_kind.get(kind, ())):
             if change.revision <= after:
                 break
-            if change.revision <= until and change.kind == kind:
+            if change.revision <= until:
                 found.append(change)
         return found[::-1]
 
@@ -196,17 +236,3 @@ class History:
             else:
                 state[o.key(change.old)] = change.old
         return state
-
-    # -- the user --------------------------------------------------------------------------------------------
-
-    def note_action(self, action: Action) -> None:
-        """A deletion is also noted by its mode: `force`, or its propagation policy."""
-        mode = "force" if action.is_forced else action.body.get("propagationPolicy", action.verb)
-        for verb in (action.verb, mode):
-            self._asked_at[verb, action.kind, action.namespace, action.name] = self.now
-
-    def was_asked(self, verb: str, kind: str, namespace: str = "", name: str = "", *, lag: float = 0) -> bool:
-        """True if such an action of the user may still take effect. A daemon may notice it `lag` later."""
-        asked_at = self._asked_at.get((verb, kind, namespace, name))
-        since = self.now if self.disturbed_since is None else self.disturbed_since
-        return asked_at is not None and asked_at >= since - ACTION_SECONDS - lag

@@ -4,30 +4,42 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import time
 import traceback
 from collections import Counter
-from collections.abc import AsyncIterator, Iterable, Iterator
+from collections.abc import AsyncIterator, Iterator
 from dataclasses import replace
 from pathlib import Path
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from apiserver.storage.cacher import Cacher
 from componentbase.tasks import Exit
 from etcdlite.client import EtcdClient, EtcdError
+from etcdlite.raft.node import RawNode, Ready
+from hardway.chaos.cases import JUDGED, Case
 from hardway.chaos.checker.violation import Violation
 from hardway.chaos.load.api import FAILURES
+from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.cluster import ApiRequest, LogEntry, SimulatedCluster
-from hardway.chaos.simulation.judges import informers, restart
+from hardway.chaos.simulation.commits import Diverged
+from hardway.chaos.simulation.judges import delays, informers, restart
 from hardway.chaos.simulation.judges.apiclients import IDLE_INTERVAL, ApiClients
 from hardway.chaos.simulation.judges.etcdclients import EtcdClients
-from hardway.chaos.simulation.judges.history import Change, Container, History, describe
-from hardway.chaos.simulation.judges.rules.catalogue import Needs
-from hardway.chaos.simulation.judges.rules.jobs import cron_jobs_converge
-from hardway.chaos.simulation.judges.rules.nodes import crashes_for_ever
+from hardway.chaos.simulation.judges.history import ELECTIONS, Container, History, describe
+from hardway.chaos.simulation.judges.raft import RaftJudge
+from hardway.chaos.simulation.judges.rules import budgets, placement
+from hardway.chaos.simulation.judges.rules.common import DAEMONS, is_finished
+from hardway.chaos.simulation.judges.rules.cronjobs import cron_jobs_converge
+from hardway.chaos.simulation.judges.rules.excuses import RESTORED
+from hardway.chaos.simulation.judges.rules.lifecycle import is_custom
 from hardway.chaos.simulation.judges.verdicts import Verdicts
-from hardway.chaos.simulation.user.actions import ORIGIN, Action
-from kubeclient.resources import CRONJOBS, PODS
+from hardway.chaos.simulation.machine import taps
+from hardway.chaos.simulation.machine.processes import Process
+from hardway.chaos.simulation.user import manifests
+from kubeclient.reflector import Reflector, Selection
+from kubeclient.resources import CRONJOBS, GVR, PODS
 from kubeclient.rest import RestClient
 from kubeproxy.rules import RuleSet
 
@@ -37,9 +49,24 @@ QUIET = 12.0  # seconds without a write; the longest back-off of the scheduler i
 CONVERGENCE_TIMEOUT = 400.0  # seconds; for a cluster that keeps changing, and so exhausts no rule's patience
 MAX_REPEATS = 150  # of one request in STATE_INTERVAL; more show a loop without a back-off
 MAX_VIOLATIONS = 20
-ELECTIONS = ("kube-scheduler", "kube-controller-manager")
+CALM = 40.0  # seconds after a fault, by which etcd has long had a leader again
 EXPECTED_ERRORS = (Exit, OSError, EtcdError, *FAILURES)
 """Faults cause these. Any other exception that is logged or ends a daemon is a bug."""
+
+
+def _caches_of(process: Process) -> Iterator[informers.Cache]:
+    for reflector in process.state.get(Reflector, ()):
+        if reflector.has_listed.is_set():
+            versions = informers.revisions_by_key(reflector.store.list())
+            yield informers.Cache(reflector.selection, int(reflector.resource_version), versions)
+    for cacher in process.state.get(Cacher, ()):
+        for kind, cache in cacher.all_caches():
+            if cache.generation:  # it has its first list
+                resource = GVR(kind.group, kind.version, kind.resource, kind.namespaced, kind.kind)
+                versions = {key: entry.revision for key, entry in cache.entries.items()}
+                yield informers.Cache(
+                    Selection(resource), max(cacher.revision_of(cache), cache.latest), versions
+                )
 
 
 class Judges:
@@ -50,11 +77,15 @@ class Judges:
         self.history = History()
         self._cluster = cluster
         self._verdicts = Verdicts(self.history)
+        self.tally = self._verdicts.tally
+        self._delays = delays.Delays(cluster, self.history)
+        self._raft = RaftJudge()
         self._random = cluster.random("judges")
         self._members: dict[str, EtcdClient] = {}
         self._servers: dict[str, RestClient] = {}
-        self._listed = asyncio.Event()
+        self._is_watching = False
         self._last_write: Change | None = None
+        self._restless: list[Object] = []
         self._requests: Counter[str] = Counter()
 
     @contextlib.asynccontextmanager
@@ -64,92 +95,118 @@ class Judges:
         cluster.on_log(self._on_log)
         cluster.on_exit(lambda exited: self._on_exception(f"{exited.host}/{exited.unit}", exited.error))
         cluster.on_request(self._on_request)
+        cluster.on_commit(self._on_commit)
+        cluster.on_restore(lambda _: self._on_restore())
+        cluster.on_divergence(self._on_divergence)
         async with contextlib.AsyncExitStack() as stack:
             for host in cluster.hosts("controller"):
                 self._members[host] = await stack.enter_async_context(cluster.etcd_client([host]))
                 self._servers[host] = await stack.enter_async_context(cluster.client(host))
+            stack.enter_context(taps.results_observed(RawNode, "ready", self._on_ready))
+            stack.enter_context(taps.results_observed(RawNode, "read_index", self._on_read))
+            stack.enter_context(taps.results_observed(RawNode, "lease_read_index", self._on_lease_read))
             self._tasks = await stack.enter_async_context(asyncio.TaskGroup())
-            self._start_clients()
+            self._begin()
             try:
-                async with asyncio.timeout(CONVERGENCE_TIMEOUT):
-                    await self._listed.wait()
                 yield
             finally:
-                self._clients.cancel()
+                self._stop()
 
-    def _start_clients(self) -> None:
-        self._listed.clear()
+    def _begin(self) -> None:
+        commits = self._cluster.commits
+        self._look_at_nodes()
+        self.history.begin(
+            [obj for obj in commits.objects.values() if obj["kind"] != "Event"], commits.revision
+        )
+        self._delays.measure(had_fault=self._verdicts.had_fault_within())
         self._etcd = EtcdClients(self._members, self)
-        self._api = ApiClients(self._servers, self.history, self._random, self.report)
-        self._clients = self._tasks.create_task(self._run_clients(), name="judges")
+        self._api = ApiClients(self._servers, self.history, self._random, self)
+        # This may be called inside a daemon, whose context the task must not inherit.
+        self._clients = self._tasks.create_task(self._run(), name="judges", context=contextvars.Context())
+        self._is_watching = True
 
-    async def _run_clients(self) -> None:
+    def _stop(self) -> None:
+        self._is_watching = False
+        self._clients.cancel()
+
+    async def _run(self) -> None:
         async with asyncio.TaskGroup() as group:
             group.create_task(self._etcd.follow(), name="etcd")
-            await self._listed.wait()
             group.create_task(self._api.run(self._is_idle), name="API")
-            group.create_task(self._keep_judging_informers(), name="informers")
+            group.create_task(self._keep_judging_caches(), name="caches")
             group.create_task(self._etcd.let_leases_expire(self._is_calm))
             for host in self._members:
                 group.create_task(self._etcd.keep_reading(host, self._is_calm))
             while True:
-                await asyncio.sleep(STATE_INTERVAL)
+                for _ in range(round(STATE_INTERVAL / delays.INTERVAL)):
+                    await asyncio.sleep(delays.INTERVAL)
+                    self._advance()
+                    self._delays.measure(had_fault=self._verdicts.had_fault_within())
                 self._requests.clear()
+                self.count("quiet")
+                self.count("exceptions")
                 self._look_at_nodes()
+                self._api.judge_responses()
                 self.report(*self._verdicts.judge_state())
 
     def _is_calm(self) -> bool:
-        return self._verdicts.is_met(Needs.CONTROL_PLANE)
+        return not self._verdicts.had_fault_within(CALM)
 
     def _is_idle(self) -> bool:
         """True without faults and writes. The judges' own requests would then take most of the CPU."""
         has_been_quiet = self._last_write is not None and time.time() - self._last_write.at > IDLE_INTERVAL
         return has_been_quiet and self._is_calm()
 
-    async def _keep_judging_informers(self) -> None:
+    # -- caches ----------------------------------------------------------------------------------------------
+
+    async def _keep_judging_caches(self) -> None:
+        """During a fault a cache may be old, but never wrong."""
         while True:
             earlier_revision = self.history.revision
             await asyncio.sleep(CACHE_INTERVAL)
-            if self._verdicts.is_met(Needs.WHOLE_CLUSTER):
-                self.report(*self._find_stale_caches(floor=earlier_revision))
-            elif self._verdicts.is_met(Needs.NO_RESTORE):
-                self.report(*self._find_stale_caches(floor=0))
+            floor = 0 if self._verdicts.had_fault_within() else earlier_revision
+            self.report(*self._find_stale_caches(floor))
 
     def _find_stale_caches(self, floor: int) -> Iterator[Violation]:
-        for daemon, reflector in self._cluster.reflectors():
-            cache = informers.Cache(
-                reflector.selection, int(reflector.resource_version), reflector.store.list()
-            )
-            if problem := informers.find_stale_object(cache, self.history, floor):
-                yield Violation("informers", f"{daemon} {problem}")
+        """All caches of a process are one case."""
+        self._advance()
+        history = self.history
+        for process in self._cluster.processes(*DAEMONS):
+            rule = "watch caches" if process.unit == "apiserver" else "informers"
+            caches = [
+                cache for cache in _caches_of(process) if informers.is_followed(cache.selection, history)
+            ]
+            if not caches:
+                continue
+            if self._cluster.commits.traffic_of(process).current_at < history.restored_at and not floor:
+                self.count(rule, RESTORED)
+                continue
+            self.count(rule)
+            for cache in caches:
+                # The informer of a version that is served again is still in its back-off.
+                has_floor = not is_custom(cache.selection.gvr.api_version)
+                if problem := informers.find_stale_object(cache, history, floor if has_floor else 0):
+                    yield Violation(rule, f"{process} {problem}")
 
     # -- what the run tells the judges -----------------------------------------------------------------------
 
-    def note_action(self, action: Action) -> None:
-        """Call this before the action is performed."""
-        self._verdicts.advance(time.time())
-        self.history.note_action(action)
-
-    def during_fault(self, hosts: Iterable[str]) -> contextlib.AbstractContextManager[None]:
-        """A fault strikes these hosts inside the block."""
-        only_workers = set(hosts) <= set(self._cluster.hosts("worker"))
-        return self._breaking(Needs.WHOLE_CLUSTER if only_workers else Needs.CONTROL_PLANE)
-
-    def note_restore(self) -> None:
-        """Call this while all members of etcd are down. What the clients remember is void from here on."""
-        with self._breaking(Needs.NO_RESTORE):
-            self._clients.cancel()
-            self._start_clients()
-
     @contextlib.contextmanager
-    def _breaking(self, needs: Needs) -> Iterator[None]:
-        self._verdicts.advance(time.time())
-        self._verdicts.begin_fault(needs)
+    def during_fault(self) -> Iterator[None]:
+        self._verdicts.begin_fault()
         try:
             yield
         finally:
-            self._verdicts.advance(time.time())
-            self._verdicts.end_fault(needs)
+            self._advance()
+            self._verdicts.end_fault()
+
+    def note_restore(self) -> None:
+        """Call this while all members of etcd are down. What the clients remember is void from here on."""
+        self._stop()
+        self._raft = RaftJudge()
+
+    def _on_restore(self) -> None:
+        self.history.restored_at = time.time()
+        self._begin()
 
     # -- what the judges see ---------------------------------------------------------------------------------
 
@@ -158,24 +215,51 @@ class Judges:
             if violation not in self.violations and len(self.violations) < MAX_VIOLATIONS:
                 self.violations.append(replace(violation, at=time.monotonic()))
 
-    def on_list(self, objects: list[Object], revision: int) -> None:
-        self._look_at_nodes()
-        self.history.begin(objects, revision)
-        self._listed.set()
+    def count(self, rule: str, case: Case = JUDGED) -> None:
+        self._verdicts.count(rule, case)
 
-    def on_changes(self, changes: list[Change], revision: int) -> None:
-        self._verdicts.advance(time.time())
-        if any(change.kind == "Pod" for change in changes):
+    def _on_commit(self, change: Change) -> None:
+        if not self._is_watching or change.kind == "Event":
+            return
+        if change.kind == "Pod":
             self._look_at_nodes()
-        for change in changes:
-            self.report(*self._verdicts.judge_change(change))
-            if restart.breaks_quiet(change):
-                self._last_write = change
-        self.history.revision = revision
-        self._api.judge_responses()
+        else:
+            self._advance()
+        self.report(*self._verdicts.judge_change(change))
+        if restart.breaks_quiet(change, self._restless):
+            self._last_write = change
+
+    def _on_divergence(self, member: Diverged) -> None:
+        what = f"{member.host} has applied other changes at revision {member.revision} than another member"
+        self.report(Violation("etcd members", what))
+
+    def _on_ready(self, node: RawNode, ready: Ready) -> None:
+        if ready.write:
+            self.count("Raft")
+        self._report_of_member(self._raft.judge_ready(node.raft, ready))
+
+    def _on_read(self, node: RawNode, _: bool, context: int) -> None:
+        self._raft.note_read(node.raft, context)
+
+    def _on_lease_read(self, node: RawNode, index: int | None) -> None:
+        if index is not None:
+            self._report_of_member(self._raft.judge_read(index))
+
+    def _report_of_member(self, problems: Iterator[str]) -> None:
+        process = self._cluster.machine.current
+        for problem in problems if process.alive else ():
+            self.report(Violation("Raft", f"{process} {problem}"))
+
+    def _advance(self) -> None:
+        """Bring the history to the present."""
+        cluster, history = self._cluster, self.history
+        history.now = cluster.commits.now
+        history.revision = cluster.commits.revision
+        history.powered_off_at = cluster.powered_off_at
+        history.wrong_clocks_until = cluster.wrong_clocks_until
 
     def _look_at_nodes(self) -> None:
-        self._verdicts.advance(time.time())
+        self._advance()
         workers = self._cluster.hosts("worker")
         self.history.proxy_rules = {host: self._cluster.proxy_rules(host) or RuleSet() for host in workers}
         self.history.containers = [
@@ -209,6 +293,7 @@ class Judges:
     async def check_convergence(self) -> None:
         """Wait until the cluster is as its objects say, and quiet. Faults and actions must have ended."""
         began = time.time()
+        self._register_deleted_nodes()
         while not self.violations:
             earlier_revision = self.history.revision
             await asyncio.sleep(STATE_INTERVAL)
@@ -236,20 +321,27 @@ class Judges:
                 await client.patch(
                     CRONJOBS, o.name(cron_job), {"spec": {"suspend": True}}, o.namespace(cron_job)
                 )
-        for pod in filter(crashes_for_ever, self.history.living("Pod")):
-            self.note_action(Action(0.0, "delete", "Pod", o.labels(pod)[ORIGIN], o.namespace(pod)))
-            await client.delete(PODS, o.name(pod), o.namespace(pod))
+        self._restless = restart.restless_pods(self.history)
+        for pod in self._restless:
+            if not o.owner_references(pod):
+                await client.delete(PODS, o.name(pod), o.namespace(pod))
+
+    def _register_deleted_nodes(self) -> None:
+        """A kubelet registers its Node only at its start. So the last restart would change the cluster."""
+        for host in self._cluster.hosts("worker"):
+            if self.history.get("Node", host) is None:
+                with self.during_fault():
+                    self._cluster.kill(host, "kubelet")
 
     def _find_unrest(self, began: float) -> Violation | None:
         """Silence counts only while the leaders are at work."""
-        for name in ELECTIONS:
-            renewals = [
-                change
-                for change in self.history.recent_changes("Lease", time.time() - began)
-                if o.name(change.object) == name and o.spec(change.object).get("holderIdentity")
-            ]
-            if not renewals or time.time() - renewals[-1].at < QUIET:
-                return Violation("leader election", f"nobody renews the lease {name}")
+        for lease, unit in ELECTIONS.items():
+            leader = self.history.leaders.get(unit)
+            if leader is None or leader.renewed_at - max(leader.since, began) < QUIET - STATE_INTERVAL:
+                return Violation("leader election", f"nobody renews the lease {lease}")
+        for host in self._cluster.hosts("worker"):
+            if self.history.get("Node", host) is None:
+                return Violation("nodes", f"{host} does not register its Node")
         if self._last_write is not None and time.time() - self._last_write.at < QUIET:
             return Violation(
                 "quiet", f"the writes do not end; the last was of {describe(self._last_write.object)}"
@@ -265,24 +357,62 @@ class Judges:
             return Violation("etcd members", f"a member does not respond: {error}")
         except FAILURES as error:
             return Violation("API reads", f"an API server does not respond: {error}")
+        self._advance()
         self._api.judge_responses()
         return None
+
+    async def check_capacity(self) -> None:
+        """Fill each node exactly, and then ask for a little more. The cluster must have converged.
+
+        A scheduler or kubelet that still counts a former pod, or has forgotten one, then breaks a rule.
+        """
+        for cpu_beyond in (0, 1):
+            for node in self.history.all("Node"):
+                free = placement.free_resources(node, self.history.all("Pod"))
+                pod = manifests.filler(o.name(node), free["cpu"] + cpu_beyond, free["memory"] // 1000)
+                with contextlib.suppress(*FAILURES):
+                    await self._random.choice(list(self._servers.values())).create(PODS, pod, "kube-public")
+                    self.count("totals")
+            deadline = time.time() + CONVERGENCE_TIMEOUT
+            await asyncio.sleep(1.0)
+            while not self.violations and (finding := self._verdicts.first_finding()):
+                await asyncio.sleep(1.0)
+                if time.time() > deadline:
+                    self.report(finding)
 
     async def check_restart(self) -> None:
         """Restart all daemons of a cluster that has converged, and check that nothing changes."""
         if self.violations:
             return
         cluster, history = self._cluster, self.history
-        objects, revision, containers = history.everything(), history.revision, history.containers
-        with self._breaking(Needs.CONTROL_PLANE):
+        self._find_leftovers()
+        # The controller of a budget does not follow the replicas of workloads, but a new one reads them.
+        unseen = [each for each in history.all(budgets.BUDGET) if budgets.has_unseen_replicas(each, history)]
+        objects = [obj for obj in history.everything() if obj not in unseen]
+        revision, containers = history.revision, history.containers
+        with self.during_fault():
             for host in (*cluster.hosts("controller"), *cluster.hosts("worker")):
                 for unit in cluster.units(host):
                     cluster.kill(host, unit)
             await asyncio.sleep(1.0)
         await self.check_convergence()
+        if self.violations:
+            return
+        self.count("restart")
         changes = [change for change in history.changes if change.revision > revision]
-        effects = [
-            *restart.changes_by_restart(objects, changes),
-            *restart.containers_by_restart(containers, history.containers),
-        ]
-        self.report(*(Violation("restart", f"after a restart of all daemons, {each}") for each in effects))
+        for obj, effect in restart.changes_by_restart(objects, changes, history):
+            what = f"after a restart of all daemons, {describe(obj)} {effect}"
+            self.report(Violation("restart", what, objects=(describe(obj),)))
+        for effect in restart.containers_by_restart(containers, history):
+            self.report(Violation("restart", f"after a restart of all daemons, {effect}"))
+        self.report(*self._verdicts.judge_totals())
+
+    def _find_leftovers(self) -> None:
+        """A sandbox holds an address for as long as it is ready."""
+        for host in self._cluster.hosts("worker"):
+            self.count("totals")
+            for uid, count in Counter(self._cluster.sandboxes(host)).items():
+                pod = self.history.by_uid(uid)
+                if pod is None or is_finished(pod) or count > 1:
+                    name = describe(pod) if pod else f"the former pod {uid}"
+                    self.report(Violation("totals", f"{host} keeps a sandbox of {name} that is not needed"))

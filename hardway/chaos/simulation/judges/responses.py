@@ -12,7 +12,8 @@ from typing import ClassVar
 
 from apimachinery import objects as o
 from apimachinery.objects import AnyObject, Object
-from hardway.chaos.simulation.judges.history import Change, History
+from hardway.chaos.simulation.changes import Change
+from hardway.chaos.simulation.judges.history import History
 from hardway.chaos.simulation.judges.rules.common import has_labels
 
 
@@ -64,7 +65,7 @@ def _first_difference(returned: Sequence[Object], stored: Sequence[Object]) -> s
 
 @dataclass(frozen=True)
 class Read:
-    """A consistent GET or LIST. It shows the state at `revision`. etcd had reached `floor` when it began."""
+    """A GET or LIST. It shows the state at `revision`, and must have all changes up to `floor`."""
 
     rule: ClassVar[str] = "API reads"
     server: str
@@ -75,13 +76,13 @@ class Read:
 
     @property
     def since(self) -> int:
-        return self.floor
+        return max(self.floor, self.revision)
 
     def problems(self, history: History) -> Iterator[str]:
         # An older revision is right only if nothing that the query selects has changed since then.
         stored = self.query.select(history, max(self.revision, self.floor))
         if difference := _first_difference(self.items, stored):
-            yield f"a read of {self.query}, begun after revision {self.floor}, returned {difference}"
+            yield f"a read of {self.query}, not older than revision {self.floor}, returned {difference}"
 
 
 @dataclass(frozen=True)

@@ -10,19 +10,23 @@ from typing import Any
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.chaos.simulation.judges.history import Change, Container, describe
+from hardway.chaos.simulation.changes import Change
+from hardway.chaos.simulation.judges.history import Container, History
+from hardway.chaos.simulation.judges.rules import budgets, programs
+from hardway.chaos.simulation.judges.rules.lifecycle import PROBE
 
-PROBE = "judges"
-"""The name of the ConfigMap that the judges write."""
+DELETION_TIMEOUT = 120.0  # seconds after which a disruption without a deletion is forgotten
 _BOOKKEEPING = frozenset(
     {
         "resourceVersion",
         "managedFields",
+        "generation",
         "lastHeartbeatTime",
         "lastTransitionTime",
         "lastUpdateTime",
         "message",
         "images",  # a node reports them with its next status
+        "zone",  # an endpoint gets a new label of its node with the next change of its Service
         "endpoints.kubernetes.io/last-change-trigger-time",
     }
 )
@@ -32,6 +36,8 @@ def _is_routine(obj: Object) -> bool:
     """True for what is written without a change of the cluster, or whenever an API server starts."""
     if obj["kind"] in ("Endpoints", "EndpointSlice"):
         return o.key(obj) == "default/kubernetes"
+    if obj["kind"] == "HorizontalPodAutoscaler":
+        return True  # its status follows the metrics every 15 seconds, and tells of recommendations in memory
     # A creation that fails leaves its address and its charge behind, until a periodic repair.
     return obj["kind"] in ("Lease", "IPAddress", "ResourceQuota") or o.name(obj) == PROBE
 
@@ -47,25 +53,63 @@ def _differences(old: Any, new: Any, path: str = "") -> Iterator[str]:
         yield f"{path} from {old!r:.200} to {new!r:.200}"
 
 
-def breaks_quiet(change: Change) -> bool:
-    if change.kind == "Node":
-        return any(_differences(change.old, change.new))
-    return not _is_routine(change.object)
+def restless_pods(history: History) -> list[Object]:
+    """The pods whose containers crash for as long as the cluster runs."""
+    return [pod for pod in history.all("Pod") if programs.crashes_for_ever(pod, history)]
 
 
-def changes_by_restart(before: Sequence[Object], changes: Sequence[Change]) -> Iterator[str]:
+def _follows(obj: Object, pods: Sequence[Object]) -> bool:
+    """True if the status of an object may follow that of these pods."""
+    if obj["kind"] == "Pod":
+        return o.uid(obj) in map(o.uid, pods)
+    counts_pods = obj["kind"] in ("Endpoints", "EndpointSlice") or "selector" in o.spec(obj)
+    return counts_pods and o.namespace(obj) in map(o.namespace, pods)
+
+
+def breaks_quiet(change: Change, restless: Sequence[Object] = ()) -> bool:
+    if change.kind in ("Node", "EndpointSlice") and not any(_differences(change.old, change.new)):
+        return False
+    return not _is_routine(change.object) and not (change.is_update and _follows(change.new, restless))
+
+
+def _has_expired_timer(before: Object, after: Object, history: History) -> bool:
+    """True if a status has changed at a time that the object itself names. The restart is not the cause."""
+    starts = []
+    if before["kind"] == budgets.BUDGET:
+        starts = [(stamp, DELETION_TIMEOUT) for stamp in o.status(before).get("disruptedPods", {}).values()]
+    elif before["kind"] == "Pod" and o.condition_status(before, "DisruptionTarget") == "True":
+        starts = [(o.dig(o.condition(before, "DisruptionTarget"), "lastTransitionTime"), DELETION_TIMEOUT)]
+    elif before["kind"] == "Deployment" and o.condition_status(after, "Progressing") == "False":
+        progressed = o.dig(o.condition(before, "Progressing"), "lastUpdateTime")
+        starts = [(progressed, before["spec"]["progressDeadlineSeconds"])]
+    return any(o.parse_time(start) + seconds <= history.now for start, seconds in starts)
+
+
+def changes_by_restart(
+    before: Sequence[Object], changes: Sequence[Change], history: History
+) -> Iterator[tuple[Object, str]]:
     """A status may change for a moment. Only creations, deletions and lasting changes count."""
+    restless = restless_pods(history)
     latest = {}
-    for change in filter(breaks_quiet, changes):
+    for change in changes:
+        if not breaks_quiet(change, restless):
+            continue
         if change.old is None or change.new is None or change.begins_deletion:
-            yield f"{describe(change.object)} was {'created' if change.old is None else 'deleted'}"
+            yield change.object, f"was {'created' if change.old is None else 'deleted'}"
         latest[o.uid(change.object)] = change.new
     for obj in before:
-        for difference in _differences(obj, latest.get(o.uid(obj)) or obj):
-            yield f"{describe(obj)} changed {difference}"
+        after = latest.get(o.uid(obj))
+        if after is None:
+            continue
+        if _has_expired_timer(obj, after, history):
+            after = {**after, "status": obj["status"]}
+        for difference in _differences(obj, after):
+            yield obj, f"changed {difference}"
 
 
-def containers_by_restart(before: Sequence[Container], after: Sequence[Container]) -> Iterator[str]:
-    for container in sorted(set(before) ^ set(after)):
-        verb = "stopped" if container in before else "started"
-        yield f"{container.node} {verb} the container {container.name} of {container.pod_key}"
+def containers_by_restart(before: Sequence[Container], history: History) -> Iterator[str]:
+    restless = set(map(o.uid, restless_pods(history)))
+    for container in sorted(set(before) ^ set(history.containers)):
+        if container.pod_uid not in restless:
+            verb = "stopped" if container in before else "started"
+            yield f"{container.node} {verb} the container {container.name} of {container.pod_key}"

@@ -1,16 +1,37 @@
-"""Applies the rules: each only while Kubernetes promises it, and each liveness rule with patience. Pure."""
+"""Applies the rules, and counts their cases. Pure.
+
+No rule pauses for a fault. A safety rule names its own excuses. A liveness rule has patience, which begins
+anew when a fault holds up the daemon that must act.
+"""
 
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
 
 from apimachinery import objects as o
+from apimachinery.objects import AnyObject
+from hardway.chaos.cases import JUDGED, Case, Tally
 from hardway.chaos.checker.violation import Violation
-from hardway.chaos.simulation.judges.history import Change, History, describe
-from hardway.chaos.simulation.judges.rules.catalogue import LIVENESS, SAFETY, Needs
+from hardway.chaos.simulation.changes import Change
+from hardway.chaos.simulation.judges.history import LAG, Delay, History, describe
+from hardway.chaos.simulation.judges.rules.catalogue import (
+    LIVENESS,
+    NODE_AGENTS,
+    SAFETY,
+    TOTALS,
+    LivenessRule,
+    SafetyRule,
+)
+from hardway.chaos.simulation.judges.rules.excuses import RESTORED, WRONG_CLOCK
 
-RECOVERY = {Needs.NO_RESTORE: 60.0, Needs.CONTROL_PLANE: 60.0, Needs.WHOLE_CLUSTER: 90.0}
-"""Seconds after a fault until clients have ended their back-off, and skewed timestamps have passed."""
+RECOVERY = 90.0
+"""Seconds after the last fault. From then on, a daemon that is down or behind has no excuse."""
+_JUST_NOW = 1.5  # seconds; the delays are renewed every second
+
+
+def _violation(rule: str, obj: AnyObject, problem: str, revision: int = 0) -> Violation:
+    return Violation(rule, f"{describe(obj)} {problem}", objects=(describe(obj),), revision=revision)
 
 
 class Verdicts:
@@ -18,60 +39,104 @@ class Verdicts:
 
     def __init__(self, history: History) -> None:
         self.history = history
-        self._active_faults = dict.fromkeys(Needs, 0)
-        self._recovered_at = dict.fromkeys(Needs, -math.inf)
-        # When each finding was first made under the conditions of its rule. A new spec begins a new wait.
-        self._waiting_since: dict[tuple[Violation, str, int], float] = {}
+        self.tally = Tally()
+        self._active_faults = 0
+        self._healed_at = -math.inf
+        # When each finding was first made. A new spec begins a new wait.
+        self._found_at: dict[tuple[Violation, str, int], float] = {}
 
-    def advance(self, now: float) -> None:
-        self.history.now = now
-        if self.is_met(Needs.CONTROL_PLANE):
-            self.history.disturbed_since = None
+    def begin_fault(self) -> None:
+        self._active_faults += 1
 
-    def begin_fault(self, broken: Needs) -> None:
-        self._active_faults[broken] += 1
-        if broken is not Needs.WHOLE_CLUSTER and self.history.disturbed_since is None:
-            self.history.disturbed_since = self.history.now
+    def end_fault(self) -> None:
+        self._active_faults -= 1
+        self._healed_at = self.history.now
 
-    def end_fault(self, broken: Needs) -> None:
-        self._active_faults[broken] -= 1
-        self._recovered_at[broken] = self.history.now + RECOVERY[broken]
+    def had_fault_within(self, seconds: float = RECOVERY) -> bool:
+        return self._active_faults > 0 or self.history.now < self._healed_at + seconds
 
-    def is_met(self, needs: Needs) -> bool:
-        return all(
-            not self._active_faults[level] and self._recovered_at[level] <= self.history.now
-            for level in Needs
-            if level.value <= needs.value
-        )
+    def count(self, rule: str, case: Case = JUDGED) -> None:
+        self.tally.count(rule, case, in_fault=self._active_faults > 0)
+
+    # -- safety ----------------------------------------------------------------------------------------------
 
     def judge_change(self, change: Change) -> list[Violation]:
         """Check a change, and add it to the history."""
-        met = [needs for needs in Needs if self.is_met(needs)]
+        history = self.history
+        history.lag = LAG + max(history.now - change.writer.current_at, 0.0)
         violations = [
-            Violation(rule.name, f"{describe(change.object)} {problem} (revision {change.revision})")
+            _violation(rule.name, change.object, f"{problem} (revision {change.revision})", change.revision)
             for rule in SAFETY
-            if rule.needs in met and (not rule.kinds or change.kind in rule.kinds)
-            for problem in rule.check(change, self.history)
+            if not rule.kinds or change.kind in rule.kinds
+            for problem in self._find_problems(rule, change)
         ]
-        self.history.apply(change)
+        history.lag = LAG
+        history.apply(change)
         return violations
+
+    def _find_problems(self, rule: SafetyRule, change: Change) -> Iterator[str]:
+        for outcome in rule.check(change, self.history):
+            if isinstance(outcome, str):
+                yield outcome
+                continue
+            # The history lacks the states that such a writer has seen.
+            is_from_before_restore = self.history.now - self.history.lag < self.history.restored_at
+            case = RESTORED if is_from_before_restore else outcome
+            self.count(rule.name, case)
+            if case.excuse:
+                return
+
+    # -- liveness --------------------------------------------------------------------------------------------
 
     def judge_state(self) -> list[Violation]:
         """The findings that every call has made for longer than their rule's patience."""
-        earlier, self._waiting_since = self._waiting_since, {}
+        history = self.history
+        earlier, self._found_at = self._found_at, {}
         overdue = []
         for rule in LIVENESS:
-            for obj, problem in rule.check(self.history) if self.is_met(rule.needs) else ():
-                finding = Violation(rule.name, f"{describe(obj)} {problem}")
+            self._count_look(rule)
+            for obj, problem in rule.check(history):
+                finding = _violation(rule.name, obj, problem)
                 key = (finding, o.uid(obj), o.generation(obj))
-                self._waiting_since[key] = earlier.get(key, self.history.now)
-                if self.history.now - self._waiting_since[key] > rule.patience:
+                self._found_at[key] = earlier.get(key, history.now)
+                delay = self._last_delay(rule, _daemons_for(rule, obj))
+                waited = history.now - max(self._found_at[key], delay.at)
+                if waited > rule.patience + rule.more_patience(obj, history):
                     overdue.append(finding)
         return overdue
+
+    def _count_look(self, rule: LivenessRule) -> None:
+        """A look at the work of one daemon is one case, however many objects it has."""
+        objects = (obj for kind in rule.kinds for obj in self.history.all(kind))
+        for daemons in {_daemons_for(rule, obj) for obj in objects}:
+            delay = self._last_delay(rule, daemons)
+            self.count(rule.name, Case(delay.reason) if self.history.now < delay.at + _JUST_NOW else JUDGED)
+
+    def _last_delay(self, rule: LivenessRule, daemons: tuple[str, ...]) -> Delay:
+        history = self.history
+        delays = [history.delays[daemon] for daemon in daemons if daemon in history.delays]
+        delays.append(Delay(-math.inf, history.restored_at, RESTORED.excuse))
+        if rule.reads_clocks:
+            delays.append(Delay(-math.inf, history.wrong_clocks_until, WRONG_CLOCK.excuse))
+        return max(delays, key=lambda delay: delay.at)
 
     def first_finding(self) -> Violation | None:
         """Something that has not converged yet, however new it is."""
         for rule in LIVENESS:
             for obj, problem in rule.check(self.history):
-                return Violation(rule.name, f"{describe(obj)} {problem}")
+                return _violation(rule.name, obj, problem)
         return None
+
+    def judge_totals(self) -> Iterator[Violation]:
+        """Check the sums of a cluster that has converged after a restart."""
+        for kind, check in TOTALS.items():
+            for obj in self.history.living(kind):
+                self.count("totals")
+                for problem in check(obj, self.history):
+                    yield _violation("totals", obj, problem)
+
+
+def _daemons_for(rule: LivenessRule, obj: AnyObject) -> tuple[str, ...]:
+    """The daemons that must act on an object, as keys of `History.delays`."""
+    node = o.name(obj) if obj["kind"] == "Node" else o.spec(obj).get("nodeName")
+    return tuple(f"{node}/{unit}" if unit in NODE_AGENTS else unit for unit in rule.units)

@@ -36,6 +36,7 @@ from prometheus_client.samples import Sample
 
 from apiserver.request.message import Request
 from apiserver.rest.metrics import RequestMetrics
+from apiserver.storage.etcd import EtcdStore
 from componentbase import features, linux, log, series, tasks, timeouts, tlsutil, virtualtime
 from etcdlite.client import EtcdClient, Unavailable
 from etcdlite.raft.node import RawNode
@@ -421,6 +422,15 @@ def writes_failing(must_fail: Callable[[], bool]) -> Iterator[None]:
 
     with Patcher() as patcher:
         patcher.set(EtcdClient, "swap", swap_or_fail)
+        yield
+
+
+@contextlib.contextmanager
+def compaction_limited(limit: Callable[[], float]) -> Iterator[None]:
+    """Let the API servers compact etcd only up to a revision."""
+    compact = EtcdStore.compact
+    with Patcher() as patcher:
+        patcher.set(EtcdStore, "compact", lambda store, revision: compact(store, int(min(revision, limit()))))
         yield
 
 

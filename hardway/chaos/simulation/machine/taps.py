@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 from collections.abc import Callable, Iterator
 from typing import Any, Protocol
@@ -15,12 +16,14 @@ from hardway.chaos.simulation.machine.processes import Machine
 from kubeclient.http1 import message
 from kubeclient.rest import RestClient
 
+CANCELLED = 499  # the status of a request that its client has closed
+
 
 class WritePath(Protocol):
     """Follows a request from its client to etcd's store. Each call is made by the process in question."""
 
     def on_send(self, request: message.Request) -> Callable[[int], None]:
-        """The result gets the status of the response, or 0 if there is none."""
+        """The result gets the status of the response, CANCELLED, or 0 after an error."""
 
     def on_receive(self, request: Request) -> None: ...
     def on_swap(self, key: bytes, expected: int, value: bytes | None) -> None: ...
@@ -37,6 +40,9 @@ def writes_followed(path: WritePath) -> Iterator[None]:
             response = await send(client, request)
             status = response.status
             return response
+        except asyncio.CancelledError:
+            status = CANCELLED
+            raise
         finally:
             report_end(status)
 

@@ -3,5 +3,6 @@
 actions.py    one step of the user, as data
 manifests.py  the objects that the user creates
 generator.py  chooses the actions of a seed
+webhook.py    serves the mutating webhook
 perform.py    sends the requests of an action
 """

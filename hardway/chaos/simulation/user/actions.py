@@ -17,13 +17,20 @@ from kubeclient.resources import GVR
 Verb = Literal["create", "patch", "scale", "own", "delete", "evict", "drain", "taint", "prune"]
 
 WIDGETS = GVR("example.com", "v1", "widgets", True, "Widget")
-RESOURCES = {gvr.kind: gvr for gvr in (*vars(resources).values(), WIDGETS) if isinstance(gvr, GVR)}
+METRICS = GVR("external.metrics.k8s.io", "v1beta1", "queuelengths", True, "QueueLength")
+"""An autoscaler reads an external metric as a list of items with values. So a CRD can serve it."""
+CUSTOM_RESOURCES = (WIDGETS, METRICS)
+RESOURCES = {gvr.kind: gvr for gvr in (*vars(resources).values(), *CUSTOM_RESOURCES) if isinstance(gvr, GVR)}
 
 ORIGIN = "origin"
 """This label names the workload that an object came from. No selector of a workload has it."""
 PRUNED_KINDS = ("Job", "ReplicaSet", "ControllerRevision", "Pod")
 """Their names are generated, so their orphans would pile up."""
 FINALIZER = "example.com/hold"
+
+WEBHOOK = "mark.example.com"
+ADMITTED = "example.com/admitted"
+"""The webhook adds this annotation."""
 
 
 @dataclass(frozen=True, slots=True)

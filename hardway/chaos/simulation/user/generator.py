@@ -7,6 +7,7 @@ again under an old name, and their number has a bound however long the run is.
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from random import Random
@@ -14,7 +15,14 @@ from typing import NamedTuple
 
 from apimachinery.objects import Object
 from hardway.chaos.simulation.user import manifests
-from hardway.chaos.simulation.user.actions import FINALIZER, WIDGETS, Action, Verb
+from hardway.chaos.simulation.user.actions import (
+    FINALIZER,
+    METRICS,
+    WEBHOOK,
+    WIDGETS,
+    Action,
+    Verb,
+)
 
 NODES = ("worker-0", "worker-1", "worker-2")
 WORKLOADS = {
@@ -28,6 +36,7 @@ WORKLOADS = {
     "Pod": "single",
 }
 COMMON_WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet", "Job")
+SCALABLE = ("Deployment", "StatefulSet", "ReplicaSet")
 TEAM = "team"  # the namespace that the user may delete
 VOLUMES = 6
 # Seconds. The user rests at the end of each round, since a new spec would begin a new wait of the judges.
@@ -37,7 +46,8 @@ BUSY = 120.0
 PAUSES = (0.02, 0.3, 1.0, 3.0, 7.0, 9.0)
 # The user stays with one activity for a while. Events from the others would repair what a daemon has missed.
 REPEATS = (1, 2, 3)
-ROLLOUT = 15.0  # seconds in which two pods become available
+ROLLOUTS = (8.0, 15.0, 25.0)  # seconds; three pods may or may not become available meanwhile
+HEALTHY_IMAGES = ("server:1", "server:2", "server:3")
 BUDGET_SETTLES = 5.0  # seconds
 BETWEEN_REQUESTS = 0.1  # seconds
 
@@ -63,7 +73,7 @@ def generate_actions(random: Random, seconds: float, nodes: Sequence[str] = NODE
         since_start_of_round = user.now % ROUND
         if since_start_of_round > BUSY:
             user.now += ROUND - since_start_of_round
-    user.add_early_actions()
+    user.add_single_actions(min(seconds, BUSY))
     for turn in range(1, int(seconds / ROUND) + 1):
         user.actions.append(Action(turn * ROUND, "prune", "Pod"))
     in_time = [action for action in user.actions if action.at < seconds]
@@ -85,8 +95,12 @@ class _User:
             # The same name and labels in two namespaces must not be confused.
             self.workloads.append(self.workloads[0]._replace(namespace="default"))
         self.services = [Target("Service", name, self.namespace) for name in ("front", "back")]
-        self.traits = random.sample(manifests.COMPETING_TRAITS, 2) + random.sample(manifests.OTHER_TRAITS, 2)
-        self.traits.append("readiness probe")
+        self.traits = random.sample(manifests.COMPETING_TRAITS, 2) + random.sample(
+            manifests.PLACING_TRAITS, 2
+        )
+        self.traits += [*random.sample(manifests.RUNNING_TRAITS, 2), "readiness probe"]
+        if self.chance(0.5):
+            self.traits += manifests.PROBE_TRAITS
         self.owner_kinds = ["ConfigMap"]
 
     def set_up(self) -> list[Callable[[], None]]:
@@ -108,16 +122,46 @@ class _User:
             self.traits.append("priority")
         if "node selector" in self.traits:
             self.add("patch", self.pick_node(), {"metadata": {"labels": {"disk": "ssd"}}})
+        activities += self.set_up_extras()
         self.create_applications()
         return activities
 
-    def add_early_actions(self) -> None:
-        """Many promises hold only before the first fault."""
+    def set_up_extras(self) -> list[Callable[[], None]]:
+        activities: list[Callable[[], None]] = []
+        if self.chance(0.35):
+            self.traits += self.random.sample(manifests.ZONE_TRAITS, 2)
+            for name, zone in zip(self.nodes, itertools.cycle(manifests.ZONES)):
+                self.move_to_zone(Target("Node", name), zone)
+            activities.append(self.change_zone)
+        if self.chance(0.35):
+            self.traits += manifests.SETTINGS_TRAITS
+            for kind in manifests.SETTINGS_TRAITS:
+                self.add("create", Target(kind, manifests.SETTINGS, self.namespace), {})
+            activities.append(self.change_settings)
+        if self.chance(0.25):
+            self.change_webhook()
+            activities.append(self.change_webhook)
+        if self.chance(0.3) and any(workload.kind in SCALABLE for workload in self.workloads):
+            self.add("create", DEFINITION._replace(name=METRICS.qualified), manifests.metrics_definition())
+            self.change_autoscaler()
+            activities.append(self.change_autoscaler)
+        return activities
+
+    def add_single_actions(self, seconds: float) -> None:
+        """These happen at most once in a run, and take most of its first round."""
         self.now = 0.0
         if self.chance(0.3):
             self.apply_exported_objects()
-        if self.chance(0.6):
-            self.roll_out_healthy_workload()
+        if self.chance(0.3):
+            self.add("delete", self.pick_node(), {}, later=self.random.uniform(0.1, 0.5) * seconds)
+        for story, share in (
+            (self.tend_healthy_workload, 0.8),
+            (self.run_healthy_job, 0.5),
+            (self.preempt, 0.3),
+        ):
+            self.now = self.random.uniform(0, 0.4) * seconds
+            if self.chance(share):
+                story()
 
     # -- single actions --------------------------------------------------------------------------------------
 
@@ -174,17 +218,16 @@ class _User:
         if workload.kind in ("Job", "CronJob"):
             self.change_job(workload)
         elif workload.kind in ("DaemonSet", "Pod") or self.chance(0.5):
-            self.roll_out(workload)
+            self.roll_out(workload, self.random.choice(manifests.server_images(self.traits)))
         else:
             self.add(
                 "scale", workload, {"spec": {"replicas": self.random.randint(0, manifests.MAX_REPLICAS)}}
             )
 
-    def roll_out(self, workload: Target) -> None:
+    def roll_out(self, workload: Target, image: str) -> None:
         if workload.kind == "StatefulSet" and self.chance(0.3):
             strategy = {"rollingUpdate": {"partition": self.random.randint(0, 2)}}
             self.add("patch", workload, {"spec": {"updateStrategy": strategy}})
-        image = self.random.choice(manifests.SERVER_IMAGES)
         patch: Object = {"spec": {"containers": [{"name": "main", "image": image}]}}
         if workload.kind != "Pod":
             patch = {"spec": {"template": patch}}
@@ -193,18 +236,55 @@ class _User:
             self.add("patch", workload, {"spec": {"paused": True}})
             self.add("patch", workload, {"spec": {"paused": False}}, later=self.pick_delay())
 
-    def roll_out_healthy_workload(self) -> None:
+    def tend_healthy_workload(self) -> None:
         """The other workloads compete for the nodes. Most have a pending pod, which stops an update."""
-        kind = self.random.choice(("Deployment", "StatefulSet", "DaemonSet"))
+        kind = self.random.choice(("Deployment", "Deployment", "StatefulSet", "StatefulSet", "DaemonSet"))
         workload = Target(kind, "healthy", "default")
-        manifest = manifests.workload(self.random, kind, workload.name, traits=())
+        traits = self.pick_easy_traits()
+        manifest = manifests.workload(self.random, kind, workload.name, traits)
+        manifest["spec"]["template"] = manifests.pod_template(workload.name, HEALTHY_IMAGES[0], traits)
         if kind != "DaemonSet":
-            manifest["spec"]["replicas"] = 2
-        self.add("create", workload, manifest)
-        template = {"spec": {"containers": [{"name": "main", "image": "server:3"}]}}
-        patch = {"spec": {"template": template}}
-        self.add("patch", workload, patch, later=ROLLOUT, comment="set image server:3")
-        self.delete(workload, later=3 * ROLLOUT)
+            manifest["spec"]["replicas"] = 3
+        self.add("create", workload, manifest, comment=", ".join(traits))
+        self.create_budget(workload)
+        # The second image may be the first one again, as in a rollback.
+        images = iter((HEALTHY_IMAGES[1], self.random.choice(HEALTHY_IMAGES[::2])))
+        for step in self.random.sample(("roll out", "roll out", "evict", "scale", "orphan"), 4):
+            self.now += self.random.choice(ROLLOUTS)
+            if step == "roll out":
+                self.roll_out(workload, next(images))
+            elif step == "orphan":
+                self.add("delete", workload, {"propagationPolicy": "Orphan"})
+                self.add("create", workload, manifest, later=self.random.choice((1.0, 5.0)))
+            elif step == "scale" and kind != "DaemonSet":
+                self.add("scale", workload, {"spec": {"replicas": self.random.choice((1, 2, 4))}})
+            else:
+                self.evict_all(workload)
+
+    def pick_easy_traits(self) -> list[str]:
+        """None of these keeps a pod from a node."""
+        return self.random.sample(("readiness probe", "quick failover", "hooks", "init container"), 2)
+
+    def run_healthy_job(self) -> None:
+        job = Target("Job", "chore", "default")
+        manifest = manifests.workload(self.random, job.kind, job.name, self.pick_easy_traits())
+        manifest["spec"] |= {"completions": manifests.MAX_REPLICAS, "parallelism": 2}
+        self.add("create", job, manifest)
+        self.now += self.random.choice(PAUSES)
+        if self.chance(0.5):
+            self.actions.append(Action(round(self.now, 2), "evict", "Pod", job.name, job.namespace, pod=0))
+
+    def preempt(self) -> None:
+        """Fill the nodes, and let more important pods come and go."""
+        crowd, urgent = (Target("ReplicaSet", name, "default") for name in ("crowd", "rush"))
+        self.add("create", Target("PriorityClass", manifests.PRIORITY_CLASS), {"value": 1000})
+        for workload, trait, replicas in ((crowd, "hooks", len(self.nodes)), (urgent, "priority", 2)):
+            manifest = manifests.workload(self.random, workload.kind, workload.name, ("much memory", trait))
+            manifest["spec"]["replicas"] = replicas
+            self.add("create", workload, manifest, comment=f"much memory, {trait}")
+            self.now += self.random.choice((1.0, 3.0, 15.0))
+        self.delete(urgent)
+        self.delete(crowd, later=20.0)
 
     def change_job(self, workload: Target) -> None:
         if workload.kind == "Job":
@@ -224,6 +304,36 @@ class _User:
         """Take a pod away from its workload, or move it between Services."""
         labels = self.random.choice(({"app": "debug"}, {"tier": "back"}, {"tier": "front"}))
         self.add_for_pod("patch", {"metadata": {"labels": labels}})
+
+    def change_settings(self) -> None:
+        """New pods must wait while their ConfigMap or Secret is missing. Those that run must go on."""
+        kind = self.random.choice(manifests.SETTINGS_TRAITS)
+        settings = Target(kind, manifests.SETTINGS, self.random.choice(self.workloads).namespace)
+        content = {"data" if kind == "ConfigMap" else "stringData": {"CHANGED_AT": f"{self.now:.0f}"}}
+        if self.chance(0.4):
+            self.add("patch", settings, content)
+            return
+        self.add("delete", settings, {})
+        self.delete_pod()
+        self.add("create", settings, content, later=self.pick_delay())
+
+    def change_autoscaler(self) -> None:
+        workload = next(each for each in self.workloads if each.kind in SCALABLE)
+        autoscaler = workload._replace(kind="HorizontalPodAutoscaler")
+        if self.chance(0.3):
+            self.add("delete", autoscaler, {})
+        self.add("create", autoscaler, manifests.autoscaler(self.random, workload.kind, workload.name))
+        metric = workload._replace(kind=METRICS.kind)
+        length = {"value": str(self.random.randint(1, manifests.MAX_REPLICAS + 1))}
+        self.add("create", metric, length, later=1.0)
+        self.add("patch", metric, length, later=1.0)
+
+    def change_webhook(self) -> None:
+        webhook = Target("MutatingWebhookConfiguration", WEBHOOK)
+        policy = self.random.choice(("Fail", "Fail", "Ignore"))
+        self.add("delete", webhook, {})
+        self.add("create", webhook, manifests.webhook(policy), later=self.pick_delay(), comment=policy)
+        self.delete_pod()
 
     # -- Services --------------------------------------------------------------------------------------------
 
@@ -256,19 +366,32 @@ class _User:
 
     # -- nodes -----------------------------------------------------------------------------------------------
 
+    def create_budget(self, workload: Target) -> None:
+        field = self.random.choice(("minAvailable", "minAvailable", "maxUnavailable"))
+        limit = self.random.choice((1, 2, "50%"))
+        spec = {field: limit, "selector": {"matchLabels": {"app": workload.name}}}
+        self.add(
+            "create",
+            workload._replace(kind="PodDisruptionBudget"),
+            {"spec": spec},
+            comment=f"{field} {limit}",
+        )
+
+    def evict_all(self, workload: Target, later: float = 0.0) -> None:
+        """These evictions race for the budget, as when several nodes are drained at once."""
+        pause = self.random.choice((0.0, 0.0, 0.02, 1.0))
+        for number in range(manifests.MAX_REPLICAS):
+            at = round(self.now + later + number * pause, 2)
+            self.actions.append(Action(at, "evict", "Pod", workload.name, workload.namespace, pod=number))
+
     def drain_node(self) -> None:
-        budget = self.random.choice(self.workloads)._replace(kind="PodDisruptionBudget")
+        workload = self.random.choice(self.workloads)
         if self.chance(0.7):
-            minimum = self.random.randint(1, 2)
-            spec = {"minAvailable": minimum, "selector": {"matchLabels": {"app": budget.name}}}
-            self.add("create", budget, {"spec": spec}, comment=f"minAvailable {minimum}")
+            self.create_budget(workload)
         else:
-            self.add("delete", budget, {})
+            self.add("delete", workload._replace(kind="PodDisruptionBudget"), {})
         if self.chance(0.5):
-            # These evictions race for the budget, as when several nodes are drained at once.
-            for number in range(manifests.MAX_REPLICAS):
-                at = round(self.now + BUDGET_SETTLES, 2)
-                self.actions.append(Action(at, "evict", "Pod", budget.name, budget.namespace, pod=number))
+            self.evict_all(workload, later=BUDGET_SETTLES)
         node = self.pick_node()
         self.add("drain", node, {})
         self.add(
@@ -283,6 +406,13 @@ class _User:
         effect = self.random.choice(("NoSchedule", "NoExecute"))
         self.add("taint", node, {"key": manifests.TAINT, "effect": effect})
         self.add("taint", node, {"key": manifests.TAINT}, later=2 * self.pick_delay())
+
+    def move_to_zone(self, node: Target, zone: str) -> None:
+        self.add("patch", node, {"metadata": {"labels": {manifests.ZONE: zone}}})
+
+    def change_zone(self) -> None:
+        self.move_to_zone(self.pick_node(), self.random.choice(manifests.ZONES))
+        self.delete_pod()
 
     def close_all_nodes(self) -> None:
         """Let new pods wait, and then open one node. Only that event can tell the scheduler to try again."""

@@ -1,7 +1,4 @@
-"""The objects that the user creates. Each function draws one variant, without its kind and name.
-
-The judges know the fields that are used here. A new scheduling constraint needs a rule there too.
-"""
+"""The objects that the user creates. Each function draws one variant, without its kind and name."""
 
 from __future__ import annotations
 
@@ -10,9 +7,18 @@ from random import Random
 
 from apimachinery.objects import Object
 from hardway.chaos.simulation import images
-from hardway.chaos.simulation.user.actions import ORIGIN, WIDGETS
+from hardway.chaos.simulation.user.actions import (
+    METRICS,
+    ORIGIN,
+    WEBHOOK,
+    WIDGETS,
+)
 
 HOSTNAME = "kubernetes.io/hostname"
+ZONE = "topology.kubernetes.io/zone"
+ZONES = ("east", "west")
+SETTINGS = "settings"  # the name of a ConfigMap, and of a Secret
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 TAINT = "maintenance"
 PRIORITY_CLASS = "urgent"
 STORAGE_CLASSES = {"standard": "Immediate", "local": "WaitForFirstConsumer"}
@@ -20,25 +26,62 @@ CLAIMS = ("files", "cache")
 MAX_REPLICAS = 4
 WIDGET_VERSIONS = ("v1alpha1", "v1", "v2")
 
-SERVER_IMAGES = ("server:1", "server:2", images.SLOW_TO_STOP, images.CRASHES_ONCE, images.NEVER_READY)
+_SERVER_IMAGES = ("server:1", "server:2", images.SLOW_TO_START, images.SLOW_TO_STOP, images.CRASHES_ONCE)
 COMPETING_TRAITS = ("much CPU", "much memory", "anti-affinity", "host port")
-OTHER_TRAITS = ("node selector", "spread", "init container", "toleration", "quick failover")
+PLACING_TRAITS = ("node selector", "spread", "toleration", "quick failover")
+ZONE_TRAITS = ("zone spread", "zone affinity", "pod affinity")
+RUNNING_TRAITS = ("init container", "sidecar", "second container", "hooks")
+PROBE_TRAITS = ("liveness probe", "startup probe")
+SETTINGS_TRAITS = ("ConfigMap", "Secret")
+
+_ANY_SCHEMA = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+_CHECK = {"exec": {"command": ["check"]}}
+# The probes leave just enough time for the image that is slow to start.
+_CONTAINER_FIELDS: dict[str, Object] = {
+    # A node has 8 CPUs and 32 GiB, so it has room for two pods with much CPU, or one with much memory.
+    "much CPU": {"resources": {"requests": {"cpu": "3"}}},
+    "much memory": {"resources": {"requests": {"memory": "20Gi"}}},
+    "readiness probe": {"readinessProbe": {**_CHECK, "initialDelaySeconds": 2, "periodSeconds": 3}},
+    "liveness probe": {"livenessProbe": {**_CHECK, "periodSeconds": 3, "failureThreshold": 3}},
+    "startup probe": {"startupProbe": {**_CHECK, "periodSeconds": 2, "failureThreshold": 4}},
+    "hooks": {"lifecycle": {"postStart": {"sleep": {"seconds": 1}}, "preStop": {"sleep": {"seconds": 3}}}},
+    "ConfigMap": {"volumeMounts": [{"name": SETTINGS, "mountPath": "/etc/settings"}]},
+    "Secret": {"envFrom": [{"secretRef": {"name": SETTINGS}}]},
+}
+
+
+def server_images(traits: Sequence[str]) -> Sequence[str]:
+    """Under a liveness or startup probe, an image that never becomes ready would be restarted for ever."""
+    is_probed = any(trait in traits for trait in PROBE_TRAITS)
+    return (*_SERVER_IMAGES, images.HANGS_ONCE if is_probed else images.NEVER_READY)
+
+
+def _merged(base: Object, more: Object) -> Object:
+    """Dicts are merged, and lists are joined."""
+    result = dict(base)
+    for key, value in more.items():
+        if isinstance(value, dict):
+            result[key] = _merged(base.get(key, {}), value)
+        elif isinstance(value, list):
+            result[key] = base.get(key, []) + value
+        else:
+            result[key] = value
+    return result
 
 
 def pod_template(name: str, image: str, traits: Sequence[str]) -> Object:
     container: Object = {"name": "main", "image": image, "ports": [{"name": "http", "containerPort": 8080}]}
-    # A node has 8 CPUs and 32 GiB, so it has room for two pods with much CPU, or one with much memory.
-    cpu = "3" if "much CPU" in traits else "100m"
-    memory = "20Gi" if "much memory" in traits else "64Mi"
-    container["resources"] = {"requests": {"cpu": cpu, "memory": memory}}
+    container["resources"] = {"requests": {"cpu": "100m", "memory": "64Mi"}}
     if "host port" in traits:
         container["ports"][0]["hostPort"] = 8080
-    if "readiness probe" in traits:
-        container["readinessProbe"] = {"exec": {"command": ["check"]}, "initialDelaySeconds": 2}
-        container["readinessProbe"]["periodSeconds"] = 3
-    spec: Object = {"containers": [container], "terminationGracePeriodSeconds": 10}
+    spec: Object = {"terminationGracePeriodSeconds": 10}
     for trait in traits:
-        spec |= _pod_fields(name, trait)
+        container = _merged(container, _CONTAINER_FIELDS.get(trait, {}))
+        spec = _merged(spec, _pod_fields(name, trait))
+    spec["containers"] = [container]
+    if "second container" in traits:
+        is_task = image in (images.SUCCEEDS, images.FAILS)
+        spec["containers"].append({"name": "helper", "image": images.SUCCEEDS if is_task else "server:1"})
     return {"metadata": {"labels": {"app": name, ORIGIN: name, "tier": "front"}}, "spec": spec}
 
 
@@ -51,14 +94,18 @@ def _pod_fields(name: str, trait: str) -> Object:
         "effect": "NoExecute",
         "tolerationSeconds": 10,
     }
+    evenly = {**siblings, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}
+    in_first_zone = {"matchExpressions": [{"key": ZONE, "operator": "In", "values": [ZONES[0]]}]}
+    sidecar = {"name": "sidecar", "image": "server:1", "restartPolicy": "Always"}
     fields: dict[str, Object] = {
         "node selector": {"nodeSelector": {"disk": "ssd"}},
-        "anti-affinity": {
-            "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [siblings]}}
-        },
-        "spread": {
-            "topologySpreadConstraints": [{**siblings, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}]
-        },
+        "anti-affinity": {"affinity": {"podAntiAffinity": {REQUIRED: [siblings]}}},
+        "pod affinity": {"affinity": {"podAffinity": {REQUIRED: [{**siblings, "topologyKey": ZONE}]}}},
+        "zone affinity": {"affinity": {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [in_first_zone]}}}},
+        "spread": {"topologySpreadConstraints": [evenly]},
+        "zone spread": {"topologySpreadConstraints": [{**evenly, "topologyKey": ZONE}]},
+        "sidecar": {"initContainers": [{**sidecar, "resources": {"requests": {"cpu": "500m"}}}]},
+        "ConfigMap": {"volumes": [{"name": SETTINGS, "configMap": {"name": SETTINGS}}]},
         "priority": {"priorityClassName": PRIORITY_CLASS},
         "init container": {"initContainers": [{"name": "init", "image": images.SUCCEEDS}]},
         "toleration": {"tolerations": [{"key": TAINT, "operator": "Exists"}]},
@@ -73,7 +120,7 @@ def workload(random: Random, kind: str, name: str, traits: Sequence[str]) -> Obj
         return {"spec": _job_spec(random, name, traits)}
     if kind == "CronJob":
         return {"spec": _cron_job_spec(random, name, traits)}
-    template = pod_template(name, random.choice(SERVER_IMAGES), traits)
+    template = pod_template(name, random.choice(server_images(traits)), traits)
     if kind == "Pod":
         template["spec"]["restartPolicy"] = random.choice(("Always", "OnFailure", "Never"))
         return template
@@ -87,6 +134,9 @@ def workload(random: Random, kind: str, name: str, traits: Sequence[str]) -> Obj
         spec["selector"] = {"app": name}
     elif kind == "Deployment":
         spec["strategy"] = _deployment_strategy(random)
+    elif kind == "DaemonSet":
+        surge, unavailable = random.choice(((0, 1), (0, 1), (0, 2), (1, 0)))
+        spec["updateStrategy"] = {"rollingUpdate": {"maxSurge": surge, "maxUnavailable": unavailable}}
     elif kind == "StatefulSet":
         spec |= _stateful_set_fields(random, name, traits)
     return {"spec": spec}
@@ -125,7 +175,22 @@ def _job_spec(random: Random, name: str, traits: Sequence[str]) -> Object:
         spec["ttlSecondsAfterFinished"] = 10
     if random.random() < 0.2:
         spec["activeDeadlineSeconds"] = 10
+    if template["spec"]["restartPolicy"] == "Never" and random.random() < 0.6:
+        spec |= _failure_policy(random, is_indexed=spec["completionMode"] == "Indexed")
     return spec
+
+
+def _failure_policy(random: Random, *, is_indexed: bool) -> Object:
+    """No rule ignores an exit code, since the Job would then never end."""
+    action = random.choice(("FailJob", "Count", "FailIndex" if is_indexed else "FailJob"))
+    rules = [
+        {"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]},
+        {"action": action, "onExitCodes": {"containerName": "main", "operator": "In", "values": [1]}},
+    ]
+    fields: Object = {"podFailurePolicy": {"rules": rules}}
+    if action == "FailIndex":
+        fields |= {"backoffLimitPerIndex": 1, "backoffLimit": 2 * MAX_REPLICAS}
+    return fields
 
 
 def _cron_job_spec(random: Random, name: str, traits: Sequence[str]) -> Object:
@@ -185,11 +250,61 @@ def volume(random: Random, nodes: Sequence[str]) -> Object:
     return {"spec": spec}
 
 
+def autoscaler(random: Random, kind: str, name: str) -> Object:
+    target = {"type": "AverageValue", "averageValue": "1"}
+    spec = {
+        "scaleTargetRef": {"apiVersion": "apps/v1", "kind": kind, "name": name},
+        "minReplicas": random.randint(1, 2),
+        "maxReplicas": random.randint(3, MAX_REPLICAS),
+        "metrics": [
+            {"type": "External", "external": {"metric": {"name": METRICS.resource}, "target": target}}
+        ],
+        "behavior": {"scaleDown": {"stabilizationWindowSeconds": random.choice((0, 20))}},
+    }
+    return {"spec": spec}
+
+
+def metrics_definition() -> Object:
+    version = {"name": METRICS.version, "served": True, "storage": True, "schema": _ANY_SCHEMA}
+    names = {"plural": METRICS.resource, "kind": METRICS.kind}
+    return {
+        "metadata": {"annotations": {"api-approved.kubernetes.io": "unapproved, for a simulation"}},
+        "spec": {"group": METRICS.group, "scope": "Namespaced", "names": names, "versions": [version]},
+    }
+
+
+def webhook(failure_policy: str) -> Object:
+    """For the pods of the user's workloads. `webhook.py` adds its address."""
+    hook = {
+        "name": WEBHOOK,
+        "rules": [
+            {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]}
+        ],
+        "objectSelector": {"matchExpressions": [{"key": ORIGIN, "operator": "Exists"}]},
+        "failurePolicy": failure_policy,
+        "timeoutSeconds": 2,
+        "sideEffects": "None",
+        "admissionReviewVersions": ["v1"],
+    }
+    return {"webhooks": [hook]}
+
+
+def filler(node: str, millicores: int, memory: int) -> Object:
+    """A pod that asks for so much of one node, whatever its taints are."""
+    requests = {"cpu": f"{millicores}m", "memory": str(memory)}
+    spec = {
+        "containers": [{"name": "main", "image": "server:1", "resources": {"requests": requests}}],
+        "nodeSelector": {HOSTNAME: node},
+        "tolerations": [{"operator": "Exists"}],
+        "automountServiceAccountToken": False,
+    }
+    return {"metadata": {"generateName": f"fill-{node}-"}, "spec": spec}
+
+
 def widget_definition(served: Sequence[str]) -> Object:
     """The CRD of widgets. It stores the last of the served versions."""
-    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     versions = [
-        {"name": name, "served": name in served, "storage": name == served[-1], "schema": schema}
+        {"name": name, "served": name in served, "storage": name == served[-1], "schema": _ANY_SCHEMA}
         for name in WIDGET_VERSIONS
     ]
     names = {"plural": WIDGETS.resource, "kind": WIDGETS.kind}

@@ -10,7 +10,14 @@ from apimachinery import objects as o
 from apimachinery.api import CustomResourceDefinition, Node, Pod
 from apimachinery.objects import Object
 from hardway.chaos.load.api import FAILURES
-from hardway.chaos.simulation.user.actions import ORIGIN, PRUNED_KINDS, RESOURCES, WIDGETS, Action
+from hardway.chaos.simulation.user.actions import (
+    CUSTOM_RESOURCES,
+    ORIGIN,
+    PRUNED_KINDS,
+    RESOURCES,
+    WIDGETS,
+    Action,
+)
 from kubeclient.resources import CUSTOMRESOURCEDEFINITIONS, GVR, NAMESPACES, NODES, PODS
 from kubeclient.rest import MERGE, STRATEGIC, RestClient
 
@@ -34,7 +41,7 @@ async def _send_requests(client: RestClient, action: Action) -> None:
         case "create":
             await _create(client, resource, action)
         case "patch":
-            content_type = MERGE if action.kind == WIDGETS.kind else STRATEGIC
+            content_type = MERGE if RESOURCES[action.kind] in CUSTOM_RESOURCES else STRATEGIC
             await client.patch(resource, name, action.body, action.namespace, content_type=content_type)
         case "scale":
             await client.patch(resource, name, action.body, action.namespace, subresource="scale")

@@ -1,4 +1,4 @@
-"""Facts about pods and selectors that several rules need."""
+"""Facts about pods, selectors and templates that several rules need."""
 
 from __future__ import annotations
 
@@ -6,13 +6,27 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from apimachinery import objects as o
-from apimachinery.api import Pod
+from apimachinery.api import Container, ContainerStatus, Pod
 from apimachinery.objects import AnyObject
-from hardway.chaos.simulation.judges.history import Change, History
-from hardway.chaos.simulation.user.actions import ORIGIN, PRUNED_KINDS
+from hardway.chaos.cases import Case
+from hardway.chaos.simulation.changes import Change
+from hardway.chaos.simulation.judges.history import History
 
+Objections = Iterator[Case | str]
+"""What a safety rule yields: its case, and then the rest of each sentence about the changed object."""
 Findings = Iterator[tuple[AnyObject, str]]
 """What a liveness rule yields: an object, and the rest of a sentence about it."""
+
+POD_CONTROLLERS = {
+    "ReplicaSet": "replicaset-controller",
+    "ReplicationController": "replication-controller",
+    "StatefulSet": "statefulset-controller",
+    "DaemonSet": "daemon-set-controller",
+    "Job": "job-controller",
+}
+"""The kinds that own pods, and the service accounts of their controllers."""
+DAEMONS = ("apiserver", "controllers", "scheduler", "kubelet", "kubeproxy")
+REVISION_HASH = "controller-revision-hash"
 
 
 def is_finished(pod: Pod) -> bool:
@@ -35,8 +49,14 @@ def node_of(pod: Pod) -> str:
     return o.spec(pod).get("nodeName", "")
 
 
-def image_of(pod_or_template: AnyObject) -> str:
-    return str(pod_or_template["spec"]["containers"][0]["image"])
+def all_containers(pod: Pod) -> list[Container]:
+    return [*pod["spec"].get("initContainers", []), *pod["spec"]["containers"]]
+
+
+def container_statuses(pod: Pod) -> dict[str, ContainerStatus]:
+    status = o.status(pod)
+    reports = [*status.get("initContainerStatuses", []), *status.get("containerStatuses", [])]
+    return {report["name"]: report for report in reports}
 
 
 def disruption_reason(pod: Pod) -> str:
@@ -44,31 +64,111 @@ def disruption_reason(pod: Pod) -> str:
     return condition.get("reason", "") if condition and condition["status"] == "True" else ""
 
 
+def claim_names(pod: Pod) -> list[str]:
+    names = []
+    for volume in o.spec(pod).get("volumes", []):
+        if "persistentVolumeClaim" in volume:
+            names.append(volume["persistentVolumeClaim"]["claimName"])
+        elif "ephemeral" in volume:
+            names.append(f"{o.name(pod)}-{volume['name']}")
+    return names
+
+
+# -- selectors -----------------------------------------------------------------------------------------------
+
+
 def has_labels(obj: AnyObject, labels: Mapping[str, str]) -> bool:
     return labels.items() <= o.labels(obj).items()
 
 
+def _meets(requirement: AnyObject, labels: Mapping[str, str]) -> bool:
+    value = labels.get(requirement["key"])
+    values = requirement.get("values") or []
+    match requirement["operator"]:
+        case "In":
+            return value in values
+        case "NotIn":
+            return value not in values
+        case "Exists":
+            return value is not None
+        case "DoesNotExist":
+            return value is None
+    if value is None or not all(text.removeprefix("-").isdecimal() for text in (value, *values)):
+        return False
+    return int(value) > int(values[0]) if requirement["operator"] == "Gt" else int(value) < int(values[0])
+
+
+def matches(selector: AnyObject | None, obj: AnyObject) -> bool:
+    """For a label selector. An empty one matches everything, and a missing one nothing."""
+    if selector is None or not has_labels(obj, selector.get("matchLabels") or {}):
+        return False
+    return all(_meets(each, o.labels(obj)) for each in selector.get("matchExpressions") or [])
+
+
+def matches_node(selector: AnyObject | None, node: AnyObject) -> bool:
+    """For a node selector, of which one term must match. A missing one matches every node."""
+    if selector is None:
+        return True
+    fields = {"metadata.name": o.name(node)}
+    return any(
+        term and matches(term, node) and all(_meets(each, fields) for each in term.get("matchFields", []))
+        for term in selector["nodeSelectorTerms"]
+    )
+
+
 def selects(owner: AnyObject, obj: AnyObject) -> bool:
-    """True if the selector of `owner` matches. The user writes no selector with expressions."""
-    selector = owner["spec"]["selector"]
-    return o.namespace(obj) == o.namespace(owner) and has_labels(obj, selector.get("matchLabels", selector))
+    """True if the selector in the spec of `owner` matches."""
+    if o.namespace(obj) != o.namespace(owner):
+        return False
+    selector = owner["spec"].get("selector")
+    if owner["kind"] in ("Service", "ReplicationController"):
+        return bool(selector) and has_labels(obj, selector)
+    return matches(selector, obj)
 
 
-def claim_names(pod: Pod) -> list[str]:
-    volumes = o.spec(pod).get("volumes", [])
-    return [
-        volume["persistentVolumeClaim"]["claimName"]
-        for volume in volumes
-        if "persistentVolumeClaim" in volume
-    ]
+# -- workloads -----------------------------------------------------------------------------------------------
 
 
 def working(kind: str, history: History) -> Iterator[Any]:
-    """The living workloads whose pods are admitted. A restore may have taken their PriorityClass away."""
+    """The living workloads whose pods are admitted. A quota or a missing PriorityClass may refuse them."""
     for workload in history.living(kind):
-        priority_class = workload["spec"]["template"]["spec"].get("priorityClassName")
-        if not priority_class or history.get("PriorityClass", priority_class):
+        if history.refused_until.get(o.uid(workload), 0.0) <= history.now:
             yield workload
+
+
+def min_ready_seconds(workload: AnyObject, history: History) -> float:
+    return float(o.spec(workload).get("minReadySeconds", 0))
+
+
+def have_same_template(one: AnyObject, other: AnyObject) -> bool:
+    def content(workload: AnyObject) -> tuple[object, ...]:
+        template = workload["spec"]["template"]
+        labels = {**o.labels(template), "pod-template-hash": ""}
+        return template["spec"], labels, o.annotations_of(template)
+
+    return content(one) == content(other)
+
+
+def current_hashes(owner: AnyObject, history: History) -> set[str]:
+    """The labels that mark a StatefulSet's or DaemonSet's pods as up to date. A collision adds one."""
+    return {
+        o.name(revision) if owner["kind"] == "StatefulSet" else o.labels(revision).get(REVISION_HASH, "")
+        for revision in history.recent_objects("ControllerRevision")
+        if o.is_controlled_by(revision, owner) and have_same_template(revision["data"], owner)
+    }
+
+
+def is_updated(pod: Pod, owner: AnyObject, history: History) -> bool:
+    return o.labels(pod).get(REVISION_HASH) in current_hashes(owner, history)
+
+
+def may_be_replaced(pod: Pod, owner: AnyObject, history: History) -> bool:
+    """True if a rolling update of a StatefulSet or DaemonSet may delete this pod."""
+    return is_rolling(owner) and current_hashes(owner, history) != {o.labels(pod).get(REVISION_HASH)}
+
+
+def is_rolling(owner: AnyObject) -> bool:
+    return bool(o.dig(owner, "spec", "updateStrategy", "type") != "OnDelete")
 
 
 def compare_status(obj: AnyObject, **expected: int) -> Findings:
@@ -79,25 +179,42 @@ def compare_status(obj: AnyObject, **expected: int) -> Findings:
             yield obj, f"has status.{field} {reported} instead of {count}"
 
 
-def is_deleted_by_user(obj: AnyObject, history: History) -> bool:
-    """True if the user has lately asked to delete this object or its namespace."""
-    kind = obj["kind"]
-    name = o.labels(obj).get(ORIGIN, "") if kind == "Pod" else o.name(obj)
-    return (
-        not history.is_living(obj)
-        or history.was_asked("delete", kind, o.namespace(obj), name)
-        or history.was_asked("delete", "Namespace", name=o.namespace(obj))
-        or (kind in PRUNED_KINDS and history.was_asked("prune", "Pod"))
-    )
+def is_by_user(change: Change) -> bool:
+    """True for a write of anyone but Kubernetes' own daemons."""
+    return change.writer.unit not in DAEMONS
 
 
-def is_deleted_by_controller(change: Change, history: History) -> bool:
-    """True if a change deletes an active pod, and neither the user nor a disruption explains that."""
-    if not change.begins_deletion or is_finished(change.old):
-        return False
-    return not disruption_reason(change.old) and not is_deleted_by_user(change.old, history)
+def scaling_owner(change: Change, history: History, *kinds: str) -> Any:
+    """The workload, if this change is its controller's creation of a pod, or deletion of an active one."""
+    if change.old is not None and (not change.begins_deletion or is_finished(change.old)):
+        return None
+    owner = history.controller_of(change.object, *kinds)
+    return owner if owner and change.writer.name == POD_CONTROLLERS[owner["kind"]] else None
 
 
 def recent_pods(owner: AnyObject, history: History) -> list[Pod]:
     """All versions of its pods that a controller may have seen."""
     return [pod for pod in history.recent_objects("Pod") if o.is_controlled_by(pod, owner)]
+
+
+def counted_pods(owner: AnyObject, history: History) -> list[Pod]:
+    """The active pods that a controller has surely counted: it has seen them, or has created them itself."""
+
+    def is_counted(pod: Pod) -> bool:
+        return is_active(pod) and selects(owner, pod) and o.is_controlled_by(pod, owner)
+
+    pods = history.controlled_by(owner)
+    return [pod for pod in pods if all(map(is_counted, history.recent_versions(pod)))]
+
+
+def countable_pods(owner: AnyObject, history: History) -> set[str]:
+    """The UIDs of all pods that a controller may have counted as active. It knows its own deletions."""
+    controller = POD_CONTROLLERS[owner["kind"]]
+    changes = history.recent_changes("Pod")
+    deleted = {o.uid(each.old) for each in changes if each.begins_deletion and each.writer.name == controller}
+    return {o.uid(pod) for pod in history.recent_objects("Pod") if _may_count(owner, pod)} - deleted
+
+
+def _may_count(owner: AnyObject, pod: Pod) -> bool:
+    may_own = o.controller_of(pod) is None or o.is_controlled_by(pod, owner)
+    return may_own and is_active(pod) and selects(owner, pod)

@@ -1,25 +1,43 @@
-"""Rules for DaemonSets. The user's have the default strategy: no surge, and one unavailable pod."""
+"""Rules for DaemonSets."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Sequence
 
 from apimachinery import objects as o
-from apimachinery.api import DaemonSet, Node, Pod
-from hardway.chaos.simulation.judges.history import Change, History
+from apimachinery.api import (
+    DaemonSet,
+    Node,
+    Pod,
+)
+from hardway.chaos.simulation.changes import Change
+from hardway.chaos.simulation.judges.history import History
+from hardway.chaos.simulation.judges.rules import excuses
 from hardway.chaos.simulation.judges.rules.common import (
+    REVISION_HASH,
     Findings,
+    Objections,
     compare_status,
-    has_labels,
-    image_of,
+    countable_pods,
+    counted_pods,
     is_active,
-    is_deleted_by_controller,
     is_healthy,
+    is_rolling,
+    is_updated,
+    may_be_replaced,
+    node_of,
     recent_pods,
-    selects,
+    scaling_owner,
     working,
 )
-from hardway.chaos.simulation.judges.rules.scheduling import pinned_node, untolerated_taints
+from hardway.chaos.simulation.judges.rules.placement import REQUIRED, selects_node, untolerated_taints
+
+
+def _node_for(pod: Pod) -> str:
+    """The node that a DaemonSet's pod is for, even before it is bound."""
+    terms = o.dig(pod, "spec", "affinity", "nodeAffinity", REQUIRED, "nodeSelectorTerms") or [{}]
+    fields = terms[0].get("matchFields")
+    return node_of(pod) or (str(fields[0]["values"][0]) if fields else "")
 
 
 def _belongs_on(node: Node, owner: DaemonSet, *effects: str) -> bool:
@@ -31,55 +49,95 @@ def _belongs_on(node: Node, owner: DaemonSet, *effects: str) -> bool:
         if taint["key"] != "node.kubernetes.io/unschedulable"
         and not (taint["key"].startswith("node.kubernetes.io/") and taint["effect"] == "NoExecute")
     ]
-    return not taints and has_labels(node, spec.get("nodeSelector", {}))
+    return not taints and selects_node(spec, node)
 
 
-def one_pod_for_each_node(change: Change, history: History) -> Iterator[str]:
-    owner: DaemonSet | None = history.controller_of(change.object, "DaemonSet")
-    if owner is None:
+def _limit(owner: DaemonSet, name: str, history: History) -> int:
+    """maxSurge or maxUnavailable, at most. A percentage is of the nodes that get a pod."""
+    value = o.dig(owner, "spec", "updateStrategy", "rollingUpdate", name)
+    return o.scaled_value(value or 0, len(history.all("Node")), round_up=True)
+
+
+def one_pod_for_each_node(change: Change, history: History) -> Objections:
+    owner: DaemonSet | None = scaling_owner(change, history, "DaemonSet")
+    if owner is None or change.old is not None:
         return
-    node_name = pinned_node(change.object)
-    pods: list[Pod] = [pod for pod in history.controlled_by(owner) if selects(owner, pod)]
-    if change.old is None and any(is_active(pod) and pinned_node(pod) == node_name for pod in pods):
-        yield f"was created as a second pod of its DaemonSet for {node_name}"
-    if not is_deleted_by_controller(change, history) or not all(
-        map(is_healthy, history.recent_versions(change.old))
-    ):
+    yield excuses.unless_siblings_are_unknown(change, history)
+    name = _node_for(change.new)
+    versions = history.recent_versions(owner)
+    may_surge = any(_limit(version, "maxSurge", history) for version in versions)
+    others = [pod for pod in counted_pods(owner, history) if _node_for(pod) == name]
+    if others and not (may_surge and all(_hash(pod) != _hash(change.new) for pod in others)):
+        yield f"was created as a second pod of its DaemonSet for {name}"
+    nodes = filter(None, history.recent_namesakes("Node", name))
+    if not any(_belongs_on(node, each, "NoSchedule", "NoExecute") for node in nodes for each in versions):
+        yield f"was created for {name}, where its DaemonSet does not belong"
+
+
+def _hash(pod: Pod) -> str | None:
+    return o.labels(pod).get(REVISION_HASH)
+
+
+def update_spares_enough_pods(change: Change, history: History) -> Objections:
+    owner: DaemonSet | None = scaling_owner(change, history, "DaemonSet")
+    if owner is None or change.old is None:
         return
-    seen = recent_pods(owner, history)
-    has_twin = any(pinned_node(pod) == node_name and o.uid(pod) != o.uid(change.old) for pod in seen)
-    nodes = {
-        o.name(node)
-        for node in history.all("Node")
-        if all(_belongs_on(each, owner, "NoSchedule", "NoExecute") for each in history.recent_versions(node))
-    }
-    if has_twin or node_name not in nodes:
+    yield excuses.unless_siblings_are_unknown(change, history)
+    pod, name = change.old, _node_for(change.old)
+    seen, versions = recent_pods(owner, history), history.recent_versions(owner)
+    has_twin = any(_node_for(other) == name and o.uid(other) != o.uid(pod) for other in seen)
+    if has_twin or name not in _steady_nodes(versions, history, "NoExecute"):
         return
-    # The controller may have missed that a pod failed, but not that it has deleted one itself.
-    deleted = {
-        o.uid(each.old) for each in history.recent_changes("Pod") if is_deleted_by_controller(each, history)
-    }
-    available = {pinned_node(pod) for pod in seen if is_healthy(pod) and o.uid(pod) not in deleted}
-    if unavailable := nodes - available:
-        yield f"was deleted while its DaemonSet had no available pod on {min(unavailable)}"
+    if not any(may_be_replaced(pod, version, history) for version in versions):
+        yield "was deleted, although its DaemonSet needs it as it is"
+        return
+    # An outdated pod that is not available may go at once.
+    min_ready = owner["spec"].get("minReadySeconds", 0)
+    if not all(map(is_healthy, history.recent_versions(pod, history.lag + min_ready))):
+        return
+    if min_ready:
+        yield excuses.unless_clocks_are_wrong(history)
+    countable = countable_pods(owner, history)
+    available = {_node_for(other) for other in seen if is_healthy(other) and o.uid(other) in countable}
+    unavailable = _steady_nodes(versions, history, "NoSchedule", "NoExecute") - available
+    if len(unavailable) >= max(1, *(_limit(version, "maxUnavailable", history) for version in versions)):
+        yield f"was deleted while its DaemonSet had no available pod on {', '.join(sorted(unavailable))}"
+
+
+def _steady_nodes(versions: Sequence[DaemonSet], history: History, *effects: str) -> set[str]:
+    """The nodes that fit in every state that the controller may have seen."""
+    steady = set()
+    for name in map(o.name, history.all("Node")):
+        nodes = history.recent_namesakes("Node", name)
+        if all(node and _belongs_on(node, owner, *effects) for node in nodes for owner in versions):
+            steady.add(name)
+    return steady
 
 
 def daemon_sets_converge(history: History) -> Findings:
     for owner in working("DaemonSet", history):
-        pods: list[Pod] = [pod for pod in history.controlled_by(owner) if is_active(pod)]
+        pods: list[Pod] = history.controlled_by(owner)
+        # The controller waits for a kubelet to end the pod before. `deletions_finish` judges that wait.
+        waiting = {_node_for(pod) for pod in pods if o.is_terminating(pod)}
+        pods = [pod for pod in pods if is_active(pod)]
+        is_surging = _limit(owner, "maxSurge", history) > 0 and not all(map(is_healthy, pods))
         wanted: list[Pod] = []
         for node in history.all("Node"):
-            here = [pod for pod in pods if pinned_node(pod) == o.name(node)]
+            here = sorted((pod for pod in pods if _node_for(pod) == o.name(node)), key=o.created_at)
             fewest = int(_belongs_on(node, owner, "NoSchedule", "NoExecute"))
-            most = int(_belongs_on(node, owner, "NoExecute"))
-            if not fewest <= len(here) <= most:
+            most = int(_belongs_on(node, owner, "NoExecute")) * (2 if is_surging else 1)
+            if o.name(node) not in waiting and not fewest <= len(here) <= most:
                 yield owner, f"has {len(here)} pods for {o.name(node)}"
             wanted += here[:fewest]
+        if waiting:
+            continue
+        yield from compare_status(owner, desiredNumberScheduled=len(wanted))
+        yield from compare_status(owner, observedGeneration=o.generation(owner))
         ready = sum(map(is_healthy, wanted))
-        yield from compare_status(owner, desiredNumberScheduled=len(wanted), numberReady=ready)
-        yield from compare_status(owner, numberAvailable=ready, observedGeneration=o.generation(owner))
+        if not is_surging:
+            yield from compare_status(owner, numberReady=ready, numberAvailable=ready)
         # A node that may keep a pod, but not get one, can hold up an update.
-        can_update = ready == len(pods)
+        can_update = ready == len(pods) and is_rolling(owner)
         for pod in wanted:
-            if can_update and image_of(pod) != image_of(owner["spec"]["template"]):
+            if can_update and not is_updated(pod, owner, history):
                 yield owner, f"has not updated the pod {o.name(pod)}"

@@ -1,26 +1,42 @@
-"""Rules for Jobs and CronJobs."""
+"""Rules for Jobs."""
 
 from __future__ import annotations
 
+import math
+from collections import Counter
 from collections.abc import Iterator
 
 from apimachinery import objects as o
-from apimachinery.api import Job, Pod
-from hardway.chaos.simulation.judges.history import Change, History, describe
+from apimachinery.api import (
+    Job,
+    Pod,
+)
+from apimachinery.objects import AnyObject
+from hardway.chaos.cases import JUDGED
+from hardway.chaos.simulation.changes import Change
+from hardway.chaos.simulation.judges.history import History, describe
+from hardway.chaos.simulation.judges.rules import excuses
 from hardway.chaos.simulation.judges.rules.common import (
     Findings,
+    Objections,
     compare_status,
+    container_statuses,
+    counted_pods,
     is_active,
     is_finished,
+    recent_pods,
+    scaling_owner,
     working,
 )
 
 TRACKING = "batch.kubernetes.io/job-tracking"
 INDEX = "batch.kubernetes.io/job-completion-index"
-MINUTE = 60  # the user's CronJobs run every minute
+FIRST_BACKOFF = 10.0  # seconds; it doubles with each failed pod
+LONGEST_BACKOFF = 600.0
+SHORT_TIMER = 60  # seconds; the end of a run waits for a deadline or a time to live that is due so soon
 
 
-def _outcome(job: Job) -> str:
+def outcome(job: Job) -> str:
     return next((kind for kind in ("Complete", "Failed") if o.condition_status(job, kind) == "True"), "")
 
 
@@ -28,17 +44,28 @@ def _counts(job: Job) -> tuple[int, int]:
     return o.status(job).get("succeeded", 0), o.status(job).get("failed", 0)
 
 
-def pods_are_counted_once(change: Change, history: History) -> Iterator[str]:
+def _recorded(job: Job) -> tuple[int, int]:
+    """The counts, with the pods that are only listed so far."""
+    uncounted = o.status(job).get("uncountedTerminatedPods", {})
+    succeeded, failed = _counts(job)
+    return succeeded + len(uncounted.get("succeeded", [])), failed + len(uncounted.get("failed", []))
+
+
+def pods_are_counted_once(change: Change, history: History) -> Objections:
     if not change.is_update:
         return
+    yield JUDGED
     job: Job = change.new
     succeeded, failed = _counts(job)
     if any(new < old for new, old in zip(_counts(job), _counts(change.old), strict=True)):
         yield f"went back from {_counts(change.old)} to {_counts(job)} succeeded and failed pods"
-    if _outcome(change.old) not in ("", _outcome(job)):
-        yield f"is no longer {_outcome(change.old)}"
-    if _outcome(job) == "Complete" and succeeded < job["spec"]["completions"]:
-        yield f"is Complete after {succeeded} of {job['spec']['completions']} completions"
+    elif any(new < old for new, old in zip(_recorded(job), _recorded(change.old), strict=True)):
+        yield "has dropped a listed pod without counting it"
+    if outcome(change.old) not in ("", outcome(job)):
+        yield f"is no longer {outcome(change.old)}"
+    completions = job["spec"].get("completions", 1)
+    if outcome(job) == "Complete" and succeeded < completions and "successPolicy" not in job["spec"]:
+        yield f"is Complete after {succeeded} of {completions} completions"
     pods = history.job_pods.get(o.uid(job))
     if pods is not None and (succeeded > pods["succeeded"] or succeeded + failed > pods["total"]):
         truth = f"it had {pods['total']} pods, of which {pods['succeeded']} succeeded"
@@ -50,7 +77,7 @@ def pods_are_counted_once(change: Change, history: History) -> Iterator[str]:
         yield f"gave up after {failed} failures, with a backoffLimit of {job['spec']['backoffLimit']}"
 
 
-def result_is_recorded_first(change: Change, history: History) -> Iterator[str]:
+def result_is_recorded_first(change: Change, history: History) -> Objections:
     """A finished pod keeps its finalizer until its Job lists it. Otherwise a crash would lose its result."""
     pod = change.old
     if pod is None or not is_finished(pod) or TRACKING not in o.finalizers(pod):
@@ -58,86 +85,191 @@ def result_is_recorded_first(change: Change, history: History) -> Iterator[str]:
     if change.new is not None and TRACKING in o.finalizers(change.new):
         return
     job: Job | None = history.controller_of(pod, "Job")
-    if job is None or _outcome(job) or INDEX in o.annotations_of(pod):
+    if job is None or outcome(job) or INDEX in o.annotations_of(pod):
         return
     if not all(o.is_controlled_by(version, job) for version in history.recent_versions(pod)):
         return  # it was released as an orphan
+    yield JUDGED
     uncounted = o.status(job).get("uncountedTerminatedPods", {})
-    if o.uid(pod) not in [*uncounted.get("succeeded", []), *uncounted.get("failed", [])]:
+    is_recorded = o.uid(pod) in [*uncounted.get("succeeded", []), *uncounted.get("failed", [])]
+    failed = [each for each in history.recent_versions(pod) if o.status(each).get("phase") == "Failed"]
+    actions = {_failure_action(job, version) for version in failed}
+    if not is_recorded and "Ignore" not in actions and not (_is_ending(job) and o.is_terminating(pod)):
         yield f"lost its finalizer before {describe(job)} had recorded its result"
+    if o.uid(pod) in uncounted.get("failed", []) and actions == {"Ignore"} and not _is_ending(job):
+        yield f"was counted as failed, although the failure policy of {describe(job)} ignores it"
+    if actions == {"FailJob"} and not _is_ending(job):
+        yield f"did not end {describe(job)}, as its failure policy demands"
 
 
-def parallelism_is_kept(change: Change, history: History) -> Iterator[str]:
-    job: Job | None = history.controller_of(change.object, "Job")
+def _is_ending(job: Job) -> bool:
+    """True once the outcome is decided. The Job then waits for its last pods to stop."""
+    conditions = ("FailureTarget", "SuccessCriteriaMet", "Failed", "Complete")
+    return any(o.condition_status(job, kind) == "True" for kind in conditions)
+
+
+def _failure_action(job: Job, pod: Pod) -> str:
+    """The action of the first rule of the podFailurePolicy that matches, or the empty string."""
+    for rule in o.dig(job, "spec", "podFailurePolicy", "rules") or []:
+        conditions = rule.get("onPodConditions") or []
+        if any(o.condition_status(pod, each["type"]) == each["status"] for each in conditions):
+            return str(rule["action"])
+        if rule.get("onExitCodes") and _has_exit_code(pod, rule["onExitCodes"]):
+            return str(rule["action"])
+    return ""
+
+
+def _has_exit_code(pod: Pod, wanted: AnyObject) -> bool:
+    for name, status in container_statuses(pod).items():
+        code = o.dig(status, "state", "terminated", "exitCode")
+        is_meant = code and wanted.get("containerName") in (None, name)
+        if is_meant and (code in wanted["values"]) == (wanted["operator"] == "In"):
+            return True
+    return False
+
+
+def _indexes(job: Job, field: str) -> set[int]:
+    """The numbers of a field of the status, such as `1,3-5`."""
+    found: set[int] = set()
+    for part in filter(None, (o.dig(job, "status", field) or "").split(",")):
+        first, _, last = part.partition("-")
+        found.update(range(int(first), int(last or first) + 1))
+    return found
+
+
+def _waits_for_terminating_pods(job: Job) -> bool:
+    return job["spec"].get("podReplacementPolicy") == "Failed"
+
+
+def parallelism_is_kept(change: Change, history: History) -> Objections:
+    job: Job | None = scaling_owner(change, history, "Job")
     if job is None or change.old is not None:
         return
+    yield excuses.unless_siblings_are_unknown(change, history)
+    versions = history.recent_versions(job)
     pods: list[Pod] = history.controlled_by(job)
-    active = [pod for pod in pods if is_active(pod)]
+    active = counted_pods(job, history)
+    stopping = [pod for pod in pods if o.is_terminating(pod) and not is_finished(pod)]
+    running = len(active) + (len(stopping) if _waits_for_terminating_pods(job) else 0)
     succeeded = [
         pod for pod in pods if o.status(pod).get("phase") == "Succeeded" and not o.is_terminating(pod)
     ]
-    if len(active) >= job["spec"]["parallelism"]:
-        yield f"was created, although {describe(job)} already has {len(active)} active pods"
+    if all(running >= version["spec"]["parallelism"] for version in versions):
+        yield f"was created, although {describe(job)} already has {running} active pods"
     if index := o.annotations_of(change.new).get(INDEX):
-        if any(o.annotations_of(pod)[INDEX] == index for pod in active + succeeded):
+        is_done = all(int(index) in _indexes(version, "completedIndexes") for version in versions)
+        if is_done or any(o.annotations_of(pod)[INDEX] == index for pod in active + succeeded):
             yield f"was created as a second pod for the index {index}"
-    elif len(active + succeeded) >= job["spec"]["completions"]:
+    elif len(active + succeeded) >= job["spec"].get("completions", math.inf):
         yield f"was created, although {describe(job)} needs no more completions"
-    if all(_outcome(each) or each["spec"].get("suspend") for each in history.recent_versions(job)):
+    if all(outcome(version) or version["spec"].get("suspend") for version in versions):
         yield f"was created, although {describe(job)} is finished or suspended"
+
+
+def working_pods_stay(change: Change, history: History) -> Objections:
+    """The controller deletes a pod only if its Job ends, is suspended, or has too many."""
+    job: Job | None = scaling_owner(change, history, "Job")
+    if job is None or change.old is None:
+        return
+    yield JUDGED
+    pods = recent_pods(job, history)
+    indexes = {o.uid(pod): o.annotations_of(pod).get(INDEX, o.uid(pod)) for pod in pods if is_active(pod)}
+    if len(set(indexes.values())) < len(indexes) or any(map(_has_a_result, pods)) or any(_recorded(job)):
+        return
+    for version in history.recent_versions(job):
+        spec = version["spec"]
+        wanted = min(spec["parallelism"], spec.get("completions", math.inf))
+        if (
+            len(indexes) > wanted
+            or spec.get("suspend")
+            or "activeDeadlineSeconds" in spec
+            or _is_ending(version)
+        ):
+            return
+    yield f"was deleted, although {describe(job)} needs it"
+
+
+def _has_a_result(pod: Pod) -> bool:
+    """Each of these may be the reason why a Job ends."""
+    return not is_active(pod) or any(status["restartCount"] for status in container_statuses(pod).values())
+
+
+def deadline_is_honoured(change: Change, history: History) -> Objections:
+    """The time counts from the start, or from the end of the last suspension."""
+    reasons = [o.dig(o.condition(job or {}, "FailureTarget"), "reason") for job in (change.old, change.new)]
+    if reasons != [None, "DeadlineExceeded"]:
+        return
+    deadline = change.new["spec"].get("activeDeadlineSeconds", math.inf)
+    yield excuses.unless_clocks_are_wrong(history, deadline)
+    # A timestamp has whole seconds.
+    for earlier in history.recent_changes_of(change.new, deadline - 1):
+        if earlier.old is None or o.condition_status(earlier.old, "Suspended") == "True":
+            yield f"has failed {history.now - earlier.at:.0f} s into its deadline of {deadline} s"
+            return
 
 
 def jobs_converge(history: History) -> Findings:
     for pod in history.all("Pod"):
-        if TRACKING in o.finalizers(pod) and (is_finished(pod) or o.controller_of(pod) is None):
+        # With a limit for each index, a failed pod keeps its finalizer until it has a replacement.
+        is_held = "backoffLimitPerIndex" in o.spec(history.controller_of(pod, "Job") or {})
+        if (
+            TRACKING in o.finalizers(pod)
+            and (is_finished(pod) or o.controller_of(pod) is None)
+            and not is_held
+        ):
             yield pod, "keeps the finalizer of its Job"
     for job in working("Job", history):
-        spec, pods = job["spec"], history.controlled_by(job)
-        active = sum(map(is_active, pods))
-        succeeded, failed = _counts(job)
-        if _outcome(job):
-            if "ttlSecondsAfterFinished" in spec:
+        if outcome(job):
+            finished = o.dig(o.condition(job, outcome(job)), "lastTransitionTime")
+            if _is_due(finished, job["spec"].get("ttlSecondsAfterFinished"), history):
                 yield job, "is finished, and not deleted after its time to live"
-            continue
-        yield from compare_status(job, active=active)
-        wanted = 0 if spec.get("suspend") else min(spec["parallelism"], spec["completions"] - succeeded)
-        if active != wanted:
-            yield (
-                job,
-                f"has {active} active pods instead of {wanted}, after {succeeded + failed} finished ones",
-            )
-        has_deadline = "activeDeadlineSeconds" in spec and not spec.get("suspend")
-        if has_deadline or succeeded >= spec["completions"] or failed > spec["backoffLimit"]:
-            yield job, f"does not finish, with {succeeded} succeeded and {failed} failed pods"
+        elif job["spec"].get("managedBy", "kubernetes.io/job-controller") == "kubernetes.io/job-controller":
+            yield from _job_goes_on(job, history)
 
 
-def concurrency_policy_is_kept(change: Change, history: History) -> Iterator[str]:
-    cron_job = history.controller_of(change.object, "CronJob")
-    if cron_job is None or change.old is not None:
+def _is_due(start: str | None, seconds: int | None, history: History) -> bool:
+    if seconds is None:
+        return False
+    return seconds <= SHORT_TIMER or o.parse_time(start) + seconds <= history.now + SHORT_TIMER
+
+
+def _job_goes_on(job: Job, history: History) -> Findings:
+    spec, pods = job["spec"], history.controlled_by(job)
+    active = sum(map(is_active, pods))
+    yield from compare_status(job, active=active)
+    is_stopping = any(o.is_terminating(pod) and not is_finished(pod) for pod in pods)
+    if is_stopping and (_is_ending(job) or _waits_for_terminating_pods(job)):
         return
-    # A Job that is missing from this list was forgotten in a crash, and does not count.
-    for reference in o.status(cron_job).get("active", []):
-        job = history.by_uid(reference["uid"])
-        if job is not None and not _outcome(job) and not o.is_terminating(job):
-            yield f"was created while {describe(job)} was active"
-    if all(version["spec"].get("suspend") for version in history.recent_versions(cron_job)):
-        yield "was created by a suspended CronJob"
+    succeeded, failed = _counts(job)
+    if "completions" in spec:
+        left = spec["completions"] - succeeded - len(_indexes(job, "failedIndexes"))
+    else:
+        # The first success shows that the work queue is empty.
+        left = active if succeeded else max(spec["parallelism"], 1)
+    wanted = 0 if spec.get("suspend") else min(spec["parallelism"], left)
+    if active != wanted:
+        yield job, f"has {active} active pods instead of {wanted}, after {succeeded + failed} finished ones"
+    is_overdue = _is_due(o.status(job).get("startTime"), spec.get("activeDeadlineSeconds"), history)
+    if (is_overdue and not spec.get("suspend")) or left <= 0 or failed > spec["backoffLimit"]:
+        yield job, f"does not finish, with {succeeded} succeeded and {failed} failed pods"
 
 
-def cron_jobs_converge(history: History) -> Findings:
-    for cron_job in history.living("CronJob"):
-        spec, status = cron_job["spec"], o.status(cron_job)
-        outcomes = {o.uid(job): _outcome(job) for job in history.controlled_by(cron_job, "Job")}
-        for reference in status.get("active", []):
-            if outcomes.get(reference["uid"]) != "":
-                yield cron_job, f"lists the Job {reference['name']} as active"
-        for outcome, limit in (
-            ("Complete", "successfulJobsHistoryLimit"),
-            ("Failed", "failedJobsHistoryLimit"),
-        ):
-            if list(outcomes.values()).count(outcome) > spec[limit]:
-                yield cron_job, f"keeps more Jobs than its {limit}"
-        last = status.get("lastScheduleTime", cron_job["metadata"]["creationTimestamp"])
-        may_wait = spec.get("suspend") or (spec["concurrencyPolicy"] == "Forbid" and status.get("active"))
-        if not may_wait and history.now > o.parse_time(last) + MINUTE:
-            yield cron_job, f"has started no Job since {last}"
+def longest_wait(job: AnyObject, history: History) -> float:
+    """For a timer, or for the next pod. A failure that the policy ignores makes that wait longer too."""
+    timers = [o.spec(job).get(field, 0) for field in ("activeDeadlineSeconds", "ttlSecondsAfterFinished")]
+    pods = history.job_pods.get(o.uid(job), Counter())
+    failures = max(pods["total"] - pods["undisturbed"], o.status(job).get("failed", 0))
+    backoff = min(FIRST_BACKOFF * math.pow(2, min(failures, 10) - 1), LONGEST_BACKOFF)
+    return float(max(backoff, min(max(timers), SHORT_TIMER)))
+
+
+def successes_add_up(job: Job, history: History) -> Iterator[str]:
+    """No crash may lose a result. After a lost response, two pods may have done the work of one index."""
+    if any(o.status(job).get("uncountedTerminatedPods", {}).values()) and outcome(job):
+        yield "is finished, and still has uncounted pods"
+    pods = history.job_pods.get(o.uid(job), Counter())
+    succeeded, _ = _counts(job)
+    if job["spec"].get("completionMode") == "Indexed" or outcome(job) == "Failed":
+        return
+    if succeeded < min(pods["undisturbed"], job["spec"].get("completions", 1)):
+        yield f"counts {succeeded} succeeded pods, but had {pods['undisturbed']}"

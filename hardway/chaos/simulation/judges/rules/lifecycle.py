@@ -1,27 +1,43 @@
-"""Rules for objects of every kind: metadata, owners, finalizers, namespaces and quotas."""
+"""Rules for objects of every kind: metadata, owners, finalizers and deletions."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from apimachinery import objects as o
 from apimachinery.objects import AnyObject
-from hardway.chaos.simulation.judges.history import LAG, Change, History, describe
+from hardway.chaos.cases import JUDGED, Case
+from hardway.chaos.simulation.changes import Change
+from hardway.chaos.simulation.judges.history import History, describe
+from hardway.chaos.simulation.judges.rules import excuses
 from hardway.chaos.simulation.judges.rules.common import (
+    POD_CONTROLLERS,
     Findings,
+    Objections,
     claim_names,
-    is_deleted_by_user,
+    is_by_user,
     node_of,
 )
-from hardway.chaos.simulation.user.actions import FINALIZER, WIDGETS
+from hardway.chaos.simulation.user.actions import CUSTOM_RESOURCES, RESOURCES, WIDGETS
 
 DEFINITION = "CustomResourceDefinition"
 FOREGROUND = "foregroundDeletion"
+COLLECTOR = "generic-garbage-collector"
 REQUEST_TIMEOUT = 60.0  # seconds for which an API server works on a write
 DISCOVERY_LAG = 60.0  # seconds until the garbage collector knows of a change to a CRD
+PROBE = "judges"
+"""The name of the ConfigMap that the judges write. Their requests to delete it must have no effect."""
+USER_KINDS = (
+    *("ConfigMap", "Secret", "Service", "Namespace", "Node", "PodDisruptionBudget", "ResourceQuota"),
+    *("Deployment", "StatefulSet", "DaemonSet", "CronJob", "ReplicationController"),
+    *("PersistentVolume", "PersistentVolumeClaim", "HorizontalPodAutoscaler"),
+)
+"""Only the user deletes these, directly or with their owner or namespace."""
+CHANGED_DEFINITION = Case("the garbage collector may not know yet that a CRD has changed")
 
 
-def metadata_is_kept(change: Change, history: History) -> Iterator[str]:
+def metadata_is_kept(change: Change, history: History) -> Objections:
+    yield JUDGED
     old, new = change.old, change.new
     if sum(bool(owner.get("controller")) for owner in o.owner_references(change.object)) > 1:
         yield "has two controllers"
@@ -33,69 +49,156 @@ def metadata_is_kept(change: Change, history: History) -> Iterator[str]:
         yield "lost its deletionTimestamp"
     if o.generation(new) < o.generation(old):
         yield f"went back from generation {o.generation(old)} to {o.generation(new)}"
-    is_workload = "template" in o.spec(new)
+    is_workload = change.kind in (*POD_CONTROLLERS, "Deployment")
     if is_workload and old["spec"] != new["spec"] and o.generation(old) == o.generation(new):
         yield "has a new spec, but the same generation"
     if is_workload and old["spec"] != new["spec"] and o.status(old) != o.status(new):
         yield "got a new spec and a new status in one write"
 
 
-def deletion_is_final(change: Change, history: History) -> Iterator[str]:
+def deletion_is_final(change: Change, history: History) -> Objections:
     if change.old is not None:
         return
-    for earlier in history.recent_changes(change.kind, REQUEST_TIMEOUT):
-        if earlier.new is None and o.uid(earlier.old) == o.uid(change.new):
-            yield f"is back with the UID that it had until revision {earlier.revision}"
+    earlier = history.recent_changes_of(change.new, history.lag + REQUEST_TIMEOUT)
+    # After a lost response of etcd, the API server repeats a creation. The deletion may come in between.
+    is_repeated = any(each.old is None and each.writer is change.writer for each in earlier)
+    yield excuses.LATE_REQUEST if is_repeated else JUDGED
+    if earlier:
+        yield f"is back with the UID that it had until revision {earlier[0].revision}"
 
 
-def finalizers_hold(change: Change, history: History) -> Iterator[str]:
-    if change.old is None or FINALIZER not in o.finalizers(change.old):
+def _finalizers_of_user(obj: AnyObject) -> set[str]:
+    domains = {name: name.partition("/")[0] for name in o.finalizers(obj)}
+    ours = ("kubernetes.io", "k8s.io", FOREGROUND, "orphan")
+    return {name for name, domain in domains.items() if not domain.endswith(ours)}
+
+
+def _may_edit_finalizers(change: Change) -> bool:
+    writer = change.writer
+    return is_by_user(change) and (writer.method == "PUT" or b"finalizers" in writer.body)
+
+
+def finalizers_hold(change: Change, history: History) -> Objections:
+    if change.old is None or not _finalizers_of_user(change.old):
         return
-    is_held = change.new is not None and FINALIZER in o.finalizers(change.new)
-    if not is_held and not history.was_asked(
-        "patch", change.kind, o.namespace(change.old), o.name(change.old)
-    ):
-        yield f"is no longer held by the finalizer {FINALIZER}, which the user has not removed"
+    yield JUDGED
+    if not _may_edit_finalizers(change):
+        for name in sorted(_finalizers_of_user(change.old) - _finalizers_of_user(change.new or {})):
+            yield f"is no longer held by the finalizer {name}, which the user has not removed"
 
 
-def _definition_changed_lately(history: History) -> bool:
-    verbs = ("create", "patch", "delete")
-    return any(
-        history.was_asked(verb, DEFINITION, name=WIDGETS.qualified, lag=DISCOVERY_LAG) for verb in verbs
-    )
+def _settings_of_user(obj: AnyObject) -> dict[str, object]:
+    spec = o.spec(obj)
+    if obj["kind"] != "Node":
+        return {f"spec.{name}": value for name, value in spec.items()}
+    taints = [taint for taint in spec.get("taints", []) if "kubernetes.io/" not in taint["key"]]
+    labels = {key: value for key, value in o.labels(obj).items() if "kubernetes.io/" not in key}
+    return {"taints": taints, "labels": labels, "spec.unschedulable": bool(spec.get("unschedulable"))}
 
 
-def served_versions(history: History) -> list[str]:
-    """The API versions in which widgets are served."""
-    definition = history.get(DEFINITION, WIDGETS.qualified)
-    versions = definition["spec"]["versions"] if definition else []
-    return [f"{WIDGETS.group}/{version['name']}" for version in versions if version["served"]]
+def settings_of_user_stay(change: Change, history: History) -> Objections:
+    """A daemon that writes from a stale copy must not undo what the user has set meanwhile."""
+    if not change.is_update or is_by_user(change) or change.writer.path.endswith("/scale"):
+        return
+    yield JUDGED
+    before, after = _settings_of_user(change.old), _settings_of_user(change.new)
+    for name in sorted(before.keys() | after.keys()):
+        if before.get(name) != after.get(name):
+            yield f"had its {name} changed by {change.writer.name}"
+
+
+# -- custom resources ----------------------------------------------------------------------------------------
+
+
+def _defines(definition: AnyObject, kind: str) -> bool:
+    return bool(definition["spec"]["names"]["kind"] == kind)
+
+
+def served_versions(history: History, kind: str = WIDGETS.kind) -> list[str]:
+    """The API versions in which a custom resource is served."""
+    return [
+        f"{definition['spec']['group']}/{version['name']}"
+        for definition in history.all(DEFINITION)
+        if _defines(definition, kind)
+        for version in definition["spec"]["versions"]
+        if version["served"]
+    ]
+
+
+def is_custom(api_version: str) -> bool:
+    """Kubernetes' own groups have no dot, or are among those that our clients know."""
+    group = api_version.rpartition("/")[0]
+    return "." in group and group not in _BUILT_IN_GROUPS
+
+
+_BUILT_IN_GROUPS = {resource.group for resource in RESOURCES.values() if resource not in CUSTOM_RESOURCES}
 
 
 def _has_unserved_owner(obj: AnyObject, history: History) -> bool:
     """The garbage collector cannot look up such an owner, so it leaves the object alone."""
-    widgets = [owner for owner in o.owner_references(obj) if owner["kind"] == WIDGETS.kind]
-    return any(owner["apiVersion"] not in served_versions(history) for owner in widgets)
+    custom = [owner for owner in o.owner_references(obj) if is_custom(owner["apiVersion"])]
+    return any(owner["apiVersion"] not in served_versions(history, owner["kind"]) for owner in custom)
 
 
-def deletion_has_a_cause(change: Change, history: History) -> Iterator[str]:
-    """For the kinds that only the user and the garbage collector delete."""
-    if not change.begins_deletion or is_deleted_by_user(change.old, history):
+def _unless_definition_changed(kinds: Sequence[str], history: History) -> Case:
+    """A version that is not served any more gives a 404, just as a missing object does."""
+    seconds = history.lag_of("controllers") + DISCOVERY_LAG
+    changed = [change.object for change in history.recent_changes(DEFINITION, seconds)]
+    if history.now - seconds < history.restored_at:
+        changed += history.all(DEFINITION)
+    return CHANGED_DEFINITION if any(_defines(each, kind) for each in changed for kind in kinds) else JUDGED
+
+
+# -- deletions -----------------------------------------------------------------------------------------------
+
+
+def deletion_has_a_cause(change: Change, history: History) -> Objections:
+    """The rules of the workloads, the nodes and the scheduler judge the other deletions of pods."""
+    if not change.begins_deletion:
         return
-    if change.kind == WIDGETS.kind:
-        definition = history.get(DEFINITION, WIDGETS.qualified)
-        if definition is None or o.is_terminating(definition) or _definition_changed_lately(history):
-            return
-    references = o.owner_references(change.old)
+    obj, deleter = change.old, change.writer.name
+    if deleter == COLLECTOR:
+        yield from _owners_are_gone(obj, history)
+    elif deleter == "namespace-controller":
+        yield JUDGED
+        if all(map(_lives, history.recent_namesakes("Namespace", o.namespace(obj) or o.name(obj)))):
+            yield "was deleted by the namespace controller, although its namespace lives"
+    elif is_by_user(change):
+        yield JUDGED
+        if describe(obj) == f"ConfigMap default/{PROBE}":
+            yield "was deleted by a dry run, or despite a precondition"
+    elif change.kind in USER_KINDS or (change.kind == "Pod" and deleter == "kubelet"):
+        yield JUDGED
+        yield f"was deleted by {deleter}, although nobody asked for that"
+    elif is_custom(obj["apiVersion"]):
+        yield JUDGED
+        if all(_lives(each) for each in history.recent_objects(DEFINITION) if _defines(each, change.kind)):
+            yield f"was deleted by {deleter}, although its CRD lives"
+
+
+def _lives(obj: AnyObject | None) -> bool:
+    return obj is not None and not o.is_terminating(obj)
+
+
+def _owners_are_gone(obj: AnyObject, history: History) -> Objections:
+    references = o.owner_references(obj)
+    yield _unless_definition_changed([reference["kind"] for reference in references], history)
     if not references:
-        yield "was deleted, although it has no owner and nobody asked for that"
+        yield "was collected as garbage, although it has no owner"
     for reference in references:
-        # A version that is not served any more gives a 404, just as a missing owner does.
-        if reference["kind"] == WIDGETS.kind and _definition_changed_lately(history):
-            continue
         owner = history.by_uid(reference["uid"])
-        if owner is not None and not o.is_terminating(owner):
+        if _lives(owner):
             yield f"was deleted, although its owner {describe(owner)} lives"
+
+
+def ownerless_pods_stay(change: Change, history: History) -> Objections:
+    if not change.begins_deletion or change.writer.name not in POD_CONTROLLERS.values():
+        return
+    yield JUDGED
+    # A StatefulSet deletes by name, so it may hit the successor of its pod.
+    namesakes = history.recent_namesakes("Pod", o.key(change.old))
+    if not any(pod and o.owner_references(pod) for pod in namesakes):
+        yield f"was deleted by {change.writer.name}, although it has no owner"
 
 
 def _dependents(owner: AnyObject, history: History) -> Iterator[tuple[AnyObject, AnyObject]]:
@@ -106,47 +209,27 @@ def _dependents(owner: AnyObject, history: History) -> Iterator[tuple[AnyObject,
                 yield obj, reference
 
 
-def propagation_is_obeyed(change: Change, history: History) -> Iterator[str]:
+def propagation_is_obeyed(change: Change, history: History) -> Objections:
     """An owner stays until its dependents are orphaned or, in the foreground, gone."""
     if change.new is not None or not {FOREGROUND, "orphan"} & set(o.finalizers(change.old)):
         return
-    # A second deletion may change the policy, and a patch may remove the finalizer.
-    namespace = history.get("Namespace", o.namespace(change.old))
-    target = (change.kind, o.namespace(change.old), o.name(change.old))
-    is_overruled = history.was_asked("Background", *target) or history.was_asked("patch", *target)
-    if namespace is None or o.is_terminating(namespace) or is_overruled:
+    # A second deletion may change the policy, and the user may remove the finalizer.
+    if change.writer.method in ("DELETE", "") or _may_edit_finalizers(change):
         return
-    for dependent, reference in _dependents(change.old, history):
-        is_custom = WIDGETS.kind in (change.kind, dependent["kind"])
-        if is_custom and (_definition_changed_lately(history) or _has_unserved_owner(dependent, history)):
-            continue
+    dependents = list(_dependents(change.old, history))
+    yield _unless_definition_changed([change.kind, *(obj["kind"] for obj, _ in dependents)], history)
+    for dependent, reference in dependents:
         # The garbage collector may not know of a new dependent yet.
-        is_new = any(
-            o.uid(earlier.object) == o.uid(dependent)
-            and reference not in o.owner_references(earlier.old or {})
-            for earlier in history.recent_changes(dependent["kind"])
-        )
-        if not is_new and (reference.get("blockOwnerDeletion") or "orphan" in o.finalizers(change.old)):
+        earlier = [each.old or {} for each in history.recent_changes_of(dependent)]
+        is_known = all(reference in o.owner_references(version) for version in earlier)
+        must_wait = reference.get("blockOwnerDeletion") or "orphan" in o.finalizers(change.old)
+        if is_known and must_wait and not _has_unserved_owner(dependent, history):
             yield f"was removed while it still owned {describe(dependent)}"
-
-
-def namespace_is_emptied(change: Change, history: History) -> Iterator[str]:
-    """Admission reads namespaces from a cache, so an object may slip in for a moment."""
-    if change.kind == "Namespace" and change.new is None:
-        for obj in history.everything():
-            if o.namespace(obj) == o.name(change.old):
-                yield f"was removed while it contained {describe(obj)}"
-    if change.old is None and o.namespace(change.new):
-        versions = [
-            each for each in history.recent_objects("Namespace") if o.name(each) == o.namespace(change.new)
-        ]
-        if all(o.is_terminating(version) for version in versions):
-            yield "was created in a namespace that is deleted"
 
 
 def garbage_is_collected(history: History) -> Findings:
     for obj in history.everything():
-        if o.is_terminating(obj) or _has_unserved_owner(obj, history):
+        if not o.owner_references(obj) or o.is_terminating(obj) or _has_unserved_owner(obj, history):
             continue
         for reference in o.owner_references(obj):
             owner = history.by_uid(reference["uid"])
@@ -160,13 +243,17 @@ def deletions_finish(history: History) -> Findings:
             yield obj, f"is still terminating, with the finalizers {list(o.finalizers(obj))}"
 
 
+def grace_period(obj: AnyObject, history: History) -> float:
+    return float(o.meta(obj).get("deletionGracePeriodSeconds") or 0)
+
+
 def _is_held(obj: AnyObject, history: History) -> bool:
     """True if a terminating object rightly waits. If it waits for another object, that one is judged."""
-    if FINALIZER in o.finalizers(obj):
+    if _finalizers_of_user(obj):
         return True
     if obj["kind"] in ("Namespace", DEFINITION):
         in_namespace = [other for other in history.everything() if o.namespace(other) == o.name(obj)]
-        content = in_namespace if obj["kind"] == "Namespace" else history.all(WIDGETS.kind)
+        content = in_namespace if obj["kind"] == "Namespace" else history.all(obj["spec"]["names"]["kind"])
         return bool(content) and all(o.is_terminating(other) for other in content)
     if obj["kind"] == "PersistentVolume":
         return o.status(obj).get("phase") == "Bound"
@@ -177,34 +264,3 @@ def _is_held(obj: AnyObject, history: History) -> bool:
     if FOREGROUND in o.finalizers(obj):
         return any(reference.get("blockOwnerDeletion") for _, reference in _dependents(obj, history))
     return False
-
-
-def namespaces_are_equipped(history: History) -> Findings:
-    for namespace in history.living("Namespace"):
-        if history.get("ServiceAccount", "default", o.name(namespace)) is None:
-            yield namespace, "has no default ServiceAccount"
-    for quota in history.living("ResourceQuota"):
-        if "used" not in o.status(quota):
-            yield quota, "reports no usage"
-
-
-def quota_is_enforced(change: Change, history: History) -> Iterator[str]:
-    """Admission charges a creation before it is stored. So a quota that has long been full admits nothing."""
-    resource = f"{change.kind.lower()}s"
-    for quota in history.all("ResourceQuota", o.namespace(change.object)):
-        hard, used = (o.dig(quota, "status", part, resource) for part in ("hard", "used"))
-        is_full = hard and used and int(used) >= int(hard)
-        if change.old is None and is_full and history.unchanged_for(quota) > LAG:
-            yield f"was created, although the quota has {used} of {hard} {resource} in use"
-
-
-def lease_is_respected(change: Change, history: History) -> Iterator[str]:
-    if not change.is_update:
-        return
-    holder, successor = (lease["spec"].get("holderIdentity") for lease in (change.old, change.new))
-    is_election = o.name(change.new) in ("kube-scheduler", "kube-controller-manager")
-    age = history.unchanged_for(change.old)
-    if is_election and holder and successor and holder != successor:
-        duration = change.old["spec"]["leaseDurationSeconds"]
-        if age < duration - LAG:
-            yield f"was taken from its holder {age:.0f} s after a renewal for {duration} s"

@@ -1,151 +1,35 @@
-"""Rules for kubelets, and for what the control plane does about nodes."""
+"""Rules for the heartbeats of nodes, and for what the control plane does about a silent or deleted node."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import math
 
 from apimachinery import objects as o
-from apimachinery.api import ContainerState, Node, Pod
-from hardway.chaos.simulation.images import FAILS, behaviour_of
-from hardway.chaos.simulation.judges.history import LAG, Change, History, describe
+from apimachinery.api import (
+    Node,
+    Pod,
+)
+from hardway.chaos.cases import JUDGED, Case
+from hardway.chaos.simulation.changes import Change
+from hardway.chaos.simulation.judges.history import LAG, History
+from hardway.chaos.simulation.judges.rules import excuses
 from hardway.chaos.simulation.judges.rules.common import (
     Findings,
-    disruption_reason,
-    image_of,
+    Objections,
     is_active,
-    is_finished,
     is_ready,
     node_of,
 )
-from hardway.chaos.simulation.judges.rules.scheduling import tolerations_of
-from hardway.chaos.simulation.user.actions import ORIGIN
-from kubelet.pods.behaviour import NEVER
+from hardway.chaos.simulation.judges.rules.placement import tolerations_of
 
+CONTROLLER = "node-controller"
+POD_COLLECTOR = "pod-garbage-collector"
 HEARTBEAT = 10.0  # seconds between two renewals of a node's lease
 NODE_GRACE = 50.0  # seconds without a heartbeat after which a node counts as unreachable
+QUARANTINE = 40.0  # seconds for which a Node is missing before its pods are deleted
 UNREACHABLE = "node.kubernetes.io/unreachable"
 NOT_READY = "node.kubernetes.io/not-ready"
-KILLED = 137  # the exit code after SIGKILL
-LONG_TOLERATION = 60  # seconds; the judges do not wait for a longer one to end
-
-
-def pod_stays_on_its_node(change: Change, history: History) -> Iterator[str]:
-    if change.is_update and node_of(change.old) not in ("", node_of(change.new)):
-        yield f"was moved from {node_of(change.old)} to {node_of(change.new) or 'no node'}"
-
-
-def pod_outlives_its_containers(change: Change, history: History) -> Iterator[str]:
-    """A pod's name is free only when its containers have ended, unless the user forces the deletion.
-
-    This is why at most one pod runs for each ordinal of a StatefulSet.
-    """
-    if change.new is not None or change.old["spec"]["terminationGracePeriodSeconds"] == 0:
-        return
-    origin = o.labels(change.old).get(ORIGIN, "")
-    # A finalizer may hold a pod long after its deletion was forced.
-    was_held = o.meta(change.old).get("deletionGracePeriodSeconds") == 0 and o.finalizers(change.old)
-    if was_held or history.was_asked("force", "Pod", o.namespace(change.old), origin):
-        return
-    for container in history.containers:
-        if container.pod_uid == o.uid(change.old):
-            yield f"was removed while its container {container.name} ran on {container.node}"
-
-
-def _restarts(pod: Pod) -> int:
-    return sum(status["restartCount"] for status in o.status(pod).get("containerStatuses", []))
-
-
-def _container_states(pod: Pod) -> list[ContainerState]:
-    return [status.get("state", {}) for status in o.status(pod).get("containerStatuses", [])]
-
-
-def _was_killed(pod: Pod) -> bool:
-    return any(o.dig(state, "terminated", "exitCode") == KILLED for state in _container_states(pod))
-
-
-def _has_run(pod: Pod) -> bool:
-    return any("running" in state for state in _container_states(pod))
-
-
-def pod_runs_once(change: Change, history: History) -> Iterator[str]:
-    """A kubelet that starts again must neither revive a pod, nor start a container beside the old one."""
-    if not change.is_update:
-        return
-    before = o.status(change.old).get("phase")
-    phase = o.status(change.new).get("phase")
-    if is_finished(change.old) and phase != before:
-        yield f"went from {before} to {phase}"
-    running = [container.name for container in history.containers if container.pod_uid == o.uid(change.new)]
-    if len(running) > 1:
-        yield f"runs the containers {' and '.join(sorted(running))} at once"
-    if running and is_finished(change.new):
-        yield f"has {phase}, but its container {running[0]} runs"
-
-
-def pod_status_is_true(change: Change, history: History) -> Iterator[str]:
-    if not change.is_update:
-        return
-    pod: Pod = change.new
-    phase = o.status(pod).get("phase")
-    if not is_finished(pod) and _restarts(pod) < _restarts(change.old):
-        yield f"went back from {_restarts(change.old)} to {_restarts(pod)} restarts"
-    if o.meta(pod).get("deletionGracePeriodSeconds") and _was_killed(pod) and _has_run(change.old):
-        yield "had its container killed before the end of its grace period"
-    # The kubelet restarts a container whose image was changed, whatever the policy says.
-    if o.generation(pod) > 1 or o.is_terminating(pod):
-        return
-    end = behaviour_of(pod, pod["spec"]["containers"][0]).exit
-    fails = end is not None and end.code != 0
-    if is_ready(pod) and not _should_be_ready(pod):
-        yield "is Ready, although its readiness probe fails"
-    if phase == "Succeeded" and (fails or pod["spec"]["restartPolicy"] == "Always"):
-        yield "has Succeeded, although its container failed or must be restarted"
-    may_restart = fails and pod["spec"]["restartPolicy"] != "Never"
-    if _restarts(pod) > _restarts(change.old) and not may_restart:
-        yield "had a container restarted without a reason"
-
-
-def _should_be_ready(pod: Pod) -> bool:
-    container = pod["spec"]["containers"][0]
-    return behaviour_of(pod, container).start_seconds != NEVER or "readinessProbe" not in container
-
-
-def crashes_for_ever(pod: Pod) -> bool:
-    """True for the orphan of a failing Job. No backoffLimit ends its restarts."""
-    restarts = pod["spec"]["restartPolicy"] != "Never"
-    return restarts and image_of(pod) == FAILS and not o.owner_references(pod)
-
-
-def containers_follow_pods(history: History) -> Findings:
-    for container in history.containers:
-        pod, node = history.by_uid(container.pod_uid), history.get("Node", container.node)
-        if node is not None and (pod is None or is_finished(pod) or node_of(pod) != container.node):
-            yield node, f"still runs a container of the former pod {container.pod_key}"
-    addresses: dict[str, Pod] = {}
-    for pod in history.all("Pod"):
-        if not node_of(pod) or not is_active(pod) or crashes_for_ever(pod):
-            continue
-        if problem := _pod_problem(pod, history):
-            yield pod, f"{problem}, after {_restarts(pod)} restarts"
-        elif (other := addresses.setdefault(pod["status"]["podIP"], pod)) is not pod:
-            yield pod, f"has the address of {describe(other)}"
-
-
-def _pod_problem(pod: Pod, history: History) -> str:
-    """Why an active pod is not in its final state, or the empty string."""
-    if behaviour_of(pod, pod["spec"]["containers"][0]).in_run(_restarts(pod)).exit is not None:
-        return "does not report the exit of its container"
-    running = [container for container in history.containers if container.pod_uid == o.uid(pod)]
-    if len(running) != 1 or not running[0].image.endswith(image_of(pod)):
-        return f"runs {[container.image for container in running]} instead of {image_of(pod)}"
-    status = o.status(pod)
-    if status.get("phase") != "Running" or not status.get("podIP"):
-        return f"runs, but has the phase {status.get('phase')} and the address {status.get('podIP')}"
-    if not status["containerStatuses"][0].get("containerID", "").endswith(running[0].id):
-        return "reports another container than the one that runs"
-    if is_ready(pod) != _should_be_ready(pod):
-        return f"has the condition Ready={is_ready(pod)}"
-    return ""
+LONG_TOLERATION = 20  # seconds; the judges do not wait for a longer one to end
 
 
 def _silence(node: Node, history: History) -> float:
@@ -154,12 +38,47 @@ def _silence(node: Node, history: History) -> float:
     return history.unchanged_for(lease or node)
 
 
-def heartbeats_are_honoured(change: Change, history: History) -> Iterator[str]:
-    if change.is_update and is_ready(change.old) and o.condition_status(change.new, "Ready") == "Unknown":
-        silence = _silence(change.old, history)
-        # A heartbeat from before the judges' first list is older than it seems to them.
-        if LAG < silence < NODE_GRACE - HEARTBEAT - LAG:
-            yield f"was given up {silence:.0f} s after its last heartbeat"
+def is_given_up(change: Change) -> bool:
+    is_node = change.kind == "Node" and change.is_update
+    return is_node and is_ready(change.old) and o.condition_status(change.new, "Ready") == "Unknown"
+
+
+def heartbeats_are_honoured(change: Change, history: History) -> Objections:
+    if not is_given_up(change):
+        return
+    yield Case("the controller may have missed every heartbeat") if history.lag > NODE_GRACE else JUDGED
+    for renewal in history.recent_changes("Lease", NODE_GRACE - LAG):
+        age = history.now - renewal.at
+        if (
+            renewal.new
+            and o.key(renewal.new) == f"kube-node-lease/{o.name(change.new)}"
+            and age > history.lag
+        ):
+            yield f"was given up {age:.0f} s after a heartbeat"
+            return
+
+
+def ready_nodes_are_left_alone(change: Change, history: History) -> Objections:
+    """The controller marks a node, or its pods, only after it has seen that the node is not ready."""
+    if not change.is_update or change.writer.name != CONTROLLER:
+        return
+    if change.kind == "Pod":
+        name = node_of(change.new)
+        is_marked = is_ready(change.old) and not is_ready(change.new)
+    else:
+        name = o.name(change.new)
+        is_marked = bool((_taint_keys(change.new) - _taint_keys(change.old)) & {UNREACHABLE, NOT_READY})
+    if not is_marked:
+        return
+    yield JUDGED
+    # A node may wait for its NoExecute taint until the controller's next round.
+    versions = history.recent_namesakes("Node", name, history.lag + HEARTBEAT)
+    if all(node and is_ready(node) for node in versions):
+        yield f"was marked by the node controller, although {name} is Ready"
+
+
+def _taint_keys(node: Node) -> set[str]:
+    return {taint["key"] for taint in o.spec(node).get("taints", [])}
 
 
 def nodes_are_ready(history: History) -> Findings:
@@ -170,11 +89,19 @@ def nodes_are_ready(history: History) -> Findings:
             yield node, "does not renew its lease"
 
 
+def silent_nodes_are_marked(history: History) -> Findings:
+    for node in history.all("Node"):
+        if _silence(node, history) > HEARTBEAT and is_ready(node):
+            # A new status counts as a heartbeat too.
+            last = o.dig(o.condition(node, "Ready"), "lastHeartbeatTime")
+            yield node, f"is still Ready without heartbeats; its last status is from {last}"
+
+
 def node_failures_are_noticed(history: History) -> Findings:
     for node in history.all("Node"):
-        taints = {taint["key"] for taint in o.spec(node).get("taints", [])}
-        if _silence(node, history) > NODE_GRACE and (is_ready(node) or UNREACHABLE not in taints):
-            yield node, "sends no heartbeats, but is not marked as unreachable"
+        taints = _taint_keys(node)
+        if o.condition_status(node, "Ready") == "Unknown" and UNREACHABLE not in taints:
+            yield node, "is unreachable, but lacks the taint for that"
         if is_ready(node) and taints & {UNREACHABLE, NOT_READY}:
             yield node, f"is Ready, but has the taints {sorted(taints)}"
         if ("node.kubernetes.io/unschedulable" in taints) != bool(o.spec(node).get("unschedulable")):
@@ -197,26 +124,42 @@ def _tolerated_seconds(pod: Pod, node: Node) -> float:
     return min(limits)
 
 
-def taint_eviction_has_a_cause(change: Change, history: History) -> Iterator[str]:
-    if not change.is_update or disruption_reason(change.old):
+def taint_eviction_has_a_cause(change: Change, history: History) -> Objections:
+    if not change.begins_deletion or change.writer.name != CONTROLLER:
         return
-    if disruption_reason(change.new) != "DeletionByTaintManager":
-        return
+    name = node_of(change.old)
     # The eviction goes by name, so it may have been meant for an earlier pod.
-    namesakes = [pod for pod in history.recent_objects("Pod") if o.key(pod) == o.key(change.new)]
     limits = [
         _tolerated_seconds(pod, node)
-        for pod in namesakes
-        for node in history.recent_objects("Node")
-        if o.name(node) == node_of(pod)
+        for pod in filter(None, history.recent_namesakes("Pod", o.key(change.old)))
+        for node in filter(None, history.recent_namesakes("Node", node_of(pod)))
     ]
-    tolerated, name = min(limits, default=0), node_of(change.new)
-    if tolerated == float("inf"):
+    tolerated = min(limits, default=math.inf)
+    yield excuses.unless_clocks_are_wrong(history, tolerated) if 0 < tolerated < math.inf else JUDGED
+    if tolerated == math.inf:
         yield f"was evicted for a taint, although it tolerates all taints of {name}"
         return
     # Only the oldest version counts: the controller may miss that a taint was gone for a moment.
-    earlier = [
-        each.old for each in history.recent_changes("Node", tolerated - LAG) if o.name(each.object) == name
-    ]
-    if earlier and earlier[-1] and not o.spec(earlier[-1]).get("taints"):
+    oldest = history.recent_namesakes("Node", name, tolerated - LAG)[-1]
+    if tolerated > history.lag and oldest and _tolerated_seconds(change.old, oldest) == math.inf:
         yield f"was evicted from {name} before the end of its toleration of {tolerated:g} s"
+
+
+def pods_of_existing_nodes_stay(change: Change, history: History) -> Objections:
+    if change.writer.name != POD_COLLECTOR or not is_active(change.old):
+        return
+    yield JUDGED
+    name = node_of(change.old)
+    if all(history.recent_namesakes("Node", name)):
+        yield f"was collected, although its node {name} exists"
+    # The collector may miss that a Node was back for a while. So the first of several deletions counts.
+    changes = history.recent_changes("Node", math.inf)
+    deletions = [each.at for each in changes if each.new is None and o.name(each.old) == name]
+    if history.now - min(deletions, default=-math.inf) < QUARANTINE - LAG < history.now - history.began_at:
+        yield f"was collected less than {QUARANTINE:g} s after the deletion of {name}"
+
+
+def pods_of_deleted_nodes_go(history: History) -> Findings:
+    for pod in history.living("Pod"):
+        if node_of(pod) and history.get("Node", node_of(pod)) is None:
+            yield pod, f"stays on the deleted node {node_of(pod)}"

@@ -1,55 +1,92 @@
-"""Rules for ReplicaSets, ReplicationControllers, Deployments and disruption budgets."""
+"""Rules for ReplicaSets, ReplicationControllers and Deployments."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import math
 
 from apimachinery import objects as o
-from apimachinery.api import Deployment, ReplicaSet
-from hardway.chaos.simulation.judges.history import Change, History, describe
+from apimachinery.api import (
+    Deployment,
+    Pod,
+    ReplicaSet,
+)
+from apimachinery.objects import AnyObject
+from hardway.chaos.cases import JUDGED, Case
+from hardway.chaos.simulation.changes import Change
+from hardway.chaos.simulation.judges.history import History, describe
+from hardway.chaos.simulation.judges.rules import excuses
 from hardway.chaos.simulation.judges.rules.common import (
+    POD_CONTROLLERS,
     Findings,
+    Objections,
     compare_status,
-    disruption_reason,
+    countable_pods,
+    counted_pods,
+    have_same_template,
     is_active,
-    is_deleted_by_controller,
-    is_deleted_by_user,
     is_finished,
     is_healthy,
-    recent_pods,
+    scaling_owner,
     selects,
     working,
 )
 
 REPLICA_KINDS = ("ReplicaSet", "ReplicationController")
-EVICTED = "EvictionByEvictionAPI"
+ADOPTING_KINDS = (*REPLICA_KINDS, "StatefulSet", "DaemonSet", "Deployment")
+DESIRED_REPLICAS = "deployment.kubernetes.io/desired-replicas"
+NEW_GOAL = Case("the Deployment has just been scaled, or gets one template after another")
 
 
-def replicas_are_not_overshot(change: Change, history: History) -> Iterator[str]:
+def replicas_are_not_overshot(change: Change, history: History) -> Objections:
     """A controller remembers its own creations and deletions until its cache shows them."""
-    owner = history.controller_of(change.object, *REPLICA_KINDS)
+    owner = scaling_owner(change, history, *REPLICA_KINDS)
     if owner is None:
         return
+    yield excuses.unless_siblings_are_unknown(change, history)
     wanted = [o.replicas(version) for version in history.recent_versions(owner)]
-    active = sum(is_active(pod) and selects(owner, pod) for pod in history.controlled_by(owner))
-    if change.old is None and active >= max(wanted):
-        yield f"was created, although {describe(owner)} has {active} of {max(wanted)} pods"
-    if is_deleted_by_controller(change, history) and active <= min(wanted):
-        # The controller may still have counted a pod that was lost in another way.
-        has_lost_a_pod = any(
-            disruption_reason(pod)
-            or not selects(owner, pod)
-            or (is_finished(pod) and not o.is_terminating(pod))
-            for pod in recent_pods(owner, history)
-        )
-        if not has_lost_a_pod:
+    if change.old is None:
+        active = len(counted_pods(owner, history))
+        if active >= max(wanted):
+            yield f"was created, although {describe(owner)} has {active} of {max(wanted)} pods"
+    else:
+        active = len(countable_pods(owner, history))
+        if active <= min(wanted):
             yield f"was deleted, although {describe(owner)} has only {active} of {min(wanted)} pods"
 
 
-def availability_takes_time(change: Change, history: History) -> Iterator[str]:
+def adoption_is_allowed(change: Change, history: History) -> Objections:
+    """A controller asks the API whether it still lives before it adopts, and releases only for a reason."""
+    if not change.is_update or change.writer.name not in (*POD_CONTROLLERS.values(), "deployment-controller"):
+        return
+    before, after = o.controller_of(change.old), o.controller_of(change.new)
+    if before == after:
+        return
+    yield JUDGED
+    versions = history.recent_versions(change.old)
+    if after is None:
+        owner = history.controller_of(change.old, *ADOPTING_KINDS)
+        if owner and all(_belongs_to(owner, version) for version in versions):
+            yield f"was released by {describe(owner)}, which selects it"
+        return
+    owners = [each for each in history.recent_objects(after["kind"]) if o.uid(each) == after["uid"]]
+    living = [owner for owner in owners if not o.is_terminating(owner)]
+    if not any(selects(owner, version) for owner in living for version in versions):
+        yield f"was adopted by the {after['kind']} {after['name']}, which is deleted or does not select it"
+
+
+def _belongs_to(owner: AnyObject, obj: AnyObject) -> bool:
+    """A StatefulSet also needs its own name before the ordinal."""
+    parent, _, ordinal = o.name(obj).rpartition("-")
+    is_named_right = owner["kind"] != "StatefulSet" or (parent == o.name(owner) and ordinal.isdecimal())
+    return is_named_right and selects(owner, obj)
+
+
+def availability_takes_time(change: Change, history: History) -> Objections:
     if not change.is_update or _available(change.new) <= _available(change.old):
         return
-    ready_by = history.now - change.new["spec"].get("minReadySeconds", 0)
+    min_ready = change.new["spec"].get("minReadySeconds", 0)
+    yield excuses.unless_clocks_are_wrong(history) if min_ready else JUDGED
+    ready_by = history.now - min_ready if min_ready else math.inf
     available = {
         o.uid(pod)
         for pod in history.recent_objects("Pod")
@@ -60,23 +97,14 @@ def availability_takes_time(change: Change, history: History) -> Iterator[str]:
         yield f"reports {_available(change.new)} available pods, and has {len(available)}"
 
 
-def ownerless_pods_stay(change: Change, history: History) -> Iterator[str]:
-    if not is_deleted_by_controller(change, history):
-        return
-    # A StatefulSet deletes by name, so it may hit the successor of its pod.
-    namesakes = [pod for pod in history.recent_objects("Pod") if o.key(pod) == o.key(change.old)]
-    if not any(o.owner_references(pod) for pod in namesakes):
-        yield "was deleted, although it has no owner and nobody asked for that"
-
-
 def selectors_decide_ownership(history: History) -> Findings:
     """A controller adopts the orphans that it selects, and releases what it does not select."""
-    for kind in (*REPLICA_KINDS, "StatefulSet", "DaemonSet", "Deployment"):
+    for kind in ADOPTING_KINDS:
         for owner in history.living(kind):
             for obj in history.living("ReplicaSet" if kind == "Deployment" else "Pod"):
                 if is_finished(obj):
                     continue
-                if o.controller_of(obj) is None and selects(owner, obj):
+                if o.controller_of(obj) is None and _belongs_to(owner, obj):
                     yield owner, f"has not adopted {describe(obj)}"
                 if o.is_controlled_by(obj, owner) and not selects(owner, obj):
                     yield owner, f"has not released {describe(obj)}"
@@ -88,13 +116,14 @@ def replica_sets_converge(history: History) -> Findings:
             pods = [pod for pod in history.controlled_by(owner) if is_active(pod)]
             if len(pods) != o.replicas(owner):
                 yield owner, f"has {len(pods)} pods instead of {o.replicas(owner)}"
-            ready = sum(map(is_healthy, pods))
-            yield from compare_status(owner, replicas=len(pods), readyReplicas=ready, availableReplicas=ready)
+            yield from compare_status(owner, replicas=len(pods), readyReplicas=sum(map(is_healthy, pods)))
             yield from compare_status(owner, observedGeneration=o.generation(owner))
 
 
-def _is_current(replica_set: ReplicaSet, deployment: Deployment) -> bool:
-    return replica_set["spec"]["template"]["spec"] == deployment["spec"]["template"]["spec"]
+def ready_pods_become_available(history: History) -> Findings:
+    for kind in REPLICA_KINDS:
+        for owner in working(kind, history):
+            yield from compare_status(owner, availableReplicas=o.status(owner).get("readyReplicas", 0))
 
 
 def _available(replica_set: ReplicaSet) -> int:
@@ -107,44 +136,83 @@ def _rollout_bounds(deployment: Deployment) -> tuple[int, int]:
     limits = deployment["spec"]["strategy"]["rollingUpdate"]
     surge = o.scaled_value(limits["maxSurge"], replicas, round_up=True)
     unavailable = o.scaled_value(limits["maxUnavailable"], replicas, round_up=False)
+    if not surge and not unavailable:
+        unavailable = 1  # a percentage was rounded down, and the rollout could not begin
     return max(replicas - unavailable, 0), replicas + surge
 
 
-def rollout_stays_in_bounds(change: Change, history: History) -> Iterator[str]:
+def _deployment_at_work(change: Change, history: History) -> Deployment | None:
+    """The Deployment, if this change of a ReplicaSet is the work of its controller."""
     deployment: Deployment | None = history.controller_of(change.object, "Deployment")
-    if deployment is None or not _has_steady_goal(deployment, history):
+    return deployment if change.writer.name == "deployment-controller" else None
+
+
+def replica_sets_are_kept(change: Change, history: History) -> Objections:
+    """To lose track of a ReplicaSet would replace all its pods."""
+    deployment = _deployment_at_work(change, history)
+    if deployment is None:
         return
-    if change.begins_deletion and o.replicas(change.old) and not is_deleted_by_user(change.old, history):
-        yield f"was deleted, although it has replicas and {describe(deployment)} lives"
-    if change.new is None:
+    if change.begins_deletion:
+        yield JUDGED
+        if all(map(o.replicas, history.recent_versions(change.old))):
+            yield f"was deleted, although it has replicas and {describe(deployment)} lives"
+    elif change.old is None:
+        yield excuses.unless_siblings_are_unknown(change, history)
+        for other in history.controlled_by(deployment, "ReplicaSet"):
+            is_known = all(o.is_controlled_by(each, deployment) for each in history.recent_versions(other))
+            if is_known and have_same_template(other, change.new) and not o.is_terminating(other):
+                yield f"was created, although {describe(other)} has the same template"
+
+
+def rollout_stays_in_bounds(change: Change, history: History) -> Objections:
+    deployment = _deployment_at_work(change, history)
+    if deployment is None or change.new is None:
         return
     step = o.replicas(change.new) - (o.replicas(change.old) if change.old else 0)
     replica_sets: list[ReplicaSet] = history.controlled_by(deployment, "ReplicaSet")
     others = [other for other in replica_sets if o.uid(other) != o.uid(change.new)]
+    if not step:
+        return
+    has_new_goal = not _has_steady_goal(deployment, history) or _is_being_scaled(deployment, replica_sets)
+    yield NEW_GOAL if has_new_goal else excuses.unless_siblings_are_unknown(change, history)
     if deployment["spec"]["strategy"]["type"] == "Recreate":
-        old_pods = [pod for other in others for pod in history.controlled_by(other) if not is_finished(pod)]
-        if step > 0 and old_pods:
-            yield f"was scaled up by a Recreate rollout while {describe(old_pods[0])} still ran"
+        for pod in (pod for other in others for pod in history.controlled_by(other)):
+            if step > 0 and not is_finished(pod) and not _was_created_late(pod, history):
+                yield f"was scaled up by a Recreate rollout while {describe(pod)} still ran"
         return
     fewest, most = _rollout_bounds(deployment)
     total = sum(map(o.replicas, replica_sets)) + step
     if step > 0 and total > most:
         yield f"was scaled up to a total of {total} replicas, and maxSurge allows {most}"
-    if step < 0 and not _is_current(change.new, deployment):
+    if step < 0 and not have_same_template(change.new, deployment):
         # Old replicas count in full here, because their status may lag behind their spec.
-        for current in (other for other in others if _is_current(other, deployment)):
+        for current in (other for other in others if have_same_template(other, deployment)):
             total -= o.replicas(current) - max(map(_available, history.recent_versions(current)))
         if total < fewest:
             yield f"was scaled down to at most {total} available replicas, and maxUnavailable needs {fewest}"
 
 
+def _was_created_late(pod: Pod, history: History) -> bool:
+    return any(change.old is None and change.writer.has_failed for change in history.recent_changes_of(pod))
+
+
+def _is_being_scaled(deployment: Deployment, replica_sets: list[ReplicaSet]) -> bool:
+    """After a failed write, the controller may spread new replicas over the ReplicaSets much later."""
+    wanted = str(o.replicas(deployment))
+    active = filter(o.replicas, replica_sets)
+    return any(o.annotations_of(each).get(DESIRED_REPLICAS, wanted) != wanted for each in active)
+
+
 def _has_steady_goal(deployment: Deployment, history: History) -> bool:
     """False while a Deployment is scaled or created, or gets one template after another."""
     new_templates = 0
-    for change in history.recent_changes("Deployment"):
-        if o.uid(change.object) != o.uid(deployment):
-            continue
+    for change in history.recent_changes_of(deployment):
         if change.old is None or o.replicas(change.old) != o.replicas(deployment):
+            return False
+        if (
+            change.old["spec"].get("paused")
+            or change.old["spec"]["strategy"] != deployment["spec"]["strategy"]
+        ):
             return False
         if change.old["spec"]["template"] != change.new["spec"]["template"]:
             is_rolled_out = o.status(change.old).get("updatedReplicas") == o.status(change.old).get(
@@ -161,51 +229,36 @@ def deployments_converge(history: History) -> Findings:
         for field in ("replicas", "readyReplicas", "availableReplicas"):
             total = sum(o.dig(replica_set, "status", field) or 0 for replica_set in replica_sets)
             yield from compare_status(deployment, **{field: total})
-        if not deployment["spec"].get("paused"):
+        if not deployment["spec"].get("paused") and not _waits_for_old_pods(deployment, history):
             yield from _rollout_goes_on(deployment, replica_sets)
 
 
+def _waits_for_old_pods(deployment: Deployment, history: History) -> bool:
+    """A Recreate rollout waits for the kubelets, however long they take."""
+    pods = [pod for pod in history.all("Pod") if selects(deployment, pod)]
+    return deployment["spec"]["strategy"]["type"] == "Recreate" and any(map(o.is_terminating, pods))
+
+
+def _revision(replica_set: ReplicaSet) -> int:
+    return int(o.annotations_of(replica_set).get("deployment.kubernetes.io/revision", 0))
+
+
 def _rollout_goes_on(deployment: Deployment, replica_sets: list[ReplicaSet]) -> Findings:
-    current = [replica_set for replica_set in replica_sets if _is_current(replica_set, deployment)]
+    current = [replica_set for replica_set in replica_sets if have_same_template(replica_set, deployment)]
     if not current:
         yield deployment, "has no ReplicaSet for its template"
         return
+    if max(map(_revision, current)) < max(map(_revision, replica_sets)):
+        yield deployment, "has an old ReplicaSet with a higher revision than the new one"
     wanted, updated = o.replicas(deployment), sum(map(o.replicas, current))
     total = sum(map(o.replicas, replica_sets))
     # A rolling update rightly waits for new pods that do not become available.
     is_waiting = sum(map(_available, current)) < updated
-    is_rolling = deployment["spec"]["strategy"]["type"] == "RollingUpdate"
-    if total < wanted or (not (is_waiting and is_rolling) and not updated == total == wanted):
+    is_rolling_update = deployment["spec"]["strategy"]["type"] == "RollingUpdate"
+    if total < wanted or (not (is_waiting and is_rolling_update) and not updated == total == wanted):
         yield (
             deployment,
             f"wants {wanted} replicas, and stays at {updated} new and {total - updated} old ones",
         )
     elif not is_waiting and len(replica_sets) - 1 > deployment["spec"]["revisionHistoryLimit"]:
         yield deployment, f"keeps {len(replica_sets) - 1} old ReplicaSets"
-
-
-def evictions_respect_budgets(change: Change, history: History) -> Iterator[str]:
-    if not change.begins_deletion or disruption_reason(change.old) != EVICTED:
-        return
-    versions = history.recent_versions(change.old)
-    if not all(map(is_healthy, versions)) or all(map(disruption_reason, versions)):
-        return
-    pods = history.recent_objects("Pod")
-    evicted = {o.uid(pod) for pod in pods if disruption_reason(pod) == EVICTED and o.is_terminating(pod)}
-    created = [each.new for each in history.recent_changes("PodDisruptionBudget") if each.old is None]
-    for budget in history.all("PodDisruptionBudget"):
-        if o.uid(budget) in map(o.uid, created) or not selects(budget, change.old):
-            continue
-        healthy = {o.uid(pod) for pod in pods if selects(budget, pod) and is_healthy(pod)}
-        left = len(healthy - evicted) - 1
-        if left < budget["spec"]["minAvailable"]:
-            yield f"was evicted, which leaves {left} healthy pods for {describe(budget)}"
-
-
-def budgets_converge(history: History) -> Findings:
-    for budget in history.living("PodDisruptionBudget"):
-        disrupted = o.status(budget).get("disruptedPods", {})
-        pods = [pod for pod in history.all("Pod") if selects(budget, pod) and o.name(pod) not in disrupted]
-        healthy = sum(map(is_healthy, pods))
-        allowed = max(healthy - budget["spec"]["minAvailable"], 0)
-        yield from compare_status(budget, currentHealthy=healthy, disruptionsAllowed=allowed)

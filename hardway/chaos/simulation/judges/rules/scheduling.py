@@ -1,158 +1,168 @@
-"""Rules for the scheduler. They know the constraints that the user's pods have."""
+"""Rules for the scheduler. `placement.py` says where a pod fits."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
 from apimachinery import objects as o
-from apimachinery import quantity
-from apimachinery.api import Node, Pod, PodSpec, Taint, Toleration
-from hardway.chaos.simulation.judges.history import Change, History, describe
-from hardway.chaos.simulation.judges.rules import volumes
+from apimachinery.api import (
+    Node,
+    Pod,
+)
+from hardway.chaos.cases import JUDGED
+from hardway.chaos.simulation.changes import Change
+from hardway.chaos.simulation.judges.history import History
+from hardway.chaos.simulation.judges.rules import excuses, placement, volumes
 from hardway.chaos.simulation.judges.rules.common import (
     Findings,
+    Objections,
     claim_names,
-    disruption_reason,
-    has_labels,
     is_active,
     is_finished,
     node_of,
 )
-from hardway.chaos.simulation.user.actions import ORIGIN
 
-REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
-CORDON: Taint = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
+VOLUME_WAIT = 600.0  # seconds for which a pod may wait for its volumes, after its node was chosen
 
 
-def tolerations_of(taint: Taint, spec: PodSpec) -> list[Toleration]:
-    return [
-        toleration
-        for toleration in spec.get("tolerations", [])
-        if toleration.get("key") in (None, taint["key"])
-        and toleration.get("effect") in (None, taint["effect"])
-    ]
+def is_binding(change: Change) -> bool:
+    return change.kind == "Pod" and change.is_update and not node_of(change.old) and bool(node_of(change.new))
 
 
-def untolerated_taints(spec: PodSpec, node: Node, *effects: str) -> list[Taint]:
-    taints = o.spec(node).get("taints", []) + ([CORDON] if o.spec(node).get("unschedulable") else [])
-    return [taint for taint in taints if taint["effect"] in effects and not tolerations_of(taint, spec)]
+def pod_stays_on_its_node(change: Change, history: History) -> Objections:
+    if change.is_update and node_of(change.old):
+        yield JUDGED
+        if node_of(change.old) != node_of(change.new):
+            yield f"was moved from {node_of(change.old)} to {node_of(change.new) or 'no node'}"
 
 
-def pinned_node(pod: Pod) -> str:
-    """The node that a DaemonSet's pod is for, or the empty string."""
-    terms = o.dig(pod, "spec", "affinity", "nodeAffinity", REQUIRED, "nodeSelectorTerms")
-    return str(terms[0]["matchFields"][0]["values"][0]) if terms else ""
+def _placed_pods(history: History) -> list[Pod]:
+    return [pod for pod in history.all("Pod") if node_of(pod) and not is_finished(pod)]
 
 
-def _selects_node(pod: Pod, node: Node) -> bool:
-    return pinned_node(pod) in ("", o.name(node)) and has_labels(node, pod["spec"].get("nodeSelector", {}))
-
-
-def _node_objection(pod: Pod, node: Node) -> str:
-    if not _selects_node(pod, node):
-        return "it does not select that node"
-    taints = untolerated_taints(pod["spec"], node, "NoSchedule", "NoExecute")
-    return f"it does not tolerate the taint {taints[0]['key']}" if taints else ""
-
-
-def _request(pod: Pod, resource: str) -> int:
-    requests = (
-        o.dig(container, "resources", "requests", resource) for container in pod["spec"]["containers"]
-    )
-    return sum(quantity.parse(request).milli() for request in requests if request)
-
-
-def _host_ports(pod: Pod) -> set[int]:
-    ports = [port for container in pod["spec"]["containers"] for port in container.get("ports", [])]
-    return {port["hostPort"] for port in ports if "hostPort" in port}
-
-
-def _are_siblings(pod: Pod, other: Pod) -> bool:
-    return o.namespace(pod) == o.namespace(other) and o.labels(pod).get(ORIGIN) == o.labels(other).get(ORIGIN)
-
-
-def _neighbour_objection(pod: Pod, node: Node, pods: Sequence[Pod]) -> str:
-    neighbours = [other for other in pods if node_of(other) == o.name(node) and not is_finished(other)]
-    for resource in ("cpu", "memory"):
-        allocatable = quantity.parse(node["status"]["allocatable"][resource]).milli()
-        if sum(_request(each, resource) for each in (pod, *neighbours)) > allocatable:
-            return f"the node has too little {resource} left"
-    for other in neighbours:
-        if _host_ports(pod) & _host_ports(other):
-            return f"{describe(other)} has its host port"
-        repels = any(o.dig(each, "spec", "affinity", "podAntiAffinity", REQUIRED) for each in (pod, other))
-        if repels and _are_siblings(pod, other):
-            return f"anti-affinity keeps it away from {describe(other)}"
-    return ""
-
-
-def _breaks_spread(pod: Pod, node: Node, pods: Sequence[Pod], history: History) -> bool:
-    if not pod["spec"].get("topologySpreadConstraints"):
-        return False
-    placed = [node_of(other) for other in pods if _are_siblings(pod, other) and is_active(other)]
-    counts = [placed.count(o.name(each)) for each in history.all("Node") if _selects_node(pod, each)]
-    return placed.count(o.name(node)) > min(counts, default=0)
-
-
-def binding_is_feasible(change: Change, history: History) -> Iterator[str]:
-    if not change.is_update or node_of(change.old) or not node_of(change.new):
+def binding_is_feasible(change: Change, history: History) -> Objections:
+    if not is_binding(change) or change.writer.name != "scheduler":
         return
+    yield excuses.unless_writes_are_unknown(change, history, lambda other: "nodeName" in other["spec"])
     pod: Pod = change.new
-    node: Node = history.get("Node", node_of(pod))
-    pods = [other for other in history.all("Pod") if o.uid(other) != o.uid(pod)]
-    objections = [_neighbour_objection(pod, node, pods), volumes.binding_objection(pod, node, history)]
-    # The scheduler chooses the node first, and may then wait long for the volumes.
-    if not claim_names(pod):
-        if all(_node_objection(pod, version) for version in history.recent_versions(node)):
-            objections.append(_node_objection(pod, node))
-        if _breaks_spread(pod, node, pods, history) and _spread_is_certain(pod, pods, history):
-            objections.append("that exceeds its maxSkew")
+    lag = history.lag
+    if claim_names(pod):
+        lag += min(history.now - history.created_at(pod), VOLUME_WAIT)
+    versions = [node for node in history.recent_namesakes("Node", node_of(pod), lag) if node]
+    if not versions:
+        yield f"was bound to {node_of(pod)}, which does not exist"
+        return
+    node = versions[0]
+    objections = [
+        *_objections_of_pods(pod, node, history, lag),
+        volumes.binding_objection(pod, node, history),
+    ]
+    if all(placement.node_objection(pod, version) for version in versions):
+        objections.append(placement.node_objection(pod, node))
     for objection in filter(None, objections):
         yield f"was bound to {o.name(node)}, although {objection}"
 
 
-def _spread_is_certain(pod: Pod, pods: Sequence[Pod], history: History) -> bool:
-    """False if the scheduler may have counted a sibling that is gone, or whose binding is on its way."""
-    if any(history.recent_changes("Node")):
-        return False
-    changed = [change for change in history.recent_changes("Pod") if _are_siblings(pod, change.object)]
-    none_left = all(change.new is not None and is_active(change.new) for change in changed)
-    return none_left and all(node_of(other) for other in pods if _are_siblings(pod, other))
+def _objections_of_pods(pod: Pod, node: Node, history: History, lag: float) -> Iterator[str]:
+    """The scheduler knows its own bindings at once, and what others have changed only after `lag`."""
+    changes = list(history.recent_changes("Pod", lag))
+    unscheduled = {o.uid(each.new) for each in changes if each.old is None and node_of(each.new)}
+    pods = [other for other in _placed_pods(history) if o.uid(other) not in unscheduled]
+    yield placement.room_objection(pod, node, pods)
+
+    relabelled = {o.uid(each.new) for each in changes if each.is_update and _has_new_labels(each)}
+    if o.uid(pod) in relabelled or any(map(_has_new_labels, history.recent_changes("Node", lag))):
+        return
+    steady = [other for other in pods if o.uid(other) not in relabelled]
+    yield placement.anti_affinity_objection(pod, node, steady, history)
+
+    # The scheduler may have counted a pod that is gone, or whose binding is on its way.
+    for other in history.recent_objects("Pod", lag):
+        if o.uid(other) != o.uid(pod) and placement.is_counted_for(pod, other, history):
+            present = history.by_uid(o.uid(other))
+            has_left = not is_finished(other) and (present not in steady or not is_active(present))
+            if has_left:
+                return
+    if not any(history.recent_changes("Node", lag)) and not _was_overtaken(pod, changes, history):
+        yield placement.affinity_objection(pod, node, pods, history)
+        yield placement.spread_objection(pod, node, pods, history)
+
+
+def _has_new_labels(change: Change) -> bool:
+    return o.labels(change.old or {}) != o.labels(change.new or {})
+
+
+def _was_overtaken(pod: Pod, changes: Sequence[Change], history: History) -> bool:
+    """True if a pod that waited for its volumes may have got its node before others that are bound by now."""
+    bound = [change.new for change in changes if is_binding(change)]
+    return bool(claim_names(pod)) and any(placement.is_counted_for(pod, other, history) for other in bound)
 
 
 def _priority(pod: Pod) -> int:
     return pod["spec"].get("priority", 0)
 
 
-def preemption_needs_priority(change: Change, history: History) -> Iterator[str]:
-    if not change.is_update or disruption_reason(change.old):
+def _may_preempt(pod: Pod, victim: Pod) -> bool:
+    return _priority(pod) > _priority(victim) and pod["spec"].get("preemptionPolicy") != "Never"
+
+
+def preemption_needs_priority(change: Change, history: History) -> Objections:
+    if not change.begins_deletion or change.writer.name != "scheduler":
         return
-    if disruption_reason(change.new) == "PreemptionByScheduler":
-        waiting = [pod for pod in history.recent_objects("Pod") if not node_of(pod)]
-        if not any(_priority(pod) > _priority(change.new) for pod in waiting):
-            yield "was preempted, although no pod with a higher priority waits"
+    yield JUDGED
+    waiting = [pod for pod in history.recent_objects("Pod") if not node_of(pod)]
+    # The deletion goes by name, so it may have been meant for an earlier pod.
+    victims = filter(None, history.recent_namesakes("Pod", o.key(change.old)))
+    if not any(_may_preempt(pod, victim) for victim in victims for pod in waiting):
+        yield "was preempted, although no pod with a higher priority waits"
+
+
+def _is_queued(pod: Pod) -> bool:
+    """No driver of devices runs here, and no second scheduler."""
+    spec = pod["spec"]
+    is_held = node_of(pod) or is_finished(pod) or spec.get("schedulingGates") or spec.get("resourceClaims")
+    return not is_held and spec.get("schedulerName", "default-scheduler") == "default-scheduler"
 
 
 def pods_are_scheduled(history: History) -> Findings:
-    pods: list[Pod] = history.all("Pod")
-    for pod in history.living("Pod"):
-        if node_of(pod) or is_finished(pod):
-            continue
+    return _find_room_for([pod for pod in history.living("Pod") if not claim_names(pod)], history)
+
+
+def pods_with_claims_are_scheduled(history: History) -> Findings:
+    """These also need the controller that binds volumes."""
+    return _find_room_for([pod for pod in history.living("Pod") if claim_names(pod)], history)
+
+
+def _find_room_for(pods: Sequence[Pod], history: History) -> Findings:
+    placed = _placed_pods(history)
+    queued = list(filter(_is_queued, history.all("Pod")))
+    for pod in filter(_is_queued, pods):
         if o.condition(pod, "PodScheduled") is None:
             yield pod, "was never tried by the scheduler"
-        # It may preempt pods of a lower priority, but must wait for those that terminate.
-        staying = [other for other in pods if _priority(other) >= _priority(pod) or o.is_terminating(other)]
-        reserved = {
-            o.status(other).get("nominatedNodeName")
-            for other in staying
-            if not node_of(other) and other is not pod
-        }
+        # A pod that waits for its volumes holds its node, even against more important pods.
+        rivals = [each for each in queued if _priority(each) >= _priority(pod) or claim_names(each)]
+        reserved = {o.status(other).get("nominatedNodeName") for other in rivals if other is not pod}
         for node in history.all("Node"):
-            if (
-                o.name(node) in reserved
-                or _node_objection(pod, node)
-                or _neighbour_objection(pod, node, staying)
-            ):
-                continue
-            if not _breaks_spread(pod, node, pods, history) and volumes.can_serve(pod, node, history):
+            if o.name(node) not in reserved and _fits(pod, node, placed, history):
                 yield pod, f"is pending, although it fits on {o.name(node)}"
+
+
+def _fits(pod: Pod, node: Node, placed: Sequence[Pod], history: History) -> bool:
+    """A pod may preempt others on the node, unless it still waits for its last victims to terminate."""
+    if placement.node_objection(pod, node):
+        return False
+    nominated = o.status(pod).get("nominatedNodeName")
+    is_waiting = any(node_of(other) == nominated and o.is_terminating(other) for other in placed)
+
+    def is_victim(other: Pod) -> bool:
+        is_here = node_of(other) == o.name(node)
+        return is_here and not is_waiting and _may_preempt(pod, other) and not o.is_terminating(other)
+
+    staying = [other for other in placed if not is_victim(other)]
+    objection = (
+        placement.room_objection(pod, node, staying)
+        or placement.anti_affinity_objection(pod, node, staying, history)
+        or placement.affinity_objection(pod, node, staying, history)
+        or placement.spread_objection(pod, node, placed, history)
+    )
+    return not objection and volumes.can_serve(pod, node, history)

@@ -2,16 +2,36 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterator, Set
 from typing import NamedTuple
 
 from apimachinery import objects as o
-from apimachinery.api import EndpointSlice, Node, Pod, Service, ServicePort
-from hardway.chaos.simulation.judges.history import Change, History, describe
-from hardway.chaos.simulation.judges.rules.common import Findings, is_finished, is_ready, node_of, selects
+from apimachinery.api import (
+    EndpointSlice,
+    Node,
+    Pod,
+    Service,
+    ServicePort,
+)
+from hardway.chaos.cases import JUDGED
+from hardway.chaos.simulation.changes import Change
+from hardway.chaos.simulation.judges.history import History, describe
+from hardway.chaos.simulation.judges.rules import excuses
+from hardway.chaos.simulation.judges.rules.common import (
+    Findings,
+    Objections,
+    all_containers,
+    is_finished,
+    is_healthy,
+    is_ready,
+    node_of,
+    selects,
+)
 from kubeproxy.rules import PortKey, RuleSet, ServiceKey
 from kubeproxy.trace import Packet, Tracer
 
+HEADLESS = "service.kubernetes.io/headless"
 # Addresses for traced packets, from the range for documentation.
 CLIENT_ADDRESS = "192.0.2.1"
 NODE_ADDRESS = "192.0.2.2"
@@ -25,6 +45,15 @@ class Endpoint(NamedTuple):
     terminating: bool
 
 
+class Entrance(NamedTuple):
+    """A packet for one address and port of a Service."""
+
+    packet: Packet
+    policy: str | None
+    endpoints: set[Endpoint]
+    prefers_near: bool  # hints let a node use only some of the endpoints
+
+
 def _allocations(service: Service) -> set[str]:
     spec = service["spec"]
     ports = [port.get("nodePort") for port in spec.get("ports", [])]
@@ -32,10 +61,12 @@ def _allocations(service: Service) -> set[str]:
     return addresses | {f"the node port {port}" for port in ports if port}
 
 
-def addresses_are_unique(change: Change, history: History) -> Iterator[str]:
+def addresses_are_unique(change: Change, history: History) -> Objections:
     if change.new is None:
         return
-    if change.is_update and change.old["spec"].get("clusterIP") != change.new["spec"].get("clusterIP"):
+    yield JUDGED
+    before, after = (o.dig(service, "spec", "clusterIP") for service in (change.old, change.new))
+    if before and after and before != after:
         yield "got another clusterIP"
     for other in history.all("Service"):
         if o.key(other) != o.key(change.new):
@@ -43,27 +74,64 @@ def addresses_are_unique(change: Change, history: History) -> Iterator[str]:
                 yield f"got {shared}, which {describe(other)} has"
 
 
-def addresses_stay_allocated(change: Change, history: History) -> Iterator[str]:
-    for service in history.all("Service") if change.new is None else ():
+def addresses_stay_allocated(change: Change, history: History) -> Objections:
+    if change.new is not None:
+        return
+    yield excuses.unless_late(change)
+    for service in history.all("Service"):
         if service["spec"].get("clusterIP") == o.name(change.old):
             yield f"was released while {describe(service)} had it"
 
 
-def _target(pod: Pod, port: ServicePort) -> str:
-    named = {
-        each.get("name"): each["containerPort"] for each in pod["spec"]["containers"][0].get("ports", [])
-    }
-    target = port["targetPort"]
-    return f"{pod['status']['podIP']}:{named[target] if isinstance(target, str) else target}"
+def address_is_allocated(service: Service, history: History) -> Iterator[str]:
+    for address in service["spec"].get("clusterIPs", []):
+        owner = o.dig(history.get("IPAddress", address), "spec", "parentRef") or {}
+        if address != "None" and f"{owner.get('namespace')}/{owner.get('name')}" != o.key(service):
+            yield f"has the address {address}, which is not allocated to it"
+
+
+def _ready_pods(endpoint_slice: EndpointSlice | None) -> set[str]:
+    endpoints = o.dig(endpoint_slice, "endpoints") or []
+    ready = [each for each in endpoints if o.dig(each, "conditions", "ready") is not False]
+    return {each["targetRef"]["uid"] for each in ready if "targetRef" in each}
+
+
+def healthy_endpoints_stay(change: Change, history: History) -> Objections:
+    """No fault of the control plane may take a healthy pod out of its Service, not even for a moment."""
+    if change.old is None or change.writer.name != "endpointslice-controller":
+        return
+    service = history.controller_of(change.old, "Service")
+    if service is None or history.unchanged_for(service) <= history.lag_of("controllers"):
+        return
+    yield excuses.unless_siblings_are_unknown(change, history)
+    dropped = _ready_pods(change.old) - _ready_pods(change.new)
+    for other in history.controlled_by(service, "EndpointSlice"):
+        if o.uid(other) != o.uid(change.old):
+            dropped -= _ready_pods(other)
+    for pod in filter(None, map(history.by_uid, sorted(dropped))):
+        is_wanted = all(is_healthy(each) and selects(service, each) for each in history.recent_versions(pod))
+        if is_wanted and all(history.recent_namesakes("Node", node_of(pod))):
+            yield f"has dropped the healthy {describe(pod)}"
+
+
+def _target(pod: Pod, port: ServicePort) -> str | None:
+    """None if the pod has no port of that name."""
+    number = port["targetPort"]
+    if isinstance(number, str):
+        ports = [each for container in all_containers(pod) for each in container.get("ports", [])]
+        named = {(each.get("name"), each.get("protocol", "TCP")): each["containerPort"] for each in ports}
+        number = named.get((number, port["protocol"]), 0)
+    return f"{pod['status']['podIP']}:{number}" if number else None
 
 
 def _endpoints_of_pods(service: Service, port: ServicePort, history: History) -> set[Endpoint]:
     found = set()
     for pod in history.all("Pod"):
-        if selects(service, pod) and o.status(pod).get("podIP") and not is_finished(pod):
+        is_selected = selects(service, pod) and o.status(pod).get("podIP") and not is_finished(pod)
+        if is_selected and (target := _target(pod, port)):
             serving, terminating = is_ready(pod), o.is_terminating(pod)
             ready = service["spec"].get("publishNotReadyAddresses") or (serving and not terminating)
-            found.add(Endpoint(_target(pod, port), node_of(pod), ready, serving, terminating))
+            found.add(Endpoint(target, node_of(pod), ready, serving, terminating))
     return found
 
 
@@ -71,10 +139,12 @@ def _endpoints_in_slices(service: Service, port: ServicePort, history: History) 
     found = set()
     slices: list[EndpointSlice] = history.all("EndpointSlice", o.namespace(service))
     for each in slices:
-        numbers = {listed.get("name", ""): listed["port"] for listed in each.get("ports") or []}
+        numbers = {listed.get("name", ""): listed.get("port") for listed in each.get("ports") or []}
         number = numbers.get(port.get("name", ""))
         if number is None or o.labels(each).get("kubernetes.io/service-name") != o.name(service):
             continue
+        if HEADLESS in o.labels(each) and service["spec"].get("clusterIP") != "None":
+            continue  # an earlier Service of this name has left it, and kube-proxy does not watch it
         for endpoint in each.get("endpoints") or []:
             conditions = endpoint.get("conditions", {})
             ready = conditions.get("ready", True)
@@ -101,14 +171,18 @@ def _differences(found: Set[object], expected: Set[object]) -> list[str]:
 
 def endpoints_follow_pods(history: History) -> Findings:
     for endpoints in history.living("Endpoints"):
-        if history.get("Service", o.name(endpoints), o.namespace(endpoints)) is None:
+        is_managed = "endpoints.kubernetes.io/managed-by" in o.labels(endpoints)
+        if is_managed and history.get("Service", o.key(endpoints)) is None:
             yield endpoints, "outlives its Service"
     for service in history.living("Service"):
-        if not service["spec"].get("selector"):
+        if not service["spec"].get("selector") or service["spec"].get("type") == "ExternalName":
             continue
-        for port in service["spec"]["ports"]:
+        for port in service["spec"].get("ports", []):
             expected = _endpoints_of_pods(service, port, history)
-            for difference in _differences(_endpoints_in_slices(service, port, history), expected):
+            found = _endpoints_in_slices(service, port, history)
+            # The controller leaves out the pods of a deleted Node, but only at its next sync.
+            optional = {endpoint for endpoint in found | expected if not history.get("Node", endpoint.node)}
+            for difference in _differences(found - optional, expected - optional):
                 yield service, f"has EndpointSlices that {difference}"
             ready = {endpoint.address for endpoint in expected if endpoint.ready}
             for difference in _differences(_ready_in_endpoints_object(service, port, history), ready):
@@ -140,28 +214,38 @@ def _destinations(rules: RuleSet, packet: Packet) -> set[str]:
     return found
 
 
-def _entrances(history: History) -> Iterator[tuple[Packet, str | None, set[Endpoint]]]:
-    """A packet for each address and port of each Service, with its traffic policy and endpoints."""
+def _entrances(history: History) -> Iterator[Entrance]:
     for service in history.all("Service"):
         spec = service["spec"]
-        for port in spec["ports"] if spec["clusterIP"] != "None" else []:
+        near = "trafficDistribution" in spec or "service.kubernetes.io/topology-mode" in o.annotations_of(
+            service
+        )
+        for port in spec["ports"] if spec.get("clusterIP", "None") != "None" else []:
             endpoints, protocol = _endpoints_in_slices(service, port, history), port["protocol"].lower()
             packet = Packet(CLIENT_ADDRESS, spec["clusterIP"], port["port"], protocol)
-            yield packet, spec.get("internalTrafficPolicy"), endpoints
+            yield Entrance(packet, spec.get("internalTrafficPolicy"), endpoints, near)
             if "nodePort" in port:
                 packet = Packet(CLIENT_ADDRESS, NODE_ADDRESS, port["nodePort"], protocol)
-                yield packet, spec.get("externalTrafficPolicy"), endpoints
+                yield Entrance(packet, spec.get("externalTrafficPolicy"), endpoints, near)
 
 
 def proxies_follow_endpoints(history: History) -> Findings:
     entrances = list(_entrances(history))
-    known = {(packet.destination, packet.protocol, packet.port) for packet, _, _ in entrances}
+    known = {(packet.destination, packet.protocol, packet.port) for packet, *_ in entrances}
+    for service in history.all("Service"):
+        addresses = itertools.product(
+            service["spec"].get("externalIPs", []), service["spec"].get("ports", [])
+        )
+        known |= {(address, port["protocol"].lower(), port["port"]) for address, port in addresses}
     for node in history.all("Node"):
         rules = history.proxy_rules.get(o.name(node), RuleSet())
-        for packet, policy, endpoints in entrances:
+        for packet, policy, endpoints, prefers_near in entrances:
             expected = _usable_addresses(endpoints, policy, node)
+            found = _destinations(rules, packet)
+            if prefers_near and found and found <= expected:
+                continue
             address = "the node port " if packet.destination == NODE_ADDRESS else f"{packet.destination}:"
-            for difference in _differences(_destinations(rules, packet), expected):
+            for difference in _differences(found, expected):
                 yield node, f"has rules for {address}{packet.port} that {difference}"
         for key in (key for verdicts in rules.maps.values() for key in verdicts):
             full_key = ServiceKey(NODE_ADDRESS, *key) if isinstance(key, PortKey) else key

@@ -1,15 +1,28 @@
-"""Rules for PersistentVolumes and their claims. The user makes all volumes, with the policy Retain."""
+"""Rules for PersistentVolumes and their claims. No provisioner runs, so the user makes all volumes."""
 
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterator
 
 from apimachinery import objects as o
 from apimachinery import quantity
-from apimachinery.api import Node, PersistentVolume, PersistentVolumeClaim, Pod
-from hardway.chaos.simulation.judges.history import LAG, Change, History, describe
-from hardway.chaos.simulation.judges.rules.common import Findings, claim_names, node_of
+from apimachinery.api import (
+    Node,
+    PersistentVolume,
+    PersistentVolumeClaim,
+    Pod,
+)
+from hardway.chaos.cases import JUDGED
+from hardway.chaos.simulation.changes import Change
+from hardway.chaos.simulation.judges.history import History, describe
+from hardway.chaos.simulation.judges.rules.common import (
+    Findings,
+    Objections,
+    claim_names,
+    matches,
+    matches_node,
+    node_of,
+)
 
 VOLUME = "PersistentVolume"
 CLAIM = "PersistentVolumeClaim"
@@ -22,23 +35,30 @@ def _claim_uid(volume: PersistentVolume) -> str:
 def _satisfies(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     size = quantity.parse(volume["spec"]["capacity"]["storage"])
     is_large_enough = size >= quantity.parse(claim["spec"]["resources"]["requests"]["storage"])
-    return is_large_enough and volume["spec"]["storageClassName"] == claim["spec"]["storageClassName"]
+    offered, wanted = volume["spec"], claim["spec"]
+    return (
+        is_large_enough
+        and offered.get("storageClassName", "") == wanted.get("storageClassName", "")
+        and offered.get("volumeMode") == wanted.get("volumeMode")
+        and set(offered.get("accessModes", [])) >= set(wanted.get("accessModes", []))
+        and matches(wanted.get("selector", {}), volume)
+    )
 
 
 def _free_volumes(claim: PersistentVolumeClaim, history: History) -> list[PersistentVolume]:
     """The volumes that a claim can get. If one is reserved for it, it gets no other."""
     reserved = [volume for volume in history.living(VOLUME) if _claim_uid(volume) == o.uid(claim)]
-    free = [volume for volume in history.living(VOLUME) if not _claim_uid(volume)]
+    free = [volume for volume in history.living(VOLUME) if "claimRef" not in volume["spec"]]
+    free = [volume for volume in free if claim["spec"].get("volumeName") in (None, o.name(volume))]
     return reserved or [volume for volume in free if _satisfies(volume, claim)]
 
 
 def _is_reachable(volume: PersistentVolume, node: Node) -> bool:
-    terms = o.dig(volume, "spec", "nodeAffinity", "required", "nodeSelectorTerms")
-    return not terms or o.name(node) in terms[0]["matchExpressions"][0]["values"]
+    return matches_node(o.dig(volume, "spec", "nodeAffinity", "required"), node)
 
 
 def _waits_for_pod(claim: PersistentVolumeClaim, history: History) -> bool:
-    storage_class = history.get("StorageClass", claim["spec"]["storageClassName"])
+    storage_class = history.get("StorageClass", claim["spec"].get("storageClassName", ""))
     return bool(storage_class and storage_class["volumeBindingMode"] == "WaitForFirstConsumer")
 
 
@@ -56,12 +76,21 @@ def binding_objection(pod: Pod, node: Node, history: History) -> str:
     return ""
 
 
+def _users(claim: PersistentVolumeClaim, history: History) -> list[Pod]:
+    pods = history.all("Pod", o.namespace(claim))
+    return [pod for pod in pods if node_of(pod) and o.name(claim) in claim_names(pod)]
+
+
+def _is_taken(claim: PersistentVolumeClaim, history: History) -> bool:
+    return "ReadWriteOncePod" in claim["spec"].get("accessModes", []) and bool(_users(claim, history))
+
+
 def can_serve(pod: Pod, node: Node, history: History) -> bool:
     """True if each claim of a pod has a volume on this node, or can get one of its own there."""
     choices = []
     for name in claim_names(pod):
         claim = history.get(CLAIM, name, o.namespace(pod))
-        if claim is None or o.is_terminating(claim):
+        if claim is None or o.is_terminating(claim) or _is_taken(claim, history):
             return False
         phase = o.status(claim).get("phase")
         if phase == "Bound":
@@ -74,9 +103,10 @@ def can_serve(pod: Pod, node: Node, history: History) -> bool:
     return any(len(set(choice)) == len(choice) for choice in itertools.product(*choices))
 
 
-def volume_is_bound_once(change: Change, history: History) -> Iterator[str]:
+def volume_is_bound_once(change: Change, history: History) -> Objections:
     if not change.is_update:
         return
+    yield JUDGED
     if change.kind == CLAIM:
         before, after = (claim["spec"].get("volumeName") for claim in (change.old, change.new))
         if before and before != after:
@@ -87,24 +117,21 @@ def volume_is_bound_once(change: Change, history: History) -> Iterator[str]:
             yield f"was taken away from {describe(former)}"
         if claim is not None and _claim_uid(change.old):
             yield f"was given to {describe(claim)} with the data of another claim"
-        if claim is not None and not claim["spec"].get("volumeName") and not _satisfies(change.new, claim):
+        was_chosen = claim and not claim["spec"].get("volumeName") and "claimRef" not in change.old["spec"]
+        if was_chosen and not _satisfies(change.new, claim):
             yield f"was bound to {describe(claim)}, which it does not satisfy"
 
 
-def storage_in_use_stays(change: Change, history: History) -> Iterator[str]:
+def storage_in_use_stays(change: Change, history: History) -> Objections:
     if change.new is not None:
         return
+    yield JUDGED
     if change.kind == VOLUME:
         if all(o.status(version).get("phase") == "Bound" for version in history.recent_versions(change.old)):
             yield "was removed while it was bound"
         return
-    for pod in history.all("Pod", o.namespace(change.old)):
-        is_using = (
-            node_of(pod)
-            and o.name(change.old) in claim_names(pod)
-            and o.status(pod).get("phase") == "Running"
-        )
-        if is_using and history.unchanged_for(pod) > LAG:
+    for pod in _users(change.old, history):
+        if o.status(pod).get("phase") == "Running" and history.unchanged_for(pod) > history.lag:
             yield f"was removed while {describe(pod)} used it"
 
 
@@ -119,6 +146,11 @@ def volumes_converge(history: History) -> Findings:
     for volume in history.all(VOLUME):
         claim = history.by_uid(_claim_uid(volume))
         expected = "Bound" if claim else "Released" if _claim_uid(volume) else "Available"
+        if (
+            expected == "Released"
+            and volume["spec"].get("persistentVolumeReclaimPolicy", "Retain") != "Retain"
+        ):
+            continue  # no plugin can delete it
         if o.status(volume).get("phase") != expected:
             yield volume, f"is {o.status(volume).get('phase')} instead of {expected}"
         if claim and not o.is_terminating(volume) and claim["spec"].get("volumeName") != o.name(volume):

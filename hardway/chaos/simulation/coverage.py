@@ -1,0 +1,74 @@
+"""Counts the rare situations of a run, and lets a fault wait for the next one of a kind."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections import Counter
+from collections.abc import Iterable, Iterator
+
+from etcdlite.raft import messages as m
+from etcdlite.raft.log import Log
+from etcdlite.raft.node import RawNode
+from etcdlite.raft.types import Role
+from hardway.chaos.schema import Moment
+from hardway.chaos.simulation import situations
+from hardway.chaos.simulation.cluster import ApiRequest, SimulatedCluster
+from hardway.chaos.simulation.machine import taps
+from hardway.chaos.simulation.situations import Situation
+
+
+class Coverage:
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        self.reached: Counter[str] = Counter()
+        self._cluster = cluster
+        self._waiting: dict[str, asyncio.Event] = {}
+        self._member_ids: dict[str, int] = {}  # by host
+        self._last_won: tuple[int, int] | None = None  # the member and the term
+
+    @contextlib.contextmanager
+    def counting(self) -> Iterator[None]:
+        cluster = self._cluster
+        cluster.on_commit(lambda change: self._note(situations.in_change(change)))
+        cluster.on_log(lambda entry: self._note(situations.in_log_message(str(entry.record.msg))))
+        cluster.on_restore(lambda _: self._note([Situation.RESTORE]))
+        cluster.on_restore(lambda _: self._member_ids.clear())
+        cluster.on_request(self._on_request)
+        with (
+            taps.results_observed(RawNode, "step", self._on_message),
+            taps.results_observed(Log, "_truncate_from", lambda *_: self._note([Situation.TRUNCATION])),
+        ):
+            yield
+
+    async def wait_for(self, moment: Moment) -> None:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(moment.timeout):
+                await self._waiting.setdefault(moment.situation, asyncio.Event()).wait()
+        await asyncio.sleep(moment.delay)
+
+    def _note(self, found: Iterable[Situation]) -> None:
+        for situation in found:
+            self.reached[situation.value] += 1
+            if situation in self._waiting:
+                self._cluster.machine.call_as_user(self._waiting.pop(situation).set)
+
+    def _on_request(self, request: ApiRequest) -> None:
+        if situation := situations.BY_RESPONSE.get(
+            (request.info.verb, request.info.subresource, request.code)
+        ):
+            self._note([situation])
+
+    def _on_message(self, node: RawNode, _: None, message: m.Message) -> None:
+        raft = node.raft
+        host = self._cluster.machine.current.host.name
+        if self._member_ids.get(host, raft.id) != raft.id:
+            self._note([Situation.NEW_MEMBER])
+        self._member_ids[host] = raft.id
+        if isinstance(message, m.InstallSnapshot):
+            self._note([Situation.SNAPSHOT])
+        elif isinstance(message, m.VoteRequest) and raft.vote == message.sender:
+            self._note([Situation.VOTE])
+        elif isinstance(message, m.VoteReply) and raft.role is Role.LEADER:
+            if self._last_won != (raft.id, raft.term):
+                self._note([Situation.ELECTION])
+            self._last_won = raft.id, raft.term

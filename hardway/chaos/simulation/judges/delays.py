@@ -1,0 +1,157 @@
+"""Measures, once a second, which daemons a fault holds up.
+
+A daemon is held up while it is down or paused, its cache is behind, or its requests are slow or fail. The
+rules excuse only that, and not the fault itself: most faults leave most daemons at work.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, field
+from http import HTTPStatus
+
+import orjson
+
+from apimachinery import objects as o
+from apiserver.storage.cacher import Cacher
+from hardway.chaos.simulation.changes import Writer
+from hardway.chaos.simulation.cluster import SimulatedCluster
+from hardway.chaos.simulation.commits import Finished, Traffic
+from hardway.chaos.simulation.judges import informers
+from hardway.chaos.simulation.judges.history import ELECTIONS, Delay, History
+from hardway.chaos.simulation.judges.rules.catalogue import NODE_AGENTS
+from hardway.chaos.simulation.judges.rules.common import DAEMONS, POD_CONTROLLERS
+from hardway.chaos.simulation.machine.processes import Process
+from hardway.chaos.simulation.machine.taps import CANCELLED
+from kubeclient.reflector import Reflector
+
+INTERVAL = 1.0
+SLOW = 0.3  # seconds of one request; a sync with a few of them lasts longer than the usual lag
+SETTLING = 1.5  # seconds in which a daemon ends the work that it began while it was held up
+RENEWAL = 4.0  # seconds; a leader renews its lease every 2
+LONGEST_BACKOFF = 60.0  # seconds
+LONGEST_QUEUE_BACKOFF = 1000.0
+_EXPECTED = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.GONE)
+_REFUSED = (HTTPStatus.BAD_REQUEST, HTTPStatus.FORBIDDEN, HTTPStatus.UNPROCESSABLE_ENTITY)
+
+
+@dataclass
+class _Record:
+    """What we remember of one process."""
+
+    held_up_at: float = -math.inf
+    retries: dict[str, tuple[int, float]] = field(default_factory=dict)
+    """By the path of a failed request: how often in a row, and when its back-off ends at the latest."""
+
+
+def _backoff(first: float, failures: int, longest: float) -> float:
+    return min(first * 2.0 ** min(failures, 20), longest)
+
+
+def _matters(request: Writer) -> bool:
+    """No work waits for an Event."""
+    return "/events" not in request.path
+
+
+class Delays:
+    """It keeps `History.delays`, and `Traffic.current_at` of each process, up to date."""
+
+    def __init__(self, cluster: SimulatedCluster, history: History) -> None:
+        self._cluster = cluster
+        self._history = history
+        self._earlier_revision = 0
+        self._refusals: dict[str, int] = {}  # in a row, by the UID of a workload
+
+    def measure(self, *, had_fault: bool) -> None:
+        """Without a recent fault, nothing is an excuse."""
+        history = self._history
+        reasons = dict.fromkeys(ELECTIONS.values(), "it has no leader")
+        for host in self._cluster.hosts("worker"):
+            reasons |= {f"{host}/{unit}": "it is down" for unit in NODE_AGENTS}
+        for process in self._cluster.processes(*DAEMONS):
+            reason = self._look_at(process, had_fault)
+            leader = history.leaders.get(process.unit)
+            if process.unit in NODE_AGENTS:
+                reasons[str(process)] = reason
+            elif leader and leader.pid == process.pid and history.now < leader.renewed_at + RENEWAL:
+                reasons[process.unit] = reason
+        for daemon, reason in reasons.items():
+            if reason and had_fault:
+                last = history.delays.get(daemon)
+                goes_on = last is not None and history.now < last.at + INTERVAL + SETTLING
+                since = last.since if last and goes_on else history.now - RENEWAL
+                history.delays[daemon] = Delay(since, history.now, reason)
+        self._earlier_revision = history.revision
+
+    def _look_at(self, process: Process, had_fault: bool) -> str:
+        """What holds the process up, or the empty string."""
+        now = self._history.now
+        record: _Record = process.state.setdefault(_Record, _Record())
+        traffic = self._cluster.commits.traffic_of(process)
+        had_trouble = self._take_requests(traffic, record)
+        reason = ""
+        if had_fault:
+            reason = "its requests are slow or fail" if had_trouble else self._why_behind(process)
+        if reason:
+            record.held_up_at = now
+        elif now > record.held_up_at + SETTLING:
+            traffic.current_at = now
+        record.retries = {path: retry for path, retry in record.retries.items() if now < retry[1]}
+        return reason or ("it backs off after a failed request" if record.retries else "")
+
+    def _take_requests(self, traffic: Traffic, record: _Record) -> bool:
+        """True if a request has failed since the last call, or was slow, or still is."""
+        now = self._history.now
+        had_trouble = any(_matters(request) and now - request.sent_at > SLOW for request in traffic.pending)
+        while traffic.finished:
+            finished = request, status, at = traffic.finished.popleft()
+            if not _matters(request):
+                continue
+            self._note_admission(finished)
+            was_slow = at - request.sent_at > SLOW
+            was_needless = status == CANCELLED and not was_slow
+            has_failed = request.has_failed and status not in (*_EXPECTED, *_REFUSED) and not was_needless
+            had_trouble |= has_failed or was_slow
+            failures, _ = record.retries.pop(request.path, (0, 0.0))
+            if has_failed:
+                # The slowest queues begin with a second, and double that.
+                backoff = _backoff(1.0, failures + 1, LONGEST_BACKOFF)
+                record.retries[request.path] = failures + 1, at + backoff
+        return had_trouble
+
+    def _note_admission(self, finished: Finished) -> None:
+        """A workload cannot converge while the API refuses its pods."""
+        request, status, at = finished
+        if request.method != "POST" or not request.path.endswith("/pods"):
+            return
+        history = self._history
+        owner = history.controller_of(orjson.loads(request.body), *POD_CONTROLLERS)
+        self._refusals = {uid: count for uid, count in self._refusals.items() if uid in history.refused_until}
+        # A webhook that cannot be reached gives a 500, and a StatefulSet's name that is taken a 409.
+        if owner is not None and status in (*_REFUSED, HTTPStatus.INTERNAL_SERVER_ERROR, HTTPStatus.CONFLICT):
+            count = self._refusals[o.uid(owner)] = self._refusals.get(o.uid(owner), 0) + 1
+            # A queue begins with 5 ms. That of Jobs begins with a second, and ends at a minute.
+            backoff = max(
+                _backoff(0.005, count, LONGEST_QUEUE_BACKOFF), _backoff(1.0, count, LONGEST_BACKOFF)
+            )
+            history.refused_until[o.uid(owner)] = at + backoff
+        elif owner is not None and not request.has_failed:
+            history.refused_until.pop(o.uid(owner), None)
+
+    def _why_behind(self, process: Process) -> str:
+        history = self._history
+        if process.loop.paused:
+            return "it is paused"
+        for cacher in process.state.get(Cacher, ()):
+            if not cacher.watching.is_set() or cacher.revision < self._earlier_revision:
+                return "its cache is behind"
+        if process.unit in NODE_AGENTS and not process.state.get(Reflector):
+            return "it is starting"
+        for reflector in process.state.get(Reflector, ()):
+            if not informers.is_followed(reflector.selection, history):
+                continue
+            if reflector.is_listing:
+                return "it is listing"
+            if informers.is_behind(reflector.selection, int(reflector.resource_version), history):
+                return "its cache is behind"
+        return ""

@@ -1,0 +1,135 @@
+"""Checks Raft's safety rules whenever a member hands work to its driver. It only reads the members' state.
+
+A broken rule loses a write only if further faults follow at the right moments. Here it shows at once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+from etcdlite.raft import messages as m
+from etcdlite.raft.node import Ready
+from etcdlite.raft.state import Raft
+from etcdlite.raft.types import Index, NodeId, Role
+
+KEPT = 5000  # entries, terms, votes and reads
+
+
+@dataclass
+class _Member:
+    """One run of a member. It stays on record after its death, since its disk does."""
+
+    raft: Raft
+    checked: int  # the commit index at the last look
+    acknowledged: int = 0  # the last entry that it has told a leader to have on disk
+    reads: dict[int, int] = field(default_factory=dict)  # the cluster's commit index when each began
+
+
+def _has_entry(raft: Raft, index: int, term: int | None) -> bool:
+    """A compacted entry was committed."""
+    return index < raft.log.base or raft.log.term(Index(index)) == term
+
+
+class RaftJudge:
+    """Each method yields the rest of sentences about the member. A restore needs a new judge."""
+
+    def __init__(self) -> None:
+        self.leaders: dict[int, NodeId] = {}
+        """By term."""
+        self._members: dict[NodeId, _Member] = {}
+        self._votes: dict[int, dict[NodeId, NodeId]] = {}  # by term and voter
+        self._terms: dict[int, int | None] = {}  # of the committed entries, by index
+        self._committed = 0
+        self._committed_in = 0  # the term of the member that first knew of that commit
+
+    def judge_ready(self, raft: Raft, ready: Ready) -> Iterator[str]:
+        member = self._members.get(raft.id)
+        if member is None or member.raft is not raft:
+            if member is not None:
+                yield from self._judge_restart(member, raft)
+            member = self._members[raft.id] = _Member(raft, checked=raft.log.committed)
+        if raft.role is Role.LEADER and self.leaders.get(raft.term) != raft.id:
+            yield from self._judge_election(raft)
+        if raft.log.committed > member.checked:
+            yield from self._judge_commit(member)
+        for message in ready.messages:
+            if isinstance(message, m.AppendReply):
+                yield from self._judge_acknowledgement(member, message)
+            elif isinstance(message, m.VoteRequest | m.VoteReply):
+                yield from self._judge_vote(raft, message)
+        for read in ready.reads:
+            yield from self.judge_read(read.index, member.reads.pop(read.context, 0))
+
+    def note_read(self, raft: Raft, context: int) -> None:
+        member = self._members.get(raft.id)
+        if member is not None and len(member.reads) < KEPT:
+            member.reads.setdefault(context, self._committed)
+
+    def judge_read(self, index: int, committed: int | None = None) -> Iterator[str]:
+        """`committed` is the cluster's commit index when the read began. By default it begins now."""
+        committed = self._committed if committed is None else committed
+        if index < committed:
+            yield f"serves a linearizable read at entry {index}, after entry {committed} was committed"
+
+    def _judge_restart(self, member: _Member, raft: Raft) -> Iterator[str]:
+        before = member.raft
+        if raft.term < before.durable.term:
+            yield f"went back from term {before.durable.term} to {raft.term} in a restart"
+        if self._votes.get(raft.term, {}).get(raft.id, raft.vote) != raft.vote:
+            yield f"has forgotten its vote of term {raft.term} in a restart"
+        # A later leader may have replaced an entry that was not committed.
+        promised = min(member.acknowledged, before.log.stable, self._committed)
+        if raft.log.last < promised:
+            yield f"had acknowledged entry {promised}, and its log ends at {raft.log.last} after a restart"
+
+    def _judge_election(self, raft: Raft) -> Iterator[str]:
+        if self.leaders.setdefault(raft.term, raft.id) != raft.id:
+            yield f"is a second leader of term {raft.term}"
+        is_complete = _has_entry(raft, self._committed, self._terms.get(self._committed))
+        if self._committed and raft.term > self._committed_in and not is_complete:
+            yield f"leads term {raft.term} without the committed entry {self._committed}"
+        for by_term in (self.leaders, self._votes):
+            by_term.pop(raft.term - KEPT, None)
+
+    def _judge_commit(self, member: _Member) -> Iterator[str]:
+        raft, log = member.raft, member.raft.log
+        for index in range(max(member.checked + 1, log.base), log.committed + 1):
+            term = log.term(Index(index))
+            if self._terms.setdefault(index, term) != term:
+                yield f"commits entry {index} of term {term}, and another member that of {self._terms[index]}"
+            self._terms.pop(index - KEPT, None)
+        member.checked = log.committed
+        if log.committed <= self._committed:
+            return
+        self._committed, self._committed_in = log.committed, raft.term
+        if raft.role is Role.LEADER and log.term(log.committed) != raft.term:
+            yield f"commits entry {log.committed} of an earlier term by counting its copies"
+        copies = sum(self._may_have_on_disk(voter, log.committed) for voter in raft.conf.voters)
+        # A follower may not have applied the latest change of the members.
+        if raft.role is Role.LEADER and copies <= len(raft.conf.voters) // 2:
+            yield f"commits entry {log.committed}, which {copies} of {len(raft.conf.voters)} have on disk"
+
+    def _may_have_on_disk(self, voter: NodeId, index: int) -> bool:
+        if voter not in self._members:
+            return True
+        raft = self._members[voter].raft
+        return index <= raft.log.stable and _has_entry(raft, index, self._terms[index])
+
+    def _judge_acknowledgement(self, member: _Member, reply: m.AppendReply) -> Iterator[str]:
+        raft = member.raft
+        if reply.rejected or reply.term != raft.term:
+            return
+        member.acknowledged = reply.index
+        if reply.index > raft.log.stable:
+            yield f"acknowledges entry {reply.index}, and has only {raft.log.stable} on disk"
+
+    def _judge_vote(self, raft: Raft, message: m.VoteRequest | m.VoteReply) -> Iterator[str]:
+        if isinstance(message, m.VoteReply) and message.rejected:
+            return
+        candidate = message.to if isinstance(message, m.VoteReply) else raft.id
+        if self._votes.setdefault(message.term, {}).setdefault(raft.id, candidate) != candidate:
+            yield f"votes twice in term {message.term}"
+        durable = raft.durable
+        if durable.term <= message.term and (durable.term, durable.vote) != (message.term, candidate):
+            yield f"votes in term {message.term} before the vote is on disk"

@@ -1,0 +1,108 @@
+"""Rules for admission: namespaces, quotas and the user's webhook.
+
+Admission reads the API server's cache. The lag of a write includes that of this cache.
+"""
+
+from __future__ import annotations
+
+import itertools
+import math
+from collections.abc import Iterator
+
+from apimachinery import objects as o
+from apimachinery import quantity
+from apimachinery.api import (
+    ResourceQuota,
+)
+from hardway.chaos.cases import JUDGED, Case
+from hardway.chaos.simulation.changes import Change
+from hardway.chaos.simulation.judges.history import History, describe
+from hardway.chaos.simulation.judges.rules.common import (
+    Findings,
+    Objections,
+    is_finished,
+    matches,
+)
+from hardway.chaos.simulation.user.actions import ADMITTED, WEBHOOK
+
+COUNTED = {"ConfigMap": "configmaps", "Secret": "secrets", "Service": "services", "Pod": "pods"}
+"""The kinds whose quota the rules know, and their names in it."""
+SLIPPED_IN = Case("an API server has admitted an object before it knew of the namespace's deletion")
+
+
+def namespace_is_emptied(change: Change, history: History) -> Objections:
+    if change.new is not None:
+        return
+    content = [obj for obj in history.everything() if o.namespace(obj) == o.name(change.old)]
+    is_new = [history.now - history.created_at(obj) < history.lag for obj in content]
+    yield SLIPPED_IN if content and all(is_new) else JUDGED
+    for obj in content:
+        yield f"was removed while it contained {describe(obj)}"
+
+
+def deleted_namespace_admits_nothing(change: Change, history: History) -> Objections:
+    if change.old is not None or not o.namespace(change.new):
+        return
+    yield JUDGED
+    versions = history.recent_namesakes("Namespace", o.namespace(change.new))
+    if all(version is None or o.is_terminating(version) for version in versions):
+        yield "was created in a namespace that is deleted"
+
+
+def namespaces_are_equipped(history: History) -> Findings:
+    for namespace in history.living("Namespace"):
+        if history.get("ServiceAccount", "default", o.name(namespace)) is None:
+            yield namespace, "has no default ServiceAccount"
+    for quota in history.living("ResourceQuota"):
+        if "used" not in o.status(quota):
+            yield quota, "reports no usage"
+
+
+def _usage(quota: ResourceQuota, kind: str) -> tuple[int, int] | None:
+    """The used and the allowed number of objects. None if the quota does not count all of this kind."""
+    used, hard = (o.dig(quota, "status", part, COUNTED[kind]) for part in ("used", "hard"))
+    if not used or not hard or o.spec(quota).get("scopes") or o.spec(quota).get("scopeSelector"):
+        return None
+    return quantity.parse(used).milli() // 1000, quantity.parse(hard).milli() // 1000
+
+
+def quota_is_enforced(change: Change, history: History) -> Objections:
+    """Admission charges a creation before it is stored. So a quota that has long been full admits nothing."""
+    if change.old is not None:
+        return
+    for quota in history.all("ResourceQuota", o.namespace(change.new)):
+        if usage := _usage(quota, change.kind):
+            yield JUDGED
+            used, hard = usage
+            if used >= hard and history.unchanged_for(quota) > history.lag:
+                yield f"was created, although the quota has {used} of {hard} {COUNTED[change.kind]} in use"
+
+
+def quota_adds_up(quota: ResourceQuota, history: History) -> Iterator[str]:
+    """A failed creation leaves its charge behind, until the controller counts again."""
+    changes = history.recent_changes_of(quota, math.inf)
+    charges = itertools.takewhile(lambda change: change.writer.name != "resourcequota-controller", changes)
+    left_behind = sum(charge.writer.has_failed for charge in charges)
+    for kind, resource in COUNTED.items():
+        usage = _usage(quota, kind)
+        objects = [obj for obj in history.all(kind, o.namespace(quota)) if not is_finished(obj)]
+        # A pod stops counting when its grace period is over.
+        fewest = sum(not o.is_terminating(obj) for obj in objects)
+        if usage and not fewest <= usage[0] <= len(objects) + left_behind:
+            yield f"counts {usage[0]} {resource}, and there are {len(objects)}"
+
+
+def webhook_is_called(change: Change, history: History) -> Objections:
+    """The generated user's webhook marks each new pod. With the policy Fail, no pod gets past it."""
+    if change.old is not None:
+        return
+    versions = history.recent_namesakes("MutatingWebhookConfiguration", WEBHOOK)
+    webhooks = [version["webhooks"][0] for version in versions if version]
+    webhooks = [webhook for webhook in webhooks if matches(webhook.get("objectSelector"), change.new)]
+    if ADMITTED in o.annotations_of(change.new):
+        yield JUDGED
+        if not webhooks:
+            yield "was changed by a webhook that is not configured for it"
+    elif len(webhooks) == len(versions) and all(each["failurePolicy"] == "Fail" for each in webhooks):
+        yield JUDGED
+        yield f"was admitted without the webhook {WEBHOOK}"

@@ -1,0 +1,166 @@
+"""What a pod's containers must do, from its spec and from the model of containers (`images.py`)."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from apimachinery import objects as o
+from apimachinery.api import (
+    Container,
+    ContainerStatus,
+    Pod,
+)
+from apimachinery.objects import AnyObject
+from hardway.chaos.simulation.images import behaviour_of
+from hardway.chaos.simulation.judges.history import History
+from hardway.chaos.simulation.judges.rules.common import (
+    all_containers,
+    claim_names,
+    container_statuses,
+    is_active,
+    node_of,
+)
+from kubelet.pods.behaviour import Behaviour, hook_seconds
+
+MANY_RESTARTS = 10**9
+FIRST_BACKOFF = 10.0  # seconds before a restart; it doubles each time
+LONGEST_BACKOFF = 300.0
+PROBES = ("startupProbe", "livenessProbe", "readinessProbe")
+_FINAL_EXIT = re.compile(r"(^|[;\n]|&&| -[a-z]+ )\s*exit +[0-9]+[;\s]*$")
+
+
+class Program(NamedTuple):
+    """One container of a pod, in one of its runs."""
+
+    pod: Pod
+    spec: Container
+    behaviour: Behaviour
+    status: ContainerStatus
+
+    @property
+    def name(self) -> str:
+        return self.spec["name"]
+
+    @property
+    def restarts(self) -> int:
+        return self.status.get("restartCount", 0)
+
+    @property
+    def is_running(self) -> bool:
+        return "running" in self.status.get("state", {})
+
+    @property
+    def exit_code(self) -> int | None:
+        """As the status reports it."""
+        code: int | None = o.dig(self.status, "state", "terminated", "exitCode")
+        return code
+
+    @property
+    def may_fail_a_probe(self) -> bool:
+        """True if its startup or liveness probe may end this run."""
+        if "livenessProbe" in self.spec and not self.behaviour.live:
+            return True
+        probe = self.spec.get("startupProbe") or self.spec.get("livenessProbe")
+        if probe is None or not self.behaviour.start_seconds:
+            return False
+        failing = (probe.get("failureThreshold", 3) - 1) * probe.get("periodSeconds", 10)
+        return self.behaviour.start_seconds >= probe.get("initialDelaySeconds", 0) + failing
+
+    @property
+    def may_end(self) -> bool:
+        """True if this run may end although nobody deletes or changes the pod."""
+        # The runtime also follows a command that ends with `exit N`.
+        has_exit = _FINAL_EXIT.search(" ".join([*self.spec.get("command", []), *self.spec.get("args", [])]))
+        return self.behaviour.exit is not None or self.may_fail_a_probe or bool(has_exit)
+
+    @property
+    def is_restarted(self) -> bool:
+        """True if another run follows when this one ends."""
+        policy = self.spec.get("restartPolicy", self.pod["spec"]["restartPolicy"])
+        end = self.behaviour.exit
+        if self.spec.get("restartPolicyRules"):
+            return True
+        if end is not None and end.code == 0 and not self.may_fail_a_probe:
+            return policy == "Always" and not self.behaviour.is_init
+        return policy != "Never"
+
+    @property
+    def seconds_until_ready(self) -> float:
+        """At least. Only a probe notices that a container is slow to start."""
+        if self.behaviour.ready is not None:
+            return 0.0 if self.behaviour.ready else math.inf
+        is_probed = "readinessProbe" in self.spec or "startupProbe" in self.spec
+        return self.behaviour.start_seconds if is_probed else 0.0
+
+    def seconds_of_hook(self, name: str) -> float:
+        return hook_seconds(o.dig(self.spec, "lifecycle", name) or {})
+
+
+def programs_of(pod: Pod, history: History, restarts: int | None = None) -> list[Program]:
+    """All containers in the order of their start: in the run that the status reports, or after `restarts`."""
+    of_namespace = o.annotations_of(history.get("Namespace", o.namespace(pod)) or {})
+    statuses = container_statuses(pod)
+    programs = []
+    for spec in all_containers(pod):
+        status = statuses.get(spec["name"], {})
+        run = status.get("restartCount", 0) if restarts is None else restarts
+        programs.append(Program(pod, spec, behaviour_of(pod, spec, of_namespace).in_run(run), status))
+    return programs
+
+
+def crashes_for_ever(pod: Pod, history: History) -> bool:
+    """True if a pod's containers are restarted without end. A Job gives up after its backoffLimit."""
+    if not is_active(pod) or not node_of(pod) or history.controller_of(pod, "Job"):
+        return False
+    programs = programs_of(pod, history, MANY_RESTARTS)
+    return any((each.may_end and each.is_restarted) or each.behaviour.pull for each in programs)
+
+
+def stated_seconds(pod: Any, history: History) -> float:
+    """The waits that a pod's spec and behaviour ask for, before its status is final."""
+    waits: list[float] = []
+    for program in programs_of(pod, history) if pod["kind"] == "Pod" else ():
+        waits += [program.behaviour.start_seconds, program.behaviour.run_seconds or 0.0]
+        waits += [program.seconds_of_hook("postStart")]
+        waits += [min(FIRST_BACKOFF * 2 ** min(program.restarts, 10), LONGEST_BACKOFF)]
+        for probe in filter(None, (o.dig(program.spec, kind) for kind in PROBES)):
+            attempts = max(probe.get("failureThreshold", 3), probe.get("successThreshold", 1))
+            waits += [probe.get("initialDelaySeconds", 0), attempts * probe.get("periodSeconds", 10)]
+    return sum(filter(math.isfinite, waits))
+
+
+def needed_objects(pod: Pod) -> Iterator[tuple[str, str, str | None]]:
+    """The kind and name of each ConfigMap and Secret without which a pod cannot start, and the needed key."""
+    containers = all_containers(pod)
+    mounted = {mount["name"] for container in containers for mount in container.get("volumeMounts", [])}
+    sources: list[AnyObject] = []
+    for volume in pod["spec"].get("volumes", []):
+        if volume["name"] in mounted:
+            sources += [volume, *(o.dig(volume, "projected", "sources") or [])]
+    for container in containers:
+        sources += container.get("envFrom", [])
+        sources += [variable.get("valueFrom", {}) for variable in container.get("env", [])]
+    for source in sources:
+        for field, reference in source.items():
+            if field.startswith(("configMap", "secret")) and not reference.get("optional"):
+                kind = "Secret" if field.startswith("secret") else "ConfigMap"
+                for item in reference.get("items") or [reference]:
+                    yield kind, reference.get("name") or reference["secretName"], item.get("key")
+
+
+def lacks_something(pod: Pod, history: History) -> bool:
+    """True if the kubelet cannot start the pod's containers now. Those that run, run on."""
+    namespace = o.namespace(pod)
+    for kind, name, key in needed_objects(pod):
+        found = history.get(kind, name, namespace)
+        if found is None or key not in (None, *found.get("data", {}), *found.get("binaryData", {})):
+            return True
+    for name in claim_names(pod):
+        claim = history.get("PersistentVolumeClaim", name, namespace)
+        if claim is None or o.is_terminating(claim) or o.status(claim).get("phase") != "Bound":
+            return True
+    account = pod["spec"].get("serviceAccountName")
+    return account is not None and history.get("ServiceAccount", account, namespace) is None

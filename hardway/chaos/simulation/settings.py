@@ -1,0 +1,102 @@
+"""The size of a simulated cluster, and its thresholds.
+
+With the usual thresholds, a run of minutes never compacts a log, sends a snapshot or reads a second page. So
+a seed makes some of them small. Some are flags. The others are constants, which no user can set.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from random import Random
+
+from apiserver.storage import cacher
+from etcdlite import app as etcd_app
+from etcdlite.consensus import config as consensus_config
+from etcdlite.mvcc import watch as mvcc_watch
+from etcdlite.server import statemachine
+from hardway.chaos.simulation.machine.patches import Patcher
+from kubeclient import reflector
+
+# Five members cost much more CPU, but only they have two failures within a quorum.
+CONTROLLERS = (1, 1, 1, 3, 3, 3, 3, 3, 3, 5)
+WORKERS = (2, 3, 3, 3, 4)
+
+# The choices for each unit's flags. None keeps the usual value.
+_FLAGS: Mapping[str, Mapping[str, tuple[str | None, ...]]] = {
+    "etcdlite": {
+        "snapshot-count": ("20", "50", "200", None),
+        "snapshot-catchup-entries": ("1", "10", "50"),
+        "pre-vote": ("false", None, None, None),
+        "lease-reads": ("false", "true"),
+    },
+    "apiserver": {"etcd-compaction-interval": ("5s", "15s", "40s", None)},
+}
+
+
+@dataclass(frozen=True)
+class _Limit:
+    """A constant of a module, or with `parameter`, a default of a class that the module uses."""
+
+    module: object
+    name: str
+    choices: tuple[int, ...]
+    parameter: str = ""
+
+
+_LIMITS = {
+    "events in a watch cache": _Limit(cacher, "ResourceCache", (4, 16), "capacity"),
+    "keys in a page of etcd": _Limit(cacher, "PAGE", (25, 100)),
+    "objects in a page of an informer": _Limit(reflector, "PAGE_SIZE", (5, 12)),
+    "changes in a step of a watch that catches up": _Limit(mvcc_watch, "CATCH_UP", (2, 10)),
+    "keys in a step of a compaction": _Limit(statemachine, "COMPACT_KEYS", (30,)),
+    "bytes in a segment of the WAL": _Limit(
+        etcd_app, "ConsensusConfig", (32768, 262144), "wal_segment_bytes"
+    ),
+    "bytes in an append of Raft": _Limit(consensus_config, "RaftConfig", (1, 4096), "max_append_bytes"),
+    "appends in flight": _Limit(consensus_config, "RaftConfig", (2, 8), "max_inflight"),
+}
+
+
+@dataclass(frozen=True)
+class Settings:
+    """The defaults are those of a real cluster. Scenario files run on it."""
+
+    controllers: int = 3
+    workers: int = 3
+    flags: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    limits: Mapping[str, int] = field(default_factory=dict)
+
+    def hosts(self, role: str) -> tuple[str, ...]:
+        count = self.controllers if role == "controller" else self.workers
+        return tuple(f"{role}-{number}" for number in range(count))
+
+    def describe(self) -> tuple[str, ...]:
+        texts = [f"controllers: {self.controllers}", f"workers: {self.workers}"]
+        for unit, flags in self.flags.items():
+            texts += [f"{unit} --{name}={value}" for name, value in flags.items()]
+        return (*texts, *(f"{name}: {value}" for name, value in self.limits.items()))
+
+    @contextlib.contextmanager
+    def limits_applied(self) -> Iterator[None]:
+        with Patcher() as patcher:
+            for name, number in self.limits.items():
+                limit = _LIMITS[name]
+                value: object = number
+                original = getattr(limit.module, limit.name)
+                if limit.parameter:
+                    value = functools.partial(original, **{limit.parameter: number})
+                patcher.set(limit.module, limit.name, value)
+            yield
+
+
+def generate_settings(random: Random) -> Settings:
+    controllers, workers = random.choice(CONTROLLERS), random.choice(WORKERS)
+    flags = {}
+    for unit, choices in _FLAGS.items():
+        chosen = {name: random.choice(values) for name, values in choices.items()}
+        flags[unit] = {name: value for name, value in chosen.items() if value is not None}
+    limits = {name: random.choice(limit.choices) for name, limit in _LIMITS.items() if random.random() < 0.5}
+    return Settings(controllers, workers, flags, limits)

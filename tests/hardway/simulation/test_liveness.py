@@ -1,0 +1,227 @@
+"""Each liveness rule finds a wrong state during a fault, and waits only for the daemon that must act."""
+
+from __future__ import annotations
+
+import pytest
+
+from apimachinery.objects import format_time
+from hardway.chaos.simulation.judges import restart
+from hardway.chaos.simulation.judges.history import Delay
+from hardway.chaos.simulation.judges.rules.catalogue import LIVENESS
+from hardway.chaos.simulation.judges.verdicts import Verdicts
+from kubeproxy.rules import Chain, DnatSpread, Hook, Rule, RuleSet, Target
+from tests.hardway.simulation.examples import (
+    AGENT,
+    AUTOSCALER,
+    BUDGET,
+    CLAIM,
+    CRON,
+    DB,
+    DEPLOYMENT,
+    HEARTBEAT,
+    JOB,
+    NEW,
+    OLD,
+    OWNER,
+    PART,
+    POD,
+    PORTS,
+    QUOTA,
+    SERVICE,
+    SET,
+    SILENT,
+    SLICE,
+    TAINTED,
+    VOLUME,
+    behaving,
+    definition,
+    metric,
+    revision_of,
+    scaled,
+)
+from tests.hardway.simulation.states import (
+    NOW,
+    RUNNING,
+    container,
+    history_of,
+    make,
+    merged,
+    node,
+    pod,
+    terminating,
+    workload,
+)
+
+ENDPOINTS = make(
+    "Endpoints", "s", metadata={"labels": {"endpoints.kubernetes.io/managed-by": "endpoint-controller"}}
+)
+BY_EXPRESSION = {"matchExpressions": [{"key": "app", "operator": "In", "values": ["web"]}]}
+RELATIVE_BUDGET = make("PodDisruptionBudget", "b", spec={"maxUnavailable": "50%", "selector": BY_EXPRESSION})
+BOUND = merged(CLAIM, spec={"volumeName": "disk"}, status={"phase": "Bound"})
+WORK_QUEUE = workload("Job", parallelism=3, backoffLimit=0)
+
+
+def findings(history):
+    return "\n".join(problem for rule in LIVENESS for _, problem in rule.check(history))
+
+
+# The finding: facts that lead to it, and further facts that end it.
+STATES = {
+    "belongs to the deleted ConfigMap": ([PART, merged(OWNER, metadata={"uid": "successor"})], [OWNER]),
+    "belongs to the deleted Widget": (
+        [make("ConfigMap", "part", make("Widget", "w")), definition("v1")],
+        [definition("v2")],
+    ),
+    "still terminating": ([terminating(OWNER, "foregroundDeletion")], [PART]),
+    "no default ServiceAccount": ([], [make("ServiceAccount", "default")]),
+    "not adopted": ([SET, POD], [pod("p", SET)]),
+    "0 pods instead of 1": ([SET], [pod("p", SET)]),
+    "stays at 1 new and 1 old": ([DEPLOYMENT, OLD, merged(NEW, status={"availableReplicas": 1})], [NEW]),
+    "currentHealthy 0 instead of 1": ([BUDGET, POD], [terminating(POD)]),
+    "no pod with the ordinal 1": ([DB, pod("db-0", DB)], [pod("db-0", DB, node="")]),
+    "0 pods for a": ([AGENT, node(unschedulable=True)], [TAINTED]),
+    "0 active pods instead of 1": ([JOB], [merged(JOB, spec={"suspend": True})]),
+    "fits on a": ([pod("p", node="")], [node(unschedulable=True)]),
+    "is pending": (
+        [pod("p", None, "much CPU"), pod("q", None, "much CPU", node="", spec={"priority": 1})],
+        [pod("p", None, "much CPU", spec={"priority": 1})],
+    ),
+    "a volume for it is free": ([CLAIM, VOLUME], [terminating(VOLUME)]),
+    "EndpointSlices that lack": ([SERVICE, POD], [SLICE]),
+    "EndpointSlices that wrongly have": ([SERVICE, SLICE, terminating(POD)], [POD]),
+    "outlives its Service": ([ENDPOINTS], [SERVICE]),
+    "availableReplicas 0 instead of 1": ([merged(SET, status={"readyReplicas": 1})], [SET]),
+    "desiredHealthy 0 instead of 1": ([RELATIVE_BUDGET, scaled(SET, 3), pod("p", SET)], [SET]),
+    "at 1 replicas instead of 3": ([AUTOSCALER, SET, metric(9)], [scaled(SET, 3)]),
+    "not updated the pod db-0": (
+        [DB, revision_of(DB), pod("db-0", DB)],
+        [merged(DB, spec={"updateStrategy": {"type": "OnDelete"}})],
+    ),
+    "0 active pods instead of 3": ([WORK_QUEUE], [merged(WORK_QUEUE, status={"succeeded": 1})]),
+    "has started no Job": (
+        [merged(CRON, status={"active": []})],
+        [merged(CRON, spec={"schedule": "@daily"}, status={"active": []})],
+    ),
+    "although it fits": ([pod("p", None, "claim", node=""), BOUND, VOLUME], [CLAIM]),
+    "although it fits on": (
+        [pod("p", node="")],
+        [pod("p", node="", spec={"schedulingGates": [{"name": "x"}]})],
+    ),
+    "rules for 10.32.0.5:80": ([SERVICE, SLICE], [make("Service", "s", spec={"type": "ExternalName"})]),
+    "Endpoints that lack": (
+        [SERVICE, POD],
+        [merged(SERVICE, spec={"ports": [PORTS[0] | {"targetPort": "other"}]})],
+    ),
+    "runs [] instead": (
+        [pod("p", None, "ConfigMap"), make("ConfigMap", "settings")],
+        [(make("ConfigMap", "settings"), None)],
+    ),
+    "on the deleted node b": ([pod("p", node="b")], [node("b")]),
+    "is not Ready": ([SILENT], [node()]),
+    "without heartbeats": ([], [(None, HEARTBEAT)]),
+    "former pod": ([container("p")], [POD]),
+    "instead of server:1": ([POD], [container("p")]),
+    "is not evicted": ([TAINTED, POD], [pod("p", None, "toleration")]),
+}
+
+
+@pytest.mark.parametrize("finding", STATES)
+def test_a_state_is_judged(finding):
+    wrong, right = STATES[finding]
+    assert finding in findings(history_of(*wrong))
+    assert finding not in findings(history_of(*wrong, *right))
+
+
+def test_every_choice_of_a_proxy_is_traced():
+    history = history_of(SERVICE, SLICE)
+    assert "rules for 10.32.0.5:80 that lack 10.0.0.1:8080" in findings(history)
+    spread = Rule((), DnatSpread((Target("10.0.0.1", 8080), Target("10.0.0.2", 8080))))
+    history.proxy_rules = {"a": RuleSet({"all": Chain((spread,), Hook("nat", "prerouting", 0))})}
+    about_rules = [line for line in findings(history).splitlines() if "rules" in line]
+    assert about_rules == ["has rules for 10.32.0.5:80 that wrongly have 10.0.0.2:8080"]
+
+
+def overdue(verdicts, seconds):
+    verdicts.history.now = NOW + seconds
+    return [str(violation) for violation in verdicts.judge_state()]
+
+
+@pytest.mark.parametrize("finding", STATES)
+def test_a_fault_that_holds_up_no_daemon_is_no_excuse(finding):
+    verdicts = Verdicts(history_of(*STATES[finding][0]))
+    verdicts.begin_fault()
+    assert overdue(verdicts, 0) == []
+    assert any(finding in text for text in overdue(verdicts, 120))
+    assert verdicts.tally.judged_in_faults.total() > verdicts.tally.excused.total() == 0
+
+
+def test_every_rule_has_a_wrong_state():
+    histories = {finding: history_of(*wrong) for finding, (wrong, _) in STATES.items()}
+    for rule in LIVENESS:
+        assert any(finding in text for finding, each in histories.items() for _, text in rule.check(each)), (
+            rule
+        )
+
+
+@pytest.mark.parametrize(
+    ("finding", "daemon", "is_excused"),
+    [
+        ("belongs to the deleted ConfigMap", "controllers", True),
+        ("belongs to the deleted ConfigMap", "scheduler", False),
+        ("belongs to the deleted ConfigMap", "a/kubelet", False),
+        ("former pod", "a/kubelet", True),
+        ("former pod", "b/kubelet", False),
+        ("former pod", "controllers", False),
+    ],
+)
+def test_patience_begins_anew_when_the_responsible_daemon_is_held_up(finding, daemon, is_excused):
+    verdicts = Verdicts(history_of(*STATES[finding][0]))
+    overdue(verdicts, 0)
+    verdicts.history.delays[daemon] = Delay(NOW, NOW + 100, "it is down")
+    found = [any(finding in text for text in overdue(verdicts, seconds)) for seconds in (100, 139, 141)]
+    assert found == [not is_excused, not is_excused, True]
+
+
+def test_a_workload_need_not_converge_while_its_pods_are_refused():
+    history = history_of(SET)
+    history.refused_until["web"] = NOW + 1
+    assert "0 pods instead of 1" not in findings(history)
+    history.now += 1
+    assert "0 pods instead of 1" in findings(history)
+
+
+ADDRESS = make("IPAddress", "10.32.0.5", spec={"parentRef": {"namespace": "default", "name": "s"}})
+SUCCESS = pod("p", JOB, status={"phase": "Succeeded"})
+SUMS = {
+    "counts 1 configmaps, and there are 0": ([QUOTA], [OWNER]),
+    "not allocated to it": ([SERVICE], [ADDRESS]),
+    "counts 0 succeeded pods, but had 1": (
+        [(None, JOB), (None, SUCCESS), (SUCCESS, None)],
+        [(JOB, merged(JOB, status={"succeeded": 1}))],
+    ),
+}
+
+
+@pytest.mark.parametrize("problem", SUMS)
+def test_a_total_is_judged(problem):
+    wrong, right = SUMS[problem]
+    (found,) = Verdicts(history_of(*wrong)).judge_totals()
+    assert problem in found.what
+    assert not list(Verdicts(history_of(*wrong, *right)).judge_totals())
+
+
+def effects_of_restart(before, after):
+    history = history_of(before, (before, after))
+    return list(restart.changes_by_restart([before], list(history.changes), history))
+
+
+@pytest.mark.parametrize(("age", "count"), [(119, 1), (120, 0)])
+def test_a_restart_is_not_blamed_for_a_timer_that_has_expired(age, count):
+    before = merged(BUDGET, status={"disruptedPods": {"p": format_time(NOW - age)}})
+    assert len(effects_of_restart(before, BUDGET)) == count
+
+
+@pytest.mark.parametrize(("before", "count"), [(POD, 1), (behaving(POD, exit="1"), 0)])
+def test_a_restart_is_not_blamed_for_a_crash_loop(before, count):
+    after = merged(before, status={"containerStatuses": [RUNNING | {"restartCount": 1}]})
+    assert len(effects_of_restart(before, after)) == count
