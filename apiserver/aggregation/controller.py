@@ -106,8 +106,7 @@ class Aggregator:
         return {item: extension.documents for item, extension in self._extensions.items()}
 
     def is_fresh(self, item: GroupVersion) -> bool:
-        extension = self._extensions[item]
-        return extension.remote.available and not extension.is_stale
+        return not self._extensions[item].is_stale
 
     def order(self, found: Iterable[GroupVersion]) -> dict[str, list[str]]:
         """Group -> versions in the order of discovery, including those of other servers."""

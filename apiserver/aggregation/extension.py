@@ -23,6 +23,7 @@ from apiserver.aggregation.remote import ProxyIdentity, Remote
 from apiserver.kinds.apiservices import AVAILABLE
 from apiserver.registry.backends import Address, Backends, NoBackend
 from apiserver.registry.webhookresponses import Unusable, error_of
+from kubeclient.http1.message import Response
 
 logger = logging.getLogger("apiserver.aggregation")
 
@@ -74,18 +75,19 @@ class Extension:
             if self._bundle_error:
                 raise Unusable(self._bundle_error)
             response = await self.remote.fetch(path)
-            if not 200 <= response.status < 300:
-                raise Unusable(f"bad status from {url}: {response.status}")
         except NoBackend as error:
+            self.is_stale = True
             return _condition("False", error.reason, str(error))
         except Unusable as error:
-            message = f"failing or missing response from {url}: {error}"
-            return _condition("False", "FailedDiscoveryCheck", message)
-        await self._update_discovery(response.content)
+            self.is_stale = True
+            return _failed_check(url, str(error))
+        await self._update_discovery(response)
+        if not 200 <= response.status < 300:
+            return _failed_check(url, f"bad status from {url}: {response.status}")
         await self._update_openapi()
         return _condition("True", "Passed", "all checks passed")
 
-    async def _update_discovery(self, resource_list: bytes) -> None:
+    async def _update_discovery(self, resource_list: Response) -> None:
         """Aggregated discovery is preferred, and some servers have no other."""
         try:
             response = await self.remote.fetch("/apis", documents.ACCEPT_AGGREGATED)
@@ -93,8 +95,10 @@ class Extension:
                 raise error_of(response)
             if response.status == 200 and documents.AGGREGATED in response.headers.get("content-type", ""):
                 resources = await self._decode(documents.decode_aggregated, response.content)
+            elif resource_list.status == 200:
+                resources = await self._decode(documents.decode_resource_list, resource_list.content)
             else:
-                resources = await self._decode(documents.decode_resource_list, resource_list)
+                raise error_of(resource_list)
         except Unusable as error:
             logger.warning("APIService %s: its discovery is stale: %s", self.name, error)
             self.is_stale = True
@@ -123,6 +127,10 @@ class Extension:
     async def _decode(self, decode: Callable[[bytes, GroupVersion], T], body: bytes) -> T:
         """A document can have megabytes."""
         return await asyncio.to_thread(decode, body, self.remote.group_version)
+
+
+def _failed_check(url: str, why: str) -> Object:
+    return _condition("False", "FailedDiscoveryCheck", f"failing or missing response from {url}: {why}")
 
 
 def _condition(status: str, reason: str, message: str) -> Object:
