@@ -78,7 +78,10 @@ SHORTEST_TIMEOUT = 1e-6
 """Seconds. No request finishes within a shorter time, and no timer of the event loop is that exact."""
 WATCH_START_SECONDS = 60.0
 """A client that does not read the initial objects of its watch holds a seat for at most so long."""
-TIMED_OUT = "Timeout: request did not complete within requested timeout - context deadline exceeded"
+TIMED_OUT = (
+    "Timeout: the server was unable to return a response in the time allotted, "
+    "but may still be processing the request"
+)
 
 
 class Backend(Protocol):

@@ -11,6 +11,7 @@ skipped. The log then has a gap, so the cache is reset and its watchers list aga
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -175,12 +176,20 @@ class CacheConverter:
         for start in range(0, len(requested), BATCH):
             part = requested[start : start + BATCH]
             objects = [obj for at in part if (obj := decoded[at][1]) is not None]
-            found = await self._converter.convert(objects, self._kind.api_version)
+            found = await self._convert(objects)
             for at, obj in zip(part, found, strict=True):
                 decoded[at] = (decoded[at][0], obj)
         if self._steps and self._steps[0] is step:
             self._steps.popleft()
             self._finish(step, decoded)
+
+    async def _convert(self, objects: list[Object]) -> list[Object]:
+        """Kubernetes sends stored objects one by one. So a webhook that fails on several works there."""
+        version = self._kind.api_version
+        if len(objects) > 1:
+            with contextlib.suppress(StatusError):
+                return await self._converter.convert(objects, version)
+        return [(await self._converter.convert([obj], version))[0] for obj in objects]
 
     def _needs(self, obj: Object | None) -> bool:
         return obj is not None and obj.get("apiVersion") != self._kind.api_version

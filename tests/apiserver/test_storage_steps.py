@@ -292,3 +292,18 @@ def test_a_new_list_outdates_a_running_conversion(version: str) -> None:
 
     converter = CacheConverter(CONFIGMAPS, Mock(convert=convert), cache := ResourceCache(), make_entry_or_log)
     beside(converter, test)
+
+
+def test_a_webhook_may_convert_only_one_object_at_a_time() -> None:
+    async def convert(objects: list[Object], _: str) -> list[Object]:
+        if len(objects) > 1:
+            raise errors.internal_error("too many")
+        return objects
+
+    async def test(_: asyncio.TaskGroup) -> None:
+        converter.reset([Item(name, value(name, "v0"), 1) for name in "ab"], 1)
+        await converter.wait(60)
+        assert list(cache.entries) == ["a", "b"]
+
+    converter = CacheConverter(CONFIGMAPS, Mock(convert=convert), cache := ResourceCache(), make_entry_or_log)
+    beside(converter, test)
