@@ -18,7 +18,7 @@ from apimachinery.kinds.pod.annotations import MIRROR
 from apimachinery.nodelabels import kubelet_may_set
 from apimachinery.objects import Object
 from apiserver.admission.base import Plugin, forbid, is_create
-from apiserver.admission.nodeaudiences import pod_names_audience
+from apiserver.admission.nodeaudiences import Missing, pod_names_audience
 from apiserver.auth import references
 from apiserver.auth.authorize import Attributes
 from apiserver.auth.node import LEASE_NAMESPACE, OTHER_NAME, OTHER_NAMESPACE
@@ -128,10 +128,12 @@ class NodeRestriction(Plugin):
         audience, *more = (call.obj or {})["spec"].get("audiences") or [""]
         if more:
             raise forbid(call, "node may only request 0 or 1 audiences")
-        if await pod_names_audience(self.context, pod, audience):
-            return
-        resource = audience or "*"  # only a rule for all audiences grants the API server's own
-        wanted = Attributes(call.user, AUDIENCE_VERB, "", resource, call.namespace, call.name, version="v1")
+        try:
+            if await pod_names_audience(self.context, pod, audience):
+                return
+        except Missing as error:
+            raise forbid(call, f'error validating audience "{audience}": {error}') from error
+        wanted = Attributes(call.user, AUDIENCE_VERB, "", audience, call.namespace, call.name, version="v1")
         if not self.context.authorizer.allows(wanted):
             raise forbid(
                 call,

@@ -47,7 +47,8 @@ class Attributes:
 
     @property
     def is_resource(self) -> bool:
-        return bool(self.resource)
+        # A token's audience is checked as a resource, and that of this server is "".
+        return bool(self.resource or (self.version and not self.path))
 
 
 def attributes_of(user: User, info: RequestInfo) -> Attributes:

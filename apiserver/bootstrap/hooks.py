@@ -217,7 +217,7 @@ class Bootstrap:
             f"{fields['namespace']}/{fields['name']}" if kind.namespaced else fields["name"]
         )
         if entry is None:
-            await self._ensure(RBAC_GROUP, "v1", resource, wanted)
+            await self._ensure(RBAC_GROUP, "v1", resource, self._as_restricted(kind, wanted))
             return
         if lacks_nothing(entry.decoded(), wanted):
             return
@@ -228,6 +228,17 @@ class Bootstrap:
         await self._registry.update(
             self._call(kind, "update", fields.get("namespace", ""), fields["name"]), add
         )
+
+    def _as_restricted(self, kind: Kind, wanted: Object) -> Object:
+        """Who has closed discovery to anonymous users does not want health and version opened to them."""
+        if (kind.resource, o.name(wanted)) != ("clusterrolebindings", "system:public-info-viewer"):
+            return wanted
+        entry = self._registry.cacher.of(kind).get("system:discovery")
+        if entry is None:
+            return wanted
+        source = entry.decoded()
+        metadata = {**wanted["metadata"], "labels": o.labels(source), "annotations": o.annotations_of(source)}
+        return with_missing({**wanted, "metadata": metadata, "subjects": source.get("subjects", [])}, wanted)
 
     async def _priority_classes(self) -> None:
         for name, value in SYSTEM_CLASSES.items():

@@ -92,13 +92,14 @@ class Reviews:
         made = o.format_time(time.time())
         return {"metadata": {"creationTimestamp": made}, "status": {"userInfo": call.user.as_dict()}}
 
-    def token(self, _call: Call, review: Object) -> Object:
+    def token(self, call: Call, review: Object) -> Object:
         spec = review["spec"]
         audiences = spec.get("audiences") or []
         user, accepted = self._known(spec["token"], audiences)
         status: Object = {"user": {}, "error": self._why(spec["token"], audiences)}
         if user is not None:
             status = {"authenticated": True, "user": user.as_dict(), "audiences": accepted}
+            call.warn(user.warnings)
         return {**review, "status": status}
 
     def _known(self, token: str, audiences: list[str]) -> tuple[User | None, list[str]]:

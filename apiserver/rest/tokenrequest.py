@@ -62,7 +62,7 @@ class TokenRequests(VirtualResource):
             cause = field.invalid("metadata.name", o.name(obj), why)
             raise errors.invalid(self.kind.group, self.kind.kind, call.name, [cause])
         account = (await self._registry.reader.get(call.kind, call.namespace, call.name)).decoded()
-        _check_uid(o.uid(obj), account)
+        _check_uid(call, o.uid(obj), account)
         now = o.format_time(self._registry.settings.now())
         obj["metadata"] |= {"name": call.name, "uid": o.uid(account), "creationTimestamp": now}
         obj["spec"].setdefault("audiences", self._audiences)
@@ -84,7 +84,8 @@ class TokenRequests(VirtualResource):
             call.warn([text])
             seconds = self._longest
         lifetime, warned = seconds, None
-        if self._extends and seconds == POD_SECONDS and "pod" in bound and audiences == self._audiences:
+        is_for_this_server = set(audiences) <= set(self._audiences)
+        if self._extends and seconds == POD_SECONDS and "pod" in bound and is_for_this_server:
             lifetime, warned = self._extended, seconds
         try:
             token, expires = await self._issuer.issue(account, audiences, lifetime, bound, warned)
@@ -124,13 +125,16 @@ class TokenRequests(VirtualResource):
                     f'cannot bind token for serviceaccount "{account}" to pod running with '
                     "different serviceaccount name."
                 )
-            bound.update(self._node_claim(spec.get("nodeName", "")))
+            if spec.get("nodeName"):
+                bound["node"] = self._node_claim(spec["nodeName"])
         return bound
 
-    def _node_claim(self, name: str) -> dict[str, dict[str, str]]:
+    def _node_claim(self, name: str) -> dict[str, str]:
+        """A node that does not exist is named without a UID."""
         nodes = self._scheme.resource("", "v1", "nodes")
-        entry = self._registry.cacher.of(nodes).get(name) if nodes and name else None
-        return {"node": {"name": name, "uid": entry.decoded()["metadata"]["uid"]}} if entry else {}
+        assert nodes is not None
+        entry = self._registry.cacher.of(nodes).get(name)
+        return {"name": name, "uid": o.uid(entry.decoded())} if entry else {"name": name}
 
 
 def _typed(ref: Object) -> str:
@@ -139,12 +143,16 @@ def _typed(ref: Object) -> str:
     return f"{group}/{version}"
 
 
-def _check_uid(uid: str | None, account: Object) -> None:
+def _check_uid(call: Call, uid: str, account: Object) -> None:
     """A request may name the uid of its account. It gets no token of a successor with the same name."""
-    if uid and uid != o.uid(account) and features.enabled("TokenRequestServiceAccountUIDValidation"):
-        text = f"the UID in the token request ({uid}) does not match the UID of the service account"
-        text += f" ({o.uid(account)})"
+    if uid in ("", o.uid(account)):
+        return
+    text = f"the UID in the token request ({uid}) does not match the UID of the service account"
+    text += f" ({o.uid(account)})"
+    gate = "TokenRequestServiceAccountUIDValidation"
+    if features.enabled(gate):
         raise errors.conflict("authentication.k8s.io", "TokenRequest", o.name(account), text)
+    call.warn([f"{text} but {gate} is not enabled. In the future, this will return a conflict error"])
 
 
 def _check_seconds(seconds: int) -> None:

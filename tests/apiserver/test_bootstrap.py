@@ -41,3 +41,20 @@ def test_three_servers_share_the_creation_of_the_roles() -> None:
 
     asyncio.run(main())
     assert len(wanted) <= sum("/clusterroles/" in key for key in store.attempts) < 2 * len(wanted)
+
+
+def test_the_public_binding_inherits_the_restriction_of_discovery() -> None:
+    bindings = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings"
+    store = MemoryStore()
+
+    async def scenario() -> None:
+        async with harness(store=store) as api:
+            discovery = await api.ok("GET", f"{bindings}/system:discovery")
+            discovery["metadata"]["annotations"] = {"rbac.authorization.kubernetes.io/autoupdate": "false"}
+            await api.ok("PUT", f"{bindings}/system:discovery", discovery)
+            await api.ok("DELETE", f"{bindings}/system:public-info-viewer")
+        async with harness(store=store) as api:
+            public = await api.ok("GET", f"{bindings}/system:public-info-viewer")
+            assert public["subjects"] == discovery["subjects"]
+
+    asyncio.run(scenario())

@@ -221,7 +221,10 @@ def test_impersonation_can_be_allowed_for_some_requests() -> None:
     run(test)
 
 
-def test_a_node_gets_tokens_only_for_the_audiences_of_its_pod(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("granted", "other"), [("unused", ""), ("", "unused")])
+def test_a_node_gets_tokens_only_for_the_audiences_of_its_pod(
+    tmp_path: Path, granted: str, other: str
+) -> None:
     async def test(api: Harness) -> None:
         await api.call("POST", "/api/v1/namespaces/default/serviceaccounts", DEFAULT_ACCOUNT)
         size = {"storage": "1Mi"}
@@ -257,11 +260,12 @@ def test_a_node_gets_tokens_only_for_the_audiences_of_its_pod(tmp_path: Path) ->
 
         for audiences in ((), ("vault",), ("inline",), ("claimed",), ("p-own",)):
             assert await request_token(pods[0], *audiences) == "issued"
-        assert 'audience "unused" not found in pod spec volume' in await request_token(pods[0], "unused")
+        assert 'audience "unused" not found in pod spec volume' in await request_token(pods[1], "unused")
+        assert 'persistentvolumeclaim "absent" not found' in await request_token(pods[0], "unused")
         assert "0 or 1 audiences" in await request_token(pods[0], "vault", "inline")
-        await grant(api, "system:node:n1", rule("", "unused", "request-serviceaccounts-token-audience"))
-        assert await request_token(pods[0], "unused") == "issued"
-        assert 'audience "" not found' in await request_token(pods[1])
+        await grant(api, "system:node:n1", rule("", granted, "request-serviceaccounts-token-audience"))
+        assert await request_token(pods[1], granted) == "issued"
+        assert f'audience "{other}" not found' in await request_token(pods[1], other)
 
     run(test, *signing(tmp_path))
 

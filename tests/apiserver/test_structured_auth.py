@@ -146,6 +146,11 @@ def written(path: Path, kind: str, **fields: Any) -> str:
     ("kind", "fields", "why"),
     [
         ("AuthenticationConfiguration", {"jwt": [ISSUER]}, ""),
+        (
+            "AuthenticationConfiguration",
+            {"jwt": [ISSUER | {"claimMappings": ISSUER["claimMappings"] | {"groups": {"claim": ""}}}]},
+            "",
+        ),
         ("AuthenticationConfiguration", {"jwt": [{**ISSUER, "odd": 1}]}, "jwt[0].odd: unknown field"),
         (
             "AuthenticationConfiguration",

@@ -168,3 +168,18 @@ def test_a_key_file_needs_an_rsa_or_ecdsa_key(load: Any, tmp_path: Path) -> None
         file.write_bytes(content)
         with pytest.raises(tokens.UnusableKey, match=file.name):
             load(str(file))
+
+
+def test_a_key_file_may_begin_with_ec_parameters(tmp_path: Path) -> None:
+    file = tmp_path / "key.pem"
+    parameters = b"-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n"
+    file.write_bytes(
+        parameters + KEY.private_bytes(Encoding.PEM, PrivateFormat.TraditionalOpenSSL, NoEncryption())
+    )
+    assert tokens.load_public_keys(str(file)) == [tokens.load_private_key(str(file)).public_key()]
+
+
+@pytest.mark.parametrize(("warn_after", "is_stale"), [(1, True), (2**33, False)])
+def test_a_token_that_the_kubelet_has_replaced_is_audited(warn_after: int, is_stale: bool) -> None:
+    user = verifier().user(token({"warnafter": warn_after}))
+    assert ("authentication.k8s.io/stale-token" in (user.audit_annotations or {})) is is_stale

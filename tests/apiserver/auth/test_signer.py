@@ -18,6 +18,7 @@ from apiserver.auth.externalsigner import RETRY, ExternalSigner, SignerFailure
 from apiserver.auth.pb import externaljwt_pb2 as messages
 from apiserver.auth.pending import decided
 from componentbase import virtualtime
+from tests.support.damage import damage
 
 ECDSA, ED25519 = (
     key.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
@@ -118,3 +119,29 @@ def test_clients_may_cache_keys_until_the_next_refresh(age: float, seconds_fresh
         assert signer.seconds_fresh == seconds_fresh
 
     virtualtime.run(scenario())
+
+
+def test_a_damaged_header_is_refused_unless_a_client_reads_it_rightly() -> None:
+    async def scenario() -> None:
+        plugin = Plugin()
+        signer = await plugin.connect()
+        for seed in range(40):
+            damaged = damage(HEADER, seed)
+            plugin.header = base64.urlsafe_b64encode(damaged.body).rstrip(b"=").decode()
+            with contextlib.suppress(SignerFailure):
+                await signer.sign({})
+                header = json.loads(damaged.body)
+                assert header == HEADER | {"kid": str(header["kid"])}, damaged.description
+
+    virtualtime.run(scenario())
+
+
+def test_a_new_key_that_is_hidden_signs_nothing() -> None:
+    async def scenario() -> None:
+        plugin = Plugin(header=HEADER | {"kid": "new"})
+        signer = await plugin.connect()
+        plugin.keys[1] |= {"key_id": "new", "exclude_from_oidc_discovery": True}
+        await signer.sign({})
+
+    with pytest.raises(SignerFailure, match="excluded from OIDC discovery"):
+        virtualtime.run(scenario())

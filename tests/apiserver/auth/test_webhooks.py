@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from unittest.mock import AsyncMock, Mock
 
@@ -10,9 +11,10 @@ import pytest
 from apimachinery.objects import Object
 from apiserver import options
 from apiserver.auth import flagconfig
-from apiserver.auth.authorize import Attributes, Decision
+from apiserver.auth.authorize import Attributes, Decision, attributes_of
 from apiserver.auth.pending import decided
-from apiserver.auth.webhookauthorizer import Settings, Unusable, WebhookAuthorizer
+from apiserver.auth.selectorattributes import label_selector_of
+from apiserver.auth.webhookauthorizer import Settings, Unusable, WebhookAuthorizer, specification
 from apiserver.auth.webhooktokens import REVIEW_SCHEMA, WebhookTokens
 from apiserver.registry.webhookclient import poster
 from apiserver.request.user import User
@@ -152,3 +154,31 @@ def test_a_response_with_a_wrong_type_authenticates_nobody(status: object) -> No
     connections = Mock(post=AsyncMock(return_value=json.dumps({"status": status}).encode()))
     tokens = WebhookTokens(poster(connections, Mock(), REVIEW_SCHEMA), 120, "v1")
     assert virtualtime.run(decided(tokens.user, "t")) is None
+
+
+def test_a_review_has_both_selectors_as_requirements() -> None:
+    wanted = Attributes(
+        ALICE, "list", resource="pods", field_selector="a!=b", label_selector="c in (d),!e,f>1"
+    )
+    attributes = specification(wanted)["resourceAttributes"]
+    assert attributes["fieldSelector"] == {
+        "requirements": [{"key": "a", "operator": "NotIn", "values": ["b"]}]
+    }
+    assert label_selector_of(attributes["labelSelector"]) == ("c=d,!e", True)
+
+
+@pytest.mark.parametrize(("verb", "selector"), [("get", "a=b"), ("list", "(")])
+def test_a_selector_that_selects_nothing_is_left_out(verb: str, selector: str) -> None:
+    wanted = attributes_of(ALICE, Mock(verb=verb, first=lambda _: selector))
+    assert not specification(wanted)["resourceAttributes"].keys() & {"fieldSelector", "labelSelector"}
+
+
+def test_concurrent_requests_share_the_review_of_their_token() -> None:
+    async def respond(_review: Object) -> Object:
+        return await asyncio.sleep(1, {"status": KNOWN})
+
+    async def scenario() -> list[User | None]:
+        return await asyncio.gather(*(decided(tokens.user, token) for token in "aab"))
+
+    tokens = WebhookTokens(post := AsyncMock(side_effect=respond), 0, "v1")
+    assert all(virtualtime.run(scenario())) and post.await_count == 2
