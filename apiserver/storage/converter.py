@@ -67,16 +67,19 @@ class CacheConverter:
         self._wanted = asyncio.Event()
         self._failures = 0
         self._failure: StatusError | None = None
+        self._list_revision = 0
         self.started = False
 
     def reset(self, items: Sequence[Item], revision: int) -> None:
         """Replace the cache with a list read at `revision`. The list includes all pending changes."""
         self.started = True
+        self._list_revision = revision
         self._steps.clear()
         self._enqueue(_Step(items, revision, revision, is_list=True))
 
     def change(self, item: Item) -> None:
-        self._enqueue(_Step([item], item.revision, item.revision))
+        if item.revision > self._list_revision:  # a list can be ahead of the watch
+            self._enqueue(_Step([item], item.revision, item.revision))
 
     @property
     def is_behind(self) -> bool:
@@ -141,11 +144,11 @@ class CacheConverter:
     def _skip_replaced_states(self) -> None:
         """If an object waits with several states, merge all steps into one that has only the newest."""
         items = [item for step in self._steps for item in step.items]
-        newest = {item.key: item for item in sorted(items, key=lambda item: item.revision)}
+        newest = {item.key: item for item in items}
         if len(newest) == len(items):
             return
         first = self._steps[0]
-        last_revision = max(step.last_revision for step in self._steps)
+        last_revision = self._steps[-1].last_revision
         merged = _Step([*newest.values()], first.first_revision, last_revision, first.is_list, has_gaps=True)
         self._steps = deque([merged])
 
