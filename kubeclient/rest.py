@@ -193,9 +193,9 @@ class RestClient:
         """One page: the raw List object. `metadata.continue` is the token for the next page."""
         params = _selection(label_selector, field_selector)
         params |= {"resourceVersion": resource_version, "limit": limit or None, "continue": continue_}
-        page: Decoded = await self._call("GET", gvr.path(namespace), params)
+        page: Any = await self._call("GET", gvr.path(namespace), params)
         if gvr.group in BUILT_IN_GROUPS:
-            return page
+            return cast("Decoded", page)
         return cast("Decoded", decoding.decode_list(page, namespaced=gvr.namespaced))
 
     async def create(
