@@ -145,6 +145,19 @@ async def objections_to_ordinary_manifests(cluster):
     return judges.violations
 
 
+async def delays_of_faults(cluster):
+    judges = Judges(cluster)
+    async with judges.watching(), cluster.client() as client:
+        await asyncio.sleep(3)
+        with judges.during_fault():
+            cluster.pause("worker-0", "kubelet")
+            cluster.network.stall("worker-1", "kubeproxy")
+            cluster.stop("controller-0", "scheduler")
+            await perform(client, ACTIONS[0])
+            await asyncio.sleep(5)
+    return sorted(f"{daemon}: {delay.reason}" for daemon, delay in judges.history.delays.items())
+
+
 def in_new_process(story):
     command = [sys.executable, "-m", "tests.hardway.simulation.test_judges", story]
     return subprocess.check_output(command, text=True, cwd=Path(__file__).parents[3]).strip()
@@ -164,6 +177,15 @@ def test_the_checks_of_responses_and_caches_fail_during_a_fault():
 
 
 @pytest.mark.slow
+def test_only_the_daemons_that_a_fault_holds_up_have_an_excuse():
+    assert in_new_process("delays").splitlines() == [
+        "scheduler: it has no leader",
+        "worker-0/kubelet: it is paused",
+        "worker-1/kubeproxy: its cache is behind",
+    ]
+
+
+@pytest.mark.slow
 def test_no_rule_objects_to_ordinary_manifests():
     assert in_new_process("ordinary") == ""
 
@@ -172,6 +194,8 @@ if __name__ == "__main__":
     match sys.argv[1]:
         case "partition":
             found = simulate(1, broken_during_a_partition, controllers=3, workers=1)
+        case "delays":
+            found = simulate(1, delays_of_faults, controllers=1, workers=2)
         case "ordinary":
             found = simulate(1, objections_to_ordinary_manifests, controllers=1, workers=2)
         case rule:

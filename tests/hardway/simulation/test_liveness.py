@@ -8,6 +8,7 @@ from apimachinery.objects import format_time
 from hardway.chaos.simulation.judges import restart
 from hardway.chaos.simulation.judges.history import Delay
 from hardway.chaos.simulation.judges.rules.catalogue import LIVENESS
+from hardway.chaos.simulation.judges.rules.jobs import TRACKING
 from hardway.chaos.simulation.judges.verdicts import Verdicts
 from kubeproxy.rules import Chain, DnatSpread, Hook, Rule, RuleSet, Target
 from tests.hardway.simulation.examples import (
@@ -191,7 +192,7 @@ def test_a_workload_need_not_converge_while_its_pods_are_refused():
 
 
 ADDRESS = make("IPAddress", "10.32.0.5", spec={"parentRef": {"namespace": "default", "name": "s"}})
-SUCCESS = pod("p", JOB, status={"phase": "Succeeded"})
+SUCCESS = pod("p", JOB, metadata={"finalizers": [TRACKING]}, status={"phase": "Succeeded"})
 SUMS = {
     "counts 1 configmaps, and there are 0": ([QUOTA], [OWNER]),
     "not allocated to it": ([SERVICE], [ADDRESS]),
@@ -219,6 +220,12 @@ def effects_of_restart(before, after):
 def test_a_restart_is_not_blamed_for_a_timer_that_has_expired(age, count):
     before = merged(BUDGET, status={"disruptedPods": {"p": format_time(NOW - age)}})
     assert len(effects_of_restart(before, BUDGET)) == count
+
+
+@pytest.mark.parametrize(("refused", "is_excused"), [({"web"}, True), ({"other"}, False)])
+def test_a_restart_may_end_the_backoff_after_a_refused_pod(refused, is_excused):
+    changes = history_of(SET, (None, pod("p", SET))).changes
+    assert bool(restart.unless_backoff_ended(changes, refused).excuse) == is_excused
 
 
 @pytest.mark.parametrize(("before", "count"), [(POD, 1), (behaving(POD, exit="1"), 0)])

@@ -228,6 +228,11 @@ CHANGES = {
     "too little cpu left": (binding("much CPU", "sidecar"), [pod("p", None, "sidecar")], [POD]),
     "exceeds its maxSkew": (binding("zone spread"), [POD, node("b", "west")], [node("b")]),
     "finds no pod there": (binding("pod affinity"), [pod("p", node="b"), node("b", "west")], [node("b")]),
+    "its affinity finds": (
+        binding("pod affinity"),
+        [pod("p", node="b"), node("b", "west")],
+        [Write(node("b"), None, ago=9)],
+    ),
     "does not select that node": (binding("zone affinity"), [node("a", "west")], [node()]),
     "got the address": ((None, make("Service", "t", spec=SERVICE["spec"])), [SERVICE], [(SERVICE, None)]),
     "dropped the healthy": (

@@ -123,7 +123,7 @@ class History:
         self._changed_at[o.uid(obj)] = self.now
 
     def _count_job_pods(self, change: Change) -> None:
-        """Count all pods of a Job, those that succeeded, and those of them that nobody had deleted."""
+        """Count all pods of a Job, those that succeeded, and those of them that it must count."""
         if change.kind == "Job" and change.old is None:
             self.job_pods[o.uid(change.new)] = Counter()
         elif change.kind == "Pod" and (owner := o.controller_of(change.object)):
@@ -132,7 +132,7 @@ class History:
             counts["total"] += change.old is None
             if before != "Succeeded" and after == "Succeeded":
                 counts["succeeded"] += 1
-                counts["undisturbed"] += not o.is_terminating(change.new)
+                counts["undisturbed"] += bool(o.finalizers(change.new)) and not o.is_terminating(change.new)
 
     def _note_leader(self, change: Change) -> None:
         unit = ELECTIONS.get(o.key(change.object)) if change.kind == "Lease" else None

@@ -119,6 +119,7 @@ class Judges:
             [obj for obj in commits.objects.values() if obj["kind"] != "Event"], commits.revision
         )
         self._delays.measure(had_fault=self._verdicts.had_fault_within())
+        self._requests.clear()
         self._etcd = EtcdClients(self._members, self)
         self._api = ApiClients(self._servers, self.history, self._random, self)
         # This may be called inside a daemon, whose context the task must not inherit.
@@ -390,6 +391,7 @@ class Judges:
         unseen = [each for each in history.all(budgets.BUDGET) if budgets.has_unseen_replicas(each, history)]
         objects = [obj for obj in history.everything() if obj not in unseen]
         revision, containers = history.revision, history.containers
+        refused = {uid for uid, until in history.refused_until.items() if history.now < until}
         with self.during_fault():
             for host in (*cluster.hosts("controller"), *cluster.hosts("worker")):
                 for unit in cluster.units(host):
@@ -398,14 +400,17 @@ class Judges:
         await self.check_convergence()
         if self.violations:
             return
-        self.count("restart")
+        self.report(*self._verdicts.judge_totals())
         changes = [change for change in history.changes if change.revision > revision]
+        case = restart.unless_backoff_ended(changes, refused)
+        self.count("restart", case)
+        if case.excuse:
+            return
         for obj, effect in restart.changes_by_restart(objects, changes, history):
             what = f"after a restart of all daemons, {describe(obj)} {effect}"
             self.report(Violation("restart", what, objects=(describe(obj),)))
         for effect in restart.containers_by_restart(containers, history):
             self.report(Violation("restart", f"after a restart of all daemons, {effect}"))
-        self.report(*self._verdicts.judge_totals())
 
     def _find_leftovers(self) -> None:
         """A sandbox holds an address for as long as it is ready."""

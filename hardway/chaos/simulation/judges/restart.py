@@ -5,11 +5,12 @@ A daemon that starts knows only what is stored. If it then acts, the one before 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
 from typing import Any
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from hardway.chaos.cases import JUDGED, Case
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import Container, History
 from hardway.chaos.simulation.judges.rules import budgets, programs
@@ -83,6 +84,15 @@ def _has_expired_timer(before: Object, after: Object, history: History) -> bool:
         progressed = o.dig(o.condition(before, "Progressing"), "lastUpdateTime")
         starts = [(progressed, before["spec"]["progressDeadlineSeconds"])]
     return any(o.parse_time(start) + seconds <= history.now for start, seconds in starts)
+
+
+def unless_backoff_ended(changes: Sequence[Change], refused: Set[str]) -> Case:
+    """`refused` has the workloads that waited after a refused pod. A new controller tries at once."""
+    owners = [
+        o.controller_of(change.new) for change in changes if change.old is None and change.kind == "Pod"
+    ]
+    is_admitted = any(owner and owner["uid"] in refused for owner in owners)
+    return Case("the restart has ended a workload's back-off") if is_admitted else JUDGED
 
 
 def changes_by_restart(

@@ -10,6 +10,7 @@ from apimachinery.api import (
     Node,
     Pod,
 )
+from hardway.chaos.cases import JUDGED
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import History
 from hardway.chaos.simulation.judges.rules import excuses
@@ -82,7 +83,9 @@ def update_spares_enough_pods(change: Change, history: History) -> Objections:
     owner: DaemonSet | None = scaling_owner(change, history, "DaemonSet")
     if owner is None or change.old is None:
         return
-    yield excuses.unless_siblings_are_unknown(change, history)
+    min_ready = owner["spec"].get("minReadySeconds", 0)
+    of_clocks = excuses.unless_clocks_are_wrong(history, min_ready) if min_ready else JUDGED
+    yield excuses.first_excuse(excuses.unless_siblings_are_unknown(change, history), of_clocks)
     pod, name = change.old, _node_for(change.old)
     seen, versions = recent_pods(owner, history), history.recent_versions(owner)
     has_twin = any(_node_for(other) == name and o.uid(other) != o.uid(pod) for other in seen)
@@ -92,11 +95,8 @@ def update_spares_enough_pods(change: Change, history: History) -> Objections:
         yield "was deleted, although its DaemonSet needs it as it is"
         return
     # An outdated pod that is not available may go at once.
-    min_ready = owner["spec"].get("minReadySeconds", 0)
     if not all(map(is_healthy, history.recent_versions(pod, history.lag + min_ready))):
         return
-    if min_ready:
-        yield excuses.unless_clocks_are_wrong(history)
     countable = countable_pods(owner, history)
     available = {_node_for(other) for other in seen if is_healthy(other) and o.uid(other) in countable}
     unavailable = _steady_nodes(versions, history, "NoSchedule", "NoExecute") - available

@@ -12,7 +12,7 @@ from apimachinery.api import (
     Pod,
 )
 from apimachinery.objects import AnyObject
-from hardway.chaos.cases import JUDGED
+from hardway.chaos.cases import JUDGED, Case
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import History, describe
 from hardway.chaos.simulation.judges.rules import excuses
@@ -89,7 +89,10 @@ def result_is_recorded_first(change: Change, history: History) -> Objections:
         return
     if not all(o.is_controlled_by(version, job) for version in history.recent_versions(pod)):
         return  # it was released as an orphan
-    yield JUDGED
+    # The controller releases the pods of a suspended Job uncounted, and may not have seen this one finish.
+    was_active = any(map(is_active, history.recent_versions(pod)))
+    was_suspended = any(version["spec"].get("suspend") for version in history.recent_versions(job))
+    yield Case("its Job was suspended") if was_active and was_suspended else excuses.unless_late(change)
     uncounted = o.status(job).get("uncountedTerminatedPods", {})
     is_recorded = o.uid(pod) in [*uncounted.get("succeeded", []), *uncounted.get("failed", [])]
     failed = [each for each in history.recent_versions(pod) if o.status(each).get("phase") == "Failed"]
@@ -201,9 +204,11 @@ def deadline_is_honoured(change: Change, history: History) -> Objections:
         return
     deadline = change.new["spec"].get("activeDeadlineSeconds", math.inf)
     yield excuses.unless_clocks_are_wrong(history, deadline)
-    # A timestamp has whole seconds.
-    for earlier in history.recent_changes_of(change.new, deadline - 1):
-        if earlier.old is None or o.condition_status(earlier.old, "Suspended") == "True":
+    for earlier in history.recent_changes_of(change.new, deadline):
+        is_start = earlier.old is None or o.condition_status(earlier.old, "Suspended") == "True"
+        # The startTime is taken before its write, and has whole seconds.
+        started = min(earlier.at, earlier.writer.current_at) - 1
+        if is_start and history.now < started + deadline:
             yield f"has failed {history.now - earlier.at:.0f} s into its deadline of {deadline} s"
             return
 

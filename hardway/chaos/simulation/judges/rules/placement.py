@@ -164,6 +164,12 @@ def affinity_objection(pod: Pod, node: Node, pods: Sequence[Pod], history: Histo
     return ""
 
 
+def has_domain_for(pod: Pod, other: Pod, history: History) -> bool:
+    """False if another pod's Node is gone, or lacks the labels that the affinity of this pod goes by."""
+    labels = o.labels(history.get("Node", node_of(other)) or {})
+    return any(term["topologyKey"] in labels for term in _terms(pod, "podAffinity"))
+
+
 def _spread_constraints(pod: Pod) -> list[AnyObject]:
     constraints = pod["spec"].get("topologySpreadConstraints", [])
     return [each for each in constraints if each["whenUnsatisfiable"] == "DoNotSchedule"]

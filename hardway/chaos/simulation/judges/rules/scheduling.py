@@ -84,7 +84,8 @@ def _objections_of_pods(pod: Pod, node: Node, history: History, lag: float) -> I
             if has_left:
                 return
     if not any(history.recent_changes("Node", lag)) and not _was_overtaken(pod, changes, history):
-        yield placement.affinity_objection(pod, node, pods, history)
+        in_domains = [other for other in pods if placement.has_domain_for(pod, other, history)]
+        yield placement.affinity_objection(pod, node, in_domains, history)
         yield placement.spread_objection(pod, node, pods, history)
 
 
