@@ -56,6 +56,12 @@ def selector_text(selector: Mapping[str, Any] | None) -> str:
     return selectors.format_label_selector(selector) or NONE
 
 
+def load_balancer_addresses(obj: Mapping[str, Any]) -> list[str]:
+    """Those in the status of a Service or Ingress, sorted and each once."""
+    entries = dig(obj, "status", "loadBalancer", "ingress") or ()
+    return sorted({entry.get("ip") or entry.get("hostname", "") for entry in entries} - {""})
+
+
 def containers_cell(*path: str) -> Callable[[Object], str]:
     """A cell with the names of the containers in the pod spec at a path."""
     return lambda obj: ",".join(item.get("name", "") for item in dig(obj, *path, "containers") or ())

@@ -187,7 +187,7 @@ def _retain(out: Object, patch: Object) -> Object:
     keys = patch.get(RETAIN_KEYS)
     if keys is None:
         return out
-    changed = {key for key, value in patch.items() if not key.startswith("$") and value is not None}
+    changed = {key for key, value in patch.items() if not _is_directive(key) and value is not None}
     if not isinstance(keys, list) or not changed <= set(keys):
         raise bad_request("invalid patch format of retainKeys")
     return {key: value for key, value in out.items() if key in keys}
@@ -238,7 +238,7 @@ def _ordered(items: list[Any], wanted: list[Any], before: list[Any], identity: I
 def _without_directives(value: Any) -> Any:
     """A new value without its directives, which have no meaning there."""
     if isinstance(value, dict):
-        kept = {key: item for key, item in value.items() if not key.startswith("$") and not _is_void(item)}
+        kept = {key: item for key, item in value.items() if not _is_directive(key) and not _is_void(item)}
         return {key: _without_directives(item) for key, item in kept.items()}
     if isinstance(value, list):
         return [
@@ -249,3 +249,8 @@ def _without_directives(value: Any) -> Any:
 
 def _is_void(value: Any) -> bool:
     return value is None or (isinstance(value, dict) and DIRECTIVE in value)
+
+
+def _is_directive(key: str) -> bool:
+    """Other keys may begin with a dollar too, such as `$ref` in a schema."""
+    return key in (DIRECTIVE, RETAIN_KEYS) or key.startswith((DELETE_PRIMITIVES, ELEMENT_ORDER))

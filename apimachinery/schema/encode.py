@@ -41,7 +41,7 @@ def complete(ref: str | Kind, obj: Object) -> Object:
 def _is_zeroed(field: Field) -> bool:
     """True if an unset field is written as zero."""
     known = isinstance(field.type, str) and field.type in ZEROS
-    return known and field.written and field.name not in ("kind", "apiVersion")
+    return known and field.written
 
 
 @cache

@@ -8,7 +8,7 @@ from typing import Any
 from apimachinery import field, meta
 from apimachinery import objects as o
 from apimachinery.errors import Cause
-from apimachinery.kinds import common
+from apimachinery.kinds import checks, common
 from apimachinery.kinds.checks import PROTOCOLS
 from apimachinery.kinds.common import NONE, column
 from apimachinery.objects import Object
@@ -80,7 +80,7 @@ def _endpoints_warnings(endpoints: Object, _old: Object | None) -> Iterator[str]
 
 def _shorten(items: list[str]) -> str:
     if len(items) <= _MORE:
-        return ",".join(items) or NONE
+        return ",".join(items)
     return f"{','.join(items[:_MORE])} + {len(items) - _MORE} more..."
 
 
@@ -92,7 +92,7 @@ def _endpoints_cell(endpoints: Object) -> str:
             found += addresses
         for port in subset.get("ports") or ():
             found += [_join(address, port.get("port", 0)) for address in addresses]
-    return _shorten(found)
+    return _shorten(found) if endpoints.get("subsets") else NONE  # empty if no address is ready
 
 
 def _join(address: str, port: int) -> str:
@@ -127,8 +127,8 @@ MAX_ENDPOINTS, MAX_ADDRESSES, MAX_PORTS, MAX_HINTS = 1000, 100, 20000, 8
 
 def _default_slice(item: Object) -> None:
     for port in item.get("ports") or ():
-        port["name"] = port.get("name") or ""
-        port["protocol"] = port.get("protocol") or "TCP"
+        port.setdefault("name", "")
+        port.setdefault("protocol", "TCP")
 
 
 def _prepare_slice(item: Object) -> None:
@@ -240,7 +240,7 @@ def _slice_ports(ports: Collection[Mapping[str, Any]]) -> Iterator[Cause]:
         if name in names:
             yield field.duplicate(f"{path}.name", name)
         names.add(name)
-        yield from common.one_of(f"{path}.protocol", port.get("protocol"), PROTOCOLS)
+        yield from checks.supported(f"{path}.protocol", port.get("protocol"), PROTOCOLS)
         if port.get("appProtocol") is not None:
             yield from common.qualified(f"{path}.appProtocol", port["appProtocol"])
 
@@ -257,7 +257,7 @@ def _slice_warnings(item: Object, old: Object | None) -> Iterator[str]:
 
 def _slice_ports_cell(item: Object) -> str:
     shown = [str(port.get("port", port.get("name", "*"))) for port in item.get("ports") or ()]
-    return _shorten(shown) if any(shown) else "<unset>"
+    return _shorten(shown) or "<unset>"
 
 
 def _slice_endpoints_cell(item: Object) -> str:

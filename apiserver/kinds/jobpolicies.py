@@ -12,7 +12,7 @@ from typing import Any
 
 from apimachinery import field, meta
 from apimachinery.errors import Cause
-from apimachinery.kinds import common
+from apimachinery.kinds import checks, common
 
 MAX_RULES, MAX_EXIT_CODES, MAX_PATTERNS, MAX_FAILED = 20, 255, 20, 100_000
 MAX_INDEXES_BYTES = 64 * 1024
@@ -55,10 +55,10 @@ def _per_index(spec: Mapping[str, Any], path: str, *, indexed: bool) -> Iterator
 
 def _replacement(spec: Mapping[str, Any], path: str) -> Iterator[Cause]:
     policy = spec.get("podReplacementPolicy")
-    if policy:
+    if policy is not None:
         failing = spec.get("podFailurePolicy") is not None
         allowed = ("Failed",) if failing else ("Failed", "TerminatingOrFailed")
-        yield from common.one_of(f"{path}.podReplacementPolicy", policy, allowed)
+        yield from checks.supported(f"{path}.podReplacementPolicy", policy, allowed)
 
 
 def _managed_by(name: str, path: str) -> Iterator[Cause]:

@@ -176,8 +176,7 @@ def _hosts(ingress: Object) -> str:
 
 
 def _address(ingress: Object) -> str:
-    found = common.dig(ingress, "status", "loadBalancer", "ingress") or ()
-    return ",".join(str(item.get("ip") or item.get("hostname") or "") for item in found)
+    return ",".join(common.load_balancer_addresses(ingress))
 
 
 INGRESS = Kind(

@@ -235,7 +235,7 @@ def param_ref_cell(binding: Object) -> str:
         return UNSET
     if ref.get("selector") is not None:
         return common.selector_text(ref["selector"])
-    return f"{ref['namespace']}/{ref['name']}" if ref.get("namespace") else str(ref.get("name", ""))
+    return f"{ref.get('namespace', '*')}/{ref.get('name', '')}"
 
 
 def _count(policy: Object) -> int:

@@ -11,15 +11,14 @@ from typing import Any
 
 from apimachinery import field, meta
 from apimachinery import objects as o
+from apimachinery.api import Service, ServiceSpec
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
-from apimachinery.kinds.checks import PROTOCOLS, port_name
+from apimachinery.kinds.checks import PROTOCOLS, port_or_name
 from apimachinery.kinds.common import spec_of
-from apimachinery.objects import Object
+from apimachinery.objects import AnyObject
 from apiserver.kinds import ipchecks, servicefamilies
 from apiserver.kinds.servicefamilies import is_headless
-
-Spec = Mapping[str, Any]
 
 TYPES = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
 POLICIES = ("Cluster", "Local")
@@ -32,29 +31,30 @@ RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"
 _ONLY_BALANCERS = "may only be used when `type` is 'LoadBalancer'"
 
 
-def is_balancer(spec: Spec) -> bool:
+def is_balancer(spec: AnyObject) -> bool:
     return spec.get("type") == "LoadBalancer"
 
 
-def has_node_ports(spec: Spec) -> bool:
+def has_node_ports(spec: AnyObject) -> bool:
     return spec.get("type") in ("NodePort", "LoadBalancer")
 
 
-def is_external(spec: Spec) -> bool:
+def is_external(spec: AnyObject) -> bool:
     """True if the Service accepts traffic from outside the cluster."""
     return has_node_ports(spec) or (spec.get("type") == "ClusterIP" and bool(spec.get("externalIPs")))
 
 
-def needs_health_port(spec: Spec) -> bool:
+def needs_health_port(spec: AnyObject) -> bool:
     """True for a load balancer that sends only to nodes with local endpoints."""
     return is_balancer(spec) and spec.get("externalTrafficPolicy") == "Local"
 
 
-def validate(service: Object) -> Iterator[Cause]:
+def validate(service: Service) -> Iterator[Cause]:
     yield from _validate(service, {})
 
 
-def validate_update(new: Object, old: Object) -> Iterator[Cause]:
+def validate_update(new: Service, old: Service) -> Iterator[Cause]:
+    """Upstream: `ValidateServiceUpdate`."""
     spec, before = spec_of(new), spec_of(old)
     yield from servicefamilies.validate_change(spec, before)
     same = spec.get("loadBalancerClass") == before.get("loadBalancerClass")
@@ -67,12 +67,12 @@ def validate_update(new: Object, old: Object) -> Iterator[Cause]:
         yield field.forbidden("spec.healthCheckNodePort", field.IMMUTABLE)
 
 
-def revalidate(new: Object, old: Object) -> Iterator[Cause]:
+def revalidate(new: Service, old: Service) -> Iterator[Cause]:
     yield from _validate(new, spec_of(old))
 
 
-def _validate(service: Object, old: Spec) -> Iterator[Cause]:
-    """Validate a Service. Values in `old` are accepted unchanged."""
+def _validate(service: Service, old: ServiceSpec) -> Iterator[Cause]:
+    """Validate a Service. Values in `old` are accepted unchanged. Upstream: `validateService`."""
     spec, annotations = spec_of(service), o.annotations_of(service)
     if MODE in annotations and annotations[MODE] != annotations.get(HINTS, annotations[MODE]):
         detail = f"must match annotations[{HINTS}] when both are specified"
@@ -87,13 +87,13 @@ def _validate(service: Object, old: Spec) -> Iterator[Cause]:
         wrong = list(ipchecks.ip(path, address, old.get("externalIPs") or ()))
         yield from wrong or ipchecks.ordinary_ip(path, address)
     yield from common.one_of("spec.type", spec.get("type"), TYPES)
-    yield from _twice(spec)
+    yield from _duplicate_ports(spec)
     yield from _source_ranges(spec, annotations, old)
     yield from _balancer(spec)
     yield from _traffic(spec)
 
 
-def _for_type(spec: Spec) -> Iterator[Cause]:
+def _for_type(spec: ServiceSpec) -> Iterator[Cause]:
     kind = spec.get("type")
     if not spec.get("ports") and not is_headless(spec) and kind != "ExternalName":
         yield field.required("spec.ports")
@@ -102,7 +102,7 @@ def _for_type(spec: Spec) -> Iterator[Cause]:
     if kind != "ExternalName":
         return
     for name in ("clusterIPs", "ipFamilies", "ipFamilyPolicy"):
-        if spec.get(name):
+        if spec.get(name) not in (None, []):
             yield field.forbidden(f"spec.{name}", "may not be set for ExternalName services")
     name = (spec.get("externalName") or "").removesuffix(".")
     if name:
@@ -111,7 +111,8 @@ def _for_type(spec: Spec) -> Iterator[Cause]:
         yield field.required("spec.externalName")
 
 
-def _ports(spec: Spec) -> Iterator[Cause]:
+def _ports(spec: ServiceSpec) -> Iterator[Cause]:
+    """Upstream: `validateServicePort`."""
     names: set[str] = set()
     ports = spec.get("ports") or ()
     for at, port in enumerate(ports):
@@ -130,15 +131,7 @@ def _ports(spec: Spec) -> Iterator[Cause]:
             yield from common.qualified(f"{path}.appProtocol", port["appProtocol"])
 
 
-def port_or_name(path: str, value: int | str) -> Iterator[Cause]:
-    if isinstance(value, int):
-        yield from common.port_number(path, value)
-    else:
-        for problem in port_name(value):
-            yield field.invalid(path, value, problem)
-
-
-def _twice(spec: Spec) -> Iterator[Cause]:
+def _duplicate_ports(spec: ServiceSpec) -> Iterator[Cause]:
     """Two ports with the same protocol cannot have the same port number or node port."""
     ports = spec.get("ports") or ()
     if spec.get("type") == "ClusterIP":
@@ -155,12 +148,13 @@ def _twice(spec: Spec) -> Iterator[Cause]:
     for at, port in enumerate(ports):
         key = ("port", port.get("protocol"), port.get("port"))
         if key in seen:
-            shown = {name: port[name] for name in ("port", "protocol") if name in port}
+            shown = {"port": port.get("port", 0), "protocol": port.get("protocol")}
             yield field.duplicate(f"spec.ports[{at}]", shown)
         seen.add(key)
 
 
-def _affinity(spec: Spec) -> Iterator[Cause]:
+def _affinity(spec: ServiceSpec) -> Iterator[Cause]:
+    """Upstream: `validateClientIPAffinityConfig`."""
     affinity, path = spec.get("sessionAffinity"), "spec.sessionAffinityConfig"
     yield from common.one_of("spec.sessionAffinity", affinity, AFFINITIES)
     config = spec.get("sessionAffinityConfig")
@@ -176,7 +170,7 @@ def _affinity(spec: Spec) -> Iterator[Cause]:
         yield field.invalid(f"{path}.clientIP.timeoutSeconds", seconds, detail)
 
 
-def _source_ranges(spec: Spec, annotations: Mapping[str, str], old: Spec) -> Iterator[Cause]:
+def _source_ranges(spec: ServiceSpec, annotations: Mapping[str, str], old: ServiceSpec) -> Iterator[Cause]:
     """Validate the source ranges, from the field or, if it is empty, from the older annotation."""
     ranges = spec.get("loadBalancerSourceRanges") or ()
     if ranges:
@@ -195,7 +189,8 @@ def _source_ranges(spec: Spec, annotations: Mapping[str, str], old: Spec) -> Ite
             yield from ipchecks.cidr(path, text.strip())
 
 
-def _balancer(spec: Spec) -> Iterator[Cause]:
+def _balancer(spec: ServiceSpec) -> Iterator[Cause]:
+    """Upstream: `validateLoadBalancerClassField`."""
     if is_balancer(spec):
         if spec.get("allocateLoadBalancerNodePorts") is None:
             yield field.required("allocateLoadBalancerNodePorts")
@@ -207,7 +202,8 @@ def _balancer(spec: Spec) -> Iterator[Cause]:
             yield field.forbidden(f"spec.{name}", _ONLY_BALANCERS)
 
 
-def _traffic(spec: Spec) -> Iterator[Cause]:
+def _traffic(spec: ServiceSpec) -> Iterator[Cause]:
+    """Upstream: `validateServiceExternalTrafficPolicy`."""
     external = spec.get("externalTrafficPolicy")
     if is_external(spec):
         yield from common.one_of("spec.externalTrafficPolicy", external, POLICIES)
@@ -233,7 +229,8 @@ def _traffic(spec: Spec) -> Iterator[Cause]:
 # -- status -------------------------------------------------------------------------------------------------
 
 
-def validate_status(new: Object, old: Object) -> Iterator[Cause]:
+def validate_status(new: Service, old: Service) -> Iterator[Cause]:
+    """Upstream: `ValidateLoadBalancerStatus`."""
     path = "status.loadBalancer.ingress"
     ingress = common.dig(new, "status", "loadBalancer", "ingress") or ()
     if ingress and not is_balancer(spec_of(new)):
@@ -264,7 +261,7 @@ def balancer_addresses(path: str, ingress: Any, old: Any) -> Iterator[Cause]:
                 yield field.invalid(f"{path}[{at}].hostname", name, detail)
 
 
-def status_warnings(new: Object, _old: Object) -> Iterator[str]:
+def status_warnings(new: AnyObject, _old: AnyObject) -> Iterator[str]:
     """Warnings about these addresses, for Services and Ingresses."""
     for at, item in enumerate(common.dig(new, "status", "loadBalancer", "ingress") or ()):
         yield from ipchecks.ip_warnings(f"status.loadBalancer.ingress[{at}]", item.get("ip") or "")
@@ -273,7 +270,8 @@ def status_warnings(new: Object, _old: Object) -> Iterator[str]:
 # -- warnings -----------------------------------------------------------------------------------------------
 
 
-def warnings(service: Object, _old: Object | None) -> Iterator[str]:
+def warnings(service: Service, _old: Service | None) -> Iterator[str]:
+    """Upstream: `GetWarningsForService`."""
     spec = spec_of(service)
     kind, headless = spec.get("type"), spec.get("type") == "ClusterIP" and spec.get("clusterIP") == "None"
     external, balancer = spec.get("externalIPs") or (), spec.get("loadBalancerIP")

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from apimachinery.api import Service, ServiceSpec
 from apimachinery.kinds import common
 from apimachinery.kinds.common import NONE, column, spec_of
 from apimachinery.objects import Object
@@ -19,8 +20,9 @@ from apiserver.kinds.servicerules import has_node_ports, is_balancer, is_externa
 STICKY_SECONDS = 10800
 
 
-def _default(service: Object) -> None:
-    spec = common.spec_for(service)
+def _default(service: Service) -> None:
+    """Upstream: `SetDefaults_Service`."""
+    spec = service.setdefault("spec", {})
     affinity = spec["sessionAffinity"] = spec.get("sessionAffinity") or "None"
     if affinity == "None":
         spec.pop("sessionAffinityConfig", None)
@@ -44,12 +46,12 @@ def _default(service: Object) -> None:
                 item.setdefault("ipMode", "VIP")
 
 
-def _prepare_create(service: Object) -> None:
+def _prepare_create(service: Service) -> None:
     service["status"] = {"loadBalancer": {}}
     _drop_internal_policy(spec_of(service))
 
 
-def _drop_internal_policy(spec: Object) -> None:
+def _drop_internal_policy(spec: ServiceSpec) -> None:
     """Drop the internal traffic policy of an ExternalName Service.
     An invalid value is kept, so that it is refused.
     """
@@ -61,13 +63,16 @@ def _prepare_update(new: Object, old: Object) -> None:
     common.keep_status(new, old)
     spec, before = spec_of(new), spec_of(old)
     _drop_for_type(spec, before)
-    _drop_internal_policy(spec)
+    _drop_internal_policy(new["spec"])
     if not is_balancer(spec):
         new["status"] = {**(new.get("status") or {}), "loadBalancer": {}}
 
 
 def _drop_for_type(spec: Object, old: Mapping[str, Any]) -> None:
-    """Drop fields that the Service's new type does not have, unless the client has changed them too."""
+    """Drop fields that the Service's new type does not have, unless the client has changed them too.
+
+    Upstream: `dropTypeDependentFields`.
+    """
     gone: list[str] = []
     if spec.get("type") == "ExternalName" != old.get("type"):
         if all(spec.get(name) == old.get(name) for name in ("clusterIP", "clusterIPs")):
@@ -94,24 +99,22 @@ def _drop_node_ports(spec: Object, old: Mapping[str, Any]) -> None:
             port.pop("nodePort", None)
 
 
-def _cluster_ip_cell(service: Object) -> str:
+def _cluster_ip_cell(service: Service) -> str:
     return str(spec_of(service).get("clusterIP") or NONE)
 
 
-def _external_ip_cell(service: Object) -> str:
+def _external_ip_cell(service: Service) -> str:
     spec = spec_of(service)
-    ingress = common.dig(service, "status", "loadBalancer", "ingress") or ()
-    addresses = [str(item.get("ip") or item.get("hostname") or "") for item in ingress]
     given = [str(item) for item in spec.get("externalIPs") or ()]
     match spec.get("type"):
         case "LoadBalancer":
-            return ",".join([*(item for item in addresses if item), *given]) or "<pending>"
+            return ",".join([*common.load_balancer_addresses(service), *given]) or "<pending>"
         case "ExternalName":
             return str(spec.get("externalName", ""))
     return ",".join(given) or NONE
 
 
-def _ports_cell(service: Object) -> str:
+def _ports_cell(service: Service) -> str:
     shown = []
     for port in spec_of(service).get("ports") or ():
         node_port = f":{port['nodePort']}" if port.get("nodePort", 0) > 0 else ""

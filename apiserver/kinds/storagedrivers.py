@@ -175,7 +175,6 @@ CSI_NODE = Kind(
         common.AGE,
     ),
     strategy=Strategy(
-        default=lambda node: common.spec_for(node).setdefault("drivers", []) and None,
         validate=_validate_node,
         validate_update=_validate_node_update,
         has_generation=False,

@@ -46,6 +46,7 @@ FIELDS: Mapping[tuple[str, str, str], Mapping[str, str]] = {
     ("", "nodes", "status"): _IN_NODE,
     ("", "pods", ""): _in_pod_spec_at("spec"),
     ("", "pods", "ephemeralcontainers"): {
+        "ContainerRestartRules": "spec.ephemeralContainers.*.restartPolicy|restartPolicyRules",
         "ContainerStopSignals": "spec.ephemeralContainers.*.lifecycle.stopSignal",
         "EnvFiles": "spec.ephemeralContainers.*.env.*.valueFrom.fileKeyRef",
     },

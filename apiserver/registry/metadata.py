@@ -54,13 +54,21 @@ def check_name(obj: Object, name: str) -> None:
         )
 
 
+_GROUPS_WITH_ANY_FINALIZER = (
+    "admissionregistration.k8s.io",
+    "apiextensions.k8s.io",
+    "apiregistration.k8s.io",
+    "coordination.k8s.io",
+)
+
+
 def causes(obj: Object, kind: Kind) -> list[Cause]:
     """The faults in the object's metadata.
-    Only built-in groups require that finalizers have a domain (ValidateFinalizerName in core validation).
-    Custom resources and CRDs may have finalizers without one.
+    Most built-in groups require that finalizers have a domain (ValidateFinalizerName in core validation).
+    Custom resources may have finalizers without one.
     """
     found = meta.validate_object_meta(obj, kind)
-    if hasattr(kind, "schema") or kind.group == "apiextensions.k8s.io":
+    if hasattr(kind, "schema") or kind.group in _GROUPS_WITH_ANY_FINALIZER:
         found = [cause for cause in found if not cause.message.endswith("nor is it fully qualified")]
     if generation := obj["metadata"].get("generation"):
         found += field.at_least("metadata.generation", generation)

@@ -155,10 +155,17 @@ class Reviews:
             status["denied"] = True
         if reason:
             status["evaluationError" if isinstance(reason, Failure) else "reason"] = reason
-        if not _field_selector(resource or {})[1]:
-            status["evaluationError"] = "spec.resourceAttributes.fieldSelector ignored due to parse error"
-        elif not label_selector_of((resource or {}).get("labelSelector") or {})[1]:
-            status["evaluationError"] = "spec.resourceAttributes.labelSelector ignored due to parse error"
+        parsed = {
+            "fieldSelector": _field_selector(resource or {})[1],
+            "labelSelector": label_selector_of((resource or {}).get("labelSelector") or {})[1],
+        }
+        ignored = [
+            f"spec.resourceAttributes.{name} ignored due to parse error"
+            for name, ok in parsed.items()
+            if not ok
+        ]
+        if ignored:
+            status["evaluationError"] = "; ".join(ignored)
         return {**review, "status": status}
 
 

@@ -32,6 +32,7 @@ def revalidate(new: Spec, old: Spec) -> Iterator[Cause]:
 
 
 def validate_update(new: Spec, old: Spec) -> Iterator[Cause]:
+    """Upstream: `ValidatePodUpdate`."""
     if annotations_of(new) != annotations_of(old):
         yield from marks.validate_changes(annotations_of(new), annotations_of(old), "metadata.annotations")
     fresh, stored = spec_of(new), spec_of(old)
@@ -66,6 +67,7 @@ def _deadline(new: int | None, old: int | None) -> Iterator[Cause]:
 
 
 def _tolerations(new: Sequence[Spec], old: Sequence[Spec]) -> Iterator[Cause]:
+    """Upstream: `validateOnlyAddedTolerations`."""
     kept = [_without(toleration, "tolerationSeconds") for toleration in new]
     if any(_without(toleration, "tolerationSeconds") not in kept for toleration in old):
         detail = "existing toleration can not be modified except its tolerationSeconds"
@@ -77,6 +79,7 @@ def _without(item: Spec, *names: str) -> dict[str, Any]:
 
 
 def _gates(new: Sequence[Spec], old: Sequence[Spec]) -> Iterator[Cause]:
+    """Upstream: `validateOnlyDeletedSchedulingGates`."""
     known = {gate.get("name") for gate in old}
     for at, gate in enumerate(new):
         if gate.get("name") not in known:
@@ -106,7 +109,10 @@ def _differs(name: str, new: Spec, old: Spec) -> bool:
 
 
 def _narrower(new: Spec, old: Spec) -> Iterator[Cause]:
-    """The node selection of a pod with scheduling gates can only become stricter."""
+    """The node selection of a pod with scheduling gates can only become stricter.
+
+    Upstream: `validateNodeSelectorMutation` and `validateNodeAffinityMutation`.
+    """
     wanted, given = new.get("nodeSelector") or {}, old.get("nodeSelector") or {}
     if not given.items() <= wanted.items():
         detail = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
