@@ -148,6 +148,8 @@ def _list(entry: Field) -> Type:
     element = entry.type[1]
     keys = [load()[element[1]].fields[name] for name in entry.list_keys]
     defaults = {key.name: key.default or _ZEROS[str(key.type)] for key in keys if key.default or key.written}
+    if element[1].endswith(".LocalObjectReference"):  # the only optional key whose default is empty
+        defaults["name"] = ""
     return Keyed(entry.list_keys, _element(element), defaults)
 
 

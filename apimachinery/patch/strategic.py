@@ -220,7 +220,7 @@ def _ordered(items: list[Any], wanted: list[Any], before: list[Any], identity: I
     """The items in the wanted order.
     Each other item comes before the first wanted one that it preceded in `before`, or at the end.
     """
-    rank = {identity(item): at for at, item in enumerate(wanted)}
+    rank = {identity(item): at for at, item in reversed(list(enumerate(wanted)))}  # the first place counts
     stood = {identity(item): at for at, item in enumerate(before)}
     named = sorted((item for item in items if identity(item) in rank), key=lambda item: rank[identity(item)])
     others = [item for item in items if identity(item) not in rank]

@@ -83,7 +83,9 @@ def _text(number: int, value: str) -> bytes:
 
 
 @lru_cache(1024)  # the times in an object, and in its neighbours, repeat
-def _moment(number: int, value: str) -> bytes:
+def _moment(number: int, value: str | None) -> bytes:
+    if value is None:  # the zero time, in a map
+        return wire.delimited(number, b"")
     moment = datetime.datetime.fromisoformat(value)
     start = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
     past = moment - start

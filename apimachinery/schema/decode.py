@@ -261,7 +261,15 @@ def _lazy(name: str) -> Decoder:
     return decode_ref
 
 
-_ZEROS = {"int32": 0, "int64": 0, "boolean": False, "quantity": "0", "resource-amount": "0", "any": None}
+_ZEROS = {
+    "int32": 0,
+    "int64": 0,
+    "boolean": False,
+    "quantity": "0",
+    "resource-amount": "0",
+    "any": None,
+    "date-time": None,
+}
 
 
 def _empty(kind: Type) -> Any:

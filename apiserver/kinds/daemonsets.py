@@ -11,6 +11,7 @@ from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.common import NONE, column, number, spec_of
 from apimachinery.kinds.pod.spec import validate_template
+from apimachinery.kinds.pod.warnings import template_warnings
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy
 from apiserver.kinds import workloads
@@ -23,6 +24,8 @@ def _default(daemon_set: Object) -> None:
         rolling = strategy.setdefault("rollingUpdate", {})
         rolling.setdefault("maxUnavailable", 1)
         rolling.setdefault("maxSurge", 0)
+    elif "rollingUpdate" in strategy:  # Kubernetes' internal type has plain numbers here
+        strategy["rollingUpdate"] = {"maxUnavailable": 0, "maxSurge": 0} | strategy["rollingUpdate"]
     spec.setdefault("revisionHistoryLimit", workloads.HISTORY)
     # Upstream's decoding adds this, so the client becomes its field manager. The real count is set later.
     if TEMPLATE_GENERATION not in o.annotations_of(daemon_set):
@@ -56,6 +59,11 @@ def _validate(daemon_set: Object) -> Iterator[Cause]:
         yield from _rolling(strategy.get("rollingUpdate") or {}, "spec.updateStrategy.rollingUpdate")
     elif strategy.get("type") != "OnDelete":
         yield field.not_supported("spec.updateStrategy", dict(strategy), ("RollingUpdate", "OnDelete"))
+
+
+def _warnings(new: Object, old: Object | None) -> Iterator[str]:
+    if old is None or spec_of(new)["template"] != spec_of(old)["template"]:
+        yield from template_warnings(spec_of(new)["template"], "spec.template")
 
 
 _STATUS_COUNTS = ("currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady")
@@ -126,7 +134,7 @@ DAEMON_SET = Kind(
         status_validate_update=workloads.status_rules(
             (*_STATUS_COUNTS, "updatedNumberScheduled", "numberAvailable", "numberUnavailable")
         ),
-        warnings=workloads.warnings(named=False),
+        warnings=_warnings,
     ),
 )
 

@@ -83,7 +83,11 @@ FIELDS: Mapping[tuple[str, str, str], Mapping[str, str]] = {
 
 
 def drop_disabled_fields(kind: Kind, new: Object, old: Object | None = None, subresource: str = "") -> None:
-    if kind.kind == "ReplicaSet" and (controller_of(new) or {}).get("kind") == "Deployment":
+    if (
+        kind.kind == "ReplicaSet"
+        and not subresource
+        and (controller_of(new) or {}).get("kind") == "Deployment"
+    ):
         # A Deployment that has kept a field would not recognise this template, and create sets without end.
         return
     for gate, path in FIELDS.get((kind.group, kind.resource, subresource), {}).items():

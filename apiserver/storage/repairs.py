@@ -38,6 +38,13 @@ def _limit_replicas(workload: Object) -> None:
         spec["replicas"] = MAX_INT32
 
 
+def _null_empty_times(budget: Object) -> None:
+    """A time that was null became an empty string."""
+    times = budget.get("status", {}).get("disruptedPods", {})
+    for pod, time in times.items():
+        times[pod] = time or None
+
+
 def _drop_malformed_fields(autoscaler: Object) -> None:
     """The annotations of autoscaling/v1 became fields, whatever JSON they held."""
     for part in ("spec", "status"):
@@ -62,6 +69,7 @@ _REPAIRS: Mapping[str, Callable[[Object], None]] = {
     "customresourcedefinitions.apiextensions.k8s.io": _empty_status_subresources,
     "deployments.apps": _limit_replicas,
     "horizontalpodautoscalers.autoscaling": _drop_malformed_fields,
+    "poddisruptionbudgets.policy": _null_empty_times,
     "replicasets.apps": _limit_replicas,
     "replicationcontrollers": _limit_replicas,
     "statefulsets.apps": _limit_replicas,

@@ -35,6 +35,13 @@ async def store_with_fault(api: Harness, path: str, key: str, valid: Object, fau
     ("path", "key", "valid", "fault", "change"),
     [
         (NODES, "minions/x", {}, {"spec": {"podCIDR": "1/2", "podCIDRs": ["1/2"]}}, {"unschedulable": True}),
+        (
+            "/apis/policy/v1/namespaces/default/poddisruptionbudgets",
+            "poddisruptionbudgets/default/x",
+            {},
+            {"status": {"disruptedPods": {"a": ""}}},
+            {"minAvailable": 1},
+        ),
         (NODES, "minions/x", {}, {"metadata": {"ownerReferences": [OWNER]}}, {"unschedulable": True}),
         (
             DEPLOYMENTS,

@@ -6,6 +6,7 @@ import pytest
 
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object, dig
+from tests.apiserver.harness import Harness, run
 from tests.apiserver.kinds.helpers import cells, kind_of, made, warned
 from tests.apiserver.kinds.podparts import pod
 from tests.apiserver.kinds.writes import refused, with_metadata, write
@@ -73,3 +74,22 @@ def test_a_table_keeps_the_form_of_a_selector() -> None:
 def test_only_a_new_annotation_for_mountable_secrets_gets_a_warning() -> None:
     account = with_metadata(made(ACCOUNT), annotations={"kubernetes.io/enforce-mountable-secrets": "true"})
     assert (len(warned(ACCOUNT, account)), warned(ACCOUNT, account, account)) == (1, [])
+
+
+def test_a_pull_secret_without_a_name_can_be_applied() -> None:
+    """Charts render such an entry when their value is empty."""
+
+    async def test(api: Harness) -> None:
+        url = "/api/v1/namespaces/default/podtemplates/x?fieldManager=helm"
+        headers = {"content-type": "application/apply-patch+yaml"}
+        template = made(kind_of("", "podtemplates"), template={"spec": pod(imagePullSecrets=[{}])["spec"]})
+        applied = await api.ok("PATCH", url, template, headers=headers)
+        assert applied["template"]["spec"]["imagePullSecrets"] == [{}]
+
+    run(test)
+
+
+def test_the_table_of_endpoints_is_blank_while_none_is_ready() -> None:
+    kind = kind_of("", "endpoints")
+    waiting = made(kind, subsets=[{"notReadyAddresses": [{"ip": "10.1.1.1"}]}])
+    assert [cells(kind, each)["Endpoints"] for each in (made(kind), waiting)] == ["<none>", ""]
