@@ -59,6 +59,8 @@ _GROUPS_WITH_ANY_FINALIZER = (
     "apiextensions.k8s.io",
     "apiregistration.k8s.io",
     "coordination.k8s.io",
+    "node.k8s.io",
+    "policy",
 )
 
 
@@ -68,7 +70,7 @@ def causes(obj: Object, kind: Kind) -> list[Cause]:
     Custom resources may have finalizers without one.
     """
     found = meta.validate_object_meta(obj, kind)
-    if hasattr(kind, "schema") or kind.group in _GROUPS_WITH_ANY_FINALIZER:
+    if hasattr(kind, "schema") or kind.group in _GROUPS_WITH_ANY_FINALIZER or kind.group_resource == "events":
         found = [cause for cause in found if not cause.message.endswith("nor is it fully qualified")]
     if generation := obj["metadata"].get("generation"):
         found += field.at_least("metadata.generation", generation)

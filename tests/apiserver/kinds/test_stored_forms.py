@@ -6,6 +6,7 @@ import pytest
 
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object, dig
+from apiserver.registry import metadata
 from tests.apiserver.harness import Harness, run
 from tests.apiserver.kinds.helpers import cells, kind_of, made, warned
 from tests.apiserver.kinds.podparts import pod
@@ -93,3 +94,10 @@ def test_the_table_of_endpoints_is_blank_while_none_is_ready() -> None:
     kind = kind_of("", "endpoints")
     waiting = made(kind, subsets=[{"notReadyAddresses": [{"ip": "10.1.1.1"}]}])
     assert [cells(kind, each)["Endpoints"] for each in (made(kind), waiting)] == ["<none>", ""]
+
+
+def test_only_some_kinds_require_a_domain_in_finalizers() -> None:
+    causes = [
+        metadata.causes(with_metadata(made(kind), finalizers=["bare"]), kind) for kind in (LEASE, ACCOUNT)
+    ]
+    assert [len(each) for each in causes] == [0, 1]
