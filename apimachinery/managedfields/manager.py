@@ -95,10 +95,21 @@ def update(write: Write, live: Object | None, new: Object) -> Object:
     if unknown and write.refuses_unknown_versions:
         return without_entries(new)  # an update never fails because of its owners
     new = with_entries(new, current)  # the entries themselves are no change
-    after = _updated(write, live or {}, new, _without_versions(known, unknown))
+    after = _updated(
+        write, _without_unsent(live, new) if live else {}, new, _without_versions(known, unknown)
+    )
     if after is known and entries is current:
         return new
     return with_entries(new, owners.encode(owners.capped(after), known, entries))
+
+
+def _without_unsent(live: Object, new: Object) -> Object:
+    """A manifest lacks the server's metadata, which nobody owns. Equal metadata is much faster to compare."""
+    sent = new["metadata"]
+    if "uid" in sent:
+        return live
+    kept = {name: value for name, value in metadata_of(live).items() if name in sent or name not in _NOBODYS}
+    return {**live, "metadata": kept}
 
 
 def _unknown_versions(write: Write, known: Owners) -> list[str]:

@@ -30,11 +30,11 @@ class NamespaceLifecycle(Plugin):
 
     def handles(self, call: Call) -> bool:
         """Updates always pass: a terminating namespace waits for those that remove finalizers."""
-        if call.is_for("", "namespaces"):
-            return call.obj is None
+        if call.old is not None:
+            return call.obj is None and call.is_for("", "namespaces")
         # A review must not tell everyone which namespaces exist.
         is_review = call.is_for("authorization.k8s.io", "localsubjectaccessreviews")
-        return call.kind.namespaced and call.old is None and not is_review
+        return call.kind.namespaced and not is_review
 
     async def mutate(self, call: Call) -> None:
         if call.obj is None:

@@ -89,7 +89,9 @@ def update_causes(new: Object, old: Object, kind: Kind) -> list[Cause]:
 def drop_duplicate_owners(obj: Object, *, after_admission: bool = False) -> list[str]:
     """Keep one of several equal owner references, and return a warning. Operators often append theirs."""
     references = obj["metadata"].get("ownerReferences") or ()
-    duplicates = field.duplicate_indexes(references) if len(references) > 1 else None
+    if len(references) < 2:
+        return []
+    duplicates = field.duplicate_indexes(references)
     if not duplicates:
         return []
     obj["metadata"]["ownerReferences"] = [each for at, each in enumerate(references) if at not in duplicates]

@@ -45,6 +45,7 @@ from apiserver.registry.virtual import VirtualResource
 from apiserver.registry.writing import Storage
 from apiserver.request.ids import new_uid
 from apiserver.request.options import DeleteOptions, ListOptions
+from apiserver.storage import codec
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.interface import KeyExists, RevisionMismatch, StorageError, Store
 from componentbase import tasks
@@ -89,9 +90,11 @@ class Registry:
         try:
             if not objects.name(obj):
                 # A random name may be taken. The later steps depend on the name, so they all run again.
+                unnamed = codec.encode(obj)
                 for _ in range(NAME_ATTEMPTS - 1):
                     with contextlib.suppress(KeyExists):
-                        return await self._finish_creation(call, clone(obj))
+                        return await self._finish_creation(call, obj)
+                    obj = codec.decode(unnamed)
             return await self._finish_creation(call, obj)
         except StorageError as error:
             raise storageerrors.as_status(error, call.kind, call.name) from error
@@ -181,7 +184,8 @@ class Registry:
         # 1. Decode, which is a part of `compute`. It must not change `old`, and a Replacement never does.
         wanted = await compute(shown if isinstance(compute, Replacement) else clone(shown))
         metadata.check_name(wanted, call.name)
-        if call.verb == "update":  # a PUT that names a UID is not meant for a successor with the same name
+        # A PUT that names a UID is not meant for a successor with the same name.
+        if call.verb == "update" and "uid" in wanted["metadata"]:
             deletion.check_preconditions(kind, old, objects.uid(wanted))
         # 2 to 4, as for a creation.
         wanted = await self._mutate(call, wanted, shown)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from apiserver.admission.podsecurity.policy import LATEST, NEWEST, PRIVILEGED, Standard
 from apiserver.registry.call import Call
-from componentbase import metrics
+from componentbase import metrics, series
 
 _REQUEST = ("request_operation", "resource", "subresource")
-EVALUATIONS = metrics.counter(
-    "pod_security_evaluations",
+EVALUATIONS = series.Counter(
+    "pod_security_evaluations_total",
     "Pods that were allowed or denied, and violations that were only reported.",
     ("decision", "policy_level", "policy_version", "mode", *_REQUEST),
 )
@@ -25,7 +25,8 @@ for _operation in ("create", "update"):
 
 def count_evaluation(call: Call, mode: str, standard: Standard, *, allowed: bool) -> None:
     decision = "allow" if allowed else "deny"
-    EVALUATIONS.labels(decision, standard.level, _version_label(standard), mode, *_request_labels(call)).inc()
+    labels = (decision, standard.level, _version_label(standard), mode, *_request_labels(call))
+    EVALUATIONS.series[labels].value += 1
 
 
 def count_exemption(call: Call) -> None:
