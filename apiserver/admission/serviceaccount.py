@@ -116,13 +116,12 @@ def _mounted_secrets(spec: PodSpec) -> Iterator[tuple[str, str]]:
     for volume in spec.get("volumes", ()):
         if "secret" in volume:
             yield "volume with", volume["secret"].get("secretName", "")
-    containers: list[Container | api.EphemeralContainer] = [
-        *spec.get("initContainers", ()),
-        *spec.get("containers", ()),
-        *spec.get("ephemeralContainers", ()),
-    ]
-    for container in containers:
-        who = f"container {container['name']}"
+    containers: list[tuple[str, Container | api.EphemeralContainer]] = []
+    containers += [("init container", each) for each in spec.get("initContainers", ())]
+    containers += [("container", each) for each in spec.get("containers", ())]
+    containers += [("ephemeral container", each) for each in spec.get("ephemeralContainers", ())]
+    for sort, container in containers:
+        who = f"{sort} {container['name']}"
         for variable in container.get("env", ()):
             if key := variable.get("valueFrom", {}).get("secretKeyRef"):
                 yield f"{who} with envVar {variable['name']} referencing", key.get("name", "")
