@@ -35,8 +35,8 @@ def _shims_given_up(cluster: Cluster) -> list[str]:
     return [line for line in log.splitlines() if any(each in line for each in ids)]
 
 
-def _differences(cluster: Cluster, table: str) -> dict[str, list[str]]:
-    """Play a table. Returns the differences of each scenario that has some."""
+@pytest.mark.parametrize("table", TABLES)
+def test_table(cluster: Cluster, table: str) -> None:
     chosen, real = [each for each in SCENARIOS if each.table == table], tables.recorded(table)
     results = asyncio.run(
         play(
@@ -47,19 +47,5 @@ def _differences(cluster: Cluster, table: str) -> dict[str, list[str]]:
         )
     )
     found = {each.name: tables.differences(each, results[each.name], real[each.name]) for each in chosen}
-    return {name: lines for name, lines in found.items() if lines}
-
-
-def _pods_with_lost_sandbox(cluster: Cluster) -> set[str]:
-    created = r"RunPodSandbox for &PodSandboxMetadata{Name:([^,]+),.*returns sandbox id"
-    return set(re.findall(created, "\n".join(_shims_given_up(cluster))))
-
-
-@pytest.mark.parametrize("table", TABLES)
-def test_table(cluster: Cluster, table: str) -> None:
-    found = _differences(cluster, table)
-    if found and found.keys() <= _pods_with_lost_sandbox(cluster):
-        # The record is of a runtime that keeps its sandboxes. This one has not, so the run judged nothing.
-        found = _differences(cluster, table)
     print(*_shims_given_up(cluster), sep="\n")  # shown after a failure, when the host's logs are gone
-    assert not found, "\n".join(f"{name}: {line}" for name in found for line in found[name])
+    assert not any(found.values()), "\n".join(f"{name}: {line}" for name in found for line in found[name])
