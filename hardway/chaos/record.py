@@ -12,7 +12,7 @@ from hardway.chaos.checker.history import Call, History
 from hardway.chaos.checker.violation import Violation
 from hardway.chaos.counters import Counters
 from hardway.chaos.elections import Election
-from hardway.chaos.failure.journal import Journal
+from hardway.chaos.journal import Journal
 from hardway.chaos.load.rollout import Rollout
 from hardway.chaos.load.service import Look, Seen
 from hardway.chaos.schema import Scenario

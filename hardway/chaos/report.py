@@ -14,8 +14,8 @@ from hardway.chaos import elections, timeline
 from hardway.chaos.checker.violation import Violation
 from hardway.chaos.expectations import Evaluation
 from hardway.chaos.failure import page as failure_page
-from hardway.chaos.failure.journal import Journal
 from hardway.chaos.failure.rows import explain
+from hardway.chaos.journal import Journal
 from hardway.chaos.record import CheckResult, Run
 
 SHOWN = 30

@@ -1,6 +1,5 @@
 """Explains a violation by what led to it. All of this is pure, and knows nothing of the simulation.
 
-journal     what a run has recorded: writes of objects, actions and log lines
 concerned   chooses the objects that matter for a violation
 changes     puts one write into words
 rows        orders actions, faults, writes and the violation as one timeline

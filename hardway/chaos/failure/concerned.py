@@ -16,7 +16,7 @@ from apimachinery import objects as o
 from apimachinery import selectors
 from apimachinery.objects import Object
 from hardway.chaos.checker.violation import Violation
-from hardway.chaos.failure.journal import Write
+from hardway.chaos.journal import Write
 from hardway.why import general, volumes, workloads
 
 _WORD = re.compile(r"[\w/:.-]*\w")

@@ -16,7 +16,7 @@ from apimachinery import objects as o
 from hardway.chaos.checker.violation import Violation
 from hardway.chaos.failure import changes
 from hardway.chaos.failure.concerned import Concerned, is_event, name_in, name_of
-from hardway.chaos.failure.journal import Journal, LogLine, Write
+from hardway.chaos.journal import Journal, LogLine, Write
 from hardway.chaos.record import Run
 from hardway.why import story
 

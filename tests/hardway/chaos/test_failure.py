@@ -6,7 +6,7 @@ from hardway.chaos import report
 from hardway.chaos.checker.violation import Violation
 from hardway.chaos.expectations import decide
 from hardway.chaos.failure import changes, rows
-from hardway.chaos.failure.journal import Journal, LogLine, UserAction, Write
+from hardway.chaos.journal import Journal, LogLine, UserAction, Write
 from hardway.chaos.record import CheckResult, Simulated
 from tests.hardway.chaos import runs
 
