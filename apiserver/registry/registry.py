@@ -96,6 +96,8 @@ class Registry:
                         return await self._finish_creation(call, obj)
                     obj = codec.decode(unnamed)
             return await self._finish_creation(call, obj)
+        except KeyExists as error:
+            raise await self.storage.explain_taken_name(call) from error
         except StorageError as error:
             raise storageerrors.as_status(error, call.kind, call.name) from error
 

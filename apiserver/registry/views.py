@@ -43,6 +43,10 @@ class View:
     def show(self, kind: Kind, obj: Object) -> Object:
         return obj
 
+    def for_get(self, kind: Kind, obj: Object) -> Object:
+        """Like `show`, but it may refuse an object that only a write can complete."""
+        return self.show(kind, obj)
+
     def for_update(self, kind: Kind, obj: Object) -> Object:
         """Like `show`, with the owners of the shown fields."""
         return obj
@@ -68,6 +72,13 @@ class ScaleView(View):
             "spec": {"replicas": replicas} if replicas else {},
             "status": status,
         }
+
+    def for_get(self, kind: Kind, obj: Object) -> Object:
+        # An autoscaler would take 0 replicas to mean that scaling is turned off, and hide the mistake.
+        path = (kind.scale or Scale()).spec_replicas
+        if kind.is_custom and _get(obj, path) is None:
+            raise errors.internal_error(f'the spec replicas field "{path}" does not exist')
+        return self.show(kind, obj)
 
     def for_update(self, kind: Kind, obj: Object) -> Object:
         of_scale: Owners = {}

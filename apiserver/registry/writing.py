@@ -18,6 +18,7 @@ Upstream: `GuaranteedUpdate` in `storage/etcd3`, and `DryRunnableStorage`.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import time
 from collections.abc import Awaitable, Callable
 from random import Random
@@ -134,6 +135,18 @@ class Storage:
         if sent_version and call.verb == "create":  # the client's fault, but upstream's status
             raise errors.status(500, "", "resourceVersion should not be set on objects to be created")
         return await self._write(call, obj, None)
+
+    async def explain_taken_name(self, call: Call) -> errors.StatusError:
+        """The 409 for a creation. A user who has just deleted the object learns why it is still there."""
+        taken = errors.already_exists(call.kind.group, call.kind.resource, call.name)
+        with contextlib.suppress(StorageError, errors.StatusError):  # the 409 is right without the reason too
+            if stored := await self._read_from_etcd(call):
+                existing = await decode_converted(call.kind, stored.value, stored.revision)
+                if "deletionTimestamp" in existing["metadata"]:
+                    return errors.StatusError(
+                        {**taken.status, "message": f"object is being deleted: {taken}"}
+                    )
+        return taken
 
     async def update(self, call: Call, new: Object, old: Object) -> Object:
         """Put `new` in the place of `old`, and return it as a read would. Raises RevisionMismatch."""

@@ -89,7 +89,7 @@ class Verbs:
             why = f"you requested {media_type.shape}, but the requested object is not a list"
             raise errors.not_acceptable(why)
         if view.kind is not None:
-            shown = view.show(kind, entry.decoded())
+            shown = view.for_get(kind, entry.decoded())
             return await render.object_response(view.kind, shown, media_type, include)
         return await render.entry_response(kind, entry, media_type, include)
 

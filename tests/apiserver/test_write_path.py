@@ -343,3 +343,19 @@ def test_an_address_is_freed_only_if_its_service_is_surely_not_stored(
         assert (await api.call("POST", f"{DEFAULT}/services", named("next") | spec)).status_code == next_code
 
     run(test)
+
+
+def test_a_taken_name_says_if_its_object_is_terminating() -> None:
+    async def test(api: Harness) -> None:
+        held = {"metadata": {"name": "held", "finalizers": ["example.org/wait"]}}
+        taken = 'configmaps "held" already exists'
+        await api.ok("POST", CONFIG_MAPS, held)
+        assert (await api.call("POST", CONFIG_MAPS, held)).json()["message"] == taken
+        await api.ok("DELETE", f"{CONFIG_MAPS}/held")
+        refusal = (await api.call("POST", CONFIG_MAPS, held)).json()
+        assert (refusal["reason"], refusal["message"]) == (
+            "AlreadyExists",
+            f"object is being deleted: {taken}",
+        )
+
+    run(test)

@@ -414,3 +414,14 @@ def test_the_metadata_in_a_default_is_pruned_only_when_an_object_gets_it() -> No
         assert (await api.ok("POST", WIDGETS, widget()))["outer"] == {"inner": inner}
 
     run(body)
+
+
+def test_an_object_without_replicas_has_no_scale_to_read() -> None:
+    async def body(api: Harness) -> None:
+        await define(api)
+        await api.ok("POST", WIDGETS, {name: value for name, value in widget().items() if name != "spec"})
+        refusal = await api.call("GET", f"{WIDGETS}/w/scale")
+        assert refusal.status_code == 500
+        assert 'the spec replicas field ".spec.replicas" does not exist' in refusal.json()["message"]
+
+    run(body)
