@@ -65,6 +65,8 @@ PROBE = """
 import importlib, json, runpy, sys
 for name in sys.argv[1:]:
     importlib.import_module(name)
+# Every Python of the environment loads our import hook. It would bring all that Hardway requires.
+sys.modules.pop("_hardway_importhook", None)
 print(json.dumps(sorted({getattr(m, "__file__", None) or "" for m in list(sys.modules.values())})))
 """
 

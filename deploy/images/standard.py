@@ -31,6 +31,7 @@ DNS_PACKAGES = (
     *("webui", "hardway/webui", "hardway/why"),
 )
 DNS_MODULES = ("controllers.ingress.app", "controllers.localpath.app", "hardway.webui.app")
+DNS_LAZY_IMPORTS = ("apimachinery.yamlvalues", "pki.selfsigned")
 DNS_REPOSITORY = "docker.io/hardway/clusterdns"
 DAEMONS_REPOSITORY = "docker.io/hardway/daemons"
 DAEMONS_PACKAGES = (
@@ -41,7 +42,7 @@ DAEMONS_MODULES = (
     *("apiserver.app", "cloudcontroller.app", "componentbase.tracing.sdk", "controllers.addons.app"),
     *("controllers.app", "etcdlite.app", "httpx", "metricsserver.app", "pki.selfsigned", "scheduler.app"),
     # The apiserver imports these at their first use.
-    *("componentbase.streams.websocket", "nacl.secret"),
+    *("componentbase.streams.websocket", "jwt", "nacl.secret"),
 )
 # The programs that the manifests of static pods name, with their packages.
 DAEMONS_PROGRAMS = {
@@ -185,7 +186,7 @@ def build_dns(archive: Archive, root: Path) -> None:
     """Write the archive of cluster DNS if it is absent. Raises PackingError."""
     if not archive.path.exists() and not shared.fetch(archive.path):
         image = python.daemon_image(
-            archive.references[0], "clusterdns", DNS_PACKAGES, root, others=DNS_MODULES
+            archive.references[0], "clusterdns", DNS_PACKAGES, root, others=(*DNS_MODULES, *DNS_LAZY_IMPORTS)
         )
         selftest.write_tested([image], archive.path)
         shared.keep(archive.path)

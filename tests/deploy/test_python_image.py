@@ -11,7 +11,7 @@ import pytest
 
 from deploy.images import python
 from deploy.images.oci import write_layer
-from deploy.images.standard import DAEMONS_MODULES, DAEMONS_PACKAGES
+from deploy.images.standard import DAEMONS_MODULES, DAEMONS_PACKAGES, DNS_LAZY_IMPORTS, DNS_MODULES
 
 ROOT = Path(python.__file__).resolve().parents[2]
 IMPORT = re.compile(r"^ *(?:from|import) (\w+)", re.MULTILINE)
@@ -78,6 +78,15 @@ def test_the_image_of_static_pods_has_each_library_that_a_function_imports() -> 
     loaded = python.loaded_files(["clusterdns.app", *DAEMONS_MODULES], ROOT)
     packed = {path.name for path in python.with_requirements(python.top_level(loaded, sites))}
     assert libraries - packed == set()
+
+
+@pytest.mark.slow
+def test_the_image_of_cluster_dns_has_its_own_libraries_and_not_those_of_other_daemons() -> None:
+    loaded = python.loaded_files(["clusterdns.app", *DNS_MODULES, *DNS_LAZY_IMPORTS], ROOT)
+    packed = python.with_requirements(python.top_level(loaded, python.site_directories()))
+    names = {path.name for path in packed}
+    assert names >= {"cryptography", "dnslib", "yaml"}
+    assert not names & {"grpc", "lmdb", "numpy", "rattler"}
 
 
 def test_a_module_that_cannot_be_imported_is_named() -> None:
