@@ -74,6 +74,10 @@ STATES = {
         [definition("v2")],
     ),
     "still terminating": ([terminating(OWNER, "foregroundDeletion")], [PART]),
+    "with the finalizers []": (
+        [terminating(make("Namespace", "default")), OWNER],
+        [terminating(POD, "a.example/b")],
+    ),
     "no default ServiceAccount": ([], [make("ServiceAccount", "default")]),
     "not adopted": ([SET, POD], [pod("p", SET)]),
     "0 pods instead of 1": ([SET], [pod("p", SET)]),

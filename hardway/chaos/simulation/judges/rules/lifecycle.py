@@ -253,6 +253,8 @@ def _is_held(obj: AnyObject, history: History) -> bool:
         return True
     if obj["kind"] in ("Namespace", DEFINITION):
         in_namespace = [other for other in history.everything() if o.namespace(other) == o.name(obj)]
+        # The pods of a namespace go first, and all else waits for them.
+        in_namespace = history.all("Pod", o.name(obj)) or in_namespace
         content = in_namespace if obj["kind"] == "Namespace" else history.all(obj["spec"]["names"]["kind"])
         return bool(content) and all(o.is_terminating(other) for other in content)
     if obj["kind"] == "PersistentVolume":
