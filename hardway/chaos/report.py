@@ -188,9 +188,12 @@ def _recovery(run: Run, evaluation: Evaluation) -> str:
     if not run.measures_recovery:
         return ""
     back = ", ".join(f"{name} {_seconds(time)}" for name, time in evaluation.back.parts.items())
+    caveat = (
+        " The load is light, so these times include its own pauses." if run.scenario.work.pause >= 1 else ""
+    )
     return (
         f'<p class="dim">After the last fault: {escape(back)}. '
-        f"Longest time without an acknowledged write to etcd: {_seconds(evaluation.gap)}.</p>"
+        f"Longest time without an acknowledged write to etcd: {_seconds(evaluation.gap)}.{caveat}</p>"
     )
 
 

@@ -138,7 +138,7 @@ class _Picture:
         step = height / max(1, len(self.run.members))
         for row, host in enumerate(self.run.members):
             y = top + row * step
-            self.parts.append(_rect(LEFT, y + 1, WIDTH - LEFT - RIGHT, step - 2, "good"))
+            self.parts.append(_rect(LEFT, y + 1, self.x(self.run.end) - LEFT, step - 2, "good"))
             own = [sample for sample in self.run.samples if sample.host == host and sample.at >= self.start]
             for one, following in pairwise(own):
                 if one.role < 0:

@@ -17,7 +17,7 @@ FIELDS_IN_LINE = 3
 VALUE_IN_LINE = 48  # characters
 LONGEST_DETAILS = 8000  # characters
 _BOOKKEEPING = ("managedFields", "resourceVersion")
-_ITEM_KEYS = ("type", "name", "ip", "addresses")  # one of these identifies the items of most lists
+_ITEM_KEYS = ("type", "name", "key", "ip", "addresses", "names")  # one identifies the items of most lists
 _CONDITION = re.compile(r"status\.conditions\[(.*)\]\.status")
 _MAJOR = re.compile(
     r"status\.(phase|conditions\[Ready\]\.status)|.*(restartCount|deletionGracePeriodSeconds)"
@@ -69,12 +69,14 @@ def _parts(value: object) -> dict[str, object] | None:
     for key in _ITEM_KEYS:
         parts: dict[str, object] = {}
         for item in value:
-            if key in item:
-                name = _format_value(item[key]).strip('[]"')
+            name = item.get(key)
+            if name and isinstance(name, list):  # the addresses of an endpoint
+                name = name[0]
+            if isinstance(name, str):
                 parts[f"[{name}]"] = {field: part for field, part in item.items() if field != key}
         if len(parts) == len(value):
             return parts
-    return None
+    return {f"[{number}]": item for number, item in enumerate(value)}
 
 
 def _presentable(obj: Object, kind: str) -> Object:

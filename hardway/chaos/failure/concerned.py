@@ -62,11 +62,13 @@ class Concerned:
                     self._dependents[owner].add(name_of(write.object))
 
     def _find_subjects(self, violation: Violation) -> list[str]:
-        """A text may leave out the kind of a node or a pod."""
+        """A text may leave out the kind of a node or a pod, or give only a pod's address."""
+        by_address = {o.status(pod).get("podIP"): name_of(pod) for pod in self._all("Pod")}
         names = list(violation.objects)
         words = _WORD.findall(violation.what)
         for before, word in zip(["", *words], words, strict=False):
-            candidates = (f"{before} {word}", f"Node {word}", f"Pod {word}")
+            address, _, _port = word.partition(":")
+            candidates = (f"{before} {word}", f"Node {word}", f"Pod {word}", by_address.get(address, ""))
             names.append(next((name for name in candidates if name in self.latest), ""))
         return [name for name in dict.fromkeys(names) if name in self.latest]
 
@@ -91,15 +93,22 @@ class Concerned:
         objects = (write.object for write in self.latest.values())
         return [obj for obj in objects if obj["kind"] == kind and general.is_built_in(obj)]
 
+    def _includes_lease(self, write: Write) -> bool:
+        """A new leader always matters. Renewals do only if the violation is about the Lease or its owner."""
+        name = name_of(write.object)
+        if name in self.subjects or self._owners[name].intersection(self.subjects[:1]):
+            return True
+        holders = [o.dig(each, "spec", "holderIdentity") for each in (write.old, write.new)]
+        return write.old is not None and holders[0] != holders[1]
+
     def includes(self, write: Write) -> bool:
         obj = write.object
         if is_event(obj):
             return write.new is not None and name_in(obj["involvedObject"]) in self.names
+        if obj["kind"] == "Lease":
+            return self._includes_lease(write)
         if name_of(obj) in self.names or name_of(obj) in self._nodes:
             return True
-        if obj["kind"] == "Lease":  # a new leader starts with new caches
-            holders = [o.dig(each, "spec", "holderIdentity") for each in (write.old, write.new)]
-            return write.old is not None and holders[0] != holders[1]
         # Of the other pods on a node, it matters only when they came and went.
         return f"Node {_node_of(obj)}" in self.subjects and _node_of(write.old) != _node_of(write.new)
 

@@ -6,7 +6,6 @@ It ends at the violation. Each log line belongs to the row that is nearest in ti
 from __future__ import annotations
 
 import bisect
-import math
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
@@ -91,14 +90,14 @@ def _write_row(write: Write) -> Row:
 
 
 def _fold_writes(rows: Sequence[Row], concerned: Concerned, start: float) -> None:
-    """The latest stay open. Those of the set-up and the heartbeats of nodes rarely explain anything."""
+    """The latest stay open. Those of the set-up, and the events of other objects, rarely explain anything."""
     of_subjects: list[Row] = []
     others: list[Row] = []
     for row in rows:
         row.is_folded = True
-        if row.about in concerned.subjects[:1]:
+        if row.about in concerned.subjects:
             of_subjects.append(row)
-        elif row.at >= start and row.kind == "write" and not row.text.startswith("spec.renewTime"):
+        elif row.at >= start and row.kind == "write":
             others.append(row)
     for row in (*of_subjects[-OPEN_ROWS:], *others[-OPEN_ROWS:], *rows[-1:]):
         row.is_folded = False
@@ -129,7 +128,7 @@ def _add_logs(rows: Sequence[Row], logs: Sequence[LogLine], concerned: Concerned
     borders = [(row.at + following.at) / 2 for row, following in pairwise(rows)]
     for line in logs:
         row = rows[bisect.bisect(borders, line.at)]
-        if math.isclose(line.at, row.at, abs_tol=LOG_REACH):
+        if line.at <= rows[-1].at and abs(line.at - row.at) <= LOG_REACH:
             row.logs.append(line)
     names = [o.name(concerned.latest[name].object) for name in concerned.subjects]
     for row in rows:

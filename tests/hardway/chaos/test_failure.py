@@ -33,12 +33,13 @@ CLUSTER = [
     make("Node", "w0"),
     make("ReplicationController", "web"),
     make("Pod", "web-a", "web", nodeName="w0"),
-    make("Pod", "web-b", "web", nodeName="w1"),
+    {**make("Pod", "web-b", "web", nodeName="w1"), "status": {"podIP": "10.0.0.4"}},
     make("PersistentVolumeClaim", "data"),
     make("Pod", "db", nodeName="w0", volumes=[{"persistentVolumeClaim": {"claimName": "data"}}]),
     make("Service", "front", selector={"app": "db"}),
     {**make("Event", "e"), "involvedObject": {"kind": "Service", "namespace": "n", "name": "front"}},
     {**make("Service", "custom", "custom"), "apiVersion": "example.com/v1", "spec": "anything"},
+    make("Lease", "heartbeat", "w0"),
 ]
 
 
@@ -51,6 +52,8 @@ CLUSTER = [
         ("Pod n/db does not fit w0", [1, 3, 5, 6]),
         ("Service n/front lacks an endpoint", [6, 7, 8]),
         ("Service n/custom owns itself", [9]),
+        ("no rule leads to 10.0.0.4:80", [2, 3, 4]),
+        ("Node w0 was given up", [1, 3, 6, 10]),
         ("a member is behind", []),
     ],
 )
@@ -62,7 +65,10 @@ def test_the_timeline_has_the_objects_concerned(text, revisions):
 def test_the_timeline_is_in_order_and_ends_at_the_violation():
     journal = journal_of(CLUSTER)
     journal.actions += [UserAction(at, "create", "Pod", "db", {}) for at in (5.9, 6.1)]
-    journal.logs += [LogLine(1.1, "w0/kubelet", "registered", False), LogLine(99, "w0/kubelet", "late", True)]
+    journal.logs += [
+        LogLine(1.1, "w0/kubelet", "registered", False),
+        LogLine(6.1, "w0/kubelet", "late", True),
+    ]
     violation = Violation("rule", "wrong", objects=("Pod n/db", "Service n/front"), revision=6, at=6)
     explanation = rows.explain(runs.good(), journal, violation)
     assert [row.who for row in explanation.rows] == [
@@ -100,6 +106,8 @@ def test_a_long_history_is_cut_and_folded():
             {"a": [{"name": "y"}, {"name": "x", "b": 2}]},
             "spec.a[y]: none → {}; spec.a[x].b: 1 → 2",
         ),
+        ({}, {"a": [{"addresses": ["x"], "ready": True}]}, "spec.a[x].ready: none → true"),
+        ({}, {"a": [{"addresses": [{"ip": "x"}]}]}, "spec.a[0].addresses[x]: none → {}"),
         ({"a": ["x"]}, {"a": "x"}, 'spec.a: ["x"] → x'),
         ({"renewTime": "1", "holder": "a"}, {"renewTime": "2", "holder": ""}, 'spec.holder: a → ""'),
         ({}, dict.fromkeys("abcde", 1), "spec.a: none → 1; spec.b: none → 1; spec.c: none → 1; and 2 more"),
