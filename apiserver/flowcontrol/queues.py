@@ -12,6 +12,7 @@ from collections import deque
 from dataclasses import dataclass, field
 
 EXPECTED_SECONDS = 0.003  # the charge for a request while its duration is unknown
+MAX_QUEUES = 4096  # the API allows ten million, which would take gigabytes
 
 
 @dataclass(slots=True, eq=False)
@@ -42,6 +43,7 @@ class Seats:
     """The seats of one level. `limit` requests run at once; without queues, further ones are refused."""
 
     def __init__(self, limit: int, queues: int = 0, hand_size: int = 1, length_limit: int = 0) -> None:
+        queues = min(queues, MAX_QUEUES)
         self.limit = limit
         self.executing = 0
         self.waiting = 0

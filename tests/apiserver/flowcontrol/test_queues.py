@@ -25,6 +25,10 @@ def test_hands_are_spread_over_all_queues() -> None:
     assert len({tuple(sorted(hand)) for hand in hands}) > 300
 
 
+def test_the_number_of_queues_is_bounded() -> None:
+    assert len(Seats(1, queues=5000).queues) == 4096
+
+
 def test_without_queues_what_does_not_fit_is_turned_away() -> None:
     seats = Seats(1)
     first = seats.arrive(1, 0.0)

@@ -16,7 +16,8 @@ from typing import Any
 
 import pytest
 
-from apimachinery.objects import Object
+from apimachinery.objects import Object, dig
+from apiserver.kinds import flowcontrol
 from tests.apiserver.kinds import helpers, writes
 from tests.real.writes import edits
 from tests.real.writes.pair import Pair
@@ -65,6 +66,8 @@ def collect(folder: Path) -> list[Object]:
 
 def play(pair: Pair, row: Object) -> None:
     new, old = row["new"], row["old"]
+    if dig(new, "spec", "limited", "limitResponse", "queuing", "queues") == flowcontrol.MAX_QUEUES:
+        return  # the real server would allocate every one of them
     if old is None:
         pair.create(new, causes=True)
     elif _store(pair, old):
