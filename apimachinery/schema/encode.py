@@ -1,7 +1,8 @@
 """Adds the fields that Go's encoder always writes, even if they were never set.
 
 These are the fields without `omitempty` (`disruptionsAllowed: 0`), and structs that are not pointers
-(`resources: {}`). Go writes such lists, maps and times as null; here they are left out.
+(`resources: {}`). Go writes such lists, maps and times as null; here they are left out, except for
+the time of a condition, which clients read without asking whether it is there.
 """
 
 from __future__ import annotations
@@ -39,7 +40,9 @@ def complete(ref: str | Kind, obj: Object) -> Object:
 
 
 def _is_zeroed(field: Field) -> bool:
-    """True if an unset field is written as zero."""
+    """True if an unset field is written as zero, or as null."""
+    if field.name == "lastTransitionTime":
+        return True
     known = isinstance(field.type, str) and field.type in ZEROS
     return known and field.written
 
@@ -48,7 +51,7 @@ def _is_zeroed(field: Field) -> bool:
 def _filler(name: str) -> Filler:
     """Builds the function for one definition."""
     fields = load()[name].fields.values()
-    scalars = {field.name: ZEROS[str(field.type)] for field in fields if _is_zeroed(field)}
+    scalars = {field.name: ZEROS.get(str(field.type)) for field in fields if _is_zeroed(field)}
     structs = tuple(field.name for field in fields if field.written and field.type[0] == "ref")
     below = {
         field.name: _below(field, ref)

@@ -181,7 +181,7 @@ def _count_old_pods(counts: DeploymentStatus) -> int:
 
 def _with_transition_time_of(old: DeploymentCondition, new: DeploymentCondition) -> DeploymentCondition:
     """`lastTransitionTime` says since when a condition has its status, whatever the reason."""
-    return {**new, "lastTransitionTime": old.get("lastTransitionTime", new["lastTransitionTime"])}
+    return {**new, "lastTransitionTime": old.get("lastTransitionTime") or new["lastTransitionTime"]}
 
 
 def timed_out(deployment: Deployment, current: DeploymentCondition | None, now: float) -> bool:

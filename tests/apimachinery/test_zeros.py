@@ -99,3 +99,8 @@ def test_custom_resources_have_nothing_to_add() -> None:
     widget = Kind("example.com", "v1", "Widget", "widgets", True, "widgets")
     obj = {"metadata": {"name": "a"}}
     assert complete(widget, obj) is obj
+
+
+def test_a_condition_without_a_time_has_null() -> None:
+    condition = complete("io.k8s.api.core.v1.NamespaceCondition", {"type": "A", "status": "True"})
+    assert condition == {"type": "A", "status": "True", "lastTransitionTime": None}
