@@ -131,6 +131,7 @@ def test_a_new_kubelet_gets_its_certificate_by_itself(here: Space) -> None:
 # -- tokens of old clusters ----------------------------------------------------------------------------------
 
 INVALID_SINCE = "kubernetes.io/legacy-token-invalid-since"
+LAST_USED = "kubernetes.io/legacy-token-last-used"
 TRACKING = ("-n", "kube-system", "configmap", "kube-apiserver-legacy-service-account-token-tracking")
 
 
@@ -183,7 +184,10 @@ def test_a_token_that_nobody_uses_ends(here: Space) -> None:
         with cleaner(here.cluster):
             eventually("marked", lambda: INVALID_SINCE in here.get("secret", "old")["metadata"]["labels"])
         eventually("nobody", lambda: not speaks(here))
-        here.kubectl("label", "secret", "old", "--overwrite", f"{INVALID_SINCE}=2020-01-01")
+        # As in Kubernetes, the refused attempt counts as a use, and would keep the Secret.
+        eventually("use recorded", lambda: LAST_USED in here.get("secret", "old")["metadata"]["labels"])
+        long_ago = [f"{label}=2020-01-01" for label in (INVALID_SINCE, LAST_USED)]
+        here.kubectl("label", "secret", "old", "--overwrite", *long_ago)
         with cleaner(here.cluster):
             eventually("gone", lambda: "old" not in here.names("secrets"))
         assert "own" in here.names("secrets")
