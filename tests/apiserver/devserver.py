@@ -93,7 +93,6 @@ def running(
     port: int = 0,
     node: str = "worker-0",
     *,
-    quiet: bool = False,
     store: str = "etcd",
     command: Sequence[str] = OURS,
 ) -> Iterator[Running]:

@@ -38,7 +38,7 @@ spec: {type: NodePort, selector: {app: web}, ports: [{port: 80}]}
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
-    with running(tmp_path_factory.mktemp("dev"), quiet=True) as started:
+    with running(tmp_path_factory.mktemp("dev")) as started:
         yield started
 
 
@@ -212,7 +212,7 @@ def test_no_certificate_and_a_foreign_one_are_turned_away(server: Running) -> No
 
 
 def test_watch_streams_and_a_shutdown_closes_it_cleanly(tmp_path: Path) -> None:
-    with running(tmp_path / "dev", quiet=True) as started:
+    with running(tmp_path / "dev") as started:
         pki = started.inventory.directory
         context = tlsutil.client_context(pki / "ca.pem", pki / "admin.pem", pki / "admin-key.pem")
         url = f"https://127.0.0.1:{started.port}/api/v1/namespaces"
@@ -230,7 +230,7 @@ def test_watch_streams_and_a_shutdown_closes_it_cleanly(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_writes_fail_in_time_without_etcd_and_go_on_after(tmp_path: Path) -> None:
-    with running(tmp_path / "dev", quiet=True) as started:
+    with running(tmp_path / "dev") as started:
         etcd = started.processes[0]
         pki = started.inventory.directory
         context = tlsutil.client_context(pki / "ca.pem", pki / "admin.pem", pki / "admin-key.pem")

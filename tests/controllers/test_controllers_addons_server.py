@@ -24,7 +24,7 @@ pytestmark = pytest.mark.needs("etcd")
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[devserver.Running]:
-    with devserver.running(tmp_path_factory.mktemp("addons"), quiet=True) as running:
+    with devserver.running(tmp_path_factory.mktemp("addons")) as running:
         yield running
 
 

@@ -23,7 +23,7 @@ NODES = ("n1", "n2", "n3")
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[devserver.Running]:
-    with devserver.running(tmp_path_factory.mktemp("controllers"), quiet=True) as running:
+    with devserver.running(tmp_path_factory.mktemp("controllers")) as running:
         yield running
 
 

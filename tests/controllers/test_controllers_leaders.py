@@ -29,7 +29,7 @@ ROUNDS, PODS, COMPLETIONS = 2, 80, 10
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[devserver.Running]:
-    with devserver.running(tmp_path_factory.mktemp("leaders"), quiet=True) as running:
+    with devserver.running(tmp_path_factory.mktemp("leaders")) as running:
         yield running
 
 

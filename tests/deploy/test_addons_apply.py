@@ -45,7 +45,7 @@ def test_the_fields_of_an_earlier_version_change_hands(found: list[Object], take
 @pytest.fixture(scope="module")
 def api(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Api]:
     require("etcd")
-    with devserver.running(tmp_path_factory.mktemp("addons"), quiet=True) as running:
+    with devserver.running(tmp_path_factory.mktemp("addons")) as running:
         client = Api.from_kubeconfig(running.admin)
         yield client
         client.close()

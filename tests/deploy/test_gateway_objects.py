@@ -21,7 +21,7 @@ from tests.support.needs import require
 @pytest.fixture(scope="module")
 def admin(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     require("etcd")
-    with devserver.running(tmp_path_factory.mktemp("gateway"), quiet=True) as running:
+    with devserver.running(tmp_path_factory.mktemp("gateway")) as running:
         yield running.admin
 
 

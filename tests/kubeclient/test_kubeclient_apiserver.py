@@ -26,7 +26,7 @@ pytestmark = pytest.mark.needs("etcd")
 def kubeconfig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     from tests.apiserver import devserver
 
-    with devserver.running(tmp_path_factory.mktemp("devserver"), quiet=True) as server:
+    with devserver.running(tmp_path_factory.mktemp("devserver")) as server:
         yield server.admin
 
 

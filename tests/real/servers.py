@@ -15,8 +15,8 @@ _NO_ENDPOINTS = "--endpoint-reconciler-type=none"  # the real one refuses to pub
 
 def real(directory: Path, *flags: str) -> AbstractContextManager[devserver.Running]:
     """The real kube-apiserver. Its PKI, kubeconfigs and logs are in the directory."""
-    return devserver.running(directory, quiet=True, command=("kube-apiserver", _NO_ENDPOINTS, *flags))
+    return devserver.running(directory, command=("kube-apiserver", _NO_ENDPOINTS, *flags))
 
 
 def ours(directory: Path, *flags: str) -> AbstractContextManager[devserver.Running]:
-    return devserver.running(directory, quiet=True, command=(*devserver.OURS, _NO_ENDPOINTS, *flags))
+    return devserver.running(directory, command=(*devserver.OURS, _NO_ENDPOINTS, *flags))

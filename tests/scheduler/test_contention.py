@@ -135,7 +135,7 @@ async def evaluate(client: RestClient, seen: dict[str, set[str]]) -> None:
 
 
 def test_a_frozen_leader_binds_nothing_twice(tmp_path: Path) -> None:
-    with running(tmp_path / "server", quiet=True) as server:
+    with running(tmp_path / "server") as server:
         kubeconfig = server.directory / "pki" / "scheduler.kubeconfig"
         started = [start(kubeconfig, tmp_path, name) for name in ("one", "two")]
         schedulers = {daemon.pid: daemon.process for daemon in started}

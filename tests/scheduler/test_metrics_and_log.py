@@ -146,7 +146,7 @@ async def schedule_pods(admin: Path, http: httpx.AsyncClient) -> None:
 @pytest.mark.parametrize("program", PROGRAMS)
 def test_metrics_and_log_lines(tmp_path: Path, program: list[str]) -> None:
     port = free_port()
-    with devserver.running(tmp_path, quiet=True) as server:
+    with devserver.running(tmp_path) as server:
         asyncio.run(create_nodes(server.admin))
         pki = server.inventory.directory
         tls = httpx.create_ssl_context(verify=False)  # a scheduler signs its own certificate

@@ -62,7 +62,7 @@ WIDGETS: dict[str, Any] = {
 @pytest.fixture(scope="session")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
     require("etcd", "kubectl")
-    with running(tmp_path_factory.mktemp("clients"), quiet=True) as started:
+    with running(tmp_path_factory.mktemp("clients")) as started:
         yield started
 
 

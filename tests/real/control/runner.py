@@ -181,5 +181,5 @@ def run(
         async with started(side, server, timeout) as runner:
             await runner.run(scenarios, done)
 
-    with devserver.running(folder, quiet=True) as server:
+    with devserver.running(folder) as server:
         asyncio.run(main(server))

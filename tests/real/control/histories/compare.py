@@ -175,6 +175,4 @@ def run(
             await asyncio.gather(*(one((ours, real), slots, seed) for seed in seeds))
 
     with contextlib.ExitStack() as stack:
-        asyncio.run(
-            main([stack.enter_context(devserver.running(folder / side, quiet=True)) for side in SIDES])
-        )
+        asyncio.run(main([stack.enter_context(devserver.running(folder / side)) for side in SIDES]))
