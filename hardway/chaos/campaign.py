@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -12,7 +13,8 @@ from hardway.chaos import report
 from hardway.chaos.checker.history import to_json
 from hardway.chaos.expectations import Evaluation, decide
 from hardway.chaos.record import CheckResult, Run
-from hardway.chaos.runner import Say, describe_error
+from hardway.chaos.runner import describe_error
+from hardway.chaos.schedule import Say
 from hardway.chaos.schema import Scenario
 from hardway.status.report import table
 
@@ -41,6 +43,20 @@ class Campaign:
 def default_report(folder: Path) -> Path:
     """The name of a new report in `folder`."""
     return folder / time.strftime("%Y%m%d-%H%M%S.html")
+
+
+def checked_report(chosen: Path) -> Path:
+    """Make the folder of a report, so that a wrong name fails before the run. Raises OSError."""
+    chosen.parent.mkdir(parents=True, exist_ok=True)
+    if chosen.is_dir() or not os.access(chosen.parent, os.W_OK):
+        raise OSError(
+            f"--report {chosen}: needs the name of a file in a folder that this account may write to"
+        )
+    return chosen
+
+
+def report_title(cluster: str) -> str:
+    return f"{cluster}, {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}"
 
 
 def run(campaign: Campaign, scenarios: Sequence[Scenario], *, seed: int | None) -> bool:
@@ -149,6 +165,5 @@ def _keep(report: Path, result: Result) -> Path:
 def write_report(file: Path, cluster: str, results: Sequence[Result]) -> None:
     """Write the HTML report. Raises OSError."""
     file.parent.mkdir(parents=True, exist_ok=True)
-    when = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime())
     pairs = [(result.run, result.evaluation) for result in results]
-    file.write_text(report.page(f"{cluster}, {when}", pairs), encoding="utf-8")
+    file.write_text(report.page(report_title(cluster), pairs), encoding="utf-8")

@@ -302,7 +302,7 @@ FAULTS: Mapping[str, Entry] = {entry.name: entry for entry in ENTRIES}
 
 
 def _refuse(cluster: Cluster, targets: tuple[Target, ...], values: Values, key: str) -> Fault:
-    raise FaultError("this fault exists only in a simulation")
+    raise FaultError("this fault exists only in a scenario")
 
 
 # Scenarios with these need `--simulate`. `simulation/faults.py` makes them.
@@ -324,7 +324,29 @@ ONLY_SIMULATED = (
         (_choice("revision", "bumped", "`bumped` and marked as compacted, or `kept` as it was", "kept"),),
     ),
 )
-SCHEDULABLE: Mapping[str, Entry] = {entry.name: entry for entry in (*ENTRIES, *ONLY_SIMULATED)}
+# These act on the workloads of a scenario, through the API. `maintenance/faults.py` makes them.
+ONLY_IN_SCENARIOS = (
+    Entry(
+        "rollout",
+        "the scenario's workloads get new pods, as by `kubectl rollout restart`",
+        CLUSTER,
+        _refuse,
+        (Parameter("workload", "all", "the name of one workload, or `all`"),),
+        lasting=False,
+    ),
+    Entry(
+        "drain",
+        "each target in turn is cordoned, and the scenario's pods are evicted from it",
+        HOSTS,
+        _refuse,
+        only="worker",
+        lasting=False,
+    ),
+)
+MAINTENANCE: Mapping[str, Entry] = {entry.name: entry for entry in ONLY_IN_SCENARIOS}
+SCHEDULABLE: Mapping[str, Entry] = {
+    entry.name: entry for entry in (*ENTRIES, *ONLY_SIMULATED, *ONLY_IN_SCENARIOS)
+}
 
 
 def entry(name: str) -> Entry:

@@ -31,7 +31,10 @@ def options(chaos: argparse.ArgumentParser) -> None:
     )
     run_ = actions.add_parser("run", help="run scenarios by name, or from files")
     run_.add_argument(
-        "scenarios", nargs="*", metavar="scenario", help="a name of `chaos list`, or a file (default: all)"
+        "scenarios",
+        nargs="*",
+        metavar="scenario",
+        help="a name of `chaos list`, or a file (default: `maintenance` with -f, else all others)",
     )
     run_.add_argument("--seed", type=int, help="replay with this seed instead of the scenario's own")
     run_.add_argument("--report", type=Path, help="where to write the HTML report")
@@ -83,37 +86,48 @@ def _duration(text: str) -> float:
     return seconds
 
 
-def _cluster(topology: Topology, state: State, arguments: argparse.Namespace) -> Cluster:
+def cluster_of(topology: Topology, state: State, arguments: argparse.Namespace) -> Cluster:
     return Cluster(topology, state, Path(arguments.topology).absolute())
 
 
 def run(topology: Topology, state: State, arguments: argparse.Namespace) -> int:
     """Run the chosen subcommand; return the exit code. Raises ValueError if it does not know the cluster."""
-    if topology.has_static_pods and arguments.chaos_run not in (_active, _undo):
-        raise ValueError(
-            "chaos: not with `controlPlane: pods`: faults need the daemons as units of their hosts"
-        )
-    return int(arguments.chaos_run(_cluster(topology, state, arguments), arguments))
+    if arguments.chaos_run not in (_active, _undo, _run):
+        _refuse_static_pods(topology)
+    return int(arguments.chaos_run(cluster_of(topology, state, arguments), arguments))
 
 
 def before_down(topology: Topology, state: State, arguments: argparse.Namespace) -> None:
     """Undo all faults before the cluster goes down, such as data on a small disk or forged certificates."""
-    active.undo_all(_cluster(topology, state, arguments))
+    active.undo_all(cluster_of(topology, state, arguments))
+
+
+def _refuse_static_pods(topology: Topology) -> None:
+    if topology.has_static_pods:
+        raise ValueError(
+            "chaos: not with `controlPlane: pods`: faults need the daemons as units of their hosts"
+        )
+
+
+def check_runnable(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> None:
+    """Raises ValueError unless the cluster is up, and has all faults of the scenarios."""
+    _refuse_static_pods(cluster.topology)
+    down = [host.name for host in cluster.topology.hosts if not cluster.is_up(host.name)]
+    if down:
+        raise ValueError(f"chaos: not up: {', '.join(down)}; `hardway up` starts the cluster")
+    for scenario in scenarios:
+        for fault in scenario.faults:
+            if fault not in FAULTS and fault not in catalogue.MAINTENANCE:
+                raise ValueError(f"chaos: {scenario.name}: the fault {fault} needs --simulate")
 
 
 def _run(cluster: Cluster, arguments: argparse.Namespace) -> int:
     # Imported here, because it loads the API's client, which no other command needs.
     from hardway.chaos import campaign, real
 
-    down = [host.name for host in cluster.topology.hosts if not cluster.is_up(host.name)]
-    if down:
-        raise ValueError(f"chaos: not up: {', '.join(down)}; `hardway up` starts the cluster")
     names: Sequence[str] = arguments.scenarios
-    scenarios = [schema.find(name) for name in names] if names else schema.shipped()
-    for scenario in scenarios:
-        for fault in scenario.faults:
-            if fault not in FAULTS:
-                raise ValueError(f"chaos: {scenario.name}: the fault {fault} needs --simulate")
+    scenarios = [schema.find(name) for name in names] if names else schema.for_the_cluster()
+    check_runnable(cluster, scenarios)
     report = arguments.report or campaign.default_report(cluster.folder / "reports")
     on_cluster = campaign.Campaign(
         cluster.topology.name, functools.partial(real.run_scenario, cluster), report

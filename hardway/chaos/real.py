@@ -24,7 +24,8 @@ from hardway.chaos.cluster import Cluster
 from hardway.chaos.load import service
 from hardway.chaos.load.etcd import Plan
 from hardway.chaos.record import Backup, Run, Sample
-from hardway.chaos.runner import Execution, Say
+from hardway.chaos.runner import Execution
+from hardway.chaos.schedule import Say
 from hardway.chaos.schema import Scenario, Step
 from hardway.chaos.targets import Target, View
 from hardway.chaos.testbed import READY_TIMEOUT, STOP_TIMEOUT, NotReady, Undo

@@ -15,6 +15,7 @@ from hardway.chaos.elections import Election
 from hardway.chaos.journal import Journal
 from hardway.chaos.load.rollout import Rollout
 from hardway.chaos.load.service import Look, Seen
+from hardway.chaos.observed import Observed
 from hardway.chaos.schema import Scenario
 
 
@@ -122,6 +123,7 @@ class Run:
     lacking: str = ""  # the part that had not recovered when waiting ended
     broken: str = ""  # the error that stopped the scenario
     simulated: Simulated | None = None
+    application: Observed = field(default_factory=Observed)
 
     @property
     def replay(self) -> str:

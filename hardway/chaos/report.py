@@ -252,13 +252,21 @@ def page(title: str, pairs: Sequence[tuple[Run, Evaluation]]) -> str:
         f"{escape(meaning)}</span>"
         for colour, meaning in LEGEND
     )
+    return document(
+        title,
+        f'<p class="{kind}"><strong>{words}</strong></p>'
+        f"{''.join(_failure(run, evaluation) for run, evaluation in pairs if evaluation.violations)}"
+        f'{_overview(pairs)}<p class="small">{legend}</p>'
+        f"{''.join(_scenario(run, evaluation) for run, evaluation in pairs)}",
+    )
+
+
+def document(title: str, body: str) -> str:
+    """An HTML file with the style of all reports."""
     return (
         '<!doctype html><html lang="en"><head><meta charset="utf-8">'
         '<meta name="viewport" content="width=device-width, initial-scale=1">'
         f"<title>Chaos: {escape(title)}</title><style>{STYLE}{elections.STYLE}{failure_page.STYLE}</style>"
         "</head><body>"
-        f'<h1>Chaos</h1><p class="dim">{escape(title)}</p><p class="{kind}"><strong>{words}</strong></p>'
-        f"{''.join(_failure(run, evaluation) for run, evaluation in pairs if evaluation.violations)}"
-        f'{_overview(pairs)}<p class="small">{legend}</p>'
-        f"{''.join(_scenario(run, evaluation) for run, evaluation in pairs)}</body></html>\n"
+        f'<h1>Chaos</h1><p class="dim">{escape(title)}</p>{body}</body></html>\n'
     )

@@ -4,30 +4,27 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import random
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
 
 from apimachinery import errors
 from componentbase.backoff import Backoff
-from deploy.access.control import HostDown, Refused
-from hardway.chaos import targets
-from hardway.chaos.faults.fault import FaultError
+from hardway.chaos.catalogue import MAINTENANCE
 from hardway.chaos.load import api, etcd, rollout, service, setup
+from hardway.chaos.maintenance.faults import Maintenance
+from hardway.chaos.maintenance.observer import Observer
 from hardway.chaos.record import Run, Strike
+from hardway.chaos.schedule import POLL, Say, Schedule
 from hardway.chaos.schema import Moment, Scenario, Step
-from hardway.chaos.testbed import READY_TIMEOUT, NotReady, Testbed, Undo
-from kubeclient.resources import NAMESPACES
+from hardway.chaos.testbed import READY_TIMEOUT, NotReady, Testbed
+from hardway.why.chain import Ref
+from kubeclient.resources import DEPLOYMENTS, NAMESPACES
 from kubeclient.rest import ConnectionFailed, RestClient
 
 RECOVERY_TIMEOUT = 120.0
-CHOICE_TIMEOUT = 20.0
 TIDY_TIMEOUT = 30.0
 STEADY = 2.0  # seconds of load before the first fault, and after the recovery
-POLL = 0.1
-INJECTING = (FaultError, HostDown, Refused, OSError, ValueError)
-Say = Callable[[str], None]
 
 
 @dataclass
@@ -65,6 +62,7 @@ class Execution:
             responds=self.testbed.service_responds,
             liveness="no-restart" in self.scenario.expect,
         )
+        self.faults = Schedule(self.testbed, self.run, self.say, self.hold, self.wait_for_moment)
         self.has_namespace = False
         self.run.counters = self.api.counters
         self.run.service = self.service.seen
@@ -78,28 +76,13 @@ class Execution:
         return self.run
 
     async def set_up_and_work(self) -> None:
-        await self.wait_for("the members", self.members_lacking, READY_TIMEOUT)
+        await self.faults.wait_for("the members", self.faults.members_lacking, READY_TIMEOUT)
         namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.namespace}}
         self.has_namespace = True
         await setup.create(self.client, NAMESPACES, namespace)
-        prepared: list[Undo] = []
-        try:
-            for step in self.scenario.prepare:
-                prepared += await self.prepare(step)
+        async with self.faults.prepared():
             await self.work()
             self.run.stored = await self.api.stored()
-        finally:
-            for undo in reversed(prepared):
-                await undo()
-
-    async def prepare(self, step: Step) -> list[Undo]:
-        """Put a lasting fault in force on every target. etcd must be healthy before the next one."""
-        undos = []
-        view = await self.testbed.view(leaders=True)
-        for target in targets.resolve(step.target, targets.Choice(view, random.Random(self.seed))):
-            undos.append(await self.testbed.inject(step, (target,)))
-            await self.wait_for(f"{target} after {step.fault}", self.members_lacking, READY_TIMEOUT)
-        return undos
 
     def etcd_plan(self) -> etcd.Plan:
         work = self.scenario.work
@@ -115,8 +98,8 @@ class Execution:
 
     async def work(self) -> None:
         etcd_load = self.testbed.etcd_load(self.etcd_plan(), self.run)
-        async with self.service.running(), self.api.running(), etcd_load:
-            await self.wait_for("the Deployment", self.service_lacking, READY_TIMEOUT)
+        async with self.service.running(), self.api.running(), etcd_load, self.maintained():
+            await self.faults.wait_for("the Deployment", self.service_lacking, READY_TIMEOUT)
             await asyncio.sleep(STEADY)
             self.run.start = time.monotonic()
             await self.schedule()
@@ -124,14 +107,29 @@ class Execution:
             await asyncio.sleep(max(STEADY, self.scenario.work.probe_interval))
             self.run.end = time.monotonic()
 
+    @contextlib.asynccontextmanager
+    async def maintained(self) -> AsyncIterator[None]:
+        """Let the scenario's rollouts and drains, if it has any, act on the load's Deployment."""
+        if MAINTENANCE.keys().isdisjoint(self.scenario.faults):
+            yield
+            return
+        deployment = await setup.insist(
+            lambda: self.client.get(DEPLOYMENTS.untyped, service.NAME, self.namespace)
+        )
+        self.run.application.objects[Ref.to(deployment)] = deployment
+        observer = Observer(self.client, self.run)
+        self.faults.maintenance = Maintenance(self.client, observer)
+        async with observer.watching():
+            yield
+
     # -- the schedule --------------------------------------------------------------------------------------
 
     async def schedule(self) -> None:
         """Run every step in its own task. Returns when the last fault is over and `length` has passed."""
         async with asyncio.TaskGroup() as steps:
-            before_rollout = [steps.create_task(self.sleep_until(self.scenario.length), name="length")]
+            before_rollout = [steps.create_task(self.faults.sleep_until(self.scenario.length), name="length")]
             for index, step in enumerate(self.scenario.steps):
-                task = steps.create_task(self.follow(index, step), name=f"faults[{index}]")
+                task = steps.create_task(self.faults.follow(index, step), name=f"faults[{index}]")
                 if step.until != "rolled-out":
                     before_rollout.append(task)
             if self.alongside is not None:
@@ -150,61 +148,6 @@ class Execution:
             for name, seconds in self.run.rollout.parts.items()
         )
         self.say(f"{time.monotonic() - self.run.start:6.1f} s  {', '.join(times)}")
-
-    async def sleep_until(self, at: float) -> None:
-        await asyncio.sleep(max(0.0, self.run.start + at - time.monotonic()))
-
-    async def follow(self, index: int, step: Step) -> None:
-        """Run one step of the schedule, as often as it asks for."""
-        chance = random.Random(f"{self.seed}/{index}")
-        struck: list[str] = []
-        for number in range(step.times):
-            await self.sleep_until(step.at + number * step.every)
-            if step.moment and self.wait_for_moment:
-                await self.wait_for_moment(step.moment)
-            chosen = await self.choose(step, chance, struck)
-            strike = Strike(index, step.fault, tuple(str(target) for target in chosen), time.monotonic())
-            self.run.strikes.append(strike)
-            struck += strike.hosts
-            if chosen:
-                await self.strike(step, strike, chosen)
-            elif step.optional:
-                self.run.strikes.remove(strike)
-            else:
-                strike.error = f"nobody was {step.target} for {CHOICE_TIMEOUT:g} s"
-
-    async def choose(
-        self, step: Step, chance: random.Random, struck: list[str]
-    ) -> tuple[targets.Target, ...]:
-        """The current targets of a step. Waits some time for a leader; an empty tuple if there is none."""
-        deadline = time.monotonic() + CHOICE_TIMEOUT
-        leaders = targets.needs_leaders([step.target])
-        while True:
-            view = await self.testbed.view(leaders=leaders)
-            try:
-                return targets.resolve(step.target, targets.Choice(view, chance, struck))
-            except targets.TargetError:
-                if step.optional or time.monotonic() > deadline:
-                    return ()
-            await asyncio.sleep(POLL)
-
-    async def strike(self, step: Step, strike: Strike, chosen: tuple[targets.Target, ...]) -> None:
-        """Inject a fault, wait, and undo it. An error is recorded as a violation and does not end the run."""
-        self.say(f"{strike.asked - self.run.start:6.1f} s  {strike}")
-        undo: Undo | None = None
-        try:
-            undo = await self.testbed.inject(step, chosen)
-            strike.began = time.monotonic()
-            if step.duration is not None:
-                strike.met = await self.hold(step, strike)
-        except INJECTING as error:
-            strike.error = f"{type(error).__name__}: {error}"
-        finally:
-            # before the undoing, so that checks only cover the time in which the fault was in force
-            strike.ended = time.monotonic()
-            if undo is not None:
-                await self.end(undo, strike)
-            strike.began = strike.began or strike.ended
 
     async def hold(self, step: Step, strike: Strike) -> bool | None:
         """Wait until the fault's time is over or its condition is met. None if it has no condition."""
@@ -231,12 +174,6 @@ class Execution:
             return False
         return not strike.hosts & set(look.nodes.values())
 
-    async def end(self, undo: Undo, strike: Strike) -> None:
-        try:
-            await undo()
-        except INJECTING as error:
-            strike.error = f"could not be undone: {type(error).__name__}: {error}"
-
     # -- recovery ------------------------------------------------------------------------------------------
 
     async def recover(self) -> None:
@@ -246,20 +183,12 @@ class Execution:
         async def lacking() -> str | None:
             if not any(seen.began >= healed for seen in self.api.counters.writes):
                 return "no write through the API was acknowledged"
-            return await self.members_lacking() or await self.service_lacking(healed)
+            return await self.faults.members_lacking() or await self.service_lacking(healed)
 
         try:
-            await self.wait_for("recovery", lacking, RECOVERY_TIMEOUT)
+            await self.faults.wait_for("recovery", lacking, RECOVERY_TIMEOUT)
         except NotReady as error:
             self.run.lacking = str(error)
-
-    async def members_lacking(self) -> str | None:
-        """A message about the first etcd member that is not healthy, or None."""
-        for host in self.testbed.hosts("controller"):
-            found = await self.testbed.member_lacking(host)
-            if found is not None:
-                return f"{host}: {found}"
-        return None
 
     async def service_lacking(self, since: float = 0.0) -> str | None:
         """A message about the Deployment or Service if it does not work, or None. Older observations are
@@ -274,14 +203,6 @@ class Execution:
             if not last or not last[-1]:
                 return f"the Service does not respond on {worker}"
         return None
-
-    async def wait_for(self, what: str, lacking: Callable[[], Awaitable[str | None]], timeout: float) -> None:
-        """Wait until `lacking` returns None. Raises NotReady."""
-        deadline = time.monotonic() + timeout
-        while (found := await lacking()) is not None:
-            if time.monotonic() > deadline:
-                raise NotReady(f"{what}: not within {timeout:g} s: {found}")
-            await asyncio.sleep(self.scenario.work.probe_interval / 5)
 
     async def tidy(self) -> None:
         """Delete the namespace. Retries while the cluster still recovers."""

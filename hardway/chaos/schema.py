@@ -29,10 +29,11 @@ from apimachinery.userfiles.nodes import Invalid, Node, reading
 from apimachinery.userfiles.shapes import Choice, Field, ListOf, MapOf, Parsed, Record, Text, Whole
 from componentbase.flags import parse_duration
 from hardway.chaos import targets
-from hardway.chaos.catalogue import SCHEDULABLE, CatalogueError, Entry, Value
+from hardway.chaos.catalogue import MAINTENANCE, SCHEDULABLE, CatalogueError, Entry, Value
 
 SCENARIOS = Path(__file__).parent / "scenarios"
 GENERATED = "generated"  # the scenario that a simulation makes from its seed
+FOR_APPLICATIONS = "maintenance"  # the scenario that runs with `-f` if none is named
 NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?")
 LONGEST = 366 * 24 * 3600.0
 
@@ -220,6 +221,11 @@ def _scheduled(where: str, given: Fields, length: float) -> Step:
             duration is None and step.entry.lasting,
             f"required, since {step.fault} lasts until it is undone",
         ),
+        (
+            "target",
+            step.fault == "rollout" and step.target != "all",
+            "must be `all`; `with: {workload: NAME}` restarts only one workload",
+        ),
         ("for", duration == 0.0, "must be greater than 0"),
         ("every", times > 1 and not every, "required with `times`"),
         ("times", every and times == 1, "required with `every`"),
@@ -260,6 +266,9 @@ def _read(source: Path | Node) -> Scenario:
         for at, each in enumerate(given["faults"]):
             if each["until"] == "rolled-out" and "rolls-out" not in given["expect"]:
                 raise Invalid(f"faults[{at}].until", "needs `rolls-out` in `expect`")
+        for at, each in enumerate(given["prepare"]):
+            if each["fault"] in MAINTENANCE:
+                raise Invalid(f"prepare[{at}].fault", f"{each['fault']} needs the load; put it into `faults`")
         return Scenario(
             name=given["name"],
             title=given["title"],
@@ -286,6 +295,11 @@ def load(path: Path) -> Scenario:
 def shipped() -> list[Scenario]:
     """The scenarios that come with Hardway, in the order of their file names."""
     return [load(path) for path in sorted(SCENARIOS.glob("*.yaml"))]
+
+
+def for_the_cluster() -> list[Scenario]:
+    """The scenarios that run without `-f` if none is named."""
+    return [scenario for scenario in shipped() if scenario.name != FOR_APPLICATIONS]
 
 
 def find(name: str) -> Scenario:

@@ -24,7 +24,7 @@ class NotReady(Exception):
     """The cluster is not ready for a scenario; the message says what is lacking."""
 
 
-class Testbed(Protocol):
+class Hosts(Protocol):
     """A cluster that can be observed and broken."""
 
     def hosts(self, role: str) -> tuple[str, ...]:
@@ -38,6 +38,10 @@ class Testbed(Protocol):
 
     async def member_lacking(self, host: str) -> str | None:
         """Why the etcd member of this host is not healthy, or None."""
+
+
+class Testbed(Hosts, Protocol):
+    """Such a cluster, with the means for Hardway's own load."""
 
     async def service_responds(self, worker: str, address: str) -> bool:
         """True if a request from this worker to the Service's address reaches one of its pods."""

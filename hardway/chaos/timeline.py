@@ -53,7 +53,7 @@ def rows_of(spans: Sequence[tuple[float, float]]) -> list[int]:
     return chosen
 
 
-class _Picture:
+class Picture:
     """The drawing so far. The next lane begins at `y`."""
 
     def __init__(self, run: Run) -> None:
@@ -73,6 +73,19 @@ class _Picture:
         self.parts.append(_text(LEFT - 10, self.y + min(height / 2 + 4, 14), name, "name", "end"))
         draw(self.y, height)
         self.y += height + GAP
+
+    def bar(self, times: tuple[float, float], top: float, height: float, kind: str, title: str) -> None:
+        """Add a bar from one time to another. Even the shortest can be seen."""
+        left, right = map(self.x, times)
+        self.parts.append(_rect(left, top, max(2.0, right - left), height, kind, title))
+
+    def svg(self, content: str) -> str:
+        """Finish the picture. `content` names its lanes for a screen reader."""
+        bands = self.bands()
+        self.axis()
+        words = f"Timeline of {self.run.scenario.title}: {content}"
+        head = f'<svg viewBox="0 0 {WIDTH} {self.y + AXIS:.0f}" role="img" aria-label="{escape(words)}">'
+        return f"{head}{bands}{''.join(self.parts)}</svg>"
 
     def bands(self) -> str:
         """The background of all lanes: the times at which faults were in force."""
@@ -94,6 +107,9 @@ class _Picture:
             label = LETTER * len(str(strike)) + 8
             spans.append((begin - label, end) if self.is_late(strike) else (begin, max(end, begin + label)))
         return rows_of(spans)
+
+    def fault_lane(self) -> None:
+        self.lane("faults", (max(self.fault_rows(), default=0) + 1) * (BAR + 2), self.faults)
 
     def faults(self, top: float, height: float) -> None:
         for one, row in zip(self.run.strikes, self.fault_rows(), strict=True):
@@ -221,8 +237,8 @@ def draw(run: Run) -> str:
     """The whole picture, or an empty text if the run did not begin."""
     if not run.start or not run.end:
         return ""
-    picture = _Picture(run)
-    picture.lane("faults", (max(picture.fault_rows(), default=0) + 1) * (BAR + 2), picture.faults)
+    picture = Picture(run)
+    picture.fault_lane()
     if run.simulated and run.simulated.actions:
         picture.lane("actions", BAR, picture.actions)
     picture.lane("leader", BAR, picture.leader)
@@ -233,12 +249,4 @@ def draw(run: Run) -> str:
     picture.lane("Service", 10.0 * len(run.workers), picture.service)
     if picture.violations:
         picture.lane("violation", BAR, picture.violation)
-    bands = picture.bands()
-    picture.axis()
-    words = f"Timeline of {run.scenario.title}: faults, leaders, members, writes, errors, Deployment, Service"
-    return (
-        f'<svg viewBox="0 0 {WIDTH} {picture.y + AXIS:.0f}" role="img" aria-label="{escape(words)}">'
-        + bands
-        + "".join(picture.parts)
-        + "</svg>"
-    )
+    return picture.svg("faults, leaders, members, writes, errors, Deployment, Service")

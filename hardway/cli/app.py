@@ -141,7 +141,7 @@ def _main(argv: Sequence[str] | None, others: Mapping[str, str]) -> int:
         if pipes.is_closed_output(error):
             raise
         print(f"hardway: {_explained(error)}", *getattr(error, "__notes__", ()), sep="\n", file=sys.stderr)
-        return 1
+        return commands[arguments.verb].error_code(arguments)
     except KeyboardInterrupt:
         print("hardway: interrupted; run the same command again to go on", file=sys.stderr)
         return 130

@@ -9,7 +9,9 @@ import sys
 from hardway.chaos import commands as faults
 from hardway.chaos import remote as faults_on_machines
 from hardway.chaos import schema, targets
-from hardway.chaos.catalogue import FAULTS, ONLY_SIMULATED, Entry
+from hardway.chaos.application import options as application_options
+from hardway.chaos.catalogue import FAULTS, ONLY_IN_SCENARIOS, ONLY_SIMULATED, Entry
+from hardway.chaos.cluster import Cluster
 from hardway.cli import commandline, output
 from hardway.cli.context import Context
 from hardway.status.report import table
@@ -18,16 +20,39 @@ from hardway.status.report import table
 def options(parser: argparse.ArgumentParser) -> None:
     faults.options(parser)
     output.options(commandline.subcommands(parser)["list"])
+    run = commandline.subcommands(parser)["run"]
+    application_options.add_to_run(run)
+    output.options(run)
+    parser.set_defaults(manifests=None)
 
 
 def chaos(context: Context) -> int:
     if context.arguments.action == "list":
         return _list_chaos(context.arguments)
+    if context.arguments.manifests:
+        cluster = faults.cluster_of(context.topology, context.state, context.arguments)
+        return _test_application(context.arguments, cluster)
     return faults.run(context.topology, context.state, context.arguments)
+
+
+def _test_application(arguments: argparse.Namespace, cluster: Cluster | None) -> int:
+    # Imported here, because it loads the API's client and schema.
+    from hardway.chaos.application import commands
+
+    outcome = commands.run_on_cluster(cluster, arguments) if cluster else commands.run_simulated(arguments)
+    output.show(arguments, outcome.text, outcome.data)
+    return outcome.exit_code
+
+
+def error_code(arguments: argparse.Namespace) -> int:
+    """With `-f`, the exit code 1 means findings, so an error has that of "no conclusion"."""
+    return 2 if arguments.manifests else 1
 
 
 def is_simulated(arguments: argparse.Namespace) -> bool:
     """True if the command asks for a simulation. Raises ValueError if it needs one, and does not ask."""
+    if arguments.action == "run":
+        application_options.check(arguments)
     if arguments.simulate:
         return True
     if arguments.length is not None or arguments.only is not None or schema.GENERATED in arguments.scenarios:
@@ -42,6 +67,8 @@ def simulate(arguments: argparse.Namespace) -> int:
         # The order in a set of strings is part of the history, and Python fixes it when it starts.
         again = [sys.executable, "-P", "-m", "hardway", *sys.argv[1:]]
         os.execve(sys.executable, again, {**os.environ, "PYTHONHASHSEED": "0"})
+    if arguments.manifests:
+        return _test_application(arguments, None)
     # Imported here, because it loads all daemons.
     from hardway.chaos.simulation import commands
 
@@ -68,12 +95,16 @@ def _list_chaos(arguments: argparse.Namespace) -> int:
     tables = (
         table(("FAULT", "STRIKES", "WHAT HAPPENS", "PARAMETERS"), list(map(_row, FAULTS.values()))),
         table(("ONLY SIMULATED", "STRIKES", "WHAT HAPPENS", "PARAMETERS"), list(map(_row, ONLY_SIMULATED))),
+        table(
+            ("ONLY IN SCENARIOS", "STRIKES", "WHAT HAPPENS", "PARAMETERS"), list(map(_row, ONLY_IN_SCENARIOS))
+        ),
         table(("TARGET", "MEANING, RESOLVED WHEN THE FAULT STARTS"), selectors),
         table(("SCENARIO", "TITLE"), scenarios),
     )
     data = {
         "faults": list(map(_fault, FAULTS.values())),
         "onlySimulated": list(map(_fault, ONLY_SIMULATED)),
+        "onlyInScenarios": list(map(_fault, ONLY_IN_SCENARIOS)),
         "targets": output.records(("NAME", "MEANING"), selectors),
         "scenarios": output.records(("NAME", "TITLE"), scenarios),
     }

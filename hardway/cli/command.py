@@ -36,6 +36,7 @@ class Command:
     creates: bool = False  # it may begin a cluster, whose size --controllers and --workers give
     # True for a call that takes the topology file as it is now. All others get the one that was applied.
     applies: Callable[[argparse.Namespace], bool] = lambda arguments: False
+    error_code: Callable[[argparse.Namespace], int] = lambda arguments: 1  # the exit code after an error
 
     def only_reads(self, arguments: argparse.Namespace) -> bool:
         """True if this call changes nothing of the cluster."""

@@ -143,6 +143,10 @@ class Line:
         elif not self.operands and word in subcommands(self.parser):
             self.path.append(word)
             self.parser = subcommands(self.parser)[word]
+            # A letter may mean two things: `logs -f` takes no value, but `chaos run -f` does.
+            for action in actions(self.parser):
+                if action.nargs != 0:
+                    self._valueless.difference_update(action.option_strings)
         else:
             self.operands.append(word)
             kinds = [action.nargs for action in actions(self.parser) if not action.option_strings]
@@ -150,13 +154,20 @@ class Line:
 
     def _take_option(self, word: str, rest: deque[str]) -> None:
         words = [word]
-        if _takes_next(word, self._valueless):
+        if _takes_next(word, self._valueless) or self._is_file_before_command(word, rest):
             self.lacks_value = "" if rest else word
             words += [rest.popleft()] if rest else []
         name, _, value = "=".join(words).partition("=")
         if name in SHARED and value:
             self.shared[name] = value
         (self.leading if name in SHARED and value and not self.path else self.options).extend(words)
+
+    def _is_file_before_command(self, word: str, rest: deque[str]) -> bool:
+        """Before the command is known, `-f` has a value unless a command word or an option follows."""
+        commands = subcommands(self.parser)
+        if word != "-f" or not commands or not rest:
+            return False
+        return rest[0] not in commands and (rest[0] == "-" or not rest[0].startswith("-"))
 
     def refuse_unknown_command(self) -> None:
         """Exit if a word stands for a command and is none. The message has a suggestion."""

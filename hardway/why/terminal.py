@@ -116,7 +116,7 @@ def render(explanation: Explanation, logs: Mapping[str, list[str]]) -> str:
         lines += _labelled("advice", step.advice if step is explanation.chain[-1] else "")
     for title, log in logs.items():
         lines += ["", f"The last lines of {title}:", *(f"    {line[: 4 * WIDTH]}" for line in log)]
-    return _plain([*lines, *_notes(explanation.notes)])
+    return plain([*lines, *_notes(explanation.notes)])
 
 
 def _labelled(label: str, text: str) -> list[str]:
@@ -139,8 +139,8 @@ def render_story(moments: Sequence[Moment], notes: Sequence[str]) -> str:
         if each.by.source:
             sources.setdefault(each.by.daemon, {})[each.by.source] = None
     files = table(("DAEMON", "SOURCE FILES"), ((name, ", ".join(paths)) for name, paths in sources.items()))
-    return _plain([table(("TIME", "DAEMON", "OBJECT", "WHAT"), rows), "", files, *_notes(notes)])
+    return plain([table(("TIME", "DAEMON", "OBJECT", "WHAT"), rows), "", files, *_notes(notes)])
 
 
-def _plain(lines: Iterable[str]) -> str:
+def plain(lines: Iterable[str]) -> str:
     return CONTROL.sub(lambda found: " " if found[0] == "\t" else "", "\n".join(lines))

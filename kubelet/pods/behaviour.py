@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from apimachinery import objects as o
-from apimachinery.api import Pod
+from apimachinery.api import Container, Pod
 from apimachinery.podresources import is_sidecar
 
 DOMAIN = "simulate.hardway.dev"
@@ -223,6 +223,16 @@ def of_container(pod: Pod, name: str, *defaults: Annotations) -> Behaviour:
     if is_init or found.run_seconds is not None:
         return replace(found, is_init=is_init, exit=found.exit or Exit(0))
     return found
+
+
+def serving_container(pod: Pod, target_port: int | str) -> Container:
+    """The container that declares a port, or else the first one."""
+    sidecars = filter(is_sidecar, pod["spec"].get("initContainers") or ())
+    for container in (*pod["spec"]["containers"], *sidecars):
+        for port in container.get("ports") or ():
+            if target_port in (port.get("name"), port["containerPort"]):
+                return container
+    return pod["spec"]["containers"][0]
 
 
 def hook_seconds(handler: Mapping[str, Any]) -> float:

@@ -18,6 +18,7 @@ import pytest
 
 from componentbase.version import VERSION
 from tests.e2e.cluster import run, small_topology
+from tests.hardway.chaos.application.samples import Sample, text_of
 from tests.hardway.conftest import git_url
 
 pytestmark = [pytest.mark.install, pytest.mark.timeout(1800), pytest.mark.needs("root", "git", "apt")]
@@ -60,33 +61,33 @@ def test_it_knows_its_commit_and_passes_the_smoke_test(
             run([*hardway, "clean"])
 
 
+def simulate_as_nobody(place: str, line: str, stdin: str = "") -> str:
+    done = subprocess.run(
+        [f"{place}/environment/bin/hardway", "chaos", "run", "--simulate", *line.split()],
+        input=stdin,
+        user="nobody",
+        group="nogroup",
+        extra_groups=[],
+        env={"PATH": "/nonexistent", "HOME": "/nonexistent", "TMPDIR": place},
+        cwd="/",
+        capture_output=True,
+        text=True,
+        timeout=600,
+        check=False,
+    )
+    print(done.stdout)
+    assert (done.returncode, done.stderr) == (0, "")
+    return done.stdout
+
+
 def test_the_wheel_simulates_for_an_ordinary_user_without_any_program(built: dict[str, str]) -> None:
     with tempfile.TemporaryDirectory(prefix="hardway-install-", dir="/var/tmp") as place:
         run([sys.executable, "-m", "venv", f"{place}/environment"])
         run([f"{place}/environment/bin/pip", "install", "--quiet", built["wheel"]], timeout=900)
         shutil.chown(place, "nobody")
-        done = subprocess.run(
-            [
-                f"{place}/environment/bin/hardway",
-                "chaos",
-                "run",
-                "leader-killed",
-                "--simulate",
-                "--seed",
-                "7",
-            ],
-            user="nobody",
-            group="nogroup",
-            extra_groups=[],
-            env={"PATH": "/nonexistent", "HOME": "/nonexistent", "TMPDIR": place},
-            cwd="/",
-            capture_output=True,
-            text=True,
-            timeout=600,
-            check=False,
-        )
-        print(done.stdout)
-        assert (done.returncode, done.stderr) == (0, "")
-        assert re.search(r"(?m)^history: [0-9a-f]{16}$", done.stdout)
-        report = Path(done.stdout.rpartition("Report: ")[2].strip())
+        text = simulate_as_nobody(place, "maintenance -f -", text_of({"shop": Sample()}))
+        assert "maintenance: passed." in text
+        text = simulate_as_nobody(place, "leader-killed --seed 7")
+        assert re.search(r"(?m)^history: [0-9a-f]{16}$", text)
+        report = Path(text.rpartition("Report: ")[2].strip())
         assert "This run was simulated" in report.read_text()

@@ -44,6 +44,7 @@ from hardway.chaos.simulation.daemons import Flags, Installation, make_topology
 from hardway.chaos.simulation.machine import patches, taps
 from hardway.chaos.simulation.machine.disk import Disk
 from hardway.chaos.simulation.machine.processes import Machine, Process
+from hardway.chaos.simulation.node import Hardware
 from hardway.chaos.simulation.runtime import Container
 from hardway.chaos.simulation.supervisor import Exit, Supervised
 from hardway.chaos.targets import View
@@ -86,6 +87,7 @@ def simulate(
     controllers: int = 3,
     workers: int = 3,
     flags: Mapping[str, Flags] | None = None,
+    hardware: Hardware | None = None,
 ) -> T:
     """Start a cluster, and run `main` once it is ready. Inside, `asyncio` and `time` are virtual.
 
@@ -96,7 +98,7 @@ def simulate(
     with tempfile.TemporaryDirectory(prefix="hardway-simulation-") as folder:
         machine = Machine(seed, Path(folder).resolve())
         with patches.applied(machine):
-            return SimulatedCluster(machine, topology).run(main)
+            return SimulatedCluster(machine, topology, hardware or Hardware()).run(main)
 
 
 class _LogHandler(logging.Handler):
@@ -111,7 +113,7 @@ class _LogHandler(logging.Handler):
 class SimulatedCluster:
     """Faults act at once. One that finds nothing to break, such as the kill of a dead unit, does nothing."""
 
-    def __init__(self, machine: Machine, topology: Topology) -> None:
+    def __init__(self, machine: Machine, topology: Topology, hardware: Hardware) -> None:
         self.machine = machine
         self.network = machine.network
         self.topology = topology
@@ -127,7 +129,9 @@ class SimulatedCluster:
         self._skews_pass_at = -math.inf
         self.compaction_limit: Callable[[], float] = lambda: math.inf
         """The API servers compact etcd no further. An observer may still need the history after it."""
-        self._hosts = {host.name: Installation(machine, topology, host, self.pki) for host in topology.hosts}
+        self._hosts = {
+            host.name: Installation(machine, topology, host, self.pki, hardware) for host in topology.hosts
+        }
         for installation in self._hosts.values():
             installation.runtime.read_key = self._read_key
         self._units = {
@@ -321,6 +325,10 @@ class SimulatedCluster:
         """The worker on which a container runs with this address."""
         workers = self.hosts("worker")
         return next((host for host in workers if self._hosts[host].runtime.has_container_at(address)), None)
+
+    def host_that_serves(self, address: str, port: int) -> str | None:
+        """The worker on which a container serves this port now."""
+        return next((name for name, host in self._hosts.items() if host.runtime.serves(address, port)), None)
 
     def proxy_rules(self, host: str) -> RuleSet | None:
         """None from a power loss until kube-proxy's first sync."""

@@ -18,7 +18,7 @@ from pathlib import Path
 from componentbase import portable
 from hardway.chaos import campaign, schema
 from hardway.chaos.record import Run
-from hardway.chaos.runner import Say
+from hardway.chaos.schedule import Say
 from hardway.chaos.schema import GENERATED, Scenario
 from hardway.chaos.simulation import debugger, faults, frozen, runner, workers
 from hardway.chaos.simulation.options import DEFAULT_LENGTH, DEFAULT_TIME
@@ -30,14 +30,19 @@ CLUSTER = "simulated cluster"  # for the title of the report
 
 def run(arguments: argparse.Namespace) -> int:
     """Run the command, and return its exit code. Raises ValueError for what cannot be simulated."""
-    for number in workers.STOP_SIGNALS:
-        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
-            signal.signal(number, signal.default_int_handler)
+    interrupt_on_signals()
     if arguments.action == "search":
         return _search(arguments)
     if arguments.stop_at is not None:
         return _stop_and_look(arguments)
     return _run_scenarios(arguments)
+
+
+def interrupt_on_signals() -> None:
+    """Let each signal that ends a command act like Ctrl-C, so that the workers' files are removed."""
+    for number in workers.STOP_SIGNALS:
+        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+            signal.signal(number, signal.default_int_handler)
 
 
 def _read_scenarios(names: list[str], arguments: argparse.Namespace) -> dict[str, Scenario]:
@@ -60,23 +65,18 @@ def _plan(scenario: Scenario | None, seed: int | None, arguments: argparse.Names
 
 
 def _shipped_names() -> Iterator[str]:
-    for scenario in schema.shipped():
+    for scenario in schema.for_the_cluster():
         if problem := faults.why_not_simulated(scenario):
             print(f"{scenario.name} is left out: {problem}")
         else:
             yield scenario.name
 
 
-def _report_file(chosen: Path | None) -> Path:
+def report_file(chosen: Path | None) -> Path:
     """Where the report goes. There is no cluster, in whose folder it could lie. Raises OSError."""
     if chosen is None:
         return Path(tempfile.mkdtemp(prefix="hardway-simulation-"), "report.html")
-    chosen.parent.mkdir(parents=True, exist_ok=True)
-    if chosen.is_dir() or not os.access(chosen.parent, os.W_OK):
-        raise OSError(
-            f"--report {chosen}: needs the name of a file in a folder that this account may write to"
-        )
-    return chosen
+    return campaign.checked_report(chosen)
 
 
 def _log_file(report: Path, scenario: Scenario) -> Path:
@@ -130,7 +130,7 @@ def _run_scenarios(arguments: argparse.Namespace) -> int:
     names = arguments.scenarios or list(_shipped_names())
     from_files = _read_scenarios(names, arguments)
     plans = [_plan(from_files.get(name), arguments.seed, arguments) for name in names]
-    report = _report_file(arguments.report)
+    report = report_file(arguments.report)
 
     def run_scenario(scenario: Scenario, seed: int, say: Say) -> Run:
         plan = next(plan for plan in plans if plan.scenario is scenario)
@@ -160,7 +160,7 @@ def _search(arguments: argparse.Namespace) -> int:
     seconds = arguments.duration or (math.inf if arguments.seeds else DEFAULT_TIME)
     jobs = arguments.jobs or portable.cpu_count()
     if arguments.report is not None:
-        _report_file(arguments.report)  # a wrong name must not fail only after the search
+        report_file(arguments.report)  # a wrong name must not fail only after the search
     limit = "" if seconds == math.inf else f", for at most {seconds:g} s"
     print(f"Searching from seed {arguments.seed} on, {jobs} at a time{limit}. Ctrl-C ends it early.")
     with tempfile.TemporaryDirectory(prefix="hardway-search-") as folder:
@@ -178,7 +178,7 @@ def _search(arguments: argparse.Namespace) -> int:
             search.progress.say(search.coverage())
         search.progress.say(search.summary())
         if search.failure is not None:
-            _tell(search.failure, _report_file(arguments.report))
+            _tell(search.failure, report_file(arguments.report))
             return 1
     if exit_code == 0 and not search.passed:
         raise ValueError(f"chaos search: no run was done within {seconds:g} s; give it more time with --for")

@@ -58,8 +58,14 @@ class Installation:
     """The programs of one host, and what they leave on it."""
 
     def __init__(
-        self, machine: Machine, topology: Topology, planned: topologies.Host, pki: Inventory
+        self,
+        machine: Machine,
+        topology: Topology,
+        planned: topologies.Host,
+        pki: Inventory,
+        hardware: node.Hardware,
     ) -> None:
+        self._hardware = hardware
         self._machine = machine
         self._topology = topology
         self.host = machine.add_host(planned.name, planned.address)
@@ -67,8 +73,8 @@ class Installation:
         self.units = {unit.name: unit for unit in all_units if unit.name in UNITS[planned.role]}
         number = topology.by_role(planned.role).index(planned)
         subnet = str(topology.network.pods[256 * number]).rpartition(".")[0]
-        self.runtime = SimulatedRuntime(machine, self.host, subnet)
-        self.packet_filter = node.PacketFilter()
+        self.runtime = SimulatedRuntime(machine, self.host, subnet, planned.address)
+        self.packet_filter = node.PacketFilter(hardware.rule_seconds)
         for path, source in pki.host_files(planned.name).items():
             self._write(path, source.read_text())
         for path, text in configs.files_for(topology, planned, _WITHOUT_CGROUPS).items():
@@ -99,7 +105,9 @@ class Installation:
             "apiserver": apiserver.app.main,
             "controllers": controllers.app.main,
             "scheduler": scheduler.app.main,
-            "kubelet": lambda argv: node.kubelet_main(argv, self.runtime, f"boot-{self.host.boots}"),
+            "kubelet": lambda argv: node.kubelet_main(
+                argv, self.runtime, f"boot-{self.host.boots}", self._hardware
+            ),
             "kubeproxy": lambda argv: node.proxy_main(argv, self.packet_filter),
             "haproxy": self._balancer_main,
         }

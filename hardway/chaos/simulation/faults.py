@@ -15,7 +15,7 @@ from deploy.backup import etcd as backups
 from etcdlite.client import EtcdError
 from hardway.chaos import daemons, disks, links
 from hardway.chaos import targets as selectors
-from hardway.chaos.catalogue import Values
+from hardway.chaos.catalogue import MAINTENANCE, Values
 from hardway.chaos.faults.fault import FaultError
 from hardway.chaos.schema import Scenario
 from hardway.chaos.simulation import etcdadmin
@@ -305,10 +305,11 @@ SIMULATED: Mapping[str, Callable[[Faults, Targets, Values], AbstractAsyncContext
 }
 
 
-def why_not_simulated(scenario: Scenario) -> str | None:
+def why_not_simulated(scenario: Scenario, workers: int = Settings.workers) -> str | None:
     """The first thing in a scenario that the simulated cluster lacks, or None."""
+    settings = Settings(workers=workers)
     for step in (*scenario.prepare, *scenario.steps):
-        if step.fault not in SIMULATED:
+        if step.fault not in SIMULATED and step.fault not in MAINTENANCE:
             return f"the fault {step.fault} cannot be simulated; it needs a real cluster"
         if step.fault == "disk-full" and step.values["leave"]:
             return "`leave` of the fault disk-full cannot be simulated; it needs a real cluster"
@@ -316,7 +317,7 @@ def why_not_simulated(scenario: Scenario) -> str | None:
         if unit is not None and not any(unit in units for units in UNITS.values()):
             return f"the unit {unit} cannot be simulated; it needs a real cluster"
         try:
-            selectors.check(step.target, Settings().hosts("controller") + Settings().hosts("worker"))
+            selectors.check(step.target, settings.hosts("controller") + settings.hosts("worker"))
         except selectors.TargetError as error:
             return str(error)
     return None

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +34,15 @@ from kubeproxy import compiler
 from kubeproxy import options as proxy_options
 from kubeproxy.proxy import Proxy
 from kubeproxy.rules import RuleSet
+
+
+@dataclass(frozen=True)
+class Hardware:
+    """The size of a worker, and the seconds that its kernel takes to change the rules of kube-proxy."""
+
+    cpus: int = hollow.MACHINE.cpus
+    memory: int = hollow.MACHINE.memory
+    rule_seconds: float = 0.02
 
 
 class _Volumes(VolumeManager):
@@ -70,13 +79,13 @@ class _Kubelet(ModelKubelet):
     config_builder_type = hollow.HollowConfigBuilder
     claim_manager_type = hollow.HollowClaims
 
-    def __init__(self, boot_id: str, *parts: Any) -> None:
-        self._boot_id = boot_id
+    def __init__(self, machine: Machine, *parts: Any) -> None:
+        self._simulated_machine = machine
         super().__init__(*parts)
         self.runtime.pods.clear()  # some may have gone while no kubelet ran
 
     def _inspect_machine(self) -> Machine:
-        return replace(hollow.MACHINE, boot_id=self._boot_id)
+        return self._simulated_machine
 
     def _make_csi(self) -> None:
         return None
@@ -96,7 +105,8 @@ class _Kubelet(ModelKubelet):
         """Containers use no memory or disk, and what the real machine has left must not matter."""
 
 
-def kubelet_main(argv: Sequence[str], runtime: SimulatedRuntime, boot_id: str) -> int:
+def kubelet_main(argv: Sequence[str], runtime: SimulatedRuntime, boot_id: str, hardware: Hardware) -> int:
+    machine = replace(hollow.MACHINE, boot_id=boot_id, cpus=hardware.cpus, memory=hardware.memory)
     values = kubelet_app.declare_flags().parse(argv)
     log.setup("kubelet", values.v)
     config = kubelet_flags.configuration(values)
@@ -110,7 +120,7 @@ def kubelet_main(argv: Sequence[str], runtime: SimulatedRuntime, boot_id: str) -
             RestClient(target, user_agent=agent, qps=config.event_qps, burst=config.event_burst) as events,
             tasks.Background("kubelet") as background,
         ):
-            await _Kubelet(boot_id, settings, client, runtime, RealClock(), background, events).run()
+            await _Kubelet(machine, settings, client, runtime, RealClock(), background, events).run()
 
     with features.configured(config.feature_gates):
         return tasks.run(serve)
@@ -119,11 +129,12 @@ def kubelet_main(argv: Sequence[str], runtime: SimulatedRuntime, boot_id: str) -
 class PacketFilter:
     """The rules in the kernel of a worker. They outlive kube-proxy, but not a power loss."""
 
-    def __init__(self) -> None:
+    def __init__(self, seconds: float) -> None:
+        self._seconds = seconds
         self.rules: RuleSet | None = None
 
     async def program(self, old: RuleSet | None, new: RuleSet) -> bool:
-        await asyncio.sleep(0.02)
+        await asyncio.sleep(self._seconds)
         if old is not None and old != self.rules:
             raise AssertionError("kube-proxy updates other rules than those that are installed")
         self.rules = new

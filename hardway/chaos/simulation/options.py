@@ -43,7 +43,7 @@ def add_to_search(search: argparse.ArgumentParser) -> None:
     add = search.add_argument
     add("scenarios", nargs="*", metavar="scenario", help=f"a name or a file (default: {GENERATED})")
     add("--seed", type=int, default=1, help="the first seed (default 1)")
-    add("--seeds", type=_whole(1), metavar="N", help="stop after this many seeds")
+    add("--seeds", type=whole(1), metavar="N", help="stop after this many seeds")
     add(
         "--for",
         dest="duration",
@@ -51,12 +51,12 @@ def add_to_search(search: argparse.ArgumentParser) -> None:
         metavar="TIME",
         help="stop after this real time (without --seeds: 5m)",
     )
-    add("--jobs", type=_whole(1, MAX_JOBS), metavar="N", help="runs at a time (default: one for each core)")
+    add("--jobs", type=whole(1, MAX_JOBS), metavar="N", help="runs at a time (default: one for each core)")
     _add_length(search)
     add("--keep-going", action="store_true", help="go on after a failure")
     add(
         "--shrink",
-        type=_whole(0),
+        type=whole(0),
         default=DEFAULT_SHRINK_RUNS,
         metavar="RUNS",
         help=f"the most runs that shrinking may take (default {DEFAULT_SHRINK_RUNS})",
@@ -94,7 +94,7 @@ def _moment(text: str) -> float:
     raise argparse.ArgumentTypeError(f"{text!r} is not a time since the start, such as 18.6s")
 
 
-def _whole(least: int, most: int = 10**9) -> Callable[[str], int]:
+def whole(least: int, most: int = 10**9) -> Callable[[str], int]:
     def parse(text: str) -> int:
         if not text.isdecimal() or not least <= int(text) <= most:
             raise argparse.ArgumentTypeError(f"{text!r} is not a whole number from {least} to {most}")

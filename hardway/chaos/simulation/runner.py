@@ -15,7 +15,8 @@ from pathlib import Path
 from typing import NamedTuple, TextIO
 
 from hardway.chaos.record import CheckResult, Run, Simulated
-from hardway.chaos.runner import Execution, Say, describe_error
+from hardway.chaos.runner import Execution, describe_error
+from hardway.chaos.schedule import Say
 from hardway.chaos.simulation import rafttrace
 from hardway.chaos.simulation.cluster import LogEntry, SimulatedCluster, simulate
 from hardway.chaos.simulation.coverage import Coverage
@@ -139,7 +140,7 @@ class _Simulation:
             self._cluster.machine.timeline.call_later(self._stop.at, self._freeze)
         async with asyncio.TaskGroup() as group:
             for action in self._plan.actions:
-                await self._execution.sleep_until(action.at)
+                await self._execution.faults.sleep_until(action.at)
                 self._say(f"{self._elapsed()}  {action}")
                 self._recorder.note_action(action)
                 self._simulated.actions.append((time.monotonic(), str(action)))

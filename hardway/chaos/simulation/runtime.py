@@ -14,13 +14,14 @@ from dataclasses import dataclass
 from typing import Final
 
 from apimachinery import objects as o
+from apimachinery.api import Pod
 from apimachinery.objects import Object
 from componentbase.virtualtime import EPOCH
 from hardway.chaos.simulation.images import annotations_of_image
 from hardway.chaos.simulation.machine.processes import Host, Machine
 from kubelet.cri.interface import RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.pods.behaviour import Annotations
+from kubelet.pods.behaviour import Annotations, serving_container
 from kubelet.simulated.model import ModelRuntime
 
 CALL_SECONDS: Final = (0.01, 0.1)
@@ -40,12 +41,14 @@ class Container:
 
 
 class SimulatedRuntime(ModelRuntime):
-    def __init__(self, machine: Machine, host: Host, subnet: str) -> None:
+    def __init__(self, machine: Machine, host: Host, subnet: str, host_address: str) -> None:
         self._timeline = timeline = machine.timeline
         super().__init__(lambda: EPOCH + host.clock_skew + timeline.now, calls=deque(maxlen=0), subnet=subnet)
         self._machine = machine
         self._chance = timeline.random(f"runtime of {host.name}")
         self._pod_numbers = itertools.cycle(_POD_NUMBERS)
+        self._host_address = host_address
+        self._started: dict[str, dict[str, Pod]] = {}  # by address, the id and the pod of each container
         self._subscribers: list[Callable[[], None]] = []
         self.read_key: Callable[[bytes], Object | None] = lambda key: None
         """The cluster sets this. It looks into etcd, since a kubelet may not read namespaces."""
@@ -70,6 +73,23 @@ class SimulatedRuntime(ModelRuntime):
             for container_id, process in self.processes.items()
             if process.is_serving and not process.behaviour.is_init
         )
+
+    def serves(self, address: str, port: int) -> bool:
+        """True if the container that has this port serves. The other containers of its pod do not count."""
+        for container_id, pod in self._started.get(address, {}).items():
+            process = self.processes.get(container_id)
+            name = serving_container(pod, port)["name"]
+            if process and process.is_serving and self._container(container_id).metadata.name == name:
+                return True
+        return False
+
+    def _note_start(self, container_id: str) -> None:
+        sandbox = self._sandboxes[self._parents[container_id]]
+        if pod := self.pods.get(sandbox.metadata.uid):
+            address = self._host_address if pod["spec"].get("hostNetwork") else sandbox.network.ip
+            earlier = self._started.get(address, {})
+            self._started[address] = {each: earlier[each] for each in earlier if each in self.processes}
+            self._started[address][container_id] = pod
 
     def namespace_annotations(self, namespace: str) -> Annotations:
         return o.annotations_of(self.read_key(f"/registry/namespaces/{namespace}".encode()) or {})
@@ -134,6 +154,7 @@ class SimulatedRuntime(ModelRuntime):
     async def start_container(self, container_id: str) -> None:
         await self._take_time()
         await super().start_container(container_id)
+        self._note_start(container_id)
 
     async def stop_container(self, container_id: str, grace: float) -> None:
         await self._take_time()

@@ -10,7 +10,7 @@ import pytest
 from hardway.chaos import campaign
 from hardway.chaos.checker.history import from_json
 from hardway.chaos.record import Run
-from hardway.chaos.runner import Say
+from hardway.chaos.schedule import Say
 from hardway.chaos.schema import Scenario
 from tests.hardway.chaos import runs
 

@@ -73,8 +73,19 @@ def test_no_option_is_a_switch_in_one_command_and_has_a_value_in_another() -> No
     """The words are sorted before the command is known."""
     found = [action for parser in commandline.tree(PARSER) for action in commandline.actions(parser)]
     valued = {option for action in found if action.nargs != 0 for option in action.option_strings}
-    assert [(a, b) for a in valued for b in commandline.switches(PARSER) if b.startswith(a)] == []
+    clashes = [(a, b) for a in valued for b in commandline.switches(PARSER) if b.startswith(a)]
+    assert clashes == [("-f", "-f")]  # as in kubectl; see the next test
     assert {action.nargs for action in found if action.option_strings} <= {0, None}
+
+
+@pytest.mark.parametrize("at", range(4))
+def test_f_has_both_meanings_anywhere_in_a_line(at: int) -> None:
+    chaos, logs = ["chaos", "run", "maintenance"], ["logs", "worker-0", "kubelet"]
+    arguments = commandline.parse(PARSER, [*chaos[:at], "-f", "-", *chaos[at:]])
+    assert (arguments.scenarios, arguments.manifests) == (["maintenance"], ["-"])
+    assert commandline.parse(PARSER, [*logs[:at], "-f", *logs[at:]]) == commandline.parse(
+        PARSER, [*logs, "-f"]
+    )
 
 
 def test_each_row_is_complete() -> None:

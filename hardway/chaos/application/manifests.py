@@ -1,0 +1,230 @@
+"""Reads an application from files, folders and standard input, as kubectl and Helm write them.
+
+Each object keeps its file and line, for errors and findings. Whatever is left out gets a note.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from apimachinery.userfiles import manifests as schema
+from apimachinery.userfiles import nodes
+from apimachinery.userfiles.nodes import Invalid, Node
+from hardway.chaos.maintenance import workloads
+from hardway.chaos.observed import Remark
+from hardway.why.chain import Ref
+from hardway.why.kinds import BUILT_IN
+from kubeclient.resources import HORIZONTALPODAUTOSCALERS, NAMESPACES, SERVICES
+from kubelet.pods import behaviour
+
+MAX_BYTES = 8 << 20
+MAX_OBJECTS = 2000
+MAX_PODS = 500
+STANDARD_INPUT = "<stdin>"
+SUFFIXES = (".yaml", ".yml", ".json")
+API_VERSION = re.compile(r"([a-z0-9][a-z0-9.-]*/)?[a-z0-9][a-z0-9-]*")
+NAME = re.compile(r"(?!\.\.?$)[^/%]+")  # what fits into a path; the API server checks the rest
+INSTALL_HOOKS = {"pre-install", "post-install", "crd-install"}
+# `kubectl get -o yaml` prints these objects and fields too, but they belong to its cluster.
+MADE_BY_CLUSTER = {
+    ("ServiceAccount", "default"),
+    ("ConfigMap", "kube-root-ca.crt"),
+    ("Service", "kubernetes"),
+}
+SET_BY_CLUSTER = ("uid", "resourceVersion", "creationTimestamp", "managedFields", "ownerReferences")
+
+
+class ManifestError(ValueError):
+    """The application cannot be installed. The message has the file, the line and the cause."""
+
+
+@dataclass(frozen=True)
+class Manifest:
+    obj: Object
+    file: str
+    node: Node
+
+    @property
+    def ref(self) -> Ref:
+        return Ref.to(self.obj)
+
+    def error(self, problem: str, field_path: str = "") -> ManifestError:
+        flaw = Invalid(str(self.ref), problem, self.node.line_of(field_path))
+        return ManifestError(nodes.located(flaw, self.file))
+
+
+@dataclass
+class Application:
+    manifests: dict[Ref, Manifest] = field(default_factory=dict)
+    notes: list[Remark] = field(default_factory=list)
+
+
+def read(sources: Sequence[str], namespace: str) -> Application:
+    """`namespace` is for objects that name none. Raises ManifestError, OSError."""
+    application = Application()
+    found: list[Manifest] = []
+    for file, content in _contents(sources):
+        repeated: list[Invalid] = []
+        try:
+            for node in _objects(nodes.documents(content, for_api=True, repeated=repeated)):
+                if len(found) == MAX_OBJECTS:
+                    raise Invalid("", f"an application may have at most {MAX_OBJECTS} objects", node.line)
+                found.append(_manifest(node, file, namespace, len(found)))
+        except Invalid as error:
+            raise ManifestError(nodes.located(error, file)) from None
+        for flaw in repeated:  # Helm accepts these
+            application.notes.append(Remark(None, f"{nodes.located(flaw, file)}. The last value counts."))
+    if not found:
+        raise ManifestError(f"-f {' '.join(sources)}: there is no object in it")
+    _add_manifests(application, found)
+    _check_size(application)
+    return application
+
+
+def _contents(sources: Sequence[str]) -> list[tuple[str, bytes]]:
+    """All files are read before one is parsed, so that too much input is refused at once."""
+    contents = []
+    room = MAX_BYTES
+    for file in dict.fromkeys(file for source in sources for file in _files(source)):
+        if file == STANDARD_INPUT:
+            content = sys.stdin.buffer.read(room + 1)
+        else:
+            content = nodes.content_of(Path(file))
+        room -= len(content)
+        if room < 0:
+            raise ManifestError(f"{file}: the manifests may have at most {MAX_BYTES >> 20} MiB in all")
+        contents.append((file, content))
+    return contents
+
+
+def _files(source: str) -> list[str]:
+    if source == "-":
+        return [STANDARD_INPUT]
+    path = Path(source)
+    if not source or not path.exists():
+        raise ManifestError(f"-f {source}: no such file or folder")
+    if not path.is_dir():
+        return [source]
+    for marker, command in (("Chart.yaml", "helm template"), ("kustomization.yaml", "kubectl kustomize")):
+        if (path / marker).exists():
+            raise ManifestError(f"{source} has a {marker}: pipe `{command} {source}` into `-f -`")
+    files = []
+    for file in sorted(path.rglob("*")):
+        is_hidden = any(part.startswith(".") for part in file.relative_to(path).parts)
+        if file.suffix.lower() in SUFFIXES and file.is_file() and not is_hidden:
+            files.append(str(file))
+    return files
+
+
+def _objects(documents: Sequence[Node]) -> Iterator[Node]:
+    """The documents, with the items of each list in its place."""
+    for node in documents:
+        if isinstance(node.value, list):
+            yield from _objects(node.value)
+        elif not isinstance(node.value, dict):
+            raise Invalid("", "this is no Kubernetes object", node.line)
+        elif "items" in node.value and node.value.get("kind", node).text.endswith("List"):
+            if node.value["items"].value is not None:
+                yield from _objects([node.value["items"]])
+        elif node.value:
+            yield node
+
+
+def _manifest(node: Node, file: str, namespace: str, number: int) -> Manifest:
+    obj = node.plain()
+    try:
+        _check_head(obj)
+        schema.check(node)
+        metadata = obj["metadata"]
+        if metadata.get("generateName") and not metadata.get("name"):
+            metadata["name"] = f"{metadata['generateName']}{number:05d}"
+        metadata["namespace"] = metadata.get("namespace") or namespace
+        for key in ("name", "namespace"):
+            if not NAME.fullmatch(metadata.get(key) or ""):
+                raise Invalid(f"metadata.{key}", "must be a name, without / or %")
+        _check_annotations(obj)
+    except Invalid as error:
+        raise ManifestError(nodes.located(error, file, node)) from None
+    if any(workloads.is_a(obj, kind) for kind in BUILT_IN if not kind.namespaced):
+        del metadata["namespace"]
+    return Manifest(obj, file, node)
+
+
+def _check_head(obj: Object) -> None:
+    for key, kind in (("apiVersion", str), ("kind", str), ("metadata", dict)):
+        if not obj.get(key) or not isinstance(obj[key], kind):
+            raise Invalid(key, "is required, as " + ("text" if kind is str else "a mapping with a name"))
+    if not API_VERSION.fullmatch(obj["apiVersion"]):
+        raise Invalid("apiVersion", "must be a version such as v1 or apps/v1")
+
+
+def _check_annotations(obj: Object) -> None:
+    """A slip in an annotation of the model would change the verdict without a word."""
+    path = "metadata.annotations"
+    if workloads.is_workload(obj) and obj["kind"] != "Pod":
+        for name in behaviour.directions(o.annotations_of(obj)):
+            raise Invalid(path, f"{name} has no effect here; it belongs into spec.template.{path}")
+        annotated, path = workloads.template_of(obj), f"spec.template.{path}"
+    elif workloads.is_workload(obj) or workloads.is_a(obj, NAMESPACES):
+        annotated = obj
+    else:
+        return
+    for problem in behaviour.faults({key: text or "" for key, text in o.annotations_of(annotated).items()}):
+        raise Invalid(path, problem)
+
+
+def _add_manifests(application: Application, found: Sequence[Manifest]) -> None:
+    uids = {o.uid(manifest.obj) for manifest in found} - {""}
+    for manifest in found:
+        if reason := _why_left_out(manifest.obj, uids):
+            application.notes.append(Remark(manifest.ref, f"It is left out, since {reason}."))
+            continue
+        if manifest.ref in application.manifests:
+            place = f"{manifest.file}:{manifest.node.line}"
+            application.notes.append(Remark(manifest.ref, f"It appears again at {place}, which counts."))
+        if o.uid(manifest.obj):
+            drop_cluster_ip(manifest.obj)
+        for key in SET_BY_CLUSTER:
+            manifest.obj["metadata"].pop(key, None)
+        application.manifests[manifest.ref] = manifest
+
+
+def _why_left_out(obj: Object, uids: set[str]) -> str:
+    hooks = o.annotations_of(obj).get("helm.sh/hook")
+    if hooks and INSTALL_HOOKS.isdisjoint(hook.strip() for hook in hooks.split(",")):
+        return f"Helm does not install a hook for {hooks}"
+    if (obj["kind"], o.name(obj)) in MADE_BY_CLUSTER:
+        return "every cluster makes its own"
+    if any(owner and owner.get("uid") in uids for owner in o.owner_references(obj)):
+        return "its owner makes it"
+    return ""
+
+
+def drop_cluster_ip(obj: Object) -> None:
+    """Let the cluster choose the address of a Service. That of another cluster may be out of its range."""
+    if workloads.is_a(obj, SERVICES) and o.spec(obj).get("clusterIP") not in (None, "None"):
+        del obj["spec"]["clusterIP"]
+        obj["spec"].pop("clusterIPs", None)
+
+
+def _check_size(application: Application) -> None:
+    pods = 0
+    for manifest in application.manifests.values():
+        if workloads.is_workload(manifest.obj):
+            key = "replicas"
+        elif workloads.is_batch(manifest.obj):
+            key = "parallelism"
+        elif workloads.is_a(manifest.obj, HORIZONTALPODAUTOSCALERS):
+            key = "minReplicas"
+        else:
+            continue
+        number = o.dig(manifest.obj, "spec", key)
+        pods += max(number, 0) if isinstance(number, int) else 1
+        if pods > MAX_PODS:
+            raise manifest.error(f"an application may have at most {MAX_PODS} pods", f"spec.{key}")

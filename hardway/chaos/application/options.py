@@ -1,0 +1,101 @@
+"""The options of `chaos run` for an application. Every call of `hardway` imports this file."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Mapping
+from dataclasses import dataclass, field, fields
+
+from apimachinery import quantity
+from hardway.chaos.simulation.options import whole
+
+MAX_WORKERS = 20
+ZONE = "topology.kubernetes.io/zone"
+
+
+@dataclass(frozen=True)
+class Workers:
+    """The simulated workers. They get the zones in turn."""
+
+    count: int = 3
+    cpus: int = 8
+    memory: int = 32 << 30
+    zones: tuple[str, ...] = ()
+    labels: Mapping[str, str] = field(default_factory=dict)
+
+    def labels_of(self, number: int) -> dict[str, str]:
+        zone = {ZONE: self.zones[number % len(self.zones)]} if self.zones else {}
+        return {**self.labels, **zone}
+
+    def describe(self) -> str:
+        size = f"--workers {self.count} --worker-cpus {self.cpus} --worker-memory {self.memory / 2**30:g}Gi"
+        zones = f"the zones {', '.join(self.zones[: self.count])}" if self.zones else "no zones"
+        return f"The cluster has `{size}`, {zones}, and no other pods."
+
+
+def add_to_run(run: argparse.ArgumentParser) -> None:
+    add = run.add_argument
+    add(
+        "-f",
+        "--filename",
+        dest="manifests",
+        action="append",
+        metavar="PATH",
+        help="test your own application: a file or folder of manifests, or - for standard input",
+    )
+    add("-n", "--namespace", help="with -f: for objects that name none (default: default)")
+    for flag, name, parse, metavar, help_ in (
+        ("--workers", "count", whole(1, MAX_WORKERS), "N", "the number of workers (default 3)"),
+        ("--worker-cpus", "cpus", whole(1, 1024), "N", "the CPUs of each (default 8)"),
+        ("--worker-memory", "memory", _memory, "SIZE", "the memory of each (default 32Gi)"),
+        ("--worker-labels", "labels", _labels, "KEY=VALUE,...", "further labels of each"),
+        ("--zones", "zones", _zones, "N|NAME,...", "their zones (default: none)"),
+    ):
+        add(flag, dest=f"worker_{name}", type=parse, metavar=metavar, help=f"with -f and --simulate: {help_}")
+
+
+def workers_of(arguments: argparse.Namespace) -> Workers | None:
+    """None if no option describes them."""
+    values = {each.name: getattr(arguments, f"worker_{each.name}") for each in fields(Workers)}
+    given = {name: value for name, value in values.items() if value is not None}
+    return Workers(**given) if given else None
+
+
+def check(arguments: argparse.Namespace) -> None:
+    """Raises ValueError for options of `chaos run` that would have no effect."""
+    if workers_of(arguments) and not (arguments.manifests and arguments.simulate):
+        raise ValueError("chaos: the options for workers and zones need -f and --simulate")
+    if not arguments.manifests:
+        if arguments.namespace is not None or arguments.output != "text":
+            raise ValueError("chaos: --namespace and --output need -f")
+    elif (arguments.length, arguments.only, arguments.stop_at) != (None, None, None):
+        raise ValueError("chaos: --length, --only and --stop-at do not work with -f")
+
+
+def _memory(text: str) -> int:
+    try:
+        size = quantity.parse(text).value()
+    except ValueError:
+        size = 0
+    if not 256 << 20 <= size <= 64 << 40:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a size from 256Mi to 64Ti, such as 4Gi")
+    return size
+
+
+def _zones(text: str) -> tuple[str, ...]:
+    if text.isdecimal():
+        return tuple(f"zone-{number}" for number in range(whole(1, MAX_WORKERS)(text)))
+    names = tuple(name.strip() for name in text.split(","))
+    if not all(names):
+        raise argparse.ArgumentTypeError(f"{text!r} is neither a number nor names such as a,b,c")
+    return names
+
+
+def _labels(text: str) -> dict[str, str]:
+    labels = {}
+    for pair in text.split(","):
+        key, equals, value = pair.strip().partition("=")
+        if not key or not equals:
+            raise argparse.ArgumentTypeError(f"{pair!r} is not KEY=VALUE")
+        labels[key] = value
+    return labels

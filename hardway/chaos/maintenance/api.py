@@ -1,0 +1,67 @@
+"""Requests that several parts of a run make: the questions of `why`, and writes that must be undone later."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import time
+from collections.abc import Callable, Coroutine
+from http import HTTPStatus
+from typing import Any, TypeVar
+
+from apimachinery import errors
+from apimachinery.objects import Object
+from hardway.chaos.load.setup import insist
+from hardway.why import rules
+from hardway.why.chain import Chain
+from hardway.why.clusterstate import ClusterState, Reply
+from hardway.why.terminal import MAX_ROUNDS
+from kubeclient.resources import GVR
+from kubeclient.rest import RestClient
+
+T = TypeVar("T")
+
+
+async def ask(client: RestClient, question: Callable[[ClusterState], T]) -> T:
+    """Read what a question of `hardway.why` needs, until it needs nothing more. Raises TimeoutError."""
+    replies: dict[str, Reply] = {}
+    for _ in range(MAX_ROUNDS):
+        cluster = ClusterState(replies, time.time(), rules.rule)
+        result = question(cluster)
+        if not cluster.needs:
+            break
+        for path in cluster.needs:
+            response = await insist(functools.partial(client.raw, "GET", path))
+            replies[path] = Reply(
+                response.status, response.json() if response.status == HTTPStatus.OK else ""
+            )
+    return result
+
+
+async def why(client: RestClient, obj: Object) -> Chain:
+    return await ask(client, lambda cluster: cluster.why(obj))
+
+
+async def find(client: RestClient, resource: GVR, name: str, namespace: str) -> Object | None:
+    try:
+        return await insist(lambda: client.get(resource.untyped, name, namespace))
+    except errors.StatusError as error:
+        if errors.is_not_found(error):
+            return None
+        raise
+
+
+async def list_all(client: RestClient, resource: GVR, namespace: str) -> list[Object]:
+    """The objects of a namespace, each with its kind."""
+    listed = await insist(lambda: client.list(resource, namespace))
+    return [{**item, "apiVersion": resource.api_version, "kind": resource.kind} for item in listed["items"]]
+
+
+async def uninterrupted(work: Coroutine[Any, Any, T]) -> T:
+    """A cancellation waits for the work. Otherwise a write could arrive after the attempt to undo it."""
+    task = asyncio.create_task(work)  # noqa: TID251 - both branches await it
+    try:
+        return await asyncio.shield(task)
+    except asyncio.CancelledError:
+        await asyncio.gather(task, return_exceptions=True)
+        raise

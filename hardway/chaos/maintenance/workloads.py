@@ -1,0 +1,165 @@
+"""What the objects of an application say about its pods: how many, whose they are, and how slow. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping
+
+from apimachinery import objects as o
+from apimachinery import selectors
+from apimachinery.api import Container, Pod
+from apimachinery.objects import AnyObject, Object
+from hardway.why.chain import Ref
+from kubeclient import resources as r
+from kubeclient.resources import BUILT_IN_GROUPS, GVR
+from kubelet.pods import behaviour as behaviours
+from kubelet.pods.behaviour import Behaviour
+
+RESOURCES: Mapping[str, GVR] = {
+    "Deployment": r.DEPLOYMENTS,
+    "StatefulSet": r.STATEFULSETS,
+    "DaemonSet": r.DAEMONSETS,
+    "ReplicaSet": r.REPLICASETS,
+    "ReplicationController": r.REPLICATIONCONTROLLERS,
+    "Pod": r.PODS,
+}
+
+
+def is_a(obj: Object, *resources: GVR) -> bool:
+    """A custom resource may have the name of a built-in kind, so the group counts too."""
+    group = obj["apiVersion"].rpartition("/")[0]
+    return any((group, obj["kind"]) == (resource.group, resource.kind) for resource in resources)
+
+
+def is_custom(obj: Object) -> bool:
+    """The group of a custom resource has a dot, so `extensions` is a built-in one of the past."""
+    group = obj["apiVersion"].rpartition("/")[0]
+    return "." in group and group not in BUILT_IN_GROUPS
+
+
+def is_batch(obj: Object) -> bool:
+    """True if its pods are meant to end."""
+    if is_a(obj, r.PODS):
+        return o.spec(obj).get("restartPolicy") in ("Never", "OnFailure")
+    return is_a(obj, r.JOBS, r.CRONJOBS)
+
+
+def is_workload(obj: Object) -> bool:
+    """True if its pods are meant to run on."""
+    return is_a(obj, *RESOURCES.values()) and not is_batch(obj)
+
+
+def template_of(obj: Object) -> Object:
+    if obj["kind"] == "Pod":
+        return obj
+    holder = o.spec(obj).get("jobTemplate") or obj
+    return o.spec(holder).get("template") or {}
+
+
+def workload_of(pod: Pod) -> Ref:
+    """A pod without a controller is its own workload."""
+    owner = o.controller_of(pod)
+    if owner is None:
+        return Ref("v1", "Pod", o.namespace(pod), o.name(pod))
+    suffix = f"-{o.labels(pod).get('pod-template-hash')}"
+    if owner["kind"] == "ReplicaSet" and owner["name"].endswith(suffix):
+        return Ref("apps/v1", "Deployment", o.namespace(pod), owner["name"].removesuffix(suffix))
+    return Ref(owner["apiVersion"], owner["kind"], o.namespace(pod), owner["name"])
+
+
+def selects(obj: AnyObject, pod: AnyObject) -> bool:
+    """True if the selector of a Service, budget or workload matches the pod."""
+    selector = o.spec(obj).get("selector")
+    if selector is None or o.namespace(obj) != o.namespace(pod):
+        return False
+    if obj.get("kind") in ("Service", "ReplicationController"):
+        return bool(selector) and selector.items() <= o.labels(pod).items()
+    return selectors.label_selector_from(selector).matches(o.labels(pod))
+
+
+def autoscaler_of(workload: Ref, objects: Iterable[Object]) -> Object | None:
+    for obj in objects:
+        if obj["kind"] == "HorizontalPodAutoscaler" and o.namespace(obj) == workload.namespace:
+            target = o.spec(obj).get("scaleTargetRef") or {}
+            if (target.get("kind"), target.get("name")) == (workload.kind, workload.name):
+                return obj
+    return None
+
+
+def wanted_pods(workload: Object) -> int:
+    if workload["kind"] == "DaemonSet":
+        return int(o.status(workload).get("desiredNumberScheduled", 0))
+    return o.replicas(workload)
+
+
+def strategy_of(workload: Object) -> Object:
+    return o.spec(workload).get("strategy") or o.spec(workload).get("updateStrategy") or {}
+
+
+def strategy_field(workload: Object) -> str:
+    return "spec.strategy" if workload["kind"] == "Deployment" else "spec.updateStrategy"
+
+
+def max_unavailable(workload: Object) -> int:
+    """The pods that a rolling update may take away before a new one is ready."""
+    rolling = strategy_of(workload).get("rollingUpdate") or {}
+    is_daemon_set = workload["kind"] == "DaemonSet"
+    allowed = o.scaled_value(rolling.get("maxUnavailable", 1), wanted_pods(workload), round_up=is_daemon_set)
+    surge = o.scaled_value(rolling.get("maxSurge", 0), wanted_pods(workload), round_up=True)
+    return allowed if surge else max(allowed, 1)
+
+
+def why_no_rollout(workload: Object) -> str:
+    """Why a new template replaces none of its pods, or the empty string."""
+    if workload["kind"] not in ("Deployment", "StatefulSet", "DaemonSet"):
+        return f"a {workload['kind']} has no rollouts"
+    if o.spec(workload).get("paused"):
+        return "it is paused"
+    if strategy_of(workload).get("type") == "OnDelete":
+        return "its update strategy is OnDelete"
+    return ""
+
+
+def is_rolled_out(workload: Object) -> bool:
+    """True if its controller reports all pods as updated and available."""
+    if workload["kind"] == "Pod":
+        return True
+    status = o.status(workload)
+    if status.get("observedGeneration", 0) < o.generation(workload):
+        return False
+    if why_no_rollout(workload):
+        return True
+    wanted = wanted_pods(workload)
+    held_back = o.dig(strategy_of(workload), "rollingUpdate", "partition") or 0
+    updated = status.get("updatedReplicas") or status.get("updatedNumberScheduled") or 0
+    available = status.get("availableReplicas") or status.get("numberAvailable") or 0
+    return bool(updated >= wanted - held_back and available >= wanted)
+
+
+def behaviour_of(pod: Pod, container: Container, objects: Mapping[Ref, Object]) -> Behaviour:
+    """What the annotations of the pod and of its namespace say about a container."""
+    namespace = objects.get(Ref("v1", "Namespace", "", o.namespace(pod)), {})
+    return behaviours.of_container(pod, container["name"], o.annotations_of(namespace))
+
+
+def hook_seconds(container: Container, hook: str) -> float:
+    return behaviours.hook_seconds(o.dig(container, "lifecycle", hook) or {})
+
+
+def grace_seconds(pod: Pod) -> int:
+    return pod["spec"].get("terminationGracePeriodSeconds", 30)
+
+
+def start_seconds(pod: Pod, objects: Mapping[Ref, Object]) -> float:
+    """The longest start that a pod's probes, hooks and annotations announce."""
+    times: list[float] = []
+    for container in (*pod["spec"].get("initContainers", ()), *pod["spec"]["containers"]):
+        behaviour = behaviour_of(pod, container, objects)
+        times += [behaviour.start_seconds, behaviour.run_seconds or 0, hook_seconds(container, "postStart")]
+        if startup := container.get("startupProbe"):
+            times.append(startup.get("initialDelaySeconds", 0))
+            times.append(startup["periodSeconds"] * startup["failureThreshold"])
+        if readiness := container.get("readinessProbe"):
+            times.append(readiness.get("initialDelaySeconds", 0))
+            times.append(readiness["periodSeconds"] * readiness["successThreshold"])
+    return sum(filter(math.isfinite, times))

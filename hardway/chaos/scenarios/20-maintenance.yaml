@@ -1,0 +1,9 @@
+name: maintenance
+title: Each workload is restarted, and each worker is drained in its turn
+why: |
+  Every release of an application is a rollout, and every upgrade of its cluster drains all workers. With `-f`, the
+  scenario passes if your application loses no request and each step ends.
+length: 2s
+faults:
+  - {at: 1s, fault: rollout, target: all}
+  - {at: 2s, fault: drain, target: workers}   # it waits for the end of the rollout

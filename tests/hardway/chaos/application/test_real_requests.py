@@ -1,0 +1,42 @@
+"""Which real requests count as served."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+
+import pytest
+
+from componentbase import tasks
+from hardway.chaos.application.real import RealSender
+
+
+async def open_socket(worker: str) -> socket.socket:
+    return socket.socket()
+
+
+@pytest.mark.parametrize(
+    "exchanges",
+    [
+        [(b"HTTP/1.1 404 Not Found\r\n\r\n", True), (b"HTTP/1.1 503 Busy\r\n\r\n", False), (b"", False)],
+        [(b"-ERR unknown command\r\n", True), (b"", True)],
+    ],
+    ids=["HTTP", "another protocol"],
+)
+def test_a_port_must_go_on_as_it_began(exchanges: list[tuple[bytes, bool]]) -> None:
+    responses = (response for response, _ in exchanges)
+
+    async def respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(next(responses))
+        writer.close()
+
+    async def scenario() -> None:
+        sender = RealSender(open_socket, tasks.Background("requests"))
+        async with await asyncio.start_server(respond, "127.0.0.1", 0) as server:
+            address = server.sockets[0].getsockname()
+            for _, is_served in exchanges:
+                assert await sender.is_served("worker-0", address) == is_served
+        assert not await sender.is_served("worker-0", address)
+
+    asyncio.run(scenario())

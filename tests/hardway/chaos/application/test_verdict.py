@@ -1,0 +1,147 @@
+"""The verdict on records that are made by hand. In each, a fault begins at second 10 and deletes a pod."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from hardway.chaos import schema
+from hardway.chaos.application import page, scope, summary
+from hardway.chaos.application.manifests import Application
+from hardway.chaos.application.verdict import FAILED, INCONCLUSIVE, PASSED, decide
+from hardway.chaos.observed import Period, PodHistory, Remark, Requests, Stall
+from hardway.chaos.record import Run, Simulated, Strike
+from hardway.why import components
+from hardway.why.chain import Ref, Step
+from tests.hardway.chaos.application.samples import UNSOUND, Sample
+
+WEB = Ref("apps/v1", "Deployment", "shop", "web")
+MAINTENANCE = schema.find("maintenance")
+
+
+def record(sample: Sample, fault: str, lost: list[float], *, together: bool = False) -> Run:
+    """The pods on worker-0 are deleted at second 10, and a new one is ready at 20."""
+    objects: list[Any] = sample.objects("shop")
+    workload, service = objects[:2]
+    run = Run(MAINTENANCE, 1, 1.0, 60.0, workers=("worker-0", "worker-1"), simulated=Simulated())
+    run.strikes.append(Strike(0, fault, ("worker-0",), 9.9, 10.0, 30.0))
+
+    def pod(node: str) -> Any:
+        template = workload["spec"]["template"]
+        metadata = {**template["metadata"], "namespace": "shop", "name": "web"}
+        return {"metadata": metadata, "spec": {**template["spec"], "nodeName": node}}
+
+    ref, observed = Ref.to(workload), run.application
+    observed.objects[ref] = workload
+    for number in range(sample.replicas):
+        if together or number == 0:
+            observed.pods.append(PodHistory(ref, pod("worker-0"), 0.0, [Period(0.0, 10.0)], 10.0, 16.0))
+        else:
+            observed.pods.append(PodHistory(ref, pod("worker-1"), 0.0, [Period(0.0)]))
+    observed.pods.append(PodHistory(ref, pod("worker-1"), 11.0, [Period(20.0)]))
+    observed.requests.append(Requests(service, 80, "http", 100, lost))
+    observed.recovered = True
+    return run
+
+
+def reasons(run: Run) -> list[str]:
+    return [finding.cause.reason for finding in decide(run).findings]
+
+
+@pytest.mark.parametrize(
+    ("sample", "fault", "together", "lost_at", "reason"),
+    [
+        (Sample(pre_stop=0), "rollout", False, 10.2, "no-prestop"),
+        (Sample(pre_stop=1), "rollout", False, 11.2, "short-prestop"),
+        (Sample(grace=1), "drain", False, 11.2, "short-grace-period"),
+        (Sample(has_probe=False, start=3), "rollout", False, 21, "no-readiness-probe"),
+        (Sample(replicas=1), "drain", False, 17, "one-replica"),
+        (Sample(replicas=1, kind="StatefulSet"), "rollout", False, 17, "one-replica"),
+        (Sample(replicas=1), "power-off", False, 17, "one-replica"),
+        (UNSOUND["recreate"], "rollout", True, 17, "recreate"),
+        (UNSOUND["max-unavailable"], "rollout", True, 17, "max-unavailable"),
+        (Sample(), "drain", True, 17, "evicted-together"),
+        (Sample(), "power-off", True, 17, "one-node"),
+    ],
+)
+def test_only_a_loss_makes_a_finding(
+    sample: Sample, fault: str, together: bool, lost_at: float, reason: str
+) -> None:
+    assert reasons(record(sample, fault, [lost_at], together=together)) == [reason]
+    assert decide(record(sample, fault, [], together=together)).result == PASSED
+
+
+def test_a_loss_at_another_moment_is_not_blamed_on_the_manifest() -> None:
+    assert decide(record(Sample(pre_stop=0, replicas=1), "drain", [40])).result == INCONCLUSIVE
+
+
+def test_a_hook_that_cannot_be_simulated_gives_no_conclusion() -> None:
+    run = record(Sample(), "rollout", [10.2])
+    run.application.pods[0].pod["spec"]["containers"][0]["lifecycle"] = {
+        "preStop": {"exec": {"command": ["/wait"]}}
+    }
+    verdict = decide(run)
+    assert verdict.result == INCONCLUSIVE
+    assert "stop-seconds" in verdict.unjudged[0].text
+
+
+def test_the_loss_of_one_worker_of_two_is_measured_but_no_finding() -> None:
+    run = record(Sample(), "power-off", [10, 11, 12.5, 20])
+    assert decide(run).result == PASSED
+    assert summary.rows(run) == [("shop/web", "80", "100", "4", "2.5 s")]
+
+
+@pytest.mark.parametrize(
+    ("desired", "budgets", "reason"),
+    [(2, 1, "budget-allows-nothing"), (1, 1, "no-replacement"), (1, 2, "overlapping-budgets")],
+)
+def test_a_blocked_drain(desired: int, budgets: int, reason: str) -> None:
+    run = record(Sample(), "drain", [])
+    budget = Sample(budgets=({"minAvailable": desired},)).objects("shop")[2]
+    budget["status"] = {"expectedPods": 2, "desiredHealthy": desired}
+    chain = [Step(run.application.objects[WEB], "No node can take its pod", components.FIT)]
+    run.application.stalls.append(
+        Stall("drain", 29.0, WEB, chain, "worker-0", "refused", (budget,) * budgets)
+    )
+    run.strikes[0].error = "it does not end"
+    assert (reasons(run), decide(run).unjudged) == ([reason], [])
+
+
+@pytest.mark.parametrize(("silent", "result"), [("", FAILED), ("kube-scheduler", INCONCLUSIVE)])
+def test_a_broken_cluster_is_no_finding(silent: str, result: str) -> None:
+    run = record(Sample(), "rollout", [])
+    step = Step(run.application.objects[WEB], "It waits", components.SCHEDULING, silent=silent)
+    run.application.stalls.append(Stall("rollout", 29.0, WEB, [step]))
+    assert decide(run).result == result
+
+
+def test_a_fault_that_failed_does_not_pass() -> None:
+    run = record(Sample(), "drain", [])
+    run.strikes[0].error = "no other worker takes pods"
+    assert decide(run).result == INCONCLUSIVE
+
+
+def test_a_failed_worker_does_not_excuse_a_rollout() -> None:
+    run = record(Sample(pre_stop=0), "rollout", [10.2])
+    run.strikes.insert(0, Strike(0, "partition", ("worker-1",), 2.0, 2.0, 4.0))
+    assert reasons(run) == ["no-prestop"]
+
+
+@pytest.mark.parametrize(("target_port", "result"), [(8080, PASSED), (80, INCONCLUSIVE)])
+def test_a_simulation_does_not_vouch_for_an_undeclared_port(target_port: int, result: str) -> None:
+    run = record(Sample(), "rollout", [])
+    run.application.requests[0].target_port = target_port
+    scope.note_undeclared_ports(run.application)
+    assert decide(run).result == result
+
+
+def test_names_stay_text() -> None:
+    name = "<script>\x1b[2J"
+    run = record(Sample(pre_stop=0), "rollout", [10.2])
+    run.application.requests[0].service["metadata"]["name"] = name
+    run.application.pods[0].pod["metadata"]["name"] = name
+    run.application.notes.append(Remark(WEB._replace(name=name), f"`{name}`"))
+    html = page.draw(name, [decide(run)], Application())
+    assert "<script" not in html and "&lt;script&gt;" in html
+    assert "\x1b" not in summary.as_text(decide(run), Application())
