@@ -20,7 +20,7 @@ import signal
 import sys
 from collections.abc import Callable
 
-from bench import real, simulation
+from bench import applications, real, simulation
 from bench.api import apiturns, rates, testing
 from bench.cluster import costs, edits, soak, startup, starved
 from bench.etcd import compare, turns
@@ -33,6 +33,7 @@ from tests.programs import pins
 REAL_PROGRAMS = ("etcd>=3.5", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "go")
 MEASUREMENTS: dict[str, Callable[[], object]] = {
     "api": rates.main,
+    "applications": applications.main,
     "cluster": startup.main,
     "costs": lambda: costs.main([]),
     "controllers": controllers.main,
