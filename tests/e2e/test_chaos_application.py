@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from apimachinery import objects as o
-from tests.e2e.cluster import ONE_CONTROLLER, Cluster, eventually, run
+from tests.e2e.cluster import Cluster, eventually, run
 from tests.hardway.chaos.application.samples import CURED, RACES, SOUND, UNSOUND, Sample, findings_of, text_of
 
-pytestmark = [pytest.mark.chaos, pytest.mark.own_cluster(hosts=ONE_CONTROLLER), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.chaos, pytest.mark.own_cluster, pytest.mark.timeout(1200)]
 
 
 def command(cluster: Cluster, folder: Path, samples: Mapping[str, Sample]) -> list[str]:
