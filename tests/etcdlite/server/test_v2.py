@@ -14,6 +14,7 @@ from urllib.parse import urlencode, urlsplit
 import pytest
 
 from tests.etcdlite.server import members
+from tests.support.launcher import START_SECONDS
 from tests.support.needs import require
 
 pytestmark = pytest.mark.needs("etcdctl")
@@ -130,7 +131,7 @@ def two(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[members.Membe
         members.running("etcd", folders[1], extra=extra) as real,
     ):
         # The real etcd has counted its member, the member's name, and the version of the cluster.
-        end = time.monotonic() + members.START_SECONDS
+        end = time.monotonic() + START_SECONDS
         while send(real.client_url, "GET", "/v2/keys/", {})[1] != "3":
             assert time.monotonic() < end, "the real etcd does not finish its start"
             time.sleep(0.05)
