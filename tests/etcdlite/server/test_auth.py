@@ -17,6 +17,7 @@ from tests.etcdlite.server import members
 from tests.etcdlite.server.certificates import make_pki, server_flags
 from tests.etcdlite.server.members import running, running_cluster
 from tests.etcdlite.server.walker import Walker
+from tests.support.launcher import ROOT
 from tests.support.needs import require
 
 
@@ -163,7 +164,7 @@ def test_a_member_that_gets_a_snapshot_knows_the_users(tmp_path: Path) -> None:
                 *(f"--data-dir={restored / 'm0'}", "--name=m0", f"--initial-cluster=m0={one.peer_url}"),
             ],
             check=True,
-            cwd=members.ROOT,
+            cwd=ROOT,
             capture_output=True,
         )
         one.stop()
