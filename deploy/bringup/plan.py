@@ -71,7 +71,7 @@ class Plan:
         losses.check_keys(self.state.root, parts)
         inventory = layout.generate(self.state.root, self.topology.cluster_names(), parts=parts)
         count = len(layout.leaves(inventory.names)) + len(layout.AUTHORITIES)
-        report.detail(f"certificates: {count}, {len(inventory.changed)} files made or renewed")
+        report.detail(f"certificates: {count}, files made or renewed: {len(inventory.changed)}")
         if inventory.warning:
             report.step(f"warning: {inventory.warning}")
         return inventory
