@@ -62,6 +62,11 @@ def test_the_readme_works_as_pasted_into_one_shell_in_a_clean_clone() -> None:
     script = f"""
         ip link set lo up
         sudo() {{ [ "$*" = "make test" ] || "$@"; }}
+        # The application has a finding, for which the exit code is 1.
+        hardway() {{
+            if [[ "$*" = *maintenance* ]]; then command hardway "$@" || [ $? = 1 ]; return; fi
+            command hardway "$@"
+        }}
         trap '.venv/bin/hardway bare clean; .venv/bin/hardway clean' EXIT
         {pasted}
     """
