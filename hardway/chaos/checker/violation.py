@@ -21,6 +21,8 @@ class Violation:
     """The write that broke the rule, if one did."""
     at: float = field(default=0.0, compare=False)
     """The monotonic time at which a running check found it."""
+    awaited: tuple[str, ...] = field(default=(), compare=False)
+    """If something has failed to happen: the daemons, as `host/unit`, of which one should have acted."""
 
     def __str__(self) -> str:
         return "\n".join([f"{self.rule}: {self.what}", *(f"    {format_call(call)}" for call in self.calls)])

@@ -87,6 +87,9 @@ def _verdict(run: Run, explanation: Explanation, promise: str) -> Iterator[str]:
         if offending.who == "user":  # who may ask for anything
             writer = "the user, and <strong>an API server</strong> accepted it"
         yield f'<p class="writer">The write that broke it came from {writer}.</p>'
+    if violation.awaited:
+        daemons = " or ".join(f"<strong>{escape(daemon)}</strong>" for daemon in violation.awaited)
+        yield f'<p class="awaited">The daemon that should have acted is {daemons}.</p>'
     for name, text in explanation.subjects.items():
         yield f'<details class="object"><summary>{escape(name)} at that time</summary>'
         yield f"<pre>{escape(text) or 'It was gone.'}</pre></details>"

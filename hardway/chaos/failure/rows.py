@@ -22,7 +22,7 @@ from hardway.why import story
 MOST_ROWS = 400  # of writes, and of actions
 OPEN_ROWS = 15  # of each: actions, the subjects' writes, and other writes
 LOG_LINES = 25  # beside one row
-WRITER_LINES = 6  # more beside the offending write
+LAST_LINES = 6  # more of the daemon that broke the rule
 LOG_REACH = 10.0  # seconds between a row and its log lines, at most
 
 
@@ -62,7 +62,9 @@ def explain(run: Run, journal: Journal, violation: Violation) -> Explanation:
     rows.append(Row(violation.at, "violation", f"rule: {violation.rule}", violation.what))
     _add_logs(rows, journal.logs, concerned)
     if offending is not None:
-        _add_logs_of_writer(offending, journal.logs)
+        _add_last_logs(offending, offending.who, journal.logs)
+    for daemon in violation.awaited:
+        _add_last_logs(rows[-1], daemon, journal.logs)
     latest = {name: concerned.latest[name].new for name in concerned.subjects}
     subjects = {name: changes.as_yaml(obj, obj["kind"]) if obj else "" for name, obj in latest.items()}
     is_complete = max(len(chosen), len(journal.actions)) <= MOST_ROWS and not journal.is_full
@@ -136,10 +138,10 @@ def _add_logs(rows: Sequence[Row], logs: Sequence[LogLine], concerned: Concerned
         row.logs = _most_telling(row, names)
 
 
-def _add_logs_of_writer(row: Row, logs: Sequence[LogLine]) -> None:
-    """A daemon logs its reasons before it writes, so other rows may be nearer to those lines."""
-    own = [line for line in logs if line.at <= row.at and row.who.startswith(line.daemon)]
-    earlier = [line for line in own[-WRITER_LINES:] if line not in row.logs]
+def _add_last_logs(row: Row, who: str, logs: Sequence[LogLine]) -> None:
+    """A daemon logs its reasons before it writes or gives up, so other rows may be nearer to those lines."""
+    own = [line for line in logs if line.at <= row.at and who.startswith(line.daemon)]
+    earlier = [line for line in own[-LAST_LINES:] if line not in row.logs]
     row.logs = sorted([*earlier, *row.logs], key=lambda line: line.at)
     row.log_count += len(earlier)
 

@@ -186,7 +186,10 @@ class _Simulation:
         by_rule: dict[str, list[str]] = {}
         for violation in self._judges.violations:
             when = self._elapsed(violation.at).strip()
-            by_rule.setdefault(violation.rule, []).append(f"at {when}: {violation.what}")
+            line = f"at {when}: {violation.what}"
+            if violation.awaited:
+                line += f" ({' or '.join(violation.awaited)} should have acted)"
+            by_rule.setdefault(violation.rule, []).append(line)
         cases = self._judges.tally
         return [
             CheckResult(

@@ -141,6 +141,14 @@ def test_names_stay_text_and_secrets_stay_secret():
     assert "<u>" not in page and "hunter" not in page
 
 
+def test_the_daemon_that_should_have_acted_is_shown_with_its_last_log_lines():
+    journal = Journal()
+    journal.logs += [LogLine(500, "w0/<u>", "gave up", True), LogLine(500, "w1/kubelet", "unrelated", True)]
+    page = failed_page(journal, Violation("rule", "wrong", at=600, awaited=("w0/<u>",)))
+    assert "should have acted is <strong>w0/&lt;u&gt;</strong>" in page
+    assert "gave up" in page and "unrelated" not in page
+
+
 def test_a_rule_that_judged_nothing_has_not_held():
     page = failed_page(Journal(), Violation("rule", "wrong", at=runs.good().start + 50.0001))
     assert "that held: 1<" in page and "judged nothing: idle<" in page and "7 judged, 2 excused" in page

@@ -43,6 +43,7 @@ from tests.hardway.simulation.examples import (
 from tests.hardway.simulation.states import (
     NOW,
     RUNNING,
+    Write,
     container,
     history_of,
     make,
@@ -92,8 +93,13 @@ STATES = {
         [pod("p", None, "much CPU", spec={"priority": 1})],
     ),
     "a volume for it is free": ([CLAIM, VOLUME], [terminating(VOLUME)]),
-    "EndpointSlices that lack": ([SERVICE, POD], [SLICE]),
-    "EndpointSlices that wrongly have": ([SERVICE, SLICE, terminating(POD)], [POD]),
+    "Pod default/p, but no EndpointSlice lists 10.0.0.1:8080 on a as ready": ([SERVICE, POD], [SLICE]),
+    "lists 10.0.0.1:8080 on a as ready in an EndpointSlice": ([SERVICE, SLICE, terminating(POD)], [POD]),
+    "as terminating and serving and not ready": ([SERVICE, SLICE, terminating(POD)], [POD]),
+    "as ready in its Endpoints": (
+        [SERVICE, merged(ENDPOINTS, subsets=[{"addresses": [{"ip": "10.0.0.1"}], "ports": SLICE["ports"]}])],
+        [POD],
+    ),
     "outlives its Service": ([ENDPOINTS], [SERVICE]),
     "availableReplicas 0 instead of 1": ([merged(SET, status={"readyReplicas": 1})], [SET]),
     "desiredHealthy 0 instead of 1": ([RELATIVE_BUDGET, scaled(SET, 3), pod("p", SET)], [SET]),
@@ -112,8 +118,8 @@ STATES = {
         [pod("p", node="")],
         [pod("p", node="", spec={"schedulingGates": [{"name": "x"}]})],
     ),
-    "rules for 10.32.0.5:80": ([SERVICE, SLICE], [make("Service", "s", spec={"type": "ExternalName"})]),
-    "Endpoints that lack": (
+    "no packet for 10.32.0.5:80": ([SERVICE, SLICE], [make("Service", "s", spec={"type": "ExternalName"})]),
+    "its Endpoints do not list": (
         [SERVICE, POD],
         [merged(SERVICE, spec={"ports": [PORTS[0] | {"targetPort": "other"}]})],
     ),
@@ -139,11 +145,11 @@ def test_a_state_is_judged(finding):
 
 def test_every_choice_of_a_proxy_is_traced():
     history = history_of(SERVICE, SLICE)
-    assert "rules for 10.32.0.5:80 that lack 10.0.0.1:8080" in findings(history)
+    assert "no packet for 10.32.0.5:80 to the endpoint 10.0.0.1:8080" in findings(history)
     spread = Rule((), DnatSpread((Target("10.0.0.1", 8080), Target("10.0.0.2", 8080))))
     history.proxy_rules = {"a": RuleSet({"all": Chain((spread,), Hook("nat", "prerouting", 0))})}
-    about_rules = [line for line in findings(history).splitlines() if "rules" in line]
-    assert about_rules == ["has rules for 10.32.0.5:80 that wrongly have 10.0.0.2:8080"]
+    about_rules = [line for line in findings(history).splitlines() if "packet" in line]
+    assert about_rules == ["sends packets for 10.32.0.5:80 to 10.0.0.2:8080, which should get none"]
 
 
 def overdue(verdicts, seconds):
@@ -185,6 +191,25 @@ def test_patience_begins_anew_when_the_responsible_daemon_is_held_up(finding, da
     verdicts.history.delays[daemon] = Delay(NOW, NOW + 100, "it is down")
     found = [any(finding in text for text in overdue(verdicts, seconds)) for seconds in (100, 139, 141)]
     assert found == [not is_excused, not is_excused, True]
+
+
+@pytest.mark.parametrize(
+    ("finding", "facts", "awaited"),
+    [
+        ("no EndpointSlice", [SERVICE, POD], ("a/controllers",)),
+        ("no packet", [SERVICE, SLICE], ("a/kubeproxy",)),
+        ("is pending", [pod("p", node="")], ("scheduler",)),  # it has no leader
+        ("still terminating", [terminating(POD)], ("a/controllers", "a/kubelet")),
+        ("still terminating", [terminating(OWNER, "orphan")], ("a/controllers",)),
+        ("still terminating", [terminating(definition("v1"))], ("apiserver",)),
+    ],
+)
+def test_a_violation_names_the_daemon_that_should_have_acted(finding, facts, awaited):
+    lease = make("Lease", "kube-controller-manager", metadata={"namespace": "kube-system"})
+    verdicts = Verdicts(history_of(*facts, Write(None, lease, by="controllers")))
+    verdicts.judge_state()
+    verdicts.history.now += 120
+    assert [each.awaited for each in verdicts.judge_state() if finding in each.what] == [awaited]
 
 
 def test_a_workload_need_not_converge_while_its_pods_are_refused():

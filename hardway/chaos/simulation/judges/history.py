@@ -48,6 +48,7 @@ class Delay(NamedTuple):
 class Leader(NamedTuple):
     """The process that holds a lease."""
 
+    daemon: str  # host/unit
     pid: int
     since: float
     renewed_at: float
@@ -139,7 +140,7 @@ class History:
         if unit and change.writer.unit == unit:
             former = self.leaders.get(unit)
             since = former.since if former and former.pid == change.writer.pid else self.now
-            self.leaders[unit] = Leader(change.writer.pid, since, self.now)
+            self.leaders[unit] = Leader(change.writer.daemon, change.writer.pid, since, self.now)
 
     # -- the present -----------------------------------------------------------------------------------------
 

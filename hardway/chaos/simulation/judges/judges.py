@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import math
 import time
 import traceback
 from collections import Counter
@@ -339,10 +340,10 @@ class Judges:
         for lease, unit in ELECTIONS.items():
             leader = self.history.leaders.get(unit)
             if leader is None or leader.renewed_at - max(leader.since, began) < QUIET - STATE_INTERVAL:
-                return Violation("leader election", f"nobody renews the lease {lease}")
+                return Violation("leader election", f"nobody renews the lease {lease}", awaited=(unit,))
         for host in self._cluster.hosts("worker"):
             if self.history.get("Node", host) is None:
-                return Violation("nodes", f"{host} does not register its Node")
+                return Violation("nodes", f"{host} does not register its Node", awaited=(f"{host}/kubelet",))
         if self._last_write is not None and time.time() - self._last_write.at < QUIET:
             return Violation(
                 "quiet", f"the writes do not end; the last was of {describe(self._last_write.object)}"
@@ -419,5 +420,10 @@ class Judges:
             for uid, count in Counter(self._cluster.sandboxes(host)).items():
                 pod = self.history.by_uid(uid)
                 if pod is None or is_finished(pod) or count > 1:
-                    name = describe(pod) if pod else f"the former pod {uid}"
-                    self.report(Violation("totals", f"{host} keeps a sandbox of {name} that is not needed"))
+                    what = f"{host} keeps a sandbox of {self._name_pod(uid)} that is not needed"
+                    self.report(Violation("totals", what, awaited=(f"{host}/kubelet",)))
+
+    def _name_pod(self, uid: str) -> str:
+        """The report finds the changes of a pod by its name, also if the pod is gone."""
+        versions = self.history.recent_objects("Pod", math.inf)
+        return next((describe(pod) for pod in versions if o.uid(pod) == uid), f"the former pod {uid}")

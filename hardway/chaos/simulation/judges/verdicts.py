@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
+from dataclasses import replace
 
 from apimachinery import objects as o
 from apimachinery.objects import AnyObject
@@ -24,6 +25,7 @@ from hardway.chaos.simulation.judges.rules.catalogue import (
     SafetyRule,
 )
 from hardway.chaos.simulation.judges.rules.excuses import RESTORED, WRONG_CLOCK
+from hardway.chaos.simulation.judges.rules.lifecycle import DEFINITION
 
 RECOVERY = 90.0
 """Seconds after the last fault. From then on, a daemon that is down or behind has no excuse."""
@@ -102,8 +104,15 @@ class Verdicts:
                 delay = self._last_delay(rule, _daemons_for(rule, obj))
                 waited = history.now - max(self._found_at[key], delay.at)
                 if waited > rule.patience + rule.more_patience(obj, history):
-                    overdue.append(finding)
+                    overdue.append(replace(finding, awaited=self._awaited(rule, obj)))
         return overdue
+
+    def _awaited(self, rule: LivenessRule, obj: AnyObject) -> tuple[str, ...]:
+        """The daemons that must act on an object, by their names in the log. An elected one is its leader."""
+        if obj["kind"] == DEFINITION and o.is_terminating(obj):
+            return ("apiserver",)  # no controller deletes the objects of a CRD
+        leaders = self.history.leaders
+        return tuple(leaders[name].daemon if name in leaders else name for name in _daemons_for(rule, obj))
 
     def _count_look(self, rule: LivenessRule) -> None:
         """A look at the work of one daemon is one case, however many objects it has."""
@@ -124,7 +133,7 @@ class Verdicts:
         """Something that has not converged yet, however new it is."""
         for rule in LIVENESS:
             for obj, problem in rule.check(self.history):
-                return _violation(rule.name, obj, problem)
+                return replace(_violation(rule.name, obj, problem), awaited=self._awaited(rule, obj))
         return None
 
     def judge_totals(self) -> Iterator[Violation]:
@@ -139,4 +148,5 @@ class Verdicts:
 def _daemons_for(rule: LivenessRule, obj: AnyObject) -> tuple[str, ...]:
     """The daemons that must act on an object, as keys of `History.delays`."""
     node = o.name(obj) if obj["kind"] == "Node" else o.spec(obj).get("nodeName")
-    return tuple(f"{node}/{unit}" if unit in NODE_AGENTS else unit for unit in rule.units)
+    units = [unit for unit in rule.units if node or unit not in NODE_AGENTS]
+    return tuple(f"{node}/{unit}" if unit in NODE_AGENTS else unit for unit in units)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterator, Set
+from collections.abc import Iterator, Mapping, Set
 from typing import NamedTuple
 
 from apimachinery import objects as o
@@ -43,6 +43,15 @@ class Endpoint(NamedTuple):
     ready: bool
     serving: bool
     terminating: bool
+
+    def __str__(self) -> str:
+        """As in `lists 10.0.0.1:80 on worker-0 as ready`."""
+        states = ["ready" if self.ready else "not ready"]
+        if self.serving != self.ready:
+            states.append("serving" if self.serving else "not serving")
+        if self.terminating:
+            states.append("terminating")
+        return f"{self.address} on {self.node} as {' and '.join(reversed(states))}"
 
 
 class Entrance(NamedTuple):
@@ -124,14 +133,14 @@ def _target(pod: Pod, port: ServicePort) -> str | None:
     return f"{pod['status']['podIP']}:{number}" if number else None
 
 
-def _endpoints_of_pods(service: Service, port: ServicePort, history: History) -> set[Endpoint]:
-    found = set()
+def _endpoints_of_pods(service: Service, port: ServicePort, history: History) -> dict[Endpoint, Pod]:
+    found = {}
     for pod in history.all("Pod"):
         is_selected = selects(service, pod) and o.status(pod).get("podIP") and not is_finished(pod)
         if is_selected and (target := _target(pod, port)):
             serving, terminating = is_ready(pod), o.is_terminating(pod)
             ready = service["spec"].get("publishNotReadyAddresses") or (serving and not terminating)
-            found.add(Endpoint(target, node_of(pod), ready, serving, terminating))
+            found[Endpoint(target, node_of(pod), ready, serving, terminating)] = pod
     return found
 
 
@@ -164,9 +173,23 @@ def _ready_in_endpoints_object(service: Service, port: ServicePort, history: His
     }
 
 
-def _differences(found: Set[object], expected: Set[object]) -> list[str]:
-    missing = [f"lack {each}" for each in expected - found]
-    return sorted(missing + [f"wrongly have {each}" for each in found - expected])
+def _compare_slices(listed: Set[Endpoint], pods: Mapping[Endpoint, Pod], history: History) -> Iterator[str]:
+    """The text about a surplus endpoint does not tell its pod's state. A new text would begin a new wait."""
+    for endpoint in (*sorted(listed - pods.keys()), *sorted(pods.keys() - listed)):
+        if history.get("Node", endpoint.node) is None:
+            continue  # the controller leaves out the pods of a deleted Node, but only at its next sync
+        if endpoint in listed:
+            yield f"lists {endpoint} in an EndpointSlice, but selects no pod with that address and state"
+        else:
+            yield f"selects {describe(pods[endpoint])}, but no EndpointSlice lists {endpoint}"
+
+
+def _compare_endpoints_object(listed: Set[str], pods: Mapping[Endpoint, Pod]) -> Iterator[str]:
+    ready = {endpoint.address: pod for endpoint, pod in pods.items() if endpoint.ready}
+    for address in sorted(listed - ready.keys()):
+        yield f"lists {address} as ready in its Endpoints, but selects no ready pod with that address"
+    for address in sorted(ready.keys() - listed):
+        yield f"selects {describe(ready[address])}, but its Endpoints do not list {address} as ready"
 
 
 def endpoints_follow_pods(history: History) -> Findings:
@@ -178,15 +201,12 @@ def endpoints_follow_pods(history: History) -> Findings:
         if not service["spec"].get("selector") or service["spec"].get("type") == "ExternalName":
             continue
         for port in service["spec"].get("ports", []):
-            expected = _endpoints_of_pods(service, port, history)
-            found = _endpoints_in_slices(service, port, history)
-            # The controller leaves out the pods of a deleted Node, but only at its next sync.
-            optional = {endpoint for endpoint in found | expected if not history.get("Node", endpoint.node)}
-            for difference in _differences(found - optional, expected - optional):
-                yield service, f"has EndpointSlices that {difference}"
-            ready = {endpoint.address for endpoint in expected if endpoint.ready}
-            for difference in _differences(_ready_in_endpoints_object(service, port, history), ready):
-                yield service, f"has Endpoints that {difference}"
+            pods = _endpoints_of_pods(service, port, history)
+            for problem in _compare_slices(_endpoints_in_slices(service, port, history), pods, history):
+                yield service, problem
+            ready = _ready_in_endpoints_object(service, port, history)
+            for problem in _compare_endpoints_object(ready, pods):
+                yield service, problem
 
 
 def _usable_addresses(endpoints: Set[Endpoint], policy: str | None, node: Node) -> set[str]:
@@ -245,9 +265,11 @@ def proxies_follow_endpoints(history: History) -> Findings:
             if prefers_near and found and found <= expected:
                 continue
             address = "the node port " if packet.destination == NODE_ADDRESS else f"{packet.destination}:"
-            for difference in _differences(found, expected):
-                yield node, f"has rules for {address}{packet.port} that {difference}"
+            for target in sorted(expected - found):
+                yield node, f"sends no packet for {address}{packet.port} to the endpoint {target}"
+            for target in sorted(found - expected):
+                yield node, f"sends packets for {address}{packet.port} to {target}, which should get none"
         for key in (key for verdicts in rules.maps.values() for key in verdicts):
             full_key = ServiceKey(NODE_ADDRESS, *key) if isinstance(key, PortKey) else key
             if full_key not in known:
-                yield node, f"has a rule for {key}, which no Service has"
+                yield node, f"has a rule for {' '.join(map(str, key))}, which no Service has"
