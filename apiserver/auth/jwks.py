@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import base64
 import email.utils
+import hashlib
 import re
 from collections.abc import Mapping
 
@@ -21,7 +22,8 @@ from apiserver.registry import webhookresponses
 from apiserver.registry.webhookresponses import Unusable
 
 _NUMBERS = ("n", "e", "x", "y", "k")
-_TEXTS = ("kty", "kid", "use", "alg", "crv", "x5t", "x5t#S256")
+_THUMBPRINTS = {"x5t": "sha1", "x5t#S256": "sha256"}  # the hash function of each field
+_TEXTS = ("kty", "kid", "use", "alg", "crv", *_THUMBPRINTS)
 _KEY_SET: Schema = {"keys": [{**dict.fromkeys(_TEXTS + _NUMBERS, "string"), "x5c": ["bytes"]}]}
 _CURVES = ("P-256", "P-384", "P-521")
 _BASE64URL = re.compile(r"[A-Za-z0-9_\r\n-]*")
@@ -39,6 +41,7 @@ def decode(body: bytes) -> list[KnownKey]:
     for index, fields in enumerate(document.get("keys", ())):
         try:
             key = _public_key(fields)
+            _check_thumbprints(fields)
         except (ValueError, UnsupportedAlgorithm, x509.InvalidVersion, jwt.PyJWTError) as error:
             raise Unusable(f"keys[{index}]: {error}") from error
         if key is not None:
@@ -50,8 +53,9 @@ def _public_key(fields: Object) -> PublicKey | None:
     """None for a valid key of an algorithm that Kubernetes does not accept."""
     import jwt
 
-    if not all(_BASE64URL.fullmatch(fields.get(name, "")) for name in _NUMBERS):
-        raise ValueError("its numbers must be in base64url, without padding")
+    for name in (*_NUMBERS, *_THUMBPRINTS):
+        if not _BASE64URL.fullmatch(fields.get(name, "")):
+            raise ValueError(f"{name} must be in base64url, without padding")
     match fields:
         case {"kty": "RSA"}:
             key: PublicKey = jwt.PyJWK(fields, "RS256").key
@@ -65,6 +69,22 @@ def _public_key(fields: Object) -> PublicKey | None:
     if chain and chain[0].public_key() != key:
         raise ValueError("the certificate in x5c has another key")
     return key
+
+
+def _check_thumbprints(fields: Object) -> None:
+    """Each is a hash of the first certificate. Without one, only its size counts. Raises ValueError."""
+    certificate = base64.b64decode(fields["x5c"][0]) if fields.get("x5c") else b""
+    for name, algorithm in _THUMBPRINTS.items():
+        thumbprint = base64.urlsafe_b64decode(fields.get(name, "") + "==")
+        if not thumbprint:
+            continue
+        expected = hashlib.new(algorithm, certificate).digest()
+        if len(thumbprint) == 2 * len(expected):  # some issuers encode the hexadecimal digits
+            thumbprint = bytes.fromhex(thumbprint.decode())
+        if len(thumbprint) != len(expected):
+            raise ValueError(f"{name} has the wrong size")
+        if certificate and thumbprint != expected:
+            raise ValueError(f"{name} is not the thumbprint of the certificate in x5c")
 
 
 def seconds_fresh(headers: Mapping[str, str], now: float) -> float:

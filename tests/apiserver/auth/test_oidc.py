@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import base64
+import hashlib
 import json
+import ssl
 import time
 from dataclasses import replace
 
@@ -12,12 +15,14 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from apimachinery.objects import Object
+from apiserver.auth import jwks
 from apiserver.auth.oidc import JwtIssuer, Refused, user_of
 from apiserver.auth.pending import decided
 from apiserver.registry.webhookresponses import Unusable
 from apiserver.request.user import AUTHENTICATED, EXTRA_CREDENTIAL, User
 from componentbase import virtualtime
 from kubeclient.http1.message import Response
+from pki.ca import Authority
 
 URL = "https://issuer.test/"
 DISCOVERY_URL, KEYS_URL = f"{URL}.well-known/openid-configuration", f"{URL}keys"
@@ -255,3 +260,22 @@ def test_the_clock_of_the_issuer_may_be_ahead(claim: str, seconds_ahead: int, ac
 def test_a_token_whose_algorithm_does_not_fit_its_key_is_refused() -> None:
     token = jwt.encode({"iss": URL}, rsa.generate_private_key(65537, 2048), "RS256", {"kid": "old"})
     assert virtualtime.run(decided(Provider().verifier.user, token)) is None
+
+
+@pytest.mark.parametrize(("field", "algorithm"), [("x5t", "sha1"), ("x5t#S256", "sha256")])
+def test_a_thumbprint_must_be_that_of_the_certificate(field: str, algorithm: str) -> None:
+    certificate = ssl.PEM_cert_to_DER_cert(Authority.create("issuer", KEYS["old"]).pem.decode())
+    right = hashlib.new(algorithm, certificate).digest()
+    wrong = bytes(len(right))
+    key = jwt.algorithms.ECAlgorithm.to_jwk(KEYS["old"].public_key(), as_dict=True)
+    certified = key | {"x5c": [base64.b64encode(certificate).decode()]}
+
+    def key_set(fields: Object, thumbprint: bytes, padding: str = "") -> bytes:
+        text = base64.urlsafe_b64encode(thumbprint).decode().rstrip("=") + padding
+        return json.dumps({"keys": [fields | {field: text}]}).encode()
+
+    for valid in (key_set(certified, right), key_set(certified, right.hex().encode()), key_set(key, wrong)):
+        assert len(jwks.decode(valid)) == 1
+    for invalid in (key_set(certified, wrong), key_set(key, right[1:]), key_set(key, right, "=")):
+        with pytest.raises(Unusable, match=field):
+            jwks.decode(invalid)
