@@ -8,58 +8,73 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
 
 from apiserver.auth.jwksmetrics import server_id_hash
-from componentbase import metrics, tlsutil
+from componentbase import metrics, tasks, tlsutil
+from componentbase.backoff import Backoff
 
 logger = logging.getLogger("apiserver.reloading")
 
+FIRST_RETRY_SECONDS = 1.0
+MAX_RETRY_SECONDS = 20.0
 _LABELS = ("apiserver_id_hash", "status")
 
 
-@dataclass(slots=True)
-class _Followed:
-    what: str
-    files: list[str]
-    apply: Callable[[], Awaitable[None]]
-    content: list[bytes]
+class Followed:
+    """Files that apply together."""
+
+    def __init__(self, what: str, files: list[str], apply: Callable[[], Awaitable[None]]) -> None:
+        self._what = what
+        self._files = files
+        self._apply = apply
+        self._content = tlsutil.read_files(files)
+        self._backoff = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS)
+        self._retry_at = math.inf
+
+    async def run(self) -> None:
+        while True:
+            await asyncio.sleep(tlsutil.RELOAD_SECONDS)
+            await self.apply_change()
+
+    async def apply_change(self) -> None:
+        now = asyncio.get_running_loop().time
+        content = await asyncio.to_thread(tlsutil.read_files, self._files)
+        if content != self._content:
+            self._content = content
+            self._backoff.reset()
+        elif now() < self._retry_at:
+            return
+        self._retry_at = math.inf
+        try:
+            await self._apply()
+        except Exception as error:  # whatever is in the file, it must not stop a running server
+            logger.error("failed to reload %s", self._what, extra={"err": error})
+            _count_reload(self._what, "failure")
+            if isinstance(error, ConnectionError):  # the file names a server that may come up later
+                # The wait for the next look is a part of the delay.
+                self._retry_at = now() + self._backoff.next() - tlsutil.RELOAD_SECONDS
+        else:
+            logger.info("reloaded %s", self._what, extra={"files": ",".join(self._files)})
+            _count_reload(self._what, "success")
 
 
 class Reloader:
     """Compares contents, not times. So it also sees a ConfigMap's volume change, which swaps a link."""
 
     def __init__(self) -> None:
-        self._followed: list[_Followed] = []
+        self.followed: list[Followed] = []
 
     def follow(self, what: str, apply: Callable[[], Awaitable[None]], *files: str) -> None:
         """Call `apply` whenever one of the files changes. Empty names, of flags left out, are skipped."""
         given = [name for name in files if name]
         if given:
-            self._followed.append(_Followed(what, given, apply, tlsutil.read_files(given)))
+            self.followed.append(Followed(what, given, apply))
 
     async def run(self) -> None:
-        while self._followed:
-            await asyncio.sleep(tlsutil.RELOAD_SECONDS)
-            await self.apply_changes()
-
-    async def apply_changes(self) -> None:
-        for followed in self._followed:
-            content = await asyncio.to_thread(tlsutil.read_files, followed.files)
-            if content == followed.content:
-                continue
-            followed.content = content
-            try:
-                await followed.apply()
-            except Exception as error:  # whatever is in the file, it must not stop a running server
-                logger.error("failed to reload %s", followed.what, extra={"err": error})
-                _count_reload(followed.what, "failure")
-                if isinstance(error, ConnectionError):  # the file names a server that may come up later
-                    followed.content = []
-            else:
-                logger.info("reloaded %s", followed.what, extra={"files": ",".join(followed.files)})
-                _count_reload(followed.what, "success")
+        """Each has a task of its own. An issuer that hangs must not keep a removed CA in force."""
+        await tasks.all_of(followed.run() for followed in self.followed)
 
 
 def _count_reload(what: str, status: str) -> None:

@@ -15,7 +15,8 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from apimachinery.errors import StatusError
 from apiserver import options, tls
-from componentbase import tlsutil
+from apiserver.reloading import Reloader
+from componentbase import tlsutil, virtualtime
 from componentbase.health import Health
 from componentbase.http.server import listen, serve
 from pki.ca import Authority
@@ -136,3 +137,26 @@ def test_an_issuer_is_added(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
         assert await issuer_after() is None
 
     run(body, f"--authentication-config={file}")
+
+
+@pytest.mark.parametrize("seconds_to_fail", [0, 3600])
+def test_a_file_that_waits_for_a_server_backs_off_and_delays_no_other(
+    tmp_path: Path, seconds_to_fail: int
+) -> None:
+    async def contact_issuer() -> None:
+        await asyncio.sleep(seconds_to_fail)
+        raise ConnectionError("the issuer is down")
+
+    async def run_for_a_minute() -> None:
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(reloader.run(), 60)
+
+    reloader = Reloader()
+    reloads = {"issuers": AsyncMock(side_effect=contact_issuer), "authorities": AsyncMock()}
+    for name, reload in reloads.items():
+        (tmp_path / name).write_text("old")
+        reloader.follow(name, reload, str(tmp_path / name))
+        (tmp_path / name).write_text("new")
+    virtualtime.run(run_for_a_minute())
+    assert reloads["authorities"].await_count == 1
+    assert reloads["issuers"].await_count in ([1] if seconds_to_fail else range(3, 15))

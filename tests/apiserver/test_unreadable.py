@@ -21,6 +21,7 @@ from etcdlite.server import errors as store_errors
 from tests.apiserver.etcdmember import member
 from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, harness, run
 from tests.apiserver.memory import MemoryStore
+from tests.apiserver.reloading import apply_changes
 from tests.apiserver.watchers import connected
 
 SECRETS = "/api/v1/namespaces/default/secrets"
@@ -153,11 +154,11 @@ def test_a_key_is_put_back_without_a_restart(tmp_path: Path) -> None:
                 listed = asyncio.Event()
                 api.server.cacher.of(api.server.scheme.resource("", "v1", "secrets")).on_change(listed.set)
                 store_with(client, file, "newest", "lost")
-                await api.server.reloader.apply_changes()
+                await apply_changes(api)
                 await listed.wait()
                 await api.ok("GET", f"{SECRETS}/old")
                 await asyncio.to_thread(file.write_text, "kind: EncryptionConfiguration")
-                await api.server.reloader.apply_changes()
+                await apply_changes(api)
                 await api.ok("POST", SECRETS, {"metadata": {"name": "new"}})
                 await api.ok("GET", f"{SECRETS}/new")
             (stored,) = (await client.range(f"{PREFIX}secrets/default/new".encode())).kvs
