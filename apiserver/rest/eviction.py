@@ -48,8 +48,11 @@ class Evictions(VirtualResource):
         chosen = replace(chosen, dry_run=chosen.dry_run or call.dry_run)
         call = replace(call, verb="delete", body=None, admitted=True, dry_run=chosen.dry_run)
         for attempt in range(CONFLICTS):
+            pod = (await self._registry.reader.get(call.kind, call.namespace, call.name)).decoded()
+            # No retry cures this conflict, and each one would take a disruption from the budget.
+            deletion.check_preconditions(call.kind, pod, chosen.uid)
             try:
-                await self._evict(call, chosen)
+                await self._evict(call, pod, chosen)
                 break
             except StatusError as error:
                 last = attempt == CONFLICTS - 1
@@ -58,9 +61,7 @@ class Evictions(VirtualResource):
             await asyncio.sleep(CONFLICT_SECONDS)
         return SUCCESS
 
-    async def _evict(self, call: Call, chosen: DeleteOptions) -> None:
-        entry = await self._registry.reader.get(call.kind, call.namespace, call.name)
-        pod = entry.decoded()
+    async def _evict(self, call: Call, pod: Object, chosen: DeleteOptions) -> None:
         if is_exempt_from_budgets(pod):
             # A pending pod may become ready meanwhile and then count for its budget.
             pinned = phase_of(pod) == "Pending" and not o.is_terminating(pod)

@@ -33,6 +33,7 @@ DEPRECATED = {
 
 # The groups that are not from a CustomResourceDefinition. They serve every path below them.
 OWN_GROUPS = frozenset({kind.group for kind in SCHEME} | {extra.group for extra in EXTRAS})
+_NAMESPACED_EXTRAS = frozenset(extra.resource for extra in EXTRAS if extra.namespaced)
 
 
 def no_page() -> Response:
@@ -84,6 +85,9 @@ class Resources:
             request.warnings.append(DEPRECATED[requested])
         virtual = self._virtual.get(requested)
         if virtual is not None and not info.subresource:
+            # The URL's namespace has decided about authorization. A Role must grant no cluster-wide review.
+            if bool(info.namespace) != (info.resource in _NAMESPACED_EXTRAS):
+                raise unknown_resource()
             if info.name and "get" not in virtual:  # what is not stored has no URL of its own
                 raise unknown_resource()
             if info.verb not in virtual:

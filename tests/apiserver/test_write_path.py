@@ -359,3 +359,36 @@ def test_a_taken_name_says_if_its_object_is_terminating() -> None:
         )
 
     run(test)
+
+
+def test_an_eviction_that_is_meant_for_an_earlier_pod_uses_no_disruption() -> None:
+    budgets = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
+    ready = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}
+    allowance = {"status": {"observedGeneration": 1, "disruptionsAllowed": 3}}
+
+    async def test(api: Harness) -> None:
+        await api.ok("POST", f"{DEFAULT}/serviceaccounts", DEFAULT_ACCOUNT)
+        await api.ok("POST", PODS, pod("a", node="n"))
+        await api.ok("PATCH", f"{PODS}/a/status", ready, headers=MERGE)
+        await api.ok("POST", budgets, named() | {"spec": {"selector": {}, "maxUnavailable": 3}})
+        budget = await api.ok("PATCH", f"{budgets}/a/status", allowance, headers=MERGE)
+        eviction = named() | {"deleteOptions": {"preconditions": {"uid": "earlier"}}}
+        await api.fails(409, "Conflict", "POST", f"{PODS}/a/eviction", eviction)
+        assert await api.ok("GET", f"{budgets}/a") == budget
+
+    run(test)
+
+
+def test_a_review_exists_only_in_its_own_scope() -> None:
+    """Otherwise a Role with wildcards would let its user ask about the whole cluster."""
+    review = {"spec": {"token": "t", "user": "u", "resourceAttributes": {"verb": "get", "resource": "nodes"}}}
+
+    async def test(api: Harness) -> None:
+        for path in (
+            "/apis/authentication.k8s.io/v1/namespaces/default/tokenreviews",
+            "/apis/authorization.k8s.io/v1/namespaces/default/subjectaccessreviews",
+            "/apis/authorization.k8s.io/v1/localsubjectaccessreviews",
+        ):
+            await api.fails(404, "NotFound", "POST", path, review)
+
+    run(test)
