@@ -32,6 +32,7 @@ from apimachinery.scheme import Kind
 from apiserver.registry import metadata, storageerrors, traceannotations
 from apiserver.registry.call import Call
 from apiserver.registry.reading import relative_key, storage_key
+from apiserver.storage import codec
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.entries import decode_converted, encode_converted
 from apiserver.storage.interface import (
@@ -154,9 +155,16 @@ class Storage:
             return await _as_read(call.kind, new, await encode_converted(call.kind, new), _revision_of(old))
         # An update without a change is not written. Its event would wake its sender, again and again.
         is_unchanged = new == old and same(new, old)  # to Python alone, true equals 1
-        if is_unchanged and await self._store.is_current(_key_of(call), _revision_of(old)):
+        if is_unchanged and await self._is_stored_in_current_form(call, old):
             return old
         return await self._write(call, new, old)
+
+    async def _is_stored_in_current_form(self, call: Call, old: Object) -> bool:
+        """Users migrate custom resources to a new storage version by writing them back unchanged."""
+        value = await self._store.value_if_current(_key_of(call), _revision_of(old))
+        if value is None:
+            return False
+        return not call.kind.is_custom or codec.decode(value).get("apiVersion") == call.kind.stored_version
 
     async def delete(self, call: Call, last_state: Object, old: Object) -> None:
         """Delete the key if etcd still has `old`. Raises RevisionMismatch."""

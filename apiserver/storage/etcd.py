@@ -109,12 +109,14 @@ class EtcdStore:
         stored = self._decrypt(response.kvs[0]) if response.kvs else None
         return stored, int(response.header.revision)
 
-    async def is_current(self, key: str, revision: int) -> bool:
+    async def value_if_current(self, key: str, revision: int) -> bytes | None:
         response = await _await_etcd(self._client.range(self._to_etcd_key(key).encode()))
         if not response.kvs or response.kvs[0].mod_revision != revision:
-            return False
+            return None
         # Administrators rotate an encryption key by writing each Secret back unchanged. That must be a write.
-        return not self._transformer_of(key).is_stale(self._to_etcd_key(key), bytes(response.kvs[0].value))
+        if self._transformer_of(key).is_stale(self._to_etcd_key(key), bytes(response.kvs[0].value)):
+            return None
+        return self._decrypt(response.kvs[0]).value
 
     async def list(self, prefix: str, *, start: str = "", limit: int = 0, revision: int = 0) -> Page:
         first_key = self._to_etcd_key(start or prefix).encode()

@@ -126,8 +126,8 @@ class Store(Protocol):
     async def get(self, key: str) -> tuple[Stored | None, int]:
         """The key (None if it does not exist) and the revision of the read."""
 
-    async def is_current(self, key: str, revision: int) -> bool:
-        """True if the key is still at `revision`, and has the encryption that a new value would get.
+    async def value_if_current(self, key: str, revision: int) -> bytes | None:
+        """The value, if the key is still at `revision` and has the encryption that a new value would get.
         Only then may an update that changes nothing leave out its swap.
         """
         ...

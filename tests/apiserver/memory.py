@@ -45,9 +45,10 @@ class MemoryStore:
         self._check()
         return self._now.get(key), self.revision
 
-    async def is_current(self, key: str, revision: int) -> bool:
+    async def value_if_current(self, key: str, revision: int) -> bytes | None:
         self._check()
-        return key in self._now and self._now[key].revision == revision
+        stored = self._now.get(key)
+        return stored.value if stored and stored.revision == revision else None
 
     async def list(self, prefix: str, *, start: str = "", limit: int = 0, revision: int = 0) -> Page:
         self._check()

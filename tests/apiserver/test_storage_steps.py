@@ -100,7 +100,7 @@ def test_a_shared_lease_that_etcd_has_lost_is_replaced_once() -> None:
 def test_reads_of_revision_5(kvs: list[Any], current: bool) -> None:
     (response := holds(*kvs)).count = len(kvs)
     store = store_on(client := Mock(range=AsyncMock(return_value=response)))
-    assert asyncio.run(store.is_current(KEY, 5)) == current
+    assert asyncio.run(store.value_if_current(KEY, 5)) == (b"" if current else None)
     assert [asyncio.run(store.list("/a/", revision=each)).revision for each in (5, 0)] == [5, 9]
     assert client.range.call_args.args == (b"/a/", b"/a0")
 

@@ -54,8 +54,9 @@ class FrozenStore:
     async def get(self, key: str) -> tuple[Stored | None, int]:
         return self.keys.get(key), self.revision
 
-    async def is_current(self, key: str, revision: int) -> bool:
-        return key in self.keys and self.keys[key].revision == revision
+    async def value_if_current(self, key: str, revision: int) -> bytes | None:
+        stored = self.keys.get(key)
+        return stored.value if stored and stored.revision == revision else None
 
     async def list(self, prefix: str, *, start: str = "", limit: int = 0, revision: int = 0) -> Page:
         if revision > self.revision:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
+import orjson
 import pytest
 
 from apimachinery.objects import Object
 from componentbase.cel import values
+from tests.apiserver.extensions.crds import CRDS, WIDGETS, define, widget
 from tests.apiserver.harness import Harness, run
 from tests.real.crds import cases
 from tests.real.crds.examples import EXAMPLES, INT, create, example, rule
@@ -52,3 +54,19 @@ def test_a_bug_of_ours_is_a_logged_500(
     monkeypatch.setattr(values, "compare", compare)
     run(play)
     assert f"{bug.__name__}: planted" in caplog.text
+
+
+def test_an_unchanged_update_moves_an_object_to_the_storage_version() -> None:
+    async def test(api: Harness) -> None:
+        crd = await define(api)
+        created = await api.ok("POST", WIDGETS, widget())
+        (first,) = crd["spec"]["versions"]
+        crd["spec"]["versions"] = [first | {"storage": False}, first | {"name": "v2"}]
+        await api.ok("PUT", f"{CRDS}/{crd['metadata']['name']}", crd)
+        migrated = await api.ok("PUT", f"{WIDGETS}/w", created)
+        stored, _ = await api.store.get("/registry/stable.example.com/widgets/default/w")
+        assert stored is not None
+        assert orjson.loads(stored.value)["apiVersion"] == "stable.example.com/v2"
+        assert await api.ok("PUT", f"{WIDGETS}/w", migrated) == migrated
+
+    run(test)
