@@ -102,7 +102,8 @@ def own_name(document: Mapping[str, Any], name: str, admin: Kubeconfig) -> str:
 def merged(document: Mapping[str, Any], name: str, admin: Kubeconfig) -> Document:
     """The document with up-to-date entries for the cluster `name`."""
     cluster, user = cluster_and_user(admin)
-    own, own_user = own_name(document, name, admin), f"admin@{name}"
+    own = own_name(document, name, admin)
+    own_user = f"admin@{own}"  # a cluster that has our name may also have that of our user
 
     before = entries(document, "cluster").get(own, {})
     settings = {field: value for field, value in before.items() if field not in OTHER_TRUST}
@@ -127,7 +128,8 @@ def without_cluster(document: Mapping[str, Any], name: str, admin: Kubeconfig) -
     own = own_name(document, name, admin)
     contexts = [each for each, found in entries(document, "context").items() if found.get("cluster") == own]
     users = entries(document, "user")
-    ours = [each for each in (RELEASED_USER, f"admin@{name}") if has_key_of(users.get(each, {}), admin)]
+    candidates = (RELEASED_USER, f"admin@{name}", f"admin@{own}")
+    ours = [each for each in candidates if has_key_of(users.get(each, {}), admin)]
     rest = without_entries(document, "cluster", [own])
     rest = without_entries(rest, "context", contexts)
     return without_entries(rest, "user", ours)

@@ -125,3 +125,11 @@ def test_a_link_stays_and_its_target_keeps_its_owner(tmp_path: Path, file: Path)
 def test_a_file_that_cannot_be_written_is_a_warning(file: Path) -> None:
     file.mkdir()
     assert exported.update(file, "lab", ADMIN) == (False, f"{file} was not updated: Is a directory")
+
+
+def test_a_namesake_keeps_the_key_of_its_administrator() -> None:
+    theirs = exported.merged({}, "lab", OTHER)
+    both = exported.merged(theirs, "lab", ADMIN)
+    assert kubeconfig.parse(both, Path()) == OTHER
+    assert kubeconfig.parse({**both, "current-context": "hardway-lab"}, Path()) == ADMIN
+    assert exported.without_cluster(both, "lab", ADMIN) == theirs
