@@ -121,7 +121,9 @@ def rescue(state: State) -> None:
     except OSError:  # without our keys, only the name tells which cluster is ours
         rest = exported.without_entries(found, "cluster", [state.name])
     if not file.is_symlink():
-        if entries(rest, "cluster"):
+        # A context may refer to a cluster in another file of $KUBECONFIG.
+        in_contexts = [context.get("cluster") for context in entries(rest, "context").values()]
+        if entries(rest, "cluster") or any(name and name != state.name for name in in_contexts):
             exported.write(kept, rest)
     elif rest != found and state.kubeconfig.exists():
         with contextlib.suppress(OSError):  # the link's target stays, so nothing is lost

@@ -153,6 +153,17 @@ def test_clean_keeps_the_users_other_clusters(file: Path, is_link: bool) -> None
     assert exported.read(kept)["users"] == [] and not theirs.parent.exists()
 
 
+def test_clean_keeps_the_credentials_for_a_cluster_of_another_file(file: Path) -> None:
+    state = with_keys(file)
+    document = exported.with_entry(exported.read(state.exported_kubeconfig), "user", "jane", {"token": "t"})
+    document = exported.with_entry(document, "context", "work", {"cluster": "work", "user": "jane"})
+    exported.write(state.exported_kubeconfig, document)
+    down.clean(state)
+    assert exported.entries(exported.read(state.root / "yours.kubeconfig"), "user") == {
+        "jane": {"token": "t"}
+    }
+
+
 def test_the_file_of_a_local_cluster_does_not_lead_to_machines(file: Path) -> None:
     file.write_text(json.dumps({**machines.DOCUMENT, "name": "small"}))
     made(file)
