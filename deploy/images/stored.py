@@ -107,6 +107,8 @@ def keep(image: Image, directory: Path, on_bytes: Callable[[int], None], modifie
     mark = hashlib.sha256("\n".join((digest, *_names(image))).encode()).hexdigest()[:12]
     path = directory / f"loaded-{mark}.tar"
     archive = Stored(image.references, digest, path, _pinned(_names(image)))
+    if modified_ns and path.exists():  # it must not lose its names to the archives that it has replaced
+        modified_ns = max(modified_ns, path.stat().st_mtime_ns)
     try:
         for layer in image.layers:
             _share(layer, directory, on_bytes)

@@ -177,6 +177,18 @@ def test_images_share_their_layers_until_the_last_is_removed(
     assert workers.images("one") == workers.images("two") == {} and not any(directory.iterdir())
 
 
+def test_the_removal_of_one_name_gives_no_other_an_older_image(tmp_path: Path) -> None:
+    directory = tmp_path / "images"
+    loader = Loader(directory, [], embedded=False)
+    one, two, latest = (f"docker.io/library/web:{tag}" for tag in ("1", "2", "latest"))
+    with_rollback = [([one, latest], b"1"), ([two, latest], b"2"), ([latest], b"1")]
+    for names, text in with_rollback:
+        assert loader.run([str(archives.oci(tmp_path / "web.tar", *names, text=text))], None) == 0
+    _, *others = stored.current(directory)
+    assert loader.remove([one]) == 0
+    assert stored.current(directory) == others
+
+
 def test_an_archive_of_a_release_has_its_layers_inside(workers: Workers, tmp_path: Path) -> None:
     directory = tmp_path / "images"
     directory.mkdir()
