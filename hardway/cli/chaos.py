@@ -6,6 +6,7 @@ import argparse
 import os
 import sys
 
+from componentbase import interrupts
 from hardway.chaos import commands as faults
 from hardway.chaos import remote as faults_on_machines
 from hardway.chaos import schema, targets
@@ -62,6 +63,7 @@ def is_simulated(arguments: argparse.Namespace) -> bool:
     return False
 
 
+@interrupts.on_stop_signals()  # so that the workers' files are removed
 def simulate(arguments: argparse.Namespace) -> int:
     if sys.flags.hash_randomization:
         # The order in a set of strings is part of the history, and Python fixes it when it starts.

@@ -12,7 +12,9 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
+from componentbase import interrupts
 from deploy import ROOT
+from deploy.system import rootless
 from hardway.cli import output
 from hardway.cli.context import Context
 from hardway.drills import catalogue, engine, needs
@@ -320,7 +322,9 @@ ACTIONS: Mapping[str, Callable[[Context], int]] = {
 
 
 def drill(context: Context) -> int:
+    rootless.exit_with_caller()
     try:
-        return ACTIONS[context.arguments.action](context)
+        with interrupts.on_stop_signals():
+            return ACTIONS[context.arguments.action](context)
     except DrillError as error:
         raise DrillError(context.for_this_cluster(str(error))) from None

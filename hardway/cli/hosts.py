@@ -9,6 +9,7 @@ import signal
 import sys
 from collections.abc import Callable, Sequence
 
+from componentbase import linux
 from deploy import systemd
 from deploy.access.code import check_before_restart, start_from_disk
 from deploy.access.goals import tail
@@ -96,6 +97,7 @@ def _in_a_child(name: str, work: Callable[[], int]) -> int:
     if pid == 0:
         code = 127
         try:
+            linux.control(linux.PR_SET_PDEATHSIG, signal.SIGTERM)  # `kill` reaches only our process
             code = work()
         except OSError as error:
             print(f"{name}: {error.strerror}", file=sys.stderr)

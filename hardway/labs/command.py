@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import shlex
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from componentbase import interrupts
 from deploy.access.goals import Reporter
 from deploy.bringup import applied, doctor, imagegoals
 from deploy.bringup.plan import Plan
@@ -143,7 +145,8 @@ def sentences(topology: Topology, state: State, lab: Lab, topology_file: Path) -
 
 def check(topology: Topology, state: State, lab: Lab, topology_file: Path) -> int:
     """Print the problems of the work on a lab; return the exit code."""
-    wrong = list(sentences(topology, state, lab, topology_file))
+    with interrupts.on_stop_signals():
+        wrong = list(sentences(topology, state, lab, topology_file))
     if not wrong:
         print(f"Lab {lab.number:02}, {lab.title}: everything is as it must be.")
         return 0
@@ -162,12 +165,10 @@ def run_labs(
     if on_hosts and on_hosts[0].number > 2 and prepare(topology, state, on_hosts[0], topology_file) != 0:
         return 1
     terminal = executor.Terminal(topology_file, topology, state, patience=patience)
-    try:
+    with interrupts.on_stop_signals(), contextlib.closing(terminal):
         records = executor.execute(
             terminal, labs, lambda lab: list(sentences(topology, state, lab, topology_file))
         )
-    finally:
-        terminal.close()
     print("\n" + executor.summary(records))
     left = len(labs) - len(records)
     if left:

@@ -114,7 +114,7 @@ class Terminal:
             text = text.replace(EXPORTED_KUBECONFIG, OWN_KUBECONFIG)
         try:
             return session.run(self.localized(host, text), timeout=TIMEOUT * self.patience)
-        except SessionLost:
+        except (SessionLost, KeyboardInterrupt):  # no signal of ours reaches the shell's own session
             del self._sessions[host]
             session.abandon()
             raise

@@ -49,7 +49,6 @@ def run_simulated(arguments: argparse.Namespace) -> Outcome:
     from hardway.chaos.application import simulated
     from hardway.chaos.simulation import commands, faults
 
-    commands.interrupt_on_signals()
     workers = options.workers_of(arguments) or options.Workers()
     for scenario in scenarios:
         if problem := faults.why_not_simulated(scenario, workers.count):

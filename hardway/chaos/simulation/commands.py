@@ -9,7 +9,6 @@ import math
 import os
 import pickle
 import shutil
-import signal
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -30,19 +29,11 @@ CLUSTER = "simulated cluster"  # for the title of the report
 
 def run(arguments: argparse.Namespace) -> int:
     """Run the command, and return its exit code. Raises ValueError for what cannot be simulated."""
-    interrupt_on_signals()
     if arguments.action == "search":
         return _search(arguments)
     if arguments.stop_at is not None:
         return _stop_and_look(arguments)
     return _run_scenarios(arguments)
-
-
-def interrupt_on_signals() -> None:
-    """Let each signal that ends a command act like Ctrl-C, so that the workers' files are removed."""
-    for number in workers.STOP_SIGNALS:
-        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
-            signal.signal(number, signal.default_int_handler)
 
 
 def _read_scenarios(names: list[str], arguments: argparse.Namespace) -> dict[str, Scenario]:

@@ -16,10 +16,9 @@ from multiprocessing import connection
 from typing import NoReturn
 
 from componentbase import portable
+from componentbase.interrupts import STOP_SIGNALS
 from hardway.chaos.record import Run, Simulated
 from hardway.chaos.simulation.plan import Plan
-
-STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class Worker:
