@@ -6,7 +6,6 @@ import asyncio
 import base64
 import contextlib
 import gc
-import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any
 from unittest.mock import AsyncMock
@@ -29,9 +28,9 @@ from apiserver.storage.interface import (
 )
 from apiserver.storage.watchcache import Entry, ResourceCache
 from etcdlite.client import EtcdClient, OutcomeUnknown
-from tests.apiserver.etcdmember import member
 from tests.apiserver.harness import harness
 from tests.apiserver.memory import MemoryStore
+from tests.etcdlite.server import members
 from tests.support.needs import require
 
 Test = Callable[[Store], Awaitable[None]]
@@ -43,13 +42,13 @@ SECRET = base64.b64encode(bytes(range(32))).decode()
 @pytest.fixture(scope="module")
 def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     require("etcd")
-    with member(["etcd"], tmp_path_factory.mktemp("etcd")) as url:
+    with members.serving("etcd", tmp_path_factory.mktemp("etcd")) as url:
         yield url
 
 
 @pytest.fixture(scope="module")
 def etcdlite(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    with member([sys.executable, "-m", "etcdlite"], tmp_path_factory.mktemp("etcdlite")) as url:
+    with members.serving("etcdlite", tmp_path_factory.mktemp("etcdlite")) as url:
         yield url
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import sys
 from pathlib import Path
 from typing import cast
 
@@ -18,11 +17,11 @@ from apiserver.storage.interface import PREFIX
 from etcdlite.client import EtcdClient
 from etcdlite.pb import rpc_pb2
 from etcdlite.server import errors as store_errors
-from tests.apiserver.etcdmember import member
 from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, harness, run
 from tests.apiserver.memory import MemoryStore
 from tests.apiserver.reloading import apply_changes
 from tests.apiserver.watchers import connected
+from tests.etcdlite.server import members
 
 SECRETS = "/api/v1/namespaces/default/secrets"
 
@@ -70,7 +69,7 @@ def test_a_key_that_was_dropped_too_early(tmp_path: Path) -> None:
                 assert len((await api.ok("GET", SECRETS))["items"]) == 2
                 assert (await api.call("GET", "/readyz/storage-readable")).status_code == 200
 
-    with member([sys.executable, "-m", "etcdlite"], tmp_path / "store") as url:
+    with members.serving("etcdlite", tmp_path / "store") as url:
         asyncio.run(main(url))
 
 
@@ -164,5 +163,5 @@ def test_a_key_is_put_back_without_a_restart(tmp_path: Path) -> None:
             (stored,) = (await client.range(f"{PREFIX}secrets/default/new".encode())).kvs
             assert stored.value.startswith(b"k8s:enc:aescbc:v1:newest:")
 
-    with member([sys.executable, "-m", "etcdlite"], tmp_path) as url:
+    with members.serving("etcdlite", tmp_path) as url:
         asyncio.run(main(url))

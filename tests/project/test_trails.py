@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
@@ -25,7 +24,6 @@ from kubeclient.rest import RestClient
 from kubelet.config.file import KubeletConfig
 from kubelet.simulated.hollow import HollowNodes, run_hollow_nodes
 from scheduler import app as scheduler
-from tests.apiserver import etcdmember
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, config_map, harness, pod
 from tests.apiserver.watchers import TABLE, connected
 from tests.etcdlite.consensus import harness as consensus
@@ -100,7 +98,7 @@ def test_a_get_and_a_put_run_their_trails(tmp_path: Path) -> None:
             async with harness(store=store) as api, connected(api) as http:
                 await ask(http)
 
-    with etcdmember.member([sys.executable, "-m", "etcdlite"], tmp_path) as url:
+    with members.serving("etcdlite", tmp_path) as url:
         asyncio.run(main(url))
 
 

@@ -9,9 +9,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from etcdlite.client import EtcdClient
 from etcdlite.tools.dump import dump_database
 from tests.support import commandlines
-from tests.support.launcher import Daemon, is_listening
+from tests.support.launcher import START_SECONDS, Daemon, is_listening
 from tests.support.ports import free_port
 
 FLUSH_SECONDS = 60.0
@@ -79,6 +80,20 @@ def running(
         yield one
     finally:
         one.stop(signal.SIGKILL)
+
+
+@contextlib.contextmanager
+def serving(kind: str, folder: Path) -> Iterator[str]:
+    """Run one member as the store of an API server. Yields its URL once it has answered a read."""
+
+    async def read(url: str) -> None:
+        async with EtcdClient([url], timeout=START_SECONDS) as client:
+            await client.range(b"a")
+
+    folder.mkdir(parents=True, exist_ok=True)
+    with running(kind, folder) as one:
+        asyncio.run(read(one.client_url))
+        yield one.client_url
 
 
 @contextlib.contextmanager

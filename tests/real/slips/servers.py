@@ -14,7 +14,7 @@ import httpx
 
 from componentbase import tlsutil
 from pki.selfsigned import ensure_pair
-from tests.apiserver.etcdmember import member
+from tests.etcdlite.server import members
 from tests.real.slips import files
 from tests.support.launcher import Daemon, Exited
 from tests.support.ports import free_port
@@ -121,5 +121,5 @@ def _audit_levels(log: Path) -> dict[str, str]:
 @contextlib.contextmanager
 def with_etcd(command: Sequence[str], folder: Path) -> Iterator[Server]:
     """All starts share one etcd, so that only the first has to create the cluster's objects."""
-    with member(["etcd"], folder / "etcd") as url:
+    with members.serving("etcd", folder / "etcd") as url:
         yield Server(command, folder, url)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -15,9 +14,9 @@ from apiserver.app import key_transformer
 from apiserver.storage import transform
 from apiserver.storage.etcd import EtcdStore
 from etcdlite.client import EtcdClient
-from tests.apiserver.etcdmember import member
 from tests.apiserver.harness import harness
 from tests.apiserver.reloading import change
+from tests.etcdlite.server import members
 from tests.real.slips import files
 from tests.real.slips.files import FILES, KEY
 
@@ -28,7 +27,7 @@ SECRET = b'{"metadata":{"name":"s","namespace":"default"},"type":"Opaque","data"
 
 @pytest.fixture
 def etcd(tmp_path: Path) -> Iterator[str]:
-    with member([sys.executable, "-m", "etcdlite"], tmp_path / "store") as url:
+    with members.serving("etcdlite", tmp_path / "store") as url:
         yield url
 
 
