@@ -43,7 +43,11 @@ def _into(out: dict[str, Any], data: bytes, layout: layouts.Layout, depth: int) 
         slot = layout.get(number)
         if isinstance(slot, dict):
             _into(out, _bytes(raw), slot, depth)
-        elif slot is not None:
+        elif slot is None:
+            continue
+        elif slot.type == "string":  # most fields; Go sends them even if they are empty
+            out[slot.name] = _text(raw)
+        else:
             _put(out, slot.name, slot.type, raw, depth)
 
 

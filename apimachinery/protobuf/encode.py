@@ -41,11 +41,18 @@ def _fields_writer(layout: layouts.Layout) -> Writer:
         for number, slot in sorted(layout.items())
     ]
 
+    @lru_cache(32)
+    def steps_for(names: tuple[str, ...]) -> list[tuple[str, Writer]]:
+        """A pod's spec has 40 fields. Few of them are set, and most pods set the same ones."""
+        return [(name, field) for name, field in steps if not name or name in names]
+
     def write(obj: Mapping[str, Any]) -> bytes:
-        get = obj.get
-        return b"".join(
-            [field(value) for name, field in steps if (value := get(name) if name else obj) is not None]
-        )
+        parts = []
+        for name, field in steps_for(tuple(obj.keys())):
+            value = obj[name] if name else obj
+            if value is not None:
+                parts.append(field(value))
+        return b"".join(parts)
 
     return write
 
@@ -57,9 +64,8 @@ def _embedded_writer(number: int, layout: layouts.Layout) -> Writer:
 
 def _writer(number: int, kind: Type) -> Writer:
     """The function that encodes a value as the field with this number."""
-    tag, varint = wire.varint(number << 3 | wire.BYTES), wire.varint
     if kind == "string":
-        return lambda value: tag + varint(len(data := value.encode())) + data
+        return lambda value: wire.opening(number, len(data := value.encode())) + data
     if isinstance(kind, str):
         return partial(_SCALARS[kind], number)
     if kind[0] == "array":
@@ -68,7 +74,7 @@ def _writer(number: int, kind: Type) -> Writer:
     if kind[0] == "map":
         return _map_writer(number, kind[1])
     definition = kind[1]  # looked up late, because a definition may contain itself
-    return lambda value: tag + varint(len(data := _message_writer(definition)(value))) + data
+    return lambda value: wire.opening(number, len(data := _message_writer(definition)(value))) + data
 
 
 def _map_writer(number: int, kind: Type) -> Writer:

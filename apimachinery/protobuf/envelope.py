@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from apimachinery.protobuf import decode, wire
+from apimachinery.protobuf import decode, layout, wire
 from apimachinery.schema import table
 
 MAGIC = b"k8s\0"
@@ -33,7 +33,7 @@ def definition_of(version: str, kind: str) -> str | None:
     """The definition of a kind, such as `apps/v1`, `Deployment`. None if it has no protobuf encoding."""
     group, _, short = version.rpartition("/")
     name = table.load().definition_of(group, short, kind) or _COMMON.get(kind)
-    return name if name and any(field.numbers for field in table.load()[name].fields.values()) else None
+    return name if name and layout.of(name) else None
 
 
 def unwrap(data: bytes) -> tuple[str, str, bytes]:

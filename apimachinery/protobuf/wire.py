@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import lru_cache
 
 VARINT, FIXED64, BYTES, FIXED32 = 0, 1, 2, 5
 LONGEST_VARINT = 10  # bytes of a 64-bit number
@@ -18,8 +19,13 @@ def fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
     for others. Raises Malformed.
     """
     at = 0
-    while at < len(data):
-        key, at = read_varint(data, at)
+    end = len(data)
+    while at < end:
+        key = data[at]
+        if key < 0x80:  # the fields 1 to 15
+            at += 1
+        else:
+            key, at = read_varint(data, at)
         kind = key & 7
         if kind == VARINT:
             value, at = read_varint(data, at)
@@ -31,7 +37,7 @@ def fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
             size = 8 if kind == FIXED64 else 4
         else:
             raise Malformed(f"wire type {kind} is not supported")
-        if at + size > len(data):
+        if at + size > end:
             raise Malformed("unexpected end of message")
         yield key >> 3, data[at : at + size]
         at += size
@@ -72,6 +78,7 @@ def integer(number: int, value: int) -> bytes:
     return varint(number << 3 | VARINT) + varint(value)
 
 
+@lru_cache(1024)  # nearly every field needs this, and most are short
 def opening(number: int, size: int) -> bytes:
     """The bytes before a string, bytes or a message of this size."""
     return varint(number << 3 | BYTES) + varint(size)
@@ -79,7 +86,7 @@ def opening(number: int, size: int) -> bytes:
 
 def delimited(number: int, value: bytes) -> bytes:
     """A field with a string, bytes or a message."""
-    return varint(number << 3 | BYTES) + varint(len(value)) + value
+    return opening(number, len(value)) + value
 
 
 def fixed64(number: int, value: bytes) -> bytes:
