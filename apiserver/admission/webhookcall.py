@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import logging
 import time
-import uuid
 from dataclasses import dataclass, field
 
 import orjson
@@ -23,6 +22,7 @@ from apiserver.registry.call import Call
 from apiserver.registry.webhookclient import WebhookClient
 from apiserver.registry.webhookresponses import Unusable
 from apiserver.request import deadline
+from apiserver.request.ids import new_uid
 from componentbase.log import Limited
 
 _log = Limited(logging.getLogger("apiserver.admission"))
@@ -77,7 +77,7 @@ class WebhookCaller:
         name = hook["name"]
         if call.dry_run and hook.get("sideEffects") not in ("None", "NoneOnDryRun"):
             return Decision(errors.bad_request(f'admission webhook "{name}" does not support dry run'))
-        sent = review(call, str(uuid.uuid4()), original, webhookreview.review_version(hook))
+        sent = review(call, new_uid(), original, webhookreview.review_version(hook))
         returned = await self._post(hook, sent)
         try:
             response = webhookreview.verified_response(returned, sent, mutating=self._mutating)

@@ -122,17 +122,20 @@ class ValidatingAdmissionWebhook(Webhooks):
     async def validate(self, call: Call) -> None:
         """Call all matching webhooks in parallel. The first refusal in their order is returned."""
         budget = Budget(BUDGET)
-        hooks = [
-            (each, seen) for each in self._hooks() if (seen := await self._seen(each.hook, call, budget))
-        ]
+        matching: list[tuple[Invocation, Call]] = []
+        for invocation in self._hooks():
+            if seen := await self._seen(invocation.hook, call, budget):
+                matching.append((Invocation(invocation.hook, invocation.configuration, len(matching)), seen))
+        if not matching:
+            return
+        first, *others = matching
         started = time.perf_counter()
         async with asyncio.TaskGroup() as group:
-            sent = [
-                group.create_task(self._caller.ask(replace(each, index=index), seen, call), name="webhook")
-                for index, (each, seen) in enumerate(hooks)
-            ]
+            tasks = [group.create_task(self._caller.ask(*each, call), name="webhook") for each in others]
+            # Mostly only one matches. In this task, its call saves three turns of the event loop.
+            decisions = [await self._caller.ask(*first, call)]
         excuse(time.perf_counter() - started)
-        for task in sent:
-            refusal = task.result().refusal
-            if refusal is not None:
-                raise refusal
+        decisions += [task.result() for task in tasks]
+        for decision in decisions:
+            if decision.refusal is not None:
+                raise decision.refusal

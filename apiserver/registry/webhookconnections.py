@@ -13,6 +13,7 @@ import contextlib
 import posixpath
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from urllib.parse import quote, urljoin, urlsplit
 
 from apiserver.registry import webhookresponses
@@ -24,17 +25,19 @@ from kubeclient.transport import Target, open_transport
 
 UNUSED = 90.0  # seconds without a call after which a server's connections are closed; no call takes so long
 KEPT = 64  # idle connections to one server
+CACHED_URLS = 128  # each call of a webhook has the same URL, so it is parsed once
 MAX_REDIRECTS = 10
 MAX_RETRIES = 10  # for Retry-After
 _REDIRECTS_WITH_BODY = (307, 308)
 _REDIRECTS = (301, 302, 303, *_REDIRECTS_WITH_BODY)
-_HEADERS = {
-    "accept": "application/json, */*",
-    "user-agent": "kube-apiserver-admission",
-    **webhookresponses.UNCOMPRESSED,
-}
+_HEADERS = [
+    (b"accept", b"application/json, */*"),
+    (b"user-agent", b"kube-apiserver-admission"),
+    *((name.encode(), value.encode()) for name, value in webhookresponses.UNCOMPRESSED.items()),
+]
 
 
+@lru_cache(CACHED_URLS)
 def webhook_url(url: str, seconds: float) -> str:
     """The URL as client-go sends it: with the timeout, without empty segments, dots and a last slash."""
     parts = urlsplit(url)
@@ -147,6 +150,7 @@ async def _reporting_failures(call: _Call, request: str) -> AsyncIterator[None]:
         raise Unusable(f"{request}: {error}") from error
 
 
+@lru_cache(CACHED_URLS)
 def _origin_of(url: str) -> str:
     """The scheme, host and port of a URL. Raises ValueError."""
     parts = urlsplit(url)
@@ -175,14 +179,19 @@ async def _exchange(
 
 def _request(server: Target, url: str, body: bytes | None, seconds: float) -> Request:
     """The request may be repeated if the server closes a kept connection under it."""
+    host, path = _host_and_path(url)
+    headers = [(b"host", host), *_HEADERS]
+    if body is not None:
+        headers.append((b"content-type", b"application/json"))
+    if server.token is not None:
+        headers.append((b"authorization", f"Bearer {server.token()}".encode()))
+    method = "GET" if body is None else "POST"
+    return Request(method, path, headers, body, seconds + 1, stream=True, repeatable=True)
+
+
+@lru_cache(CACHED_URLS)
+def _host_and_path(url: str) -> tuple[bytes, bytes]:
+    """The two parts of a URL as a request has them. The path includes the query."""
     parts = urlsplit(url)
     path = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
-    path = quote(path, safe="/%:@!$&'()*+,;=?")
-    headers = {"host": parts.netloc, **_HEADERS}
-    if body is not None:
-        headers["content-type"] = "application/json"
-    if server.token is not None:
-        headers["authorization"] = f"Bearer {server.token()}"
-    fields = [(name.encode(), value.encode()) for name, value in headers.items()]
-    method = "GET" if body is None else "POST"
-    return Request(method, path.encode(), fields, body, seconds + 1, stream=True, repeatable=True)
+    return parts.netloc.encode(), quote(path, safe="/%:@!$&'()*+,;=?").encode()
