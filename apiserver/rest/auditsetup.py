@@ -26,14 +26,14 @@ from apiserver.rest.auditbackends import (
 from apiserver.rest.auditlog import AuditLog
 from componentbase import tasks
 from componentbase.flags import Values
-from kubeclient.transport import from_kubeconfig
+from kubeclient.transport import from_kubeconfig, open_transport
 
 
 class Auditing:
     """The audit, its queues and its connections. `run` must run while requests are served."""
 
     def __init__(self, values: Values) -> None:
-        """Raises PolicyError, KubeconfigError, OSError."""
+        """Raises PolicyError, KubeconfigError, OSError, ValueError."""
         self._queues: list[Batches] = []
         self._closing = contextlib.AsyncExitStack()
         backends = []
@@ -49,6 +49,7 @@ class Auditing:
             backends.append(self._limited("log", LogLines(log.write, values.audit_log_format), values))
         if values.audit_webhook_config_file:
             target = from_kubeconfig(values.audit_webhook_config_file)
+            open_transport(target)  # connects to nothing, but refuses a URL that would lose every event
             # The connections of the other webhooks close at shutdown, before the last events are sent.
             connections = WebhookConnections()
             self._closing.push_async_callback(connections.aclose)

@@ -26,6 +26,7 @@ from apiserver.rest.auditbackends import (
     Webhook,
 )
 from apiserver.rest.auditlog import MEGABYTE, AuditLog
+from apiserver.rest.auditsetup import Auditing
 from componentbase import virtualtime
 from componentbase.virtualtime import VirtualClock
 from tests.apiserver.harness import CONFIG_MAPS, config_map, harness
@@ -269,3 +270,11 @@ def test_a_server_sends_its_events_to_a_webhook(tmp_path: Path, mode: str) -> No
     assert set(Receiver.calls) == {("/events?from=test", "Bearer t")}
     (event,) = Receiver.events
     assert "kind" not in event and event["objectRef"]["name"] == "a"
+
+
+@pytest.mark.parametrize("url", ["htps://127.0.0.1", "http://[::1"])
+def test_an_invalid_url_of_the_webhook_stops_the_start(tmp_path: Path, url: str) -> None:
+    file = tmp_path / "webhook"
+    file.write_text(kubeconfig(1).replace("http://127.0.0.1:1", url))
+    with pytest.raises(ValueError, match="URL"):
+        Auditing(options.parse([f"--audit-webhook-config-file={file}"]))
