@@ -15,7 +15,8 @@ from typing import cast
 
 from apimachinery.api import CustomResourceDefinition
 from apimachinery.errors import StatusError
-from apimachinery.objects import Object
+from apimachinery.kinds.pod.defaults import drop_removed_annotations
+from apimachinery.objects import Object, dig
 from apimachinery.schema.decode import decode
 from apimachinery.schema.encode import complete
 from apimachinery.scheme import Kind
@@ -36,6 +37,12 @@ def _limit_replicas(workload: Object) -> None:
     spec = workload.get("spec") or {}
     if spec.get("replicas", 0) > MAX_INT32:
         spec["replicas"] = MAX_INT32
+
+
+def _repair_replicas_and_template(workload: Object) -> None:
+    """Writes now drop some annotations. A Deployment that kept them would not recognise its ReplicaSet."""
+    _limit_replicas(workload)
+    drop_removed_annotations(dig(workload, "spec", "template", "metadata") or {})
 
 
 def _null_empty_times(budget: Object) -> None:
@@ -67,10 +74,10 @@ def _empty_status_subresources(stored: Object) -> None:
 
 _REPAIRS: Mapping[str, Callable[[Object], None]] = {
     "customresourcedefinitions.apiextensions.k8s.io": _empty_status_subresources,
-    "deployments.apps": _limit_replicas,
+    "deployments.apps": _repair_replicas_and_template,
     "horizontalpodautoscalers.autoscaling": _drop_malformed_fields,
     "poddisruptionbudgets.policy": _null_empty_times,
-    "replicasets.apps": _limit_replicas,
+    "replicasets.apps": _repair_replicas_and_template,
     "replicationcontrollers": _limit_replicas,
     "statefulsets.apps": _limit_replicas,
 }

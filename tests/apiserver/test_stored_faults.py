@@ -112,3 +112,18 @@ def test_a_missing_default_is_no_change_of_an_immutable_field() -> None:
         await api.ok("PATCH", f"{PODS}/x", {"metadata": {"labels": {"a": "b"}}}, headers=MERGE)
 
     run(test)
+
+
+def test_a_stored_deployment_has_the_template_that_its_new_replica_set_gets() -> None:
+    """Otherwise its controller would not recognise the set, and create others without end."""
+    removed = {"annotations": {"pod.beta.kubernetes.io/init-containers": "[]"}}
+
+    async def test(api: Harness) -> None:
+        fault = {"spec": {"template": {"metadata": removed}}}
+        await store_with_fault(api, DEPLOYMENTS, "deployments/default/x", DEPLOYMENT, fault)
+        spec = (await api.ok("GET", f"{DEPLOYMENTS}/x"))["spec"]
+        replica_sets = DEPLOYMENTS.replace("deployments", "replicasets")
+        created = await api.ok("POST", replica_sets, {"metadata": HELD, "spec": spec})
+        assert created["spec"]["template"] == spec["template"]
+
+    run(test)

@@ -30,7 +30,7 @@ def default_pod(pod: Object) -> None:
     """
     spec: Object = pod.setdefault("spec", {})
     default_pod_spec(spec)
-    _drop_removed_annotations(pod.get("metadata", {}))
+    drop_removed_annotations(pod.get("metadata", {}))
     if spec["terminationGracePeriodSeconds"] < 0:
         spec["terminationGracePeriodSeconds"] = 1
     spec.setdefault("enableServiceLinks", True)
@@ -46,11 +46,11 @@ def default_pod(pod: Object) -> None:
 
 def default_template(template: PodTemplateSpec) -> None:
     """Set the defaults of a pod template in a workload."""
-    _drop_removed_annotations(template.setdefault("metadata", {}))
+    drop_removed_annotations(template.setdefault("metadata", {}))
     default_pod_spec(cast(Object, template.setdefault("spec", {})))
 
 
-def _drop_removed_annotations(metadata: ObjectMeta) -> None:
+def drop_removed_annotations(metadata: ObjectMeta) -> None:
     """Very old kubelets ran the containers in these. Upstream: `dropInitContainerAnnotations`."""
     annotations = metadata.get("annotations")
     if not annotations:
