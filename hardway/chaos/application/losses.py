@@ -84,19 +84,22 @@ class Losses:
     # -- all else
 
     def cause(self, at: float) -> Cause | None:
-        """None if the pods show no cause."""
+        """None if the pods show no cause. A busy kube-proxy is assumed only if nothing else explains it."""
+        return self._cause_within(at, PROXY_DELAY) or self._cause_within(at, BUSY_PROXY_DELAY)
+
+    def _cause_within(self, at: float, delay: float) -> Cause | None:
+        """`delay` is the time that kube-proxy may take to follow a change."""
         return (
-            self._no_ready_pod(at)
+            self._no_ready_pod(at, delay)
             or self._unready_endpoints()
-            or self._stopped_early(at, PROXY_DELAY)
+            or self._stopped_early(at, delay)
             or self._ready_early(at)
-            or self._restarted(at)
-            or self._stopped_early(at, BUSY_PROXY_DELAY)
+            or self._restarted(at, delay)
         )
 
-    def _no_ready_pod(self, at: float) -> Cause | None:
+    def _no_ready_pod(self, at: float, delay: float) -> Cause | None:
         since = max((each for each in self.without_ready_pod if each <= at + WATCH_DELAY), default=None)
-        if since is None or (since < at - PROXY_DELAY and self._has_been_ready(since, at - PROXY_DELAY)):
+        if since is None or self._has_been_ready(since, at - delay):
             return None
         last = next((pod for pod in self._pods if pod.deleted == since), None)
         steps = [each for each in self._run.strikes if each.fault in MAINTENANCE and each.asked <= since]
@@ -205,12 +208,12 @@ class Losses:
                 )
         return None
 
-    def _restarted(self, at: float) -> Cause | None:
+    def _restarted(self, at: float, delay: float) -> Cause | None:
         for history in self._pods:
             statuses = o.status(history.pod).get("containerStatuses") or ()
             restarted = [status["name"] for status in statuses if status["restartCount"]]
             failures = (period.end for period in history.ready if period.end < history.deleted)
-            if restarted and any(abs(at - failure) <= PROXY_DELAY for failure in failures):
+            if restarted and any(failure - PROXY_DELAY <= at <= failure + delay for failure in failures):
                 text = f"Container {restarted[0]} exited while it got requests."
                 change = "Find out why it exits: see its log, its liveness probe and its memory limit."
                 return Cause("container-exits", history.workload, text, change)

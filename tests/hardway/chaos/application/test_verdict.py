@@ -61,6 +61,9 @@ def reasons(run: Run) -> list[str]:
         (Sample(replicas=1), "power-off", False, 17, "one-replica"),
         (UNSOUND["recreate"], "rollout", True, 17, "recreate"),
         (UNSOUND["max-unavailable"], "rollout", True, 17, "max-unavailable"),
+        # A busy kube-proxy learns late of the new pod.
+        (UNSOUND["max-unavailable"], "rollout", True, 26, "max-unavailable"),
+        (Sample(replicas=1), "drain", False, 26, "one-replica"),
         (Sample(), "drain", True, 17, "evicted-together"),
         (Sample(), "power-off", True, 17, "one-node"),
     ],
