@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import logging
 import subprocess
 import sys
@@ -17,11 +18,13 @@ from apiserver.storage.interface import Stored
 from apiserver.storage.watchcache import ResourceCache
 from componentbase import wellknown
 from controllers.garbage.monitors import Monitors
+from controllers.quota.controller import ResourceQuotaController
 from etcdlite.client import EtcdClient
 from etcdlite.raft import reads
 from hardway.chaos.simulation.cluster import simulate
 from hardway.chaos.simulation.judges.judges import MAX_REPEATS, Judges
 from hardway.chaos.simulation.judges.rules.catalogue import LIVENESS, RULES, SAFETY
+from hardway.chaos.simulation.runtime import SimulatedRuntime
 from hardway.chaos.simulation.user import manifests
 from hardway.chaos.simulation.user.actions import Action
 from hardway.chaos.simulation.user.generator import DEFINITION
@@ -42,7 +45,6 @@ ACTIONS = (
     Action(0, "create", "ConfigMap", "part", "default"),
     Action(0, "own", "ConfigMap", "part", "default", {"kind": "Widget", "name": "owner"}),
     Action(0, "delete", "Widget", "owner", "default"),
-    Action(0, "delete", "ConfigMap", "kube-root-ca.crt", "kube-public"),
 )
 
 
@@ -59,7 +61,7 @@ def forget_a_creation(patch):
     create = RestClient.create
 
     async def forget_once(client, resource, obj, *arguments, **options):
-        if obj.get("metadata", {}).get("name") == "kube-root-ca.crt" and performed:
+        if obj.get("metadata", {}).get("name") == "kube-root-ca.crt":
             patch.undo()
             return obj
         return await create(client, resource, obj, *arguments, **options)
@@ -71,9 +73,7 @@ FAULTS = {
     "": lambda patch: None,
     "garbage collection": keep_the_old_version,
     "proxy rules": ignore_slices,
-    "restart": forget_a_creation,
 }
-performed = []
 
 
 async def broken_rules(cluster):
@@ -81,7 +81,6 @@ async def broken_rules(cluster):
     async with judges.watching(), cluster.client() as client:
         for action in ACTIONS:
             await asyncio.sleep(1)
-            performed.append(action)
             assert await perform(client, action) == ""
         await judges.check_convergence()
         await judges.check_restart()
@@ -125,6 +124,64 @@ async def broken_during_a_partition(cluster):
                 await client.raw("GET", "/version")
             await asyncio.sleep(25)
             return {violation.rule for violation in judges.violations}
+
+
+def trust_the_stored_usage(patch):
+    """This bug outlasts the fault, or the last restart would count the objects again."""
+
+    async def count_nothing(controller, key):
+        return None
+
+    ResourceQuotaController.sync = count_nothing
+
+
+def lose_sight_of_sandboxes(patch):
+    """A sandbox that is stopped during the fault stays, and the kubelet never sees it again."""
+    lost = set()
+    list_sandboxes = SimulatedRuntime.list_sandboxes
+
+    async def lose(runtime, sandbox_id):
+        lost.add(sandbox_id)
+
+    async def list_the_others(runtime):
+        return [sandbox for sandbox in await list_sandboxes(runtime) if sandbox.id not in lost]
+
+    patch.setattr(SimulatedRuntime, "stop_sandbox", lose)
+    patch.setattr(SimulatedRuntime, "remove_sandbox", lose)
+    SimulatedRuntime.list_sandboxes = list_the_others
+
+
+LASTING_DAMAGE = {
+    "restart: after a restart of all daemons, ConfigMap default/kube-root-ca.crt was created": (
+        forget_a_creation
+    ),
+    "totals: ResourceQuota default/few counts 1 pods, and there are 0": trust_the_stored_usage,
+    "totals: worker-0 keeps a sandbox of Pod default/old that is not needed": lose_sight_of_sandboxes,
+}
+
+
+async def found_after_a_fault(plant, cluster):
+    """The user deletes two objects while a fault is in force, and a daemon gets one of them wrong."""
+    judges = Judges(cluster)
+    async with judges.watching(), cluster.client() as client:
+        for kind, name, manifest in (
+            ("ResourceQuota", "few", {"spec": {"hard": {"pods": "5"}}}),
+            ("Pod", "old", manifests.pod_template("old", "server:1", ())),
+        ):
+            assert await perform(client, Action(0, "create", kind, name, "default", manifest)) == ""
+            await asyncio.sleep(2)
+        with judges.during_fault(), pytest.MonkeyPatch.context() as patch:
+            cluster.pause("controller-0", "controllers")
+            plant(patch)
+            for kind, name in (("Pod", "old"), ("ConfigMap", "kube-root-ca.crt")):
+                assert await perform(client, Action(0, "delete", kind, name, "default")) == ""
+            await asyncio.sleep(3)
+            cluster.resume("controller-0", "controllers")
+            await asyncio.sleep(3)
+        await judges.check_convergence()
+        assert judges.violations == []
+        await judges.check_restart()
+    return judges.violations
 
 
 async def objections_to_ordinary_manifests(cluster):
@@ -171,9 +228,15 @@ def test_a_fault_breaks_its_rule(rule):
 
 @pytest.mark.slow
 def test_the_checks_of_responses_and_caches_fail_during_a_fault():
-    """The other rules fail in test_rules.py and test_liveness.py, or run only after the last fault."""
+    """The other rules fail in test_rules.py and test_liveness.py, or in the next test."""
     others = {rule.name for rule in (*SAFETY, *LIVENESS)} | {"restart", "totals"}
     assert set(in_new_process("partition").splitlines()) - others == RULES.keys() - others
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("violation", LASTING_DAMAGE, ids=["restart", "quota", "sandbox"])
+def test_the_last_checks_find_damage_that_was_done_during_a_fault(violation):
+    assert in_new_process(violation) == violation
 
 
 @pytest.mark.slow
@@ -198,6 +261,9 @@ if __name__ == "__main__":
             found = simulate(1, delays_of_faults, controllers=1, workers=2)
         case "ordinary":
             found = simulate(1, objections_to_ordinary_manifests, controllers=1, workers=2)
+        case violation if violation in LASTING_DAMAGE:
+            story = functools.partial(found_after_a_fault, LASTING_DAMAGE[violation])
+            found = simulate(1, story, controllers=1, workers=1)
         case rule:
             FAULTS[rule](pytest.MonkeyPatch())
             found = simulate(1, broken_rules, controllers=1, workers=1)
