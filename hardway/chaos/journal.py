@@ -6,6 +6,7 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from apimachinery import objects as o
 from apimachinery.objects import Object
 
 KEPT = 10_000  # of each kind of entry; a long run keeps its latest
@@ -43,13 +44,22 @@ class LogLine(NamedTuple):
 
 @dataclass
 class Journal:
-    initial: list[Object] = field(default_factory=list)
-    """The objects that existed before the first write."""
+    initial: dict[str, Object] = field(default_factory=dict)
+    """The objects that existed before the oldest of `writes`, by their UIDs."""
     writes: deque[Write] = field(default_factory=lambda: deque(maxlen=KEPT))
     actions: deque[UserAction] = field(default_factory=lambda: deque(maxlen=KEPT))
     logs: deque[LogLine] = field(default_factory=lambda: deque(maxlen=KEPT))
     notes: deque[tuple[float, str]] = field(default_factory=lambda: deque(maxlen=KEPT))
     """The phases of the run, and the exits of daemons."""
+
+    def add_write(self, write: Write) -> None:
+        """The result of a write that drops out is kept, since its object may never change again."""
+        if self.is_full:
+            oldest = self.writes[0]
+            self.initial.pop(o.uid(oldest.object), None)
+            if oldest.new is not None:
+                self.initial[o.uid(oldest.new)] = oldest.new
+        self.writes.append(write)
 
     @property
     def is_full(self) -> bool:

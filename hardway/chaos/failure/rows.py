@@ -51,7 +51,8 @@ class Explanation:
 
 def explain(run: Run, journal: Journal, violation: Violation) -> Explanation:
     writes = _writes_until(journal, violation)
-    concerned = Concerned(violation, [*(Write(0.0, 0, None, obj, "") for obj in journal.initial), *writes])
+    initial = [Write(0.0, 0, None, obj, "") for obj in journal.initial.values()]
+    concerned = Concerned(violation, [*initial, *writes])
     chosen = [write for write in writes if concerned.includes(write) or write.revision == violation.revision]
     write_rows = [_write_row(write) for write in chosen[-MOST_ROWS:]]
     _fold_writes(write_rows, concerned, run.start)

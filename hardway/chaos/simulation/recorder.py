@@ -21,7 +21,7 @@ from hardway.chaos.simulation.user.actions import Action
 
 class Recorder:
     def __init__(self, cluster: SimulatedCluster) -> None:
-        self.journal = Journal(list(cluster.commits.objects.values()))
+        self.journal = Journal({o.uid(obj): obj for obj in cluster.commits.objects.values()})
         self._cluster = cluster
         cluster.on_commit(self._note_change)
         cluster.on_exit(self._note_exit)
@@ -53,9 +53,7 @@ class Recorder:
         if writer.name != writer.unit:  # the controllers share a daemon
             who += f" ({writer.name})"
         request = f"{writer.method} {writer.path}, as {writer.user}" if writer.method else ""
-        self.journal.writes.append(
-            Write(time.monotonic(), change.revision, change.old, change.new, who, request)
-        )
+        self.journal.add_write(Write(time.monotonic(), change.revision, change.old, change.new, who, request))
 
     def freeze(self, start: float) -> FrozenStore:
         """All that etcd has committed by now. The scenario began at `start`."""

@@ -23,9 +23,8 @@ def make(kind, name, owner="", **spec):
 def journal_of(objects):
     """The object number N is created at the time and the revision N."""
     journal = Journal()
-    journal.writes += [
-        Write(number, number, None, obj, f"writer {number}") for number, obj in enumerate(objects, 1)
-    ]
+    for number, obj in enumerate(objects, 1):
+        journal.add_write(Write(number, number, None, obj, f"writer {number}"))
     return journal
 
 
@@ -83,6 +82,14 @@ def test_the_timeline_is_in_order_and_ends_at_the_violation():
     assert [(row.who, line.text) for row in explanation.rows for line in row.logs] == [
         ("writer 1", "registered")
     ]
+
+
+def test_an_object_is_known_after_its_last_write_has_dropped_out(monkeypatch):
+    monkeypatch.setattr("hardway.chaos.journal.KEPT", 2)
+    journal = journal_of([*CLUSTER, CLUSTER[5]])
+    explanation = rows.explain(runs.good(), journal, Violation("rule", "Service n/front is wrong", at=20))
+    assert "app: db" in explanation.subjects["Service n/front"]
+    assert [row.about for row in explanation.rows if row.revision] == ["Pod n/db"]
 
 
 def test_a_long_history_is_cut_and_folded():
