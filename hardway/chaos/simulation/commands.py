@@ -96,9 +96,7 @@ def _stop_and_look(arguments: argparse.Namespace) -> int:
             print(
                 f"Stopped at {store.seconds:.3f} s, at revision {store.revision}. The cluster is read-only."
             )
-            if not arguments.command:
-                print("In this shell, kubectl reads it. `exit` ends it.")
-        return frozen.run_command(store, command, Path(folder))
+        return frozen.run_command(store, command, Path(folder), is_shell=not arguments.command)
 
 
 def _run_until(plan: Plan, seconds: float, folder: Path) -> frozen.FrozenStore:

@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import shlex
 import signal
 import socket
 import sys
@@ -84,7 +85,7 @@ class _StoppedClock(RealClock):
         return self._time_of_day
 
 
-def run_command(store: FrozenStore, command: Sequence[str], folder: Path) -> int:
+def run_command(store: FrozenStore, command: Sequence[str], folder: Path, *, is_shell: bool) -> int:
     """Run a command with KUBECONFIG, and return its exit code. Raises OSError."""
     render.CLOCK = _StoppedClock(store.time_of_day)
     readonly.REASON = (
@@ -98,7 +99,18 @@ def run_command(store: FrozenStore, command: Sequence[str], folder: Path) -> int
         values = options.declare_flags(plugins.describe()).parse(flags)
         # kubectl would keep a cache for each port in the user's home.
         variables = {"KUBECONFIG": str(pki.admin_kubeconfig), "KUBECACHEDIR": str(folder / "cache")}
+        if is_shell:
+            _explain_shell(pki.admin_kubeconfig)
         return asyncio.run(_serve_during(command, variables, values, store, listener))
+
+
+def _explain_shell(kubeconfig: Path) -> None:
+    """Many a .bashrc sets KUBECONFIG. kubectl then reaches a real cluster, which refuses no write."""
+    print(
+        "In this shell, kubectl reads it. `exit` ends it. If your start-up files set KUBECONFIG, first run:\n"
+        f"  export KUBECONFIG={shlex.quote(str(kubeconfig))}",
+        file=sys.stderr,
+    )
 
 
 async def _serve_during(

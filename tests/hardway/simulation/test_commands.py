@@ -180,6 +180,7 @@ def test_kubectl_reads_the_stopped_cluster(
     assert "node/worker-0\nnode/worker-1\nnode/worker-2\n" in output
     assert "forbidden: the simulation has stopped at 20 s" in output
     assert value(output, "server").startswith("https://127.0.0.1:")
+    assert (f"export KUBECONFIG={tmp_path}/" in output) == (not command)
     assert "You must be logged in" in output
     assert list(tmp_path.iterdir()) == [file]
 
