@@ -12,7 +12,6 @@ from apimachinery.scheme import Kind, Scheme
 from apiserver.extensions.conditions import with_condition
 from apiserver.registry.call import Call
 from apiserver.registry.deletion import check_preconditions
-from apiserver.registry.patching import clone
 from apiserver.registry.registry import Registry
 from apiserver.registry.virtual import SUCCESS, VirtualResource
 from componentbase import features
@@ -52,12 +51,13 @@ class Bindings(VirtualResource):
 
 
 def _bound(unbound: Object, binding: Object, now: float) -> Object:
-    pod = clone(unbound)
+    """The pod on its node. `unbound` stays as it is, and shares the parts that do not change."""
+    pod = unbound | {part: dict(unbound.get(part, {})) for part in ("metadata", "spec", "status")}
     pod["spec"]["nodeName"] = binding["target"]["name"]
     for name in ("labels", "annotations"):
         if added := binding["metadata"].get(name):
-            pod["metadata"].setdefault(name, {}).update(added)
-    status = pod.setdefault("status", {})
+            pod["metadata"][name] = pod["metadata"].get(name, {}) | added
+    status = pod["status"]
     if features.enabled("ClearingNominatedNodeNameAfterBinding"):
         status.pop("nominatedNodeName", None)
     scheduled = {"type": "PodScheduled", "status": "True", "lastProbeTime": None}
