@@ -5,7 +5,7 @@ checkout's etcd and apiserver. In "all real", those are the real ones too. No si
 revision, its scheduler and controllers take turns too.
 
 Nodes are objects without kubelets. Figures are medians of `BENCH_CYCLES` turns (3), and ratios are medians of
-the ratios within a cycle. `BENCH_SIZE` (1000) is the number of nodes and of pods.
+the ratios within a cycle. `BENCH_SIZE` (1000) is the number of pods, and of the backlog's nodes.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+import orjson
 import uvloop
 
 from bench.etcd import turns
@@ -35,7 +36,9 @@ from kubeclient.rest import RestClient
 
 CYCLES = int(os.environ.get("BENCH_CYCLES", "3"))
 SIZE = int(os.environ.get("BENCH_SIZE", "1000"))
-DEPLOYMENT_NODES = 20
+DEPLOYMENT_NODES = 100
+POLL_SECONDS = 0.1
+SETTLE_SECONDS = 6.0  # so that the start of the other controllers is not measured
 DAEMONS = ("scheduler", "controllers")
 Figures = dict[str, float]
 
@@ -62,16 +65,34 @@ class Side:
             yield running
 
 
-async def scale(client: RestClient, name: str, replicas: int) -> tuple[float, float]:
-    """Create a Deployment. Returns the seconds until all its pods are bound, and until all have events."""
-    since = (await client.list(PODS, "default", limit=1))["metadata"]["resourceVersion"]
+async def _count_pods(client: RestClient, field_selector: str = "") -> int:
+    """The number of pods in the apiserver's cache. With a selector, it counts only up to one."""
+    # Version 0 would ignore the limit. Without a version, kube-apiserver may wait 0.1 s for its cache.
+    from_cache = {"resourceVersion": "1", "resourceVersionMatch": "NotOlderThan"}
+    params = {"limit": "1", "fieldSelector": field_selector, **from_cache}
+    response = await client.raw("GET", PODS.path("default"), params=params)
+    if response.status != 200:
+        raise RuntimeError(f"cannot list the pods: {response.content.decode()}")
+    page = orjson.loads(response.content)
+    return len(page["items"]) + int(page["metadata"].get("remainingItemCount", 0))
+
+
+async def scale(client: RestClient, name: str, replicas: int) -> float:
+    """Create a Deployment. Returns the seconds until all its pods are bound.
+
+    This polls. For a watch, kube-apiserver would encode each pod as JSON, which our daemons use anyway.
+    """
+    wanted = await _count_pods(client) + replicas
     labels = {"app": name}
     template = {"metadata": {"labels": labels}, "spec": binding.pod(name)["spec"]}
     spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
     began = time.perf_counter()
     await client.create(DEPLOYMENTS, {"metadata": {"name": name}, "spec": spec}, "default")
-    times = await binding.scheduled(client, since, replicas)
-    return times.all_bound - began, times.all_reported - began
+    while True:
+        await asyncio.sleep(POLL_SECONDS)
+        all_exist = await _count_pods(client) >= wanted
+        if all_exist and not await _count_pods(client, "spec.nodeName="):
+            return time.perf_counter() - began
 
 
 async def _work_so_far(running: plane.Plane, client: RestClient) -> Figures:
@@ -94,13 +115,12 @@ async def _deploy(running: plane.Plane, side: Side) -> Figures:
         running.start_controllers(leader_elect="false", node_monitor_grace_period="1h", **side.flags)
         await binding.make_nodes(client, DEPLOYMENT_NODES)
         await scale(client, "first", 1)  # both daemons work now
-        await asyncio.sleep(1)
+        await asyncio.sleep(SETTLE_SECONDS)
         before = await _work_so_far(running, client)
-        bound, reported = await scale(client, "many", SIZE)
+        bound = await scale(client, "many", SIZE)
         after = await _work_so_far(running, client)
     return {
         f"a Deployment has {SIZE:,} bound pods, s": bound,
-        "  and their events, s": reported,
         **{f"  per pod: {name}": (after[name] - before[name]) / SIZE for name in before},
     }
 

@@ -22,6 +22,7 @@ from kubeclient.rest import RestClient
 from tests.support.ports import free_port
 
 PODS = 300
+NODES = 20
 LAST_EXPORT = 2.0  # seconds until the last spans have left
 DAEMONS = ("etcdlite", "apiserver", "controllers", "scheduler", "collector")
 
@@ -37,7 +38,7 @@ async def _deploy(running: plane.Plane, flags: dict[str, str]) -> dict[str, floa
     async with RestClient.from_kubeconfig(running.admin) as client, asyncio.timeout(binding.DEADLINE):
         running.start_scheduler(leader_elect="false", **flags)
         running.start_controllers(leader_elect="false", node_monitor_grace_period="1h", **flags)
-        await binding.make_nodes(client, control.DEPLOYMENT_NODES)
+        await binding.make_nodes(client, NODES)
         await control.scale(client, "first", 1)
         await asyncio.sleep(LAST_EXPORT)
         before = running.cpu()
