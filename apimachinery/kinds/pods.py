@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from apimachinery import field, meta
 from apimachinery import objects as o
+from apimachinery.api import Pod
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.common import spec_of, status_of
@@ -22,13 +23,14 @@ from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy, UpdateRules
 
 
-def _prepare_create(pod: Object) -> None:
+def _prepare_create(pod: Pod) -> None:
     pod["status"] = new_status(pod)
     join_label_keys(spec_of(pod), o.labels(pod))
     copy_apparmor(pod)
 
 
-def _validate(pod: Object) -> Iterator[Cause]:
+def _validate(pod: Pod) -> Iterator[Cause]:
+    """Upstream: `ValidatePodCreate`."""
     spec, annotations = spec_of(pod), o.annotations_of(pod)
     yield from validate_pod(pod)
     if spec.get("ephemeralContainers"):
@@ -39,7 +41,7 @@ def _validate(pod: Object) -> Iterator[Cause]:
     yield from validate_apparmor_pairs(annotations, spec, "spec")
 
 
-def _warnings(pod: Object, old: Object | None) -> Iterator[str]:
+def _warnings(pod: Pod, old: Pod | None) -> Iterator[str]:
     """Warnings for new pods. Updates get none, because programs send most of them."""
     if old is not None:
         return
@@ -66,7 +68,7 @@ def _status_prepare(new: Object, old: Object) -> None:
             condition.setdefault("observedGeneration", seen[condition["type"]])
 
 
-def _fields(pod: Object) -> Mapping[str, str]:
+def _fields(pod: Pod) -> Mapping[str, str]:
     spec, status = spec_of(pod), status_of(pod)
     ips = status.get("podIPs") or ()
     return {

@@ -6,25 +6,25 @@ families, the default one first. Pure; the functions change only the new Service
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterator, Sequence
+from typing import Literal
 
 from apimachinery import field
+from apimachinery.api import ServiceSpec
 from apimachinery.errors import Cause
-from apimachinery.objects import Object
 from apiserver.kinds import ipchecks
 
 FAMILIES = ("IPv4", "IPv6")
 SINGLE, PREFER, REQUIRE = "SingleStack", "PreferDualStack", "RequireDualStack"
 POLICIES = (PREFER, REQUIRE, SINGLE)
-Spec = Mapping[str, Any]
+_PerFamily = Literal["clusterIPs", "ipFamilies"]  # the lists with one item for each family
 
 
-def is_headless(spec: Spec) -> bool:
+def is_headless(spec: ServiceSpec) -> bool:
     return list(spec.get("clusterIPs") or ()) == ["None"]
 
 
-def normalize(spec: Object, old: Spec | None) -> None:
+def normalize(spec: ServiceSpec, old: ServiceSpec | None) -> None:
     """Set `clusterIPs` from `clusterIP`, for clients that know only one of them.
 
     Upstream: `normalizeClusterIPs`.
@@ -47,7 +47,7 @@ def normalize(spec: Object, old: Spec | None) -> None:
             spec["clusterIPs"] = [single]
 
 
-def settle(spec: Object, old: Spec | None, configured: Sequence[str]) -> list[Cause]:
+def settle(spec: ServiceSpec, old: ServiceSpec | None, configured: Sequence[str]) -> list[Cause]:
     """Set ipFamilyPolicy and ipFamilies. Causes mean that this cluster does not support the Service.
 
     Upstream: `initIPFamilies`.
@@ -76,9 +76,11 @@ def settle(spec: Object, old: Spec | None, configured: Sequence[str]) -> list[Ca
     return []
 
 
-def _keeps_preference(spec: Spec, old: Spec | None) -> bool:
+def _keeps_preference(spec: ServiceSpec, old: ServiceSpec | None) -> bool:
     """True if a Service that prefers two families is unchanged.
     It then keeps its families, even if the cluster has changed.
+
+    Upstream: `isMatchingPreferDualStackClusterIPFields`.
     """
     if old is None or old.get("type") != spec.get("type"):
         return False
@@ -86,9 +88,9 @@ def _keeps_preference(spec: Spec, old: Spec | None) -> bool:
     return old.get("ipFamilyPolicy") == spec.get("ipFamilyPolicy") == PREFER and same
 
 
-def _policy(spec: Spec, old: Spec | None) -> str:
+def _policy(spec: ServiceSpec, old: ServiceSpec | None) -> str:
     if old is not None and old.get("ipFamilyPolicy"):
-        return str(old["ipFamilyPolicy"])
+        return old["ipFamilyPolicy"]
     return REQUIRE if spec.get("clusterIP") == "None" and not spec.get("selector") else SINGLE
 
 
@@ -101,11 +103,12 @@ def family_of(address: str) -> str:
     return f"IPv{parsed.version}" if parsed else ""
 
 
-def _reduced(spec: Object, old: Spec | None) -> Iterator[Cause]:
+def _reduced(spec: ServiceSpec, old: ServiceSpec | None) -> Iterator[Cause]:
     """A Service can return to one family only if its policy is SingleStack."""
     if old is None:
         return
-    for name, what in (("clusterIPs", "cluster IP"), ("ipFamilies", "IP family")):
+    items: dict[_PerFamily, str] = {"clusterIPs": "cluster IP", "ipFamilies": "IP family"}
+    for name, what in items.items():
         after, before = spec.get(name) or [], old.get(name) or []
         if spec["ipFamilyPolicy"] == SINGLE:
             if after == before and len(after) > 1:
@@ -115,16 +118,17 @@ def _reduced(spec: Object, old: Spec | None) -> Iterator[Cause]:
             yield field.invalid("spec.ipFamilyPolicy", spec["ipFamilyPolicy"], detail)
 
 
-def _too_many(spec: Spec) -> Iterator[Cause]:
+def _too_many(spec: ServiceSpec) -> Iterator[Cause]:
     if spec["ipFamilyPolicy"] != SINGLE:
         return
-    for name, what in (("clusterIPs", "cluster IPs"), ("ipFamilies", "IP families")):
+    items: dict[_PerFamily, str] = {"clusterIPs": "cluster IPs", "ipFamilies": "IP families"}
+    for name, what in items.items():
         if len(spec.get(name) or ()) == 2:
             detail = f"must be 'RequireDualStack' or 'PreferDualStack' when multiple {what} are specified"
             yield field.invalid("spec.ipFamilyPolicy", SINGLE, detail)
 
 
-def _infer(spec: Object, configured: Sequence[str]) -> Iterator[Cause]:
+def _infer(spec: ServiceSpec, configured: Sequence[str]) -> Iterator[Cause]:
     """Set the families of the addresses that the client has chosen."""
     addresses = spec.get("clusterIPs") or []
     for at, address in enumerate(addresses if not is_headless(spec) else ()):
@@ -138,7 +142,7 @@ def _infer(spec: Object, configured: Sequence[str]) -> Iterator[Cause]:
             spec["ipFamilies"] = [*(spec.get("ipFamilies") or ()), family]
 
 
-def _unavailable(spec: Spec, configured: Sequence[str]) -> Iterator[Cause]:
+def _unavailable(spec: ServiceSpec, configured: Sequence[str]) -> Iterator[Cause]:
     if spec["ipFamilyPolicy"] == REQUIRE and len(configured) < 2:
         detail = "this cluster is not configured for dual-stack services"
         yield field.invalid("spec.ipFamilyPolicy", REQUIRE, detail)
@@ -150,7 +154,7 @@ def _unavailable(spec: Spec, configured: Sequence[str]) -> Iterator[Cause]:
 # -- validation ---------------------------------------------------------------------------------------------
 
 
-def validate(spec: Spec, stored: Sequence[str] = ()) -> Iterator[Cause]:
+def validate(spec: ServiceSpec, stored: Sequence[str] = ()) -> Iterator[Cause]:
     """Check that clusterIP, clusterIPs, ipFamilies and ipFamilyPolicy are consistent.
     Addresses in `stored` are accepted unchanged.
 
@@ -202,7 +206,7 @@ def _addresses(addresses: list[str], families: list[str], stored: Sequence[str])
             yield field.invalid(f"spec.clusterIPs[{at}]", addresses[at], detail)
 
 
-def validate_change(spec: Spec, old: Spec) -> Iterator[Cause]:
+def validate_change(spec: ServiceSpec, old: ServiceSpec) -> Iterator[Cause]:
     """The first address and family cannot change.
     The second can be added, and removed if the policy allows it.
 
@@ -217,7 +221,7 @@ def validate_change(spec: Spec, old: Spec) -> Iterator[Cause]:
         yield from _kept(spec, old, "ipFamilies", "ipFamily")
 
 
-def _kept(spec: Spec, old: Spec, name: str, what: str) -> Iterator[Cause]:
+def _kept(spec: ServiceSpec, old: ServiceSpec, name: _PerFamily, what: str) -> Iterator[Cause]:
     after, before = list(spec.get(name) or ()), list(old.get(name) or ())
     path, shown = f"spec.{name}[0]", after
     if len(after) == len(before):

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, cast
 
 from apimachinery import field
+from apimachinery.api import PodTemplateSpec
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.claimrules import validate_claim_spec
@@ -103,7 +104,7 @@ def _validate(stateful_set: Object) -> Iterator[Cause]:
     yield from workloads.validate_running(spec, "StatefulSet")
 
 
-def _template(spec: Mapping[str, Any]) -> Object:
+def _template(spec: Mapping[str, Any]) -> PodTemplateSpec:
     """The template as the pods will have it: with volumes for the claims, and without the
     names that the controller sets.
     """
@@ -120,7 +121,7 @@ def _template(spec: Mapping[str, Any]) -> Object:
         {"name": name, "persistentVolumeClaim": {"claimName": name}} for name in dict.fromkeys(names)
     ]
     others = [volume for volume in pod.get("volumes") or () if volume.get("name") not in names]
-    return {**template, "spec": {**pod, "volumes": [*claimed, *others]}}
+    return cast(PodTemplateSpec, {**template, "spec": {**pod, "volumes": [*claimed, *others]}})
 
 
 def _only_mutable(new: Object, old: Object) -> Iterator[Cause]:

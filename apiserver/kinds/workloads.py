@@ -75,7 +75,7 @@ def validate_replicated(spec: Mapping[str, Any]) -> Iterator[Cause]:
         yield field.invalid("spec.selector", selector, "invalid label selector")
         return
     yield from validate_match(spec)
-    yield from validate_template(spec.get("template") or {}, "spec.template")
+    yield from validate_template(spec.get("template", {}), "spec.template")
     yield from validate_running(spec, "ReplicaSet")
 
 

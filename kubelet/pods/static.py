@@ -49,11 +49,11 @@ def static_pod(content: bytes, path: str, node: str) -> tuple[Pod, list[str]]:
         "uid": digest,
         "annotations": {**(metadata.get("annotations") or {}), CONFIG_HASH: digest, CONFIG_SOURCE: "file"},
     }
-    default_pod(pod)
+    default_pod(cast(Pod, pod))
     spec = pod["spec"]
     spec |= {"nodeName": node, "tolerations": [*spec.get("tolerations", []), ANYWHERE]}
     _refuse_api_objects(spec)
-    found = (*meta.validate_object_meta(pod, POD), *validate_pod(pod))
+    found = (*meta.validate_object_meta(pod, POD), *validate_pod(cast(Pod, pod)))
     if causes := [cause for cause in found if not gates.VALUES.get(cause.gate)]:  # with the default gates
         raise ManifestError(str(errors.invalid("", "Pod", metadata["name"], causes)))
     return cast(Pod, {**pod, "status": {}}), warnings

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from typing import Any
 
 from apimachinery import field
+from apimachinery.api import AppArmorProfile, Pod, PodSpec, SeccompProfile
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
 from apimachinery.kinds.jsonannotations import decode_annotation
 from apimachinery.kinds.pod.context import Spec, containers
 from apimachinery.kinds.pod.placement import validate_tolerations
 from apimachinery.kinds.pod.security import profile_of, validate_apparmor
-from apimachinery.objects import Object
 
 MIRROR = "kubernetes.io/config.mirror"
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
@@ -28,7 +27,7 @@ _SECCOMP_TYPES = {"Unconfined": ("unconfined",), "RuntimeDefault": ("runtime/def
 _APPARMOR_TYPES = {"Unconfined": ("unconfined",), "RuntimeDefault": ("runtime/default",)}
 
 
-def validate_annotations(annotations: Mapping[str, str], spec: Spec, path: str) -> Iterator[Cause]:
+def validate_annotations(annotations: Mapping[str, str], spec: PodSpec, path: str) -> Iterator[Cause]:
     """Upstream: `ValidatePodSpecificAnnotations`."""
     if MIRROR in annotations and not spec.get("nodeName"):
         detail = "must set spec.nodeName if mirror pod annotation is set"
@@ -89,9 +88,12 @@ def validate_changes(new: Mapping[str, str], old: Mapping[str, str], path: str) 
 # -- fields and annotations ---------------------------------------------------------------------------------
 
 
-def validate_seccomp_pairs(annotations: Mapping[str, str], spec: Spec, path: str) -> Iterator[Cause]:
-    """If both an annotation and a field name a profile, it must be the same one."""
-    pairs = [(SECCOMP_POD, spec, path)]
+def validate_seccomp_pairs(annotations: Mapping[str, str], spec: PodSpec, path: str) -> Iterator[Cause]:
+    """If both an annotation and a field name a profile, it must be the same one.
+
+    Upstream: `validateSeccompAnnotationsAndFields`.
+    """
+    pairs: list[tuple[str, Spec, str]] = [(SECCOMP_POD, spec, path)]
     pairs += [
         (f"{SECCOMP_CONTAINER}{item.get('name', '')}", item, here) for item, here in containers(spec, path)
     ]
@@ -102,7 +104,8 @@ def validate_seccomp_pairs(annotations: Mapping[str, str], spec: Spec, path: str
             yield from _matches(annotations[key], profile, profile_path, "seccomp", _SECCOMP_TYPES)
 
 
-def validate_apparmor_pairs(annotations: Mapping[str, str], spec: Spec, path: str) -> Iterator[Cause]:
+def validate_apparmor_pairs(annotations: Mapping[str, str], spec: PodSpec, path: str) -> Iterator[Cause]:
+    """Upstream: `validateAppArmorAnnotationsAndFieldsMatchOnCreate`."""
     if common.dig(spec, "os", "name") == "windows":
         return
     for container, here in containers(spec, path):
@@ -114,7 +117,11 @@ def validate_apparmor_pairs(annotations: Mapping[str, str], spec: Spec, path: st
 
 
 def _matches(
-    value: str, profile: Spec, path: str, what: str, types: Mapping[str, tuple[str, ...]]
+    value: str,
+    profile: SeccompProfile | AppArmorProfile,
+    path: str,
+    what: str,
+    types: Mapping[str, tuple[str, ...]],
 ) -> Iterator[Cause]:
     kind = profile.get("type", "")
     if kind == "Localhost":
@@ -129,10 +136,10 @@ def _matches(
         yield field.forbidden(f"{path}.type", f"{what} type in annotation and field must match")
 
 
-def apparmor_field(value: str) -> dict[str, Any] | None:
+def apparmor_field(value: str) -> AppArmorProfile | None:
     """The field that corresponds to an annotation; None for an invalid value."""
     named = {"unconfined": "Unconfined", "runtime/default": "RuntimeDefault"}
-    profile: dict[str, Any] | None = None
+    profile: AppArmorProfile | None = None
     if value in named:
         profile = {"type": named[value]}
     elif value.startswith(_LOCALHOST):
@@ -140,7 +147,7 @@ def apparmor_field(value: str) -> dict[str, Any] | None:
     return None if profile is None or list(validate_apparmor(profile, "")) else profile
 
 
-def copy_apparmor(pod: Object) -> None:
+def copy_apparmor(pod: Pod) -> None:
     """Copy the AppArmor annotations of a new pod to its fields. Upstream: `applyAppArmorVersionSkew`."""
     annotations, spec = pod["metadata"].get("annotations") or {}, pod["spec"]
     if common.dig(spec, "os", "name") == "windows":

@@ -4,15 +4,16 @@ Only a few fields can change, and some more while the pod has scheduling gates.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from apimachinery import field
+from apimachinery.api import NodeSelectorTerm, Pod, PodSchedulingGate, PodSpec, Toleration
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
 from apimachinery.kinds.common import spec_of
 from apimachinery.kinds.pod import annotations as marks
-from apimachinery.kinds.pod.context import Spec
+from apimachinery.kinds.pod.context import CONTAINER_LISTS, Spec
 from apimachinery.kinds.pod.placement import REQUIRED
 from apimachinery.kinds.pod.spec import validate_pod
 from apimachinery.objects import annotations_of
@@ -25,20 +26,20 @@ _UPDATE_RULE = (
 _ADDITIONS = "only additions are allowed (no mutations or deletions)"
 
 
-def revalidate(new: Spec, old: Spec) -> Iterator[Cause]:
+def revalidate(new: Pod, old: Pod) -> Iterator[Cause]:
     """Most updates change only labels or finalizers, which the rules of a pod do not read."""
     if spec_of(new) != spec_of(old) or annotations_of(new) != annotations_of(old):
         yield from validate_pod(new)
 
 
-def validate_update(new: Spec, old: Spec) -> Iterator[Cause]:
+def validate_update(new: Pod, old: Pod) -> Iterator[Cause]:
     """Upstream: `ValidatePodUpdate`."""
     if annotations_of(new) != annotations_of(old):
         yield from marks.validate_changes(annotations_of(new), annotations_of(old), "metadata.annotations")
     fresh, stored = spec_of(new), spec_of(old)
     if fresh == stored:
         return
-    for kind in ("containers", "initContainers"):
+    for kind in CONTAINER_LISTS:
         if len(fresh.get(kind) or ()) != len(stored.get(kind) or ()):
             yield field.forbidden(f"spec.{kind}", "pod updates may not add or remove containers")
             return
@@ -66,7 +67,7 @@ def _deadline(new: int | None, old: int | None) -> Iterator[Cause]:
         yield field.invalid(path, new, "must be less than or equal to previous value")
 
 
-def _tolerations(new: Sequence[Spec], old: Sequence[Spec]) -> Iterator[Cause]:
+def _tolerations(new: Sequence[Toleration], old: Sequence[Toleration]) -> Iterator[Cause]:
     """Upstream: `validateOnlyAddedTolerations`."""
     kept = [_without(toleration, "tolerationSeconds") for toleration in new]
     if any(_without(toleration, "tolerationSeconds") not in kept for toleration in old):
@@ -78,7 +79,7 @@ def _without(item: Spec, *names: str) -> dict[str, Any]:
     return {key: value for key, value in item.items() if key not in names}
 
 
-def _gates(new: Sequence[Spec], old: Sequence[Spec]) -> Iterator[Cause]:
+def _gates(new: Sequence[PodSchedulingGate], old: Sequence[PodSchedulingGate]) -> Iterator[Cause]:
     """Upstream: `validateOnlyDeletedSchedulingGates`."""
     known = {gate.get("name") for gate in old}
     for at, gate in enumerate(new):
@@ -92,7 +93,7 @@ def _differs(name: str, new: Spec, old: Spec) -> bool:
     fresh, stored = new.get(name), old.get(name)
     if fresh == stored or name in ("activeDeadlineSeconds", "tolerations", "schedulingGates"):
         return False
-    if name in ("containers", "initContainers"):
+    if name in CONTAINER_LISTS:
         return [_without(item, "image") for item in fresh or ()] != [
             _without(item, "image") for item in stored or ()
         ]
@@ -108,7 +109,7 @@ def _differs(name: str, new: Spec, old: Spec) -> bool:
 # -- gated pods ---------------------------------------------------------------------------------------------
 
 
-def _narrower(new: Spec, old: Spec) -> Iterator[Cause]:
+def _narrower(new: PodSpec, old: PodSpec) -> Iterator[Cause]:
     """The node selection of a pod with scheduling gates can only become stricter.
 
     Upstream: `validateNodeSelectorMutation` and `validateNodeAffinityMutation`.
@@ -130,14 +131,15 @@ def _narrower(new: Spec, old: Spec) -> Iterator[Cause]:
             yield field.invalid(f"{path}[{at}]", dict(term), _ADDITIONS)
 
 
-def _terms(spec: Spec) -> Sequence[Mapping[str, Any]]:
+def _terms(spec: PodSpec) -> Sequence[NodeSelectorTerm]:
     return common.dig(spec, "affinity", "nodeAffinity", REQUIRED, "nodeSelectorTerms") or ()
 
 
-def _only_adds(new: Spec, old: Spec) -> bool:
-    if not old.get("matchExpressions") and not old.get("matchFields"):
+def _only_adds(new: NodeSelectorTerm, old: NodeSelectorTerm) -> bool:
+    """Upstream: `validateNodeSelectorTermHasOnlyAdditions`."""
+    expressions, fields = old.get("matchExpressions") or [], old.get("matchFields") or []
+    if not expressions and not fields:
         return not new.get("matchExpressions") and not new.get("matchFields")
-    return all(
-        (new.get(name) or [])[: len(old.get(name) or ())] == (old.get(name) or [])
-        for name in ("matchExpressions", "matchFields")
-    )
+    keeps_expressions = (new.get("matchExpressions") or [])[: len(expressions)] == expressions
+    keeps_fields = (new.get("matchFields") or [])[: len(fields)] == fields
+    return keeps_expressions and keeps_fields

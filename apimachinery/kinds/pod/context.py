@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Literal
 
 Spec = Mapping[str, Any]
+ContainerList = Literal["containers", "initContainers"]
+CONTAINER_LISTS: tuple[ContainerList, ...] = ("containers", "initContainers")
 
 
 @dataclass(frozen=True, slots=True)

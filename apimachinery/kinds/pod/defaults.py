@@ -4,10 +4,23 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
-from typing import cast
 
 from apimachinery import podresources
-from apimachinery.api import ObjectMeta, PodTemplateSpec
+from apimachinery.api import (
+    Container,
+    DownwardAPIVolumeFile,
+    EnvVarSource,
+    LifecycleHandler,
+    ObjectMeta,
+    PersistentVolumeClaimTemplate,
+    Pod,
+    PodSpec,
+    PodTemplateSpec,
+    Probe,
+    ResourceRequirements,
+    Volume,
+)
+from apimachinery.kinds.pod.context import CONTAINER_LISTS
 from apimachinery.kinds.pod.handlers import PROBES
 from apimachinery.kinds.pod.placement import PREFERRED
 from apimachinery.objects import AnyObject, Object
@@ -23,18 +36,18 @@ _INIT_CONTAINER_ANNOTATIONS = [
 ]
 
 
-def default_pod(pod: Object) -> None:
+def default_pod(pod: Pod) -> None:
     """Set the defaults of a pod: those of its spec, and others that templates do not get.
 
     Upstream: `SetDefaults_Pod`.
     """
-    spec: Object = pod.setdefault("spec", {})
+    spec = pod.setdefault("spec", {})
     default_pod_spec(spec)
     drop_removed_annotations(pod.get("metadata", {}))
     if spec["terminationGracePeriodSeconds"] < 0:
         spec["terminationGracePeriodSeconds"] = 1
     spec.setdefault("enableServiceLinks", True)
-    for kind in ("initContainers", "containers"):
+    for kind in CONTAINER_LISTS:
         for container in spec.get(kind) or ():
             _default_requests(container)
             if spec.get("hostNetwork"):
@@ -47,7 +60,7 @@ def default_pod(pod: Object) -> None:
 def default_template(template: PodTemplateSpec) -> None:
     """Set the defaults of a pod template in a workload."""
     drop_removed_annotations(template.setdefault("metadata", {}))
-    default_pod_spec(cast(Object, template.setdefault("spec", {})))
+    default_pod_spec(template.setdefault("spec", {}))
 
 
 def drop_removed_annotations(metadata: ObjectMeta) -> None:
@@ -61,13 +74,14 @@ def drop_removed_annotations(metadata: ObjectMeta) -> None:
         del metadata["annotations"]
 
 
-def containers_of(spec: Object) -> Iterator[Object]:
+def containers_of(spec: PodSpec) -> Iterator[Container]:
     """Init containers, then containers, then ephemeral ones."""
-    for name in ("initContainers", "containers", "ephemeralContainers"):
-        yield from spec.get(name) or ()
+    yield from spec.get("initContainers") or ()
+    yield from spec.get("containers") or ()
+    yield from spec.get("ephemeralContainers") or ()
 
 
-def default_pod_spec(spec: Object) -> None:
+def default_pod_spec(spec: PodSpec) -> None:
     """Upstream: `SetDefaults_PodSpec`."""
     spec.setdefault("restartPolicy", "Always")
     spec.setdefault("dnsPolicy", "ClusterFirst")
@@ -85,7 +99,7 @@ def default_pod_spec(spec: Object) -> None:
     _default_affinity(spec.get("affinity") or {})
 
 
-def _default_affinity(affinity: Object) -> None:
+def _default_affinity(affinity: AnyObject) -> None:
     """Set members that are not pointers in Go, so that they appear even if they are empty."""
     for kind, member in (("nodeAffinity", "preference"), ("podAffinity", ""), ("podAntiAffinity", "")):
         for term in (affinity.get(kind) or {}).get(PREFERRED) or ():
@@ -95,7 +109,7 @@ def _default_affinity(affinity: Object) -> None:
 # -- containers ---------------------------------------------------------------------------------------------
 
 
-def default_container(container: Object) -> None:
+def default_container(container: Container) -> None:
     """Upstream: `SetDefaults_Container`."""
     container.setdefault("resources", {})
     container.setdefault("terminationMessagePath", "/dev/termination-log")
@@ -110,9 +124,9 @@ def default_container(container: Object) -> None:
     for name in PROBES:
         if (probe := container.get(name)) is not None:
             _default_probe(probe)
-    for handler in (container.get("lifecycle") or {}).values():
-        if isinstance(handler, dict):
-            _default_handler(handler)
+    if lifecycle := container.get("lifecycle"):
+        _default_handler(lifecycle.get("postStart") or {})
+        _default_handler(lifecycle.get("preStop") or {})
 
 
 _HOST = r"(?:localhost|(?=[^/]*[.:A-Z])[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?(?::[0-9]+)?)/"
@@ -144,7 +158,7 @@ def pull_policy(image: str) -> str:
     return "Always" if image_tag(image) == "latest" else "IfNotPresent"
 
 
-def _default_probe(probe: Object) -> None:
+def _default_probe(probe: Probe) -> None:
     probe.setdefault("timeoutSeconds", 1)
     probe.setdefault("periodSeconds", 10)
     probe.setdefault("successThreshold", 1)
@@ -154,13 +168,13 @@ def _default_probe(probe: Object) -> None:
         probe["grpc"].setdefault("service", "")
 
 
-def _default_handler(handler: Object) -> None:
+def _default_handler(handler: Probe | LifecycleHandler) -> None:
     if (http := handler.get("httpGet")) is not None:
         http.setdefault("path", "/")
         http.setdefault("scheme", "HTTP")
 
 
-def _default_source(source: Object) -> None:
+def _default_source(source: EnvVarSource | DownwardAPIVolumeFile) -> None:
     if (reference := source.get("fieldRef")) is not None:
         reference.setdefault("apiVersion", "v1")
     if (resource := source.get("resourceFieldRef")) is not None:
@@ -170,7 +184,7 @@ def _default_source(source: Object) -> None:
 # -- resources ----------------------------------------------------------------------------------------------
 
 
-def _default_requests(container: Object) -> None:
+def _default_requests(container: Container) -> None:
     """The default request of a resource is its limit."""
     resources = container.get("resources") or {}
     if limits := resources.get("limits"):
@@ -179,8 +193,11 @@ def _default_requests(container: Object) -> None:
             requests.setdefault(name, amount)
 
 
-def _default_pod_resources(spec: Object) -> None:
-    """Set missing values in the pod's own resources: the sum of its containers, otherwise the limit."""
+def _default_pod_resources(spec: PodSpec) -> None:
+    """Set missing values in the pod's own resources: the sum of its containers, otherwise the limit.
+
+    Upstream: `defaultHugePagePodLimits` and `defaultPodRequests`.
+    """
     resources = spec["resources"]
     if not resources.get("limits") and not resources.get("requests"):
         return
@@ -193,13 +210,13 @@ def _default_pod_resources(spec: Object) -> None:
         )
 
 
-def _of_containers(spec: Object, part: podresources.Part, wanted: Callable[[str], bool]) -> dict[str, str]:
+def _of_containers(spec: PodSpec, part: podresources.Part, wanted: Callable[[str], bool]) -> dict[str, str]:
     return {
         name: str(sum_) for name, sum_ in podresources.sum_of_containers(spec, part).items() if wanted(name)
     }
 
 
-def _fill(resources: Object, part: str, found: dict[str, str]) -> None:
+def _fill(resources: ResourceRequirements, part: podresources.Part, found: dict[str, str]) -> None:
     if found:
         resources[part] = {**found, **(resources.get(part) or {})}
 
@@ -228,7 +245,7 @@ def default_sources(volume: AnyObject) -> None:
                 source.setdefault(member, value)
 
 
-def _default_volume(volume: Object) -> None:
+def _default_volume(volume: Volume) -> None:
     if not any(key != "name" for key in volume):
         volume["emptyDir"] = {}
         return
@@ -246,7 +263,7 @@ def _default_volume(volume: Object) -> None:
             _default_source(item)
 
 
-def default_claim_template(claim: Object) -> None:
+def default_claim_template(claim: PersistentVolumeClaimTemplate) -> None:
     """Set the defaults in the template of a claim."""
     claim.setdefault("metadata", {})
     spec = claim.setdefault("spec", {})

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Literal
 
 from apimachinery import field
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
 from apimachinery.kinds.pod.context import Context, Spec
 
-PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
+ProbeName = Literal["livenessProbe", "readinessProbe", "startupProbe"]
+PROBES: tuple[ProbeName, ...] = ("livenessProbe", "readinessProbe", "startupProbe")
 _PROBE_HANDLERS = ("exec", "httpGet", "tcpSocket", "grpc")
 _HOOK_HANDLERS = ("exec", "httpGet", "tcpSocket", "sleep")
 _COUNTS = ("initialDelaySeconds", "timeoutSeconds", "periodSeconds", "successThreshold", "failureThreshold")

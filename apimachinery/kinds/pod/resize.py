@@ -10,11 +10,12 @@ from collections.abc import Iterator
 from typing import Any
 
 from apimachinery import field, quantity
+from apimachinery.api import Container, Pod, PodSpec, ResourceRequirements
 from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.common import spec_of, status_of
 from apimachinery.kinds.pod.annotations import MIRROR
-from apimachinery.kinds.pod.context import Spec
+from apimachinery.kinds.pod.context import CONTAINER_LISTS, ContainerList, Spec
 from apimachinery.kinds.pod.spec import validate_pod
 from apimachinery.objects import Object
 from apimachinery.podresources import COMPUTE
@@ -23,7 +24,7 @@ from apimachinery.qos import compute_qos_class, qos_class
 _PARTS = ("requests", "limits")
 
 
-def _is_mirror(pod: Spec) -> bool:
+def _is_mirror(pod: Pod) -> bool:
     return MIRROR in (common.dig(pod, "metadata", "annotations") or {})
 
 
@@ -37,13 +38,17 @@ def _undo_changes(new: Object, old: Object) -> None:
 
 
 def prepare_ephemeral(new: Object, old: Object) -> None:
+    """Upstream: `dropNonEphemeralContainerUpdates`."""
     wanted = new.get("spec") or {}
     _undo_changes(new, old)
     common.restore(new["spec"], wanted, "ephemeralContainers")
 
 
-def validate_ephemeral(new: Spec, old: Spec) -> Iterator[Cause]:
-    """Ephemeral containers can be added, but not changed or removed."""
+def validate_ephemeral(new: Pod, old: Pod) -> Iterator[Cause]:
+    """Ephemeral containers can be added, but not changed or removed.
+
+    Upstream: `ValidatePodEphemeralContainersUpdate`.
+    """
     if _is_mirror(old):
         yield field.forbidden("", "static pods do not support ephemeral containers")
         return
@@ -65,11 +70,13 @@ def prepare_resize(new: Object, old: Object) -> None:
     """Take the resources of the pod and its containers, and the resize policies.
 
     A list with other names is taken whole, so that validation refuses it.
+
+    Upstream: `dropNonResizeUpdates`.
     """
-    wanted = new.get("spec") or {}
+    wanted: PodSpec = new.get("spec") or {}
     _undo_changes(new, old)
     common.restore(new["spec"], wanted, "resources")
-    for kind in ("containers", "initContainers"):
+    for kind in CONTAINER_LISTS:
         if _names(wanted, kind) != _names(new["spec"], kind):
             common.restore(new["spec"], wanted, kind)
             continue
@@ -78,11 +85,12 @@ def prepare_resize(new: Object, old: Object) -> None:
                 common.restore(container, source, member)
 
 
-def _names(spec: Spec, kind: str) -> list[str]:
+def _names(spec: PodSpec, kind: ContainerList) -> list[str]:
     return [item.get("name", "") for item in spec.get(kind) or ()]
 
 
-def validate_resize(new: Spec, old: Spec) -> Iterator[Cause]:
+def validate_resize(new: Pod, old: Pod) -> Iterator[Cause]:
+    """Upstream: `ValidatePodResize`."""
     if _is_mirror(old):
         yield field.forbidden("", "static pods cannot be resized")
         return
@@ -95,7 +103,7 @@ def validate_resize(new: Spec, old: Spec) -> Iterator[Cause]:
         yield field.forbidden("spec", "only cpu and memory resources are mutable")
 
 
-def _resize_causes(new: Spec, old: Spec) -> Iterator[Cause]:
+def _resize_causes(new: Pod, old: Pod) -> Iterator[Cause]:
     yield from validate_pod(new)
     before = qos_class(old)
     if before != compute_qos_class(new):
@@ -107,15 +115,16 @@ def _resize_causes(new: Spec, old: Spec) -> Iterator[Cause]:
     if renamed := list(_same_containers(fresh, stored)):
         yield from renamed
         return
-    for kind in ("initContainers", "containers"):
+    for kind in reversed(CONTAINER_LISTS):
         for at, (now, then) in enumerate(zip(fresh.get(kind) or (), stored.get(kind) or (), strict=True)):
             here = f"spec.{kind}[{at}]"
             yield from _nothing_removed(now, then, f"{here}.resources", "resource")
             yield from _others_kept(now, then, here, kind)
 
 
-def _same_containers(new: Spec, old: Spec) -> Iterator[Cause]:
-    for kind in ("containers", "initContainers"):
+def _same_containers(new: PodSpec, old: PodSpec) -> Iterator[Cause]:
+    """Upstream: `validatePodResizeContainerOrdering`."""
+    for kind in CONTAINER_LISTS:
         now, then = _names(new, kind), _names(old, kind)
         if len(now) != len(then):
             yield field.forbidden(f"spec.{kind}", f"{kind} may not be added or removed on resize")
@@ -125,7 +134,7 @@ def _same_containers(new: Spec, old: Spec) -> Iterator[Cause]:
             yield field.forbidden(f"spec.{kind}[{at}].name", detail)
 
 
-def _others_kept(new: Spec, old: Spec, path: str, kind: str) -> Iterator[Cause]:
+def _others_kept(new: Container, old: Container, path: str, kind: ContainerList) -> Iterator[Cause]:
     """Only cpu and memory can be resized."""
     if _others(new) == _others(old):
         return
@@ -158,7 +167,8 @@ def _nothing_removed(new: Spec, old: Spec, path: str, what: str) -> Iterator[Cau
             yield field.forbidden(f"{path}.{part}", f"{what} {part} cannot be removed")
 
 
-def _pod_level(new: Spec | None, old: Spec | None) -> Iterator[Cause]:
+def _pod_level(new: ResourceRequirements | None, old: ResourceRequirements | None) -> Iterator[Cause]:
+    """Upstream: `validatePodLevelResourcesResize`."""
     if old is not None and new is None:
         yield field.forbidden("spec.resources", "pod-level resources cannot be removed")
         return
@@ -168,7 +178,7 @@ def _pod_level(new: Spec | None, old: Spec | None) -> Iterator[Cause]:
         yield field.forbidden("spec", "only cpu and memory resources are mutable at pod-level")
 
 
-def _node_resizes(pod: Spec) -> bool:
+def _node_resizes(pod: Pod) -> bool:
     """True if the node can resize pods: it then reports the resources of running containers.
     Also true if no container is running.
     """
@@ -178,9 +188,9 @@ def _node_resizes(pod: Spec) -> bool:
     return True
 
 
-def _fixed(spec: Spec) -> dict[str, Any]:
+def _fixed(spec: PodSpec) -> Object:
     """The spec without any resources."""
     fixed = {name: value for name, value in spec.items() if name != "resources"}
-    for kind in ("containers", "initContainers"):
+    for kind in CONTAINER_LISTS:
         fixed[kind] = [{**item, "resources": None} for item in spec.get(kind) or ()]
     return fixed

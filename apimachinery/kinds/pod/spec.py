@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from apimachinery import field, meta
+from apimachinery.api import ObjectMeta, Pod, PodSpec, PodTemplateSpec
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
 from apimachinery.kinds.pod import annotations as marks
@@ -15,7 +16,7 @@ from apimachinery.kinds.pod.containers import (
     validate_image_spaces,
     validate_init_containers,
 )
-from apimachinery.kinds.pod.context import Context, Spec, containers
+from apimachinery.kinds.pod.context import CONTAINER_LISTS, Context, containers
 from apimachinery.kinds.pod.environment import validate_file_keys
 from apimachinery.kinds.pod.names import validate_dns, validate_host_names
 from apimachinery.kinds.pod.volumes import validate_volumes
@@ -24,7 +25,7 @@ RESTART_POLICIES = ("Always", "OnFailure", "Never")
 PREEMPTION = ("PreemptLowerPriority", "Never")
 
 
-def validate_template(template: Spec, path: str) -> Iterator[Cause]:
+def validate_template(template: PodTemplateSpec, path: str) -> Iterator[Cause]:
     """Validate the labels, annotations and spec of a template. It cannot have ephemeral containers.
 
     Upstream: `ValidatePodTemplateSpec`.
@@ -41,7 +42,7 @@ def validate_template(template: Spec, path: str) -> Iterator[Cause]:
         yield field.forbidden(f"{path}.spec.ephemeralContainers", detail)
 
 
-def validate_pod(pod: Spec) -> Iterator[Cause]:
+def validate_pod(pod: Pod) -> Iterator[Cause]:
     """The rules for a pod, at creation and at updates. Upstream: `validatePodMetadataAndSpec`."""
     metadata, spec = pod.get("metadata") or {}, pod.get("spec") or {}
     yield from marks.validate_annotations(metadata.get("annotations") or {}, spec, "metadata.annotations")
@@ -51,11 +52,11 @@ def validate_pod(pod: Spec) -> Iterator[Cause]:
     yield from common.non_negative(
         "spec.terminationGracePeriodSeconds", spec.get("terminationGracePeriodSeconds")
     )
-    for kind in ("containers", "initContainers"):
+    for kind in CONTAINER_LISTS:
         yield from validate_image_spaces(spec.get(kind) or (), f"spec.{kind}")
 
 
-def _no_tokens(spec: Spec) -> Iterator[Cause]:
+def _no_tokens(spec: PodSpec) -> Iterator[Cause]:
     """A pod without a service account cannot have volumes with its token."""
     for at, volume in enumerate(spec.get("volumes") or ()):
         for index, source in enumerate((volume.get("projected") or {}).get("sources") or ()):
@@ -64,7 +65,7 @@ def _no_tokens(spec: Spec) -> Iterator[Cause]:
                 yield field.forbidden(path, "must not be specified when serviceAccountName is not set")
 
 
-def validate_pod_spec(spec: Spec, path: str, pod: Spec | None = None) -> Iterator[Cause]:
+def validate_pod_spec(spec: PodSpec, path: str, pod: ObjectMeta | None = None) -> Iterator[Cause]:
     """Validate a pod spec. `pod` is the metadata of a pod, None for a template, which has fewer rules.
 
     Upstream: `ValidatePodSpec`.
@@ -97,14 +98,14 @@ def validate_pod_spec(spec: Spec, path: str, pod: Spec | None = None) -> Iterato
     yield from validate_file_keys(spec, containers(spec, path))
 
 
-def _security(spec: Spec, path: str) -> Iterator[Cause]:
+def _security(spec: PodSpec, path: str) -> Iterator[Cause]:
     yield from security.validate_pod_context(spec, path)
     yield from security.validate_shared_processes(spec, path)
     yield from windows.validate_host_process(spec, path)
     yield from security.validate_host_users(spec, path)
 
 
-def _placement(spec: Spec, path: str) -> Iterator[Cause]:
+def _placement(spec: PodSpec, path: str) -> Iterator[Cause]:
     yield from meta.validate_labels(spec.get("nodeSelector") or {}, f"{path}.nodeSelector")
     yield from placement.validate_affinity(spec.get("affinity") or {}, f"{path}.affinity")
     yield from placement.validate_gates(spec, path)
@@ -113,11 +114,11 @@ def _placement(spec: Spec, path: str) -> Iterator[Cause]:
     yield from placement.validate_tolerations(spec.get("tolerations") or (), f"{path}.tolerations")
 
 
-def _references(spec: Spec, path: str) -> Iterator[Cause]:
+def _references(spec: PodSpec, path: str) -> Iterator[Cause]:
     """Validate the names of other objects, and the fields that go with them."""
     for name in ("serviceAccountName", "nodeName", "priorityClassName"):
-        if value := spec.get(name):
-            yield from common.subdomain(f"{path}.{name}", value)
+        if spec.get(name):
+            yield from common.subdomain(f"{path}.{name}", spec[name])
     if (runtime := spec.get("runtimeClassName")) is not None:
         yield from common.subdomain(f"{path}.runtimeClassName", runtime)
     if (policy := spec.get("preemptionPolicy")) is not None:
@@ -130,7 +131,7 @@ def _references(spec: Spec, path: str) -> Iterator[Cause]:
         yield field.invalid(f"{path}.activeDeadlineSeconds", deadline, detail)
 
 
-def _host_network_ports(spec: Spec, path: str, *, is_pod: bool) -> Iterator[Cause]:
+def _host_network_ports(spec: PodSpec, path: str, *, is_pod: bool) -> Iterator[Cause]:
     """With `hostNetwork`, a container port and its host port must be equal.
     A template may leave out the host port.
 

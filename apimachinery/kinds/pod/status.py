@@ -6,18 +6,17 @@ import ipaddress
 from collections.abc import Iterator, Mapping, Sequence
 
 from apimachinery import field, meta
-from apimachinery.api import Container, Pod, PodCondition, PodResourceClaimStatus, PodSpec
+from apimachinery.api import Container, Pod, PodCondition, PodResourceClaimStatus, PodSpec, PodStatus
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
 from apimachinery.kinds.common import spec_of, status_of
 from apimachinery.kinds.pod import annotations as marks
 from apimachinery.kinds.pod import containerstatus
 from apimachinery.kinds.pod.context import Spec
-from apimachinery.objects import Object
 from apimachinery.qos import compute_qos_class
 
 _SYSTEM_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
-_GATED = {
+_GATED: PodCondition = {
     "type": "PodScheduled",
     "status": "False",
     "reason": "SchedulingGated",
@@ -25,14 +24,15 @@ _GATED = {
 }
 
 
-def new_status(pod: Object) -> Object:
-    status: Object = {"phase": "Pending", "qosClass": compute_qos_class(pod)}
+def new_status(pod: Pod) -> PodStatus:
+    status: PodStatus = {"phase": "Pending", "qosClass": compute_qos_class(pod)}
     if spec_of(pod).get("schedulingGates"):
-        status["conditions"] = [{**_GATED, "lastTransitionTime": pod["metadata"].get("creationTimestamp")}]
+        created = common.dig(pod, "metadata", "creationTimestamp")
+        status["conditions"] = [{**_GATED, "lastTransitionTime": created}]
     return status
 
 
-def pair_addresses(status: Object) -> None:
+def pair_addresses(status: PodStatus) -> None:
     """Make `podIP` the first of `podIPs`.
     If they differ, `podIP` counts, because old kubelets set only that.
     """
