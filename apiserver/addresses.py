@@ -21,16 +21,19 @@ _HOST_WITH_PORT = re.compile(r"(\[.*\]|[^:]*):\d+")
 
 
 def choose_advertise_address(given: str, bind_address: str) -> str:
-    """The address at which other hosts reach this server; "" if there is none."""
+    """The address at which other hosts reach this server; "" if there is none.
+
+    It is canonical, because an EndpointSlice takes no other form of an IPv6 address.
+    """
     if given and not ipaddress.ip_address(given).is_unspecified:
-        return given
+        return str(ipaddress.ip_address(given))
     try:
         bound = ipaddress.ip_address(bind_address)
     except ValueError:  # a name, such as localhost
         return _address_of_default_route()
     if bound.is_unspecified or bound.is_loopback:
         return _address_of_default_route()
-    return bind_address
+    return str(bound)
 
 
 def external_address(values: Values) -> str:
