@@ -115,6 +115,8 @@ class _Decoder:
                 result[key] = self.value(fields[name], item, (path, key))
             elif item is not None:
                 result[name] = self.value(fields[name], item, (path, name), result.get(name))
+                if result[name] is None:  # Go's zero time
+                    del result[name]
             elif _can_be_nil(fields[name]):
                 result.pop(name, None)
         return result

@@ -17,6 +17,7 @@ SCHEMA = {
     "status": Pointer(META + "Status"),
     "items": [{"size": "int32"}],
     "object": "raw",
+    "time": "date-time",
 }
 
 
@@ -24,6 +25,7 @@ SCHEMA = {
     ("body", "expected"),
     [
         ("null", {}),
+        ('{"time": "0001-01-01T00:00:00Z"}', {}),
         ('{"allowed": false, "other": 1, "Patch": 1, "status": null}', {"allowed": False}),
         ('{"warnings": [null], "items": [null]}', {"warnings": [""], "items": [{}]}),
         ('{"usage": {"cpu": null, "memory": 1}}', {"usage": {"cpu": "0", "memory": "1"}}),
