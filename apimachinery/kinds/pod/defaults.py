@@ -201,7 +201,10 @@ def _default_pod_resources(spec: PodSpec) -> None:
     resources = spec["resources"]
     if not resources.get("limits") and not resources.get("requests"):
         return
-    _fill(resources, "limits", _of_containers(spec, "limits", lambda name: name.startswith(HUGE_PAGES)))
+    # A pod that requests huge pages must state their limit too.
+    own_requests = resources.get("requests") or {}
+    pages = _of_containers(spec, "limits", lambda name: name.startswith(HUGE_PAGES))
+    _fill(resources, "limits", {name: text for name, text in pages.items() if name not in own_requests})
     if limits := resources.get("limits"):
         requested = _of_containers(spec, "requests", lambda name: name in podresources.COMPUTE)
         _fill(resources, "requests", requested)

@@ -27,6 +27,8 @@ def pages(amount: str, name: str = PAGES) -> Object:
         (cpu("1999m", "3"), cpu("1", "3"), ["requests[cpu] Invalid"]),
         (cpu("2", "2"), cpu("1", "3"), [f"containers[{at}][cpu].limits Invalid" for at in (0, 1)]),
         (pages("4Mi"), pages("2Mi"), []),
+        ({"requests": {"cpu": "1"}}, pages("2Mi"), []),
+        ({"requests": {"cpu": "1", PAGES: "4Mi"}}, pages("2Mi"), ["limits Required"]),
         (pages("2Mi"), pages("2Mi"), [f"limits[{PAGES}] Invalid", f"requests[{PAGES}] Invalid"]),
         (cpu("1", "1"), {"limits": {"ephemeral-storage": "1"}}, []),
         ({"requests": {"ephemeral-storage": "1"}}, {}, ["requests[ephemeral-storage] NotSupported"]),
