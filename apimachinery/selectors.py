@@ -44,9 +44,6 @@ class Requirement(NamedTuple):
             return False
         return found > bound if self.operator == GREATER else found < bound
 
-    def set_text(self) -> str:
-        return f"{self.key} {self.operator} ({','.join(sorted(self.values))})"
-
     def __str__(self) -> str:
         values = sorted(self.values)
         if self.operator == IN and len(values) == 1:
@@ -54,7 +51,7 @@ class Requirement(NamedTuple):
         if self.operator == NOT_IN and len(values) == 1:
             return f"{self.key}!={values[0]}"
         if self.operator in (IN, NOT_IN):
-            return self.set_text()
+            return f"{self.key} {self.operator} ({','.join(values)})"
         if self.operator == EXISTS:
             return self.key
         if self.operator == NOT_EXISTS:
@@ -244,9 +241,11 @@ from_label_selector = label_selector_from
 def format_label_selector(selector: Mapping[str, Any]) -> str:
     """A `metav1.LabelSelector` as tables show it: an expression keeps its `in`, even with one value."""
     texts = [(key, f"{key}={value}") for key, value in (selector.get("matchLabels") or {}).items()]
-    for each in label_selector_from({"matchExpressions": selector.get("matchExpressions")}).requirements:
+    for expression in selector.get("matchExpressions") or ():
+        (each,) = label_selector_from({"matchExpressions": [expression]}).requirements
+        values = ",".join(sorted(expression.get("values") or ()))  # a repeated value is shown again
         has_set = each.operator in (IN, NOT_IN)
-        texts.append((each.key, each.set_text() if has_set else str(each)))
+        texts.append((each.key, f"{each.key} {each.operator} ({values})" if has_set else str(each)))
     return ",".join(text for _, text in sorted(texts, key=lambda pair: pair[0]))
 
 

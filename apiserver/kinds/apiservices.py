@@ -9,6 +9,7 @@ import base64
 from collections.abc import Iterator
 
 from apimachinery import field, meta
+from apimachinery.api import ObjectMeta
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
 from apimachinery.kinds.common import column, spec_of, status_of
@@ -48,10 +49,7 @@ def _prepare_create(service: Object) -> None:
 def _validate(service: Object) -> Iterator[Cause]:
     spec = spec_of(service)
     group, version = spec.get("group", ""), spec.get("version", "")
-    if service["metadata"].get("name") != f"{version}.{group}":
-        wanted = field.quote(f"{version}.{group}")
-        detail = f'must be `spec.version+"."+spec.group`: {wanted}'
-        yield field.invalid("metadata.name", service["metadata"].get("name", ""), detail)
+    yield from _names(service["metadata"], f"{version}.{group}")
     if not group and version != "v1":
         yield field.required("spec.group", "only v1 may have an empty group and it better be legacy kube")
     if group:
@@ -65,6 +63,14 @@ def _validate(service: Object) -> Iterator[Cause]:
         if not 0 < spec.get(name, 0) <= most:
             yield field.invalid(f"spec.{name}", spec.get(name, 0), f"must be positive and less than {most}")
     yield from _where(spec)
+
+
+def _names(metadata: ObjectMeta, wanted: str) -> Iterator[Cause]:
+    detail = f'must be `spec.version+"."+spec.group`: {field.quote(wanted)}'
+    if metadata.get("generateName", wanted) != wanted:
+        yield field.invalid("metadata.generateName", metadata["generateName"], detail)
+    if metadata.get("name") != wanted:
+        yield field.invalid("metadata.name", metadata.get("name", ""), detail)
 
 
 def _validate_status(new: Object, _old: Object) -> Iterator[Cause]:

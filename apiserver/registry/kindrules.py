@@ -22,8 +22,9 @@ from apimachinery import field, objects
 from apimachinery.errors import Cause, StatusError
 from apimachinery.kinds.common import restore
 from apimachinery.objects import Object
-from apimachinery.schema.decode import decode
+from apimachinery.schema.decode import decode, definition_of
 from apimachinery.schema.encode import complete
+from apimachinery.schema.units import in_units_of
 from apimachinery.scheme import Kind
 from apiserver.registry import gated, metadata
 from apiserver.registry.call import Call
@@ -77,18 +78,23 @@ def validate(call: Call, obj: Object, old: Object | None) -> list[Cause]:
         return _find_creation_faults(call.kind, obj)
     causes = _find_update_faults(call, obj, old)
     if causes and not call.kind.is_custom:  # those have a finer rule, in extensions/ratcheting.py
-        current = _as_if_stored_today(call.kind, old)
+        current = _as_if_stored_today(call.kind, old, obj)
         confirmed = {cause.field for cause in _find_update_faults(call, obj, current)}
         return _ratchet(call, [cause for cause in causes if cause.field in confirmed], old)
     return causes
 
 
-def _as_if_stored_today(kind: Kind, old: Object) -> Object:
-    """A default that an earlier release did not set must not look like the change of an immutable field."""
+def _as_if_stored_today(kind: Kind, old: Object, new: Object) -> Object:
+    """A default that an earlier release did not set must not look like the change of an immutable field.
+
+    Nor must the same quantity in another unit.
+    """
     try:
         current, _ = decode(kind, old, strict="Ignore")
     except StatusError:
         return old
+    if definition := definition_of(kind.group, kind.version, kind.kind):
+        current = in_units_of(new, current, ["ref", definition])
     kind.strategy.default(current)
     return complete(kind, current)
 

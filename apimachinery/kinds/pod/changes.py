@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from apimachinery import field
+from apimachinery import field, meta, objects
 from apimachinery.api import NodeSelectorTerm, Pod, PodSchedulingGate, PodSpec, Toleration
 from apimachinery.errors import Cause
 from apimachinery.kinds import checks, common
@@ -30,6 +30,10 @@ def revalidate(new: Pod, old: Pod) -> Iterator[Cause]:
     """Most updates change only labels or finalizers, which the rules of a pod do not read."""
     if spec_of(new) != spec_of(old) or annotations_of(new) != annotations_of(old):
         yield from validate_pod(new)
+    prefix = objects.meta(new).get("generateName")
+    if prefix and prefix != objects.meta(old).get("generateName"):
+        for problem in meta.dns1123_subdomain(meta.mask_trailing_dash(prefix)):
+            yield field.invalid("metadata.generateName", prefix, problem)
 
 
 def validate_update(new: Pod, old: Pod) -> Iterator[Cause]:

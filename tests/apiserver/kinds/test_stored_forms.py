@@ -7,9 +7,9 @@ import pytest
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object, dig
 from apiserver.registry import metadata
-from tests.apiserver.harness import Harness, run
+from tests.apiserver.harness import DEFAULT_ACCOUNT, PODS, Harness, run
 from tests.apiserver.kinds.helpers import cells, kind_of, made, warned
-from tests.apiserver.kinds.podparts import pod
+from tests.apiserver.kinds.podparts import container, pod
 from tests.apiserver.kinds.writes import refused, with_metadata, write
 
 ACCOUNT = kind_of("", "serviceaccounts")
@@ -63,13 +63,16 @@ def test_the_status_of_most_kinds_can_change_labels(given: Object, expected: Obj
     assert stored["metadata"].get("labels") == expected
 
 
-def test_a_table_keeps_the_form_of_a_selector() -> None:
+@pytest.mark.parametrize(
+    ("values", "shown"), [(["1"], "a in (1),b=1"), (["2", "1", "2"], "a in (1,2,2),b=1")]
+)
+def test_a_table_keeps_the_form_of_a_selector(values: list[str], shown: str) -> None:
     kind = kind_of("networking.k8s.io", "networkpolicies")
     selector = {
         "matchLabels": {"b": "1"},
-        "matchExpressions": [{"key": "a", "operator": "In", "values": ["1"]}],
+        "matchExpressions": [{"key": "a", "operator": "In", "values": values}],
     }
-    assert cells(kind, made(kind, spec={"podSelector": selector}))["Pod-Selector"] == "a in (1),b=1"
+    assert cells(kind, made(kind, spec={"podSelector": selector}))["Pod-Selector"] == shown
 
 
 def test_only_a_new_annotation_for_mountable_secrets_gets_a_warning() -> None:
@@ -101,3 +104,42 @@ def test_only_some_kinds_require_a_domain_in_finalizers() -> None:
         metadata.causes(with_metadata(made(kind), finalizers=["bare"]), kind) for kind in (LEASE, ACCOUNT)
     ]
     assert [len(each) for each in causes] == [0, 1]
+
+
+API_SERVICE = with_metadata(
+    made(
+        kind_of("apiregistration.k8s.io", "apiservices"),
+        spec={"group": "a.invalid", "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1},
+    ),
+    name="v1.a.invalid",
+)
+
+
+@pytest.mark.parametrize(
+    ("new", "old", "expected"),
+    [
+        (with_metadata(API_SERVICE, generateName="a"), None, "generateName Invalid"),
+        (with_metadata(pod(), generateName="a-"), pod(), ""),
+        (with_metadata(pod(), generateName="Upper-"), pod(), "generateName Invalid"),
+    ],
+)
+def test_a_prefix_beside_a_name_is_checked(new: Object, old: Object | None, expected: str) -> None:
+    assert refused(new, old, below="metadata") == expected
+
+
+@pytest.mark.parametrize(
+    ("memory", "argument", "code"), [("1024", "1Ki", 200), ("1025", "1Ki", 422), ("1Ki", "1024", 422)]
+)
+def test_an_immutable_quantity_may_change_its_unit(memory: str, argument: str, code: int) -> None:
+    def sized(memory: str, argument: str) -> Object:
+        only = container(args=[argument], resources={"requests": {"memory": memory}})
+        return pod(only, automountServiceAccountToken=False)
+
+    async def test(api: Harness) -> None:
+        await api.ok("POST", "/api/v1/namespaces/default/serviceaccounts", DEFAULT_ACCOUNT)
+        await api.ok("POST", PODS, sized("1Ki", "1Ki"))
+        patch = {"spec": sized(memory, argument)["spec"]}
+        headers = {"content-type": "application/merge-patch+json"}
+        assert (await api.call("PATCH", f"{PODS}/x", patch, headers=headers)).status_code == code
+
+    run(test)
