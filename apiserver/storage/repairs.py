@@ -42,7 +42,8 @@ def _limit_replicas(workload: Object) -> None:
 def _repair_replicas_and_template(workload: Object) -> None:
     """Writes now drop some annotations. A Deployment that kept them would not recognise its ReplicaSet."""
     _limit_replicas(workload)
-    drop_removed_annotations(dig(workload, "spec", "template", "metadata") or {})
+    if metadata := dig(workload, "spec", "template", "metadata"):
+        drop_removed_annotations(metadata)
 
 
 def _null_empty_times(budget: Object) -> None:
