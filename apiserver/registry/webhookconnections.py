@@ -65,7 +65,10 @@ class WebhookConnections:
         self, target: Target, body: bytes, *, seconds: float, limit: int = MAX_RESPONSE, endpoint: str = ""
     ) -> bytes:
         """Post JSON to the URL of `target`, and return the body of the response. Raises Unusable."""
-        url = webhook_url(target.server, seconds)
+        try:
+            url = webhook_url(target.server, seconds)
+        except ValueError as error:  # nothing has checked the URL in a kubeconfig
+            raise Unusable(f'Post "{target.server}": {error}') from error
         call = _Call(target, seconds, limit, endpoint)
         async with _reporting_failures(call, f'Post "{url}"'):
             response = await self._follow_redirects(call, url, body)

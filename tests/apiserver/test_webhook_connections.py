@@ -160,3 +160,9 @@ def test_the_proxy_of_a_kubeconfig_is_used(tmp_path: Path) -> None:
                 reached_by(one, {"proxy-url": f"socks5://{address}"})
 
     asyncio.run(test())
+
+
+@pytest.mark.parametrize("url", ["http://[::1", "htps://127.0.0.1", "http://127.0.0.1:port"])
+def test_an_invalid_url_is_a_failed_call(url: str) -> None:
+    with pytest.raises(Unusable, match=re.escape(url)):
+        asyncio.run(WebhookConnections().post(Target(url, None), b"{}", seconds=30))
