@@ -1,7 +1,7 @@
 """HorizontalPodAutoscalers of autoscaling/v1, which are stored as autoscaling/v2.
 
 v1 has only one metric, the utilization of the CPU. All other data are kept in annotations, so an object that
-is read and written as v1 loses nothing.
+is read and written as v1 loses only the order of its metrics, and any second such target.
 
 v1 has no rules of its own. Each step of a write converts the object, and applies the step of v2. So an
 annotation that stands for a part of the spec cannot be changed through `status`.

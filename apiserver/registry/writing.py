@@ -34,7 +34,7 @@ from apiserver.registry.call import Call
 from apiserver.registry.reading import relative_key, storage_key
 from apiserver.storage import codec
 from apiserver.storage.cacher import Cacher
-from apiserver.storage.entries import decode_converted, encode_converted
+from apiserver.storage.entries import decode_converted, encode_converted, with_spec_of
 from apiserver.storage.interface import (
     KeyExists,
     Refused,
@@ -172,11 +172,12 @@ class Storage:
             revision = await _note_outcome(call, self._store.delete(_key_of(call), _revision_of(old)))
             await self._set_version_and_await_cache(call, last_state, revision)
 
-    async def check_unchanged(self, call: Call, old: Object) -> None:
-        """Raises RevisionMismatch if etcd no longer has `old`."""
+    async def check_unchanged(self, call: Call, old: Object) -> Stored:
+        """Returns `old` as etcd has it. Raises RevisionMismatch if it no longer does."""
         current = await self._read_from_etcd(call)
         if current is None or current.revision != _revision_of(old):
             raise RevisionMismatch(current)
+        return current
 
     async def _write(self, call: Call, new: Object, old: Object | None) -> Object:
         if self._traces:
@@ -198,6 +199,9 @@ class Storage:
         ttl = self._event_ttl if call.kind.resource == "events" else 0  # etcd deletes Events by itself
         if old is None:
             return await _note_outcome(call, self._store.create(_key_of(call), value, ttl=ttl))
+        if call.subresource == "status" and call.kind.to_storage and not call.kind.is_custom:
+            # The way through another version may change the spec: autoscaling/v1 reorders the metrics.
+            value = with_spec_of(call.kind, await self.check_unchanged(call, old), value)
         return await _note_outcome(call, self._store.update(_key_of(call), value, _revision_of(old), ttl=ttl))
 
     async def _set_version_and_await_cache(self, call: Call, obj: Object, revision: int) -> None:

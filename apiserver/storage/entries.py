@@ -17,7 +17,7 @@ from apimachinery.objects import Object
 from apimachinery.schema.decode import decode, definition_of
 from apimachinery.scheme import Kind
 from apiserver.storage import codec, repairs, upstream
-from apiserver.storage.interface import PREFIX
+from apiserver.storage.interface import PREFIX, Stored
 from apiserver.storage.watchcache import NO_LABELS, Entry
 
 logger = logging.getLogger("apiserver.cacher")
@@ -28,12 +28,16 @@ MALFORMED = (ValueError, LookupError, TypeError, AttributeError, ArithmeticError
 
 def decode_stored(kind: Kind, value: bytes, revision: int) -> Object:
     """A stored value as an object of this kind, which must not need a webhook."""
-    if upstream.has_written(value):
-        obj = upstream.read(kind, value, revision)
-    else:
-        obj = codec.from_storage(value, revision)
-        repairs.fit_to_schema(kind, obj)
+    obj = _decode_in_storage_version(kind, value, revision)
     return kind.from_storage(obj) if kind.from_storage else obj
+
+
+def _decode_in_storage_version(kind: Kind, value: bytes, revision: int) -> Object:
+    if upstream.has_written(value):
+        return upstream.read(kind, value, revision)
+    obj = codec.from_storage(value, revision)
+    repairs.fit_to_schema(kind, obj)
+    return obj
 
 
 def decode_before_conversion(kind: Kind, value: bytes, revision: int) -> Object:
@@ -65,6 +69,13 @@ async def encode_converted(kind: Kind, obj: Object) -> bytes:
         if not kind.is_custom:
             _check_schema(kind, obj)
     return codec.to_storage(obj)
+
+
+def with_spec_of(kind: Kind, stored: Stored, value: bytes) -> bytes:
+    """A value that is about to be written, with the spec of the stored one."""
+    obj = codec.decode(value)
+    obj["spec"] = _decode_in_storage_version(kind, stored.value, stored.revision)["spec"]
+    return codec.encode(obj)
 
 
 def _check_schema(kind: Kind, converted: Object) -> None:

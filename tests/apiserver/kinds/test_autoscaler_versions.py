@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from apimachinery.objects import Object
+from apiserver.kinds.autoscaling import cpu_metric
 from apiserver.kinds.autoscalingannotations import FIELDS, PREFIX
 from apiserver.kinds.autoscalingv1 import from_v2, to_v2
 from apiserver.storage import codec, interface
@@ -71,5 +72,20 @@ def test_malformed_fields_of_an_earlier_release_are_left_out() -> None:
         await api.ok("PUT", f"{url}/x", with_metadata(await api.ok("GET", f"{url}/x"), finalizers=[]))
         await api.ok("DELETE", f"{url}/x")
         assert (await api.ok("GET", url))["items"] == []
+
+    run(test)
+
+
+def test_a_status_write_in_v1_keeps_the_metrics_and_their_order() -> None:
+    async def test(api: Harness) -> None:
+        url_v1, url_v2 = (f"/apis/{kind.api_version}/namespaces/default/{kind.resource}" for kind in (V1, V2))
+        (external,) = to_v2(annotated("metrics", EXTERNAL))["spec"]["metrics"]
+        spec = SPEC | {"metrics": [cpu_metric(50), external, cpu_metric(70)]}
+        before = await api.ok("POST", url_v2, made(V2, spec=spec))
+        scaler = await api.ok("GET", f"{url_v1}/x")
+        scaler["status"]["desiredReplicas"] = 2
+        await api.ok("PUT", f"{url_v1}/x/status", scaler)
+        after = await api.ok("GET", f"{url_v2}/x")
+        assert (after["spec"], after["status"]["desiredReplicas"]) == (before["spec"], 2)
 
     run(test)
