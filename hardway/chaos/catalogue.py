@@ -307,6 +307,7 @@ def _refuse(cluster: Cluster, targets: tuple[Target, ...], values: Values, key: 
 
 # Scenarios with these need `--simulate`. `simulation/faults.py` makes them.
 ONLY_SIMULATED = (
+    Entry("lose-requests", "many requests of the host never reach the API", HOST, _refuse),
     Entry("lose-responses", "requests of the host take effect, but many responses are lost", HOST, _refuse),
     Entry(
         "fail-writes",

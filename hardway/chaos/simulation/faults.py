@@ -32,6 +32,7 @@ MEMBER = disks.UNIT
 API_CLIENTS = ("controllers", "scheduler", "kubelet", "kubeproxy")
 # If all were lost, no TLS handshake would end, and so no further request would arrive.
 SHARE_OF_LOST_RESPONSES = 0.3
+SHARE_OF_LOST_REQUESTS = 0.3
 RESTORE_SECONDS = 3.0
 START_SECONDS = 0.5  # a simulated daemon starts in no time, so its peers would hardly miss it
 
@@ -170,6 +171,15 @@ class Faults:
             yield
 
     @asynccontextmanager
+    async def lose_requests(self, targets: Targets, values: Values) -> InForce:
+        host = targets[0].host
+        ports = (wellknown.API_PORT,)
+        with contextlib.ExitStack() as undos:
+            for server in (host, *self._others([host])):
+                undos.callback(self._network.lose_requests(host, server, SHARE_OF_LOST_REQUESTS, ports=ports))
+            yield
+
+    @asynccontextmanager
     async def lose_responses(self, targets: Targets, values: Values) -> InForce:
         host = targets[0].host
         ports = (wellknown.API_PORT, wellknown.ETCD_PORT)
@@ -291,6 +301,7 @@ SIMULATED: Mapping[str, Callable[[Faults, Targets, Values], AbstractAsyncContext
     "partition": Faults.partition,
     "delay": Faults.delay,
     "loss": Faults.loss,
+    "lose-requests": Faults.lose_requests,
     "lose-responses": Faults.lose_responses,
     "stall": Faults.stall,
     "small-disk": Faults.prepare_disk,

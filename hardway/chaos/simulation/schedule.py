@@ -45,7 +45,9 @@ SHARE_WITHOUT_FAULTS = 0.03
 SHARE_ONLY_ON_WORKERS = 0.5  # of the clusters with one controller
 SHARE_WITH_RESTORE = 0.15  # of the others
 SHARE_WITH_NEW_MEMBER = 0.2  # of those without a restore
-SHARE_WITH_LOST_NODE = 0.3
+SHARE_WITH_LOST_NODE = 0.4
+# A later fault would hide the loss: a new manager waits anew, and a new kubelet repairs what was left wrong.
+SHARE_WITH_LOSS_AT_THE_END = 0.5  # of those; it ends its burst
 BURST_STARTS = (8.0, 20.0, 35.0)  # seconds into each of the user's rounds
 BURST = 70.0  # seconds
 CALM_AROUND_RESTORE = 15.0  # seconds
@@ -133,6 +135,7 @@ LOST_NODE = (
     Kind("power-off", WORKERS, _LOSSES),
     Kind("partition", WORKERS, _LOSSES),
     Kind("kill", KUBELETS, _LOSSES),
+    Kind("pause", KUBELETS, _LOSSES),
 )
 ON_ETCD = (
     Kind("kill", MEMBERS),
@@ -171,6 +174,7 @@ ON_CONTROL_PLANE = (
 # No other faults send so many daemons down their error paths.
 FAILING_REQUESTS = (
     Kind("fail-writes", ("all",), (6.0, 20.0), {"percent": (15, 40)}),
+    Kind("lose-requests", ("each-controller", "each-controller", "each-worker"), (6.0, 20.0)),
     Kind("lose-responses", ("each-controller", "each-worker"), (6.0, 20.0)),
 )
 _KILL_LEADER = Kind("kill", ("leader/etcdlite",), (2.0, 6.0))
@@ -225,9 +229,13 @@ def generate_faults(
     steps = [step for step in _restarts_for_deleted_nodes(random, actions) if step.at < seconds]
     if random.random() < SHARE_WITHOUT_FAULTS:
         return steps
-    if random.random() < SHARE_WITH_LOST_NODE and seconds > BURST:
-        steps += random.choice(LOST_NODE).steps(random, random.uniform(5, BURST / 2), settings)
     times = _choose_times(random, seconds, [action.at for action in actions])
+    if random.random() < SHARE_WITH_LOST_NODE and seconds > BURST:
+        lost_at = random.uniform(5, BURST / 2)
+        if random.random() < SHARE_WITH_LOSS_AT_THE_END:
+            lost_at += BURST / 2
+            times = [at for at in times if at < lost_at or at > ROUND]
+        steps += random.choice(LOST_NODE).steps(random, lost_at, settings)
     if settings.controllers == 1 and random.random() < SHARE_ONLY_ON_WORKERS:
         steps += _scatter(random, random.sample(ON_WORKERS, 3), times, settings)
     else:

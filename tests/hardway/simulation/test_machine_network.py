@@ -122,6 +122,16 @@ async def test_a_paused_server_pushes_back(machine, server, reader, writer):
 
 
 @connected
+async def test_a_lost_request_never_arrives(machine, server, reader, writer):
+    machine.network.lose_requests("user", "a")
+    writer.write(b"request")
+    with pytest.raises(ConnectionResetError):
+        await reader.read(1)
+    await asyncio.sleep(60)
+    assert server.received == []
+
+
+@connected
 async def test_the_request_of_a_lost_response_was_carried_out(machine, server, reader, writer):
     machine.network.lose_responses("a", "user")
     writer.write(b"request")

@@ -31,6 +31,7 @@ NAMESPACE = "default"
 INTERVAL = 4.0  # seconds between two rounds of writes and reads
 IDLE_INTERVAL = 20.0  # the same, once nothing has happened for that long
 TIMEOUT = 5.0
+READ_TIMEOUT = 15.0  # longer than a server waits for etcd, so that we see what it responds then
 WATCH_SECONDS = 20  # watches are short, so that they are often resumed
 FARTHEST_BACK = 60  # changes of one kind, for the start of a watch
 MAX_WAITING = 5000  # responses that wait for the history
@@ -48,10 +49,10 @@ WATCHED = QUERIES[:3]
 
 
 @contextlib.asynccontextmanager
-async def _attempt() -> AsyncIterator[None]:
+async def _attempt(timeout_seconds: float = TIMEOUT) -> AsyncIterator[None]:
     """Under faults a request may fail. Only a wrong response is a violation."""
     with contextlib.suppress(*FAILURES):
-        async with asyncio.timeout(TIMEOUT):
+        async with asyncio.timeout(timeout_seconds):
             yield
 
 
@@ -86,7 +87,7 @@ class ApiClients:
                 group.create_task(self._keep_watching(query), name=f"watch {query}")
             group.create_task(self._keep_reading_the_past(is_idle), name="reads of the past")
             for number in itertools.count():
-                await self._write_and_read(number)
+                await self._write_and_read(number, group)
                 await asyncio.sleep(IDLE_INTERVAL if is_idle() else INTERVAL)
 
     def judge_responses(self) -> None:
@@ -110,8 +111,8 @@ class ApiClients:
 
     # -- writes ----------------------------------------------------------------------------------------------
 
-    async def _write_and_read(self, number: int) -> None:
-        """Two writers race for one object. Then every server must show the result."""
+    async def _write_and_read(self, number: int, readers: asyncio.TaskGroup) -> None:
+        """Two writers race for one object. Then every server must show the result, however late."""
         probe = self._history.get("ConfigMap", PROBE, NAMESPACE)
         client = self._servers[self._pick_server()]
         if probe is None:
@@ -121,9 +122,8 @@ class ApiClients:
         async with asyncio.TaskGroup() as group:
             for key in ("left", "right"):
                 group.create_task(self._write(probe, key, number))
-        async with asyncio.TaskGroup() as group:
-            for server in self._servers:
-                group.create_task(self._read(server))
+        for server in self._servers:
+            readers.create_task(self._read(server))
         async with _attempt():
             await self._try_to_destroy(client)
 
@@ -168,7 +168,7 @@ class ApiClients:
     # -- reads -----------------------------------------------------------------------------------------------
 
     async def _read(self, server: str) -> None:
-        async with _attempt():
+        async with _attempt(READ_TIMEOUT):
             if self._random.random() < 0.5:
                 await self._get_probe(server)
             else:

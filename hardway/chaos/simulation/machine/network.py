@@ -44,6 +44,7 @@ class _LinkFault:
     loss: float = 0.0
     delay: float = 0.0
     jitter: float = 0.0
+    lost_requests: float = 0.0
     lost_responses: float = 0.0
 
 
@@ -80,6 +81,12 @@ class Network:
     ) -> Undo:
         """Delay each packet by `seconds`, and by up to `jitter` more."""
         return self._add(_LinkFault(source, destination, ports, delay=seconds, jitter=jitter))
+
+    def lose_requests(
+        self, source: str, destination: str, share: float = 1.0, *, ports: Collection[int] = ()
+    ) -> Undo:
+        """Reset a connection when a client on `source` sends. The server never gets the request."""
+        return self._add(_LinkFault(source, destination, ports, lost_requests=share))
 
     def lose_responses(
         self, source: str, destination: str, share: float = 1.0, *, ports: Collection[int] = ()
@@ -142,6 +149,10 @@ class Network:
         for fault in self._faults_of(source, destination, port):
             seconds += fault.delay + self._chance.random() * fault.jitter
         return seconds
+
+    def loses_request(self, source: str, destination: str, port: int) -> bool:
+        faults = self._faults_of(source, destination, port)
+        return bool(faults) and any(self._chance.random() < fault.lost_requests for fault in faults)
 
     def loses_response(self, source: str, destination: str, port: int) -> bool:
         faults = self._faults_of(source, destination, port)

@@ -170,9 +170,10 @@ class Socket:
             self.unsent_bytes += len(packet)
         self._transmit()
 
-    def loses_response(self) -> bool:
-        """Reset the connection, if a fault is to lose the response that would be sent now."""
-        if not self._network.loses_response(self.host, self._peer.host, self.server_port):
+    def loses_message(self) -> bool:
+        """Reset the connection, if a fault is to lose the request or response that would be sent now."""
+        is_lost = self._network.loses_response if self.is_server else self._network.loses_request
+        if not is_lost(self.host, self._peer.host, self.server_port):
             return False
         self.send(Flag.RST)
         self.fail(errno.ECONNRESET)

@@ -97,10 +97,10 @@ class Transport(asyncio.Transport):
     def write(self, data: bytes | bytearray | memoryview) -> None:
         if self._closing or self._socket.closed or not data:
             return
-        # A handshake is no response: if it were lost, no request would ever be sent.
-        if self._owes_response and len(data) > 1:
+        # A handshake is no message: if it were lost, no request would ever be sent.
+        if len(data) > 1 and (self._owes_response or not self._socket.is_server):
             self._owes_response = False
-            if self._socket.loses_response():
+            if self._socket.loses_message():
                 return
         self._call_kernel(self._socket.send, bytes(data))
         if self._writing and self._socket.unsent_bytes > self._high_water:
