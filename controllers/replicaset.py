@@ -243,6 +243,11 @@ class ReplicaSetController(Controller):
             return SETTLE_RETRY
 
         owned = await self._claim_pods(replica_set)
+        # No event says that a ready pod has become available. The back-off of a failed sync may be too long.
+        wait = pods.available_in(owned, _min_ready_seconds(replica_set), self.clock.now())
+        if wait is not None:
+            self.queue.add_after(key, wait)
+
         may_scale_down = len(owned) > objects.replicas(replica_set)
         related = self._list_related_pods(replica_set) if may_scale_down else []
         plan = compute_plan(replica_set, owned, related, self.clock.now())
@@ -254,10 +259,8 @@ class ReplicaSetController(Controller):
             raise
 
         # The status counts the pods from before the plan. Those just created will cause another sync.
-        now = self.clock.now()
-        await self._write_status(replica_set, owned, None, now)
-        # No event says that a ready pod has become available, so we ask to be called at that time.
-        return pods.available_in(owned, _min_ready_seconds(replica_set), now)
+        await self._write_status(replica_set, owned, None, self.clock.now())
+        return None
 
     def selector_of(self, replica_set: ReplicaSet) -> selectors.LabelSelector:
         return selectors.label_selector_from(objects.spec(replica_set).get("selector") or {})

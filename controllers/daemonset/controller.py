@@ -90,6 +90,10 @@ class DaemonSetController(Controller):
     async def _place(self, ds: DaemonSet, mine: Sequence[Pod], current: str) -> float | None:
         """Create and delete pods until every suitable node has one; only then continue the rolling update."""
         now = self.clock.now()
+        # No event says that a ready pod has become available. The back-off of a failed sync may be too long.
+        soon = pods.available_in(mine, int(o.spec(ds).get("minReadySeconds") or 0), now)
+        if soon is not None:
+            self.queue.add_after(o.key(ds), soon)
         nodes, placed = sorted(self.nodes.store.list(), key=o.name), dp.by_node(mine)
         plan = dp.compute_placement(ds, nodes, placed, current, now)
         plan, wait = self._back_off_failed(ds, plan)
@@ -104,8 +108,7 @@ class DaemonSetController(Controller):
         await self._write_status(ds, dp.compute_status(ds, nodes, placed, current, now))
         if error is not None:
             raise error
-        soon = pods.available_in(mine, int(o.spec(ds).get("minReadySeconds") or 0), now)
-        return min((w for w in (wait, soon) if w is not None), default=None)
+        return wait
 
     async def _execute(self, ds: DaemonSet, plan: dp.Plan, current: str) -> None:
         """Pods are deleted even if a creation fails: that may free the quota which it needs."""

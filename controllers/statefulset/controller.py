@@ -110,6 +110,10 @@ class StatefulSetController(Controller):
         view = View(
             stateful_set, owned, revisions.current, revisions.update, claims_by_name, self.clock.now()
         )
+        # No event says that a ready pod has become available. The back-off of a failed sync may be too long.
+        wait = pods.available_in(owned, view.min_ready_seconds, view.now)
+        if wait is not None:
+            self.queue.add_after(key, wait)
 
         failure = await self._try_plan(view, compute_plan(view), revisions)
         status = compute_status(view, objects.status(stateful_set).get("collisionCount"))
@@ -117,8 +121,7 @@ class StatefulSetController(Controller):
         await history.drop_surplus(self.client, stateful_set, revisions.history, self.wrote_revisions)
         if failure is not None:
             raise failure
-        # No event says that a ready pod has become available, so we ask to be called at that time.
-        return pods.available_in(owned, view.min_ready_seconds, view.now)
+        return None
 
     async def _claim_pods(self, stateful_set: StatefulSet) -> list[Pod]:
         """The set's pods. The right labels are not enough: a pod also needs a name with an ordinal."""

@@ -7,22 +7,25 @@ from __future__ import annotations
 
 import asyncio
 from typing import Any
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from apimachinery import errors
 from apimachinery import objects as o
-from apimachinery.objects import Object
+from apimachinery.objects import Object, format_time
 from controllers import endpointslices, podgc, topologyhints
+from controllers.daemonset import DaemonSetController
 from controllers.disruption import DisruptionController
 from controllers.endpointslices import EndpointSliceController
 from controllers.nodelifecycle.eviction import TaintEvictionController
 from controllers.replicaset import ReplicaSetController
 from controllers.runtime import SETTLE_RETRY
+from controllers.statefulset import StatefulSetController
 from tests.controllers import make
 from tests.controllers.bench import BROKEN, GONE, Bench
 from tests.controllers.make import at, changed, deleted
+from tests.controllers.statefulsets import statefulset
 
 WEB = {"app": "web"}
 POD, SERVICE = make.pod("p", labels=WEB), make.service()
@@ -253,6 +256,25 @@ def test_a_failed_write_is_shown_and_tried_again(size: int, before: list[Object]
     with pytest.raises(errors.StatusError):
         bench.sync()
     assert bench.client.update.call_args.args[1]["status"]["conditions"][0]["reason"] == reason
+
+
+@pytest.mark.parametrize("build", [ReplicaSetController, StatefulSetController, DaemonSetController])
+def test_a_failed_sync_is_repeated_when_a_pod_becomes_available(build: Any) -> None:
+    def refuse_pods(resource: Any, body: Object, *_: Any) -> Object:
+        if resource.resource == "pods":
+            raise BROKEN
+        return changed(body, metadata={"uid": "new"})
+
+    kind = build.__name__.removesuffix("Controller")
+    owner = statefulset(2, minReadySeconds=30)  # it has all fields that the other two kinds need
+    bench = Bench(build, nodes=[NODE, make.node("n2")], **{f"{kind.lower()}s": [owner]})
+    ready_since = format_time(bench.clock.now() - 10)
+    bench.cache("pods", make.pod("db-1", owner=owner, kind=kind, labels=WEB, since=ready_since))
+    bench.client.create.side_effect = refuse_pods
+    bench.controller.queue = Mock()
+    with pytest.raises(errors.StatusError):
+        bench.sync("default/db")
+    bench.controller.queue.add_after.assert_called_once_with("default/db", 20)
 
 
 # -- pods of failed nodes ------------------------------------------------------------------------------------

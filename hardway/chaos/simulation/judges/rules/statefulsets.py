@@ -142,11 +142,11 @@ def stateful_sets_converge(history: History) -> Findings:
     for owner in working("StatefulSet", history):
         pods: dict[int, Pod] = {_ordinal(pod): pod for pod in history.controlled_by(owner)}
         wanted = _ordinals(owner)
-        if any(_is_blocked(owner, ordinal, history) for ordinal in wanted):
-            continue
         ready = sum(map(is_ready, pods.values()))
         yield from compare_status(owner, replicas=len(pods), readyReplicas=ready, availableReplicas=ready)
         yield from compare_status(owner, observedGeneration=o.generation(owner))
+        if any(_is_blocked(owner, ordinal, history) for ordinal in wanted):
+            continue
         for ordinal in wanted:
             if ordinal not in pods or (is_finished(pods[ordinal]) and not o.is_terminating(pods[ordinal])):
                 yield owner, f"has no pod with the ordinal {ordinal}"
