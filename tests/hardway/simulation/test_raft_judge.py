@@ -19,6 +19,7 @@ class Members:
         self.judge = RaftJudge()
         self.rafts = {}
         self.found = []
+        self.is_ahead = False
         for number, terms in enumerate(logs, start=1):
             self.start(number, terms)
 
@@ -30,7 +31,8 @@ class Members:
         return self.send(number)
 
     def send(self, number, *messages, reads=()):
-        self.found += self.judge.judge_ready(self.rafts[number], Ready(list(messages), None, [], reads, []))
+        ready = Ready(list(messages), None, [], reads, [])
+        self.found += self.judge.judge_ready(self.rafts[number], ready, is_ahead=self.is_ahead)
         return self
 
     def lead(self, number, term=2):
@@ -82,3 +84,28 @@ def test_a_broken_rule_is_found_at_once(problem):
     (found,) = story(wrong).found
     assert problem in found
     assert story(right).found == []
+
+
+def enter_term_3(members):
+    members.rafts[3].durable = HardState(3, 0, 0)
+    members.send(3)
+
+
+@pytest.mark.parametrize("is_ahead", [False, True])
+@pytest.mark.parametrize("dies_ahead", [False, True])
+@pytest.mark.parametrize(
+    ("number", "promise", "break_it"),
+    [
+        (3, enter_term_3, lambda members: members.start(3, [1])),
+        (3, lambda members: members.vote(1, 1), lambda members: members.start(3, [1])),
+        (1, lambda members: members.commit(1, 2), lambda members: members.lead(3, 3)),
+    ],
+    ids=["term", "vote", "commit"],
+)
+def test_only_a_promise_from_after_its_death_is_void(number, promise, break_it, is_ahead, dies_ahead):
+    members = led()
+    members.is_ahead = is_ahead
+    promise(members)
+    if dies_ahead:
+        members.judge.note_death_while_ahead(number)
+    assert len(break_it(members).found) == (0 if is_ahead and dies_ahead else 1)

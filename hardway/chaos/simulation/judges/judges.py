@@ -19,6 +19,7 @@ from apiserver.storage.cacher import Cacher
 from componentbase.tasks import Exit
 from etcdlite.client import EtcdClient, EtcdError
 from etcdlite.raft.node import RawNode, Ready
+from etcdlite.raft.types import NodeId
 from hardway.chaos.cases import JUDGED, Case
 from hardway.chaos.checker.violation import Violation
 from hardway.chaos.load.api import FAILURES
@@ -81,6 +82,7 @@ class Judges:
         self.tally = self._verdicts.tally
         self._delays = delays.Delays(cluster, self.history)
         self._raft = RaftJudge()
+        self._raft_processes: dict[NodeId, Process] = {}
         self._random = cluster.random("judges")
         self._members: dict[str, EtcdClient] = {}
         self._servers: dict[str, RestClient] = {}
@@ -238,7 +240,13 @@ class Judges:
     def _on_ready(self, node: RawNode, ready: Ready) -> None:
         if ready.write:
             self.count("Raft")
-        self._report_of_member(self._raft.judge_ready(node.raft, ready))
+        for member, process in self._raft_processes.items():
+            if process.died_while_ahead:
+                self._raft.note_death_while_ahead(member)
+        current = self._cluster.machine.current
+        if current.alive:
+            self._raft_processes[node.raft.id] = current
+        self._report_of_member(self._raft.judge_ready(node.raft, ready, is_ahead=current.is_ahead))
 
     def _on_read(self, node: RawNode, _: bool, context: int) -> None:
         self._raft.note_read(node.raft, context)

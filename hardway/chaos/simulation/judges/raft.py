@@ -1,6 +1,9 @@
 """Checks Raft's safety rules whenever a member hands work to its driver. It only reads the members' state.
 
 A broken rule loses a write only if further faults follow at the right moments. Here it shows at once.
+
+A member that blocks in a sync runs ahead of the timeline. If it dies before the timeline gets there, its last
+steps have never happened, and no message of them has left. So the judge takes their promises back.
 """
 
 from __future__ import annotations
@@ -17,11 +20,23 @@ KEPT = 5000  # entries, terms, votes and reads
 
 
 @dataclass
+class _BeforeBlocking:
+    """What a member had promised before it ran ahead."""
+
+    term: int
+    acknowledged: int
+    commit: tuple[int, int]  # the cluster's commit index, and the term in which it became known
+    later_votes: list[int] = field(default_factory=list)  # their terms
+
+
+@dataclass
 class _Member:
     """One run of a member. It stays on record after its death, since its disk does."""
 
     raft: Raft
     checked: int  # the commit index at the last look
+    term: int = 0  # the one that it takes to be on disk
+    before_blocking: _BeforeBlocking | None = None
     acknowledged: int = 0  # the last entry that it has told a leader to have on disk
     reads: dict[int, int] = field(default_factory=dict)  # the cluster's commit index when each began
 
@@ -43,12 +58,18 @@ class RaftJudge:
         self._committed = 0
         self._committed_in = 0  # the term of the member that first knew of that commit
 
-    def judge_ready(self, raft: Raft, ready: Ready) -> Iterator[str]:
+    def judge_ready(self, raft: Raft, ready: Ready, *, is_ahead: bool = False) -> Iterator[str]:
         member = self._members.get(raft.id)
         if member is None or member.raft is not raft:
             if member is not None:
                 yield from self._judge_restart(member, raft)
             member = self._members[raft.id] = _Member(raft, checked=raft.log.committed)
+        if not is_ahead:
+            member.before_blocking = None
+        elif member.before_blocking is None:
+            commit = (self._committed, self._committed_in)
+            member.before_blocking = _BeforeBlocking(member.term, member.acknowledged, commit)
+        member.term = raft.durable.term
         if raft.role is Role.LEADER and self.leaders.get(raft.term) != raft.id:
             yield from self._judge_election(raft)
         if raft.log.committed > member.checked:
@@ -57,9 +78,25 @@ class RaftJudge:
             if isinstance(message, m.AppendReply):
                 yield from self._judge_acknowledgement(member, message)
             elif isinstance(message, m.VoteRequest | m.VoteReply):
-                yield from self._judge_vote(raft, message)
+                yield from self._judge_vote(member, message)
         for read in ready.reads:
             yield from self.judge_read(read.index, member.reads.pop(read.context, 0))
+
+    def note_death_while_ahead(self, node: NodeId) -> None:
+        member = self._members.get(node)
+        if member is None or (before := member.before_blocking) is None:
+            return
+        member.before_blocking = None
+        member.term, member.acknowledged = before.term, before.acknowledged
+        for term in before.later_votes:
+            del self._votes[term][node]
+        known_to_others = max(
+            (each.checked for each in self._members.values() if each is not member), default=0
+        )
+        if known_to_others <= before.commit[0]:
+            for index in range(before.commit[0] + 1, self._committed + 1):
+                self._terms.pop(index, None)
+            self._committed, self._committed_in = before.commit
 
     def note_read(self, raft: Raft, context: int) -> None:
         member = self._members.get(raft.id)
@@ -74,8 +111,8 @@ class RaftJudge:
 
     def _judge_restart(self, member: _Member, raft: Raft) -> Iterator[str]:
         before = member.raft
-        if raft.term < before.durable.term:
-            yield f"went back from term {before.durable.term} to {raft.term} in a restart"
+        if raft.term < member.term:
+            yield f"went back from term {member.term} to {raft.term} in a restart"
         if self._votes.get(raft.term, {}).get(raft.id, raft.vote) != raft.vote:
             yield f"has forgotten its vote of term {raft.term} in a restart"
         # A later leader may have replaced an entry that was not committed.
@@ -124,9 +161,12 @@ class RaftJudge:
         if reply.index > raft.log.stable:
             yield f"acknowledges entry {reply.index}, and has only {raft.log.stable} on disk"
 
-    def _judge_vote(self, raft: Raft, message: m.VoteRequest | m.VoteReply) -> Iterator[str]:
+    def _judge_vote(self, member: _Member, message: m.VoteRequest | m.VoteReply) -> Iterator[str]:
         if isinstance(message, m.VoteReply) and message.rejected:
             return
+        raft = member.raft
+        if member.before_blocking and raft.id not in self._votes.get(message.term, {}):
+            member.before_blocking.later_votes.append(message.term)
         candidate = message.to if isinstance(message, m.VoteReply) else raft.id
         if self._votes.setdefault(message.term, {}).setdefault(raft.id, candidate) != candidate:
             yield f"votes twice in term {message.term}"

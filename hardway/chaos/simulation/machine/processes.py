@@ -69,6 +69,7 @@ class Process:
         self.state: dict[object, Any] = {}
         self.log_level = logging.INFO
         self.failure: BaseException | None = None
+        self.died_while_ahead = False
         self.entropy = machine.timeline.random(f"entropy of {self.pid}")
         self.clock = ProcessClock(machine.timeline, lambda: host.clock_skew)
         self.files = Files(host.disk, self.clock)
@@ -83,6 +84,11 @@ class Process:
     @property
     def alive(self) -> bool:
         return not self.loop.dead
+
+    @property
+    def is_ahead(self) -> bool:
+        """True if it has returned from a blocking call whose end the timeline has not reached."""
+        return self.clock.blocked_until > self._machine.timeline.now
 
     def start(self, main: Callable[[], Awaitable[T]]) -> asyncio.Task[T]:
         async def call_main() -> T:
@@ -109,6 +115,7 @@ class Process:
         if not self.alive:
             return
         self.loop.dead = True
+        self.died_while_ahead = self.is_ahead
         self.pause()
         self.host.processes.remove(self)
         self._close_sockets()
