@@ -1,4 +1,4 @@
-"""What happened to an application in one run. The verdict is made from this alone. Pure.
+"""The record of an application in one run. The verdict is made from this alone. Pure.
 
 Times are monotonic seconds, at which the run saw something. NEVER stands for what has not happened.
 """

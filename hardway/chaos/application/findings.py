@@ -1,4 +1,4 @@
-"""What a finding is, and the findings for a rollout, drain or recovery that did not end. Pure.
+"""Defines a finding, and makes those for a rollout, drain or recovery that did not end. Pure.
 
 `losses.py` has those for lost requests.
 """

@@ -220,7 +220,7 @@ class Losses:
         return None
 
     def hint(self) -> str:
-        """What may explain the losses that have no cause."""
+        """A likely reason for the losses that the pods do not explain."""
         if not self._run.simulated:
             return "Its pods show no cause. The machine may be too busy, or the program may need another one."
         for container in map(self._container, self._pods):

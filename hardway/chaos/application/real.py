@@ -11,7 +11,7 @@ import sys
 from collections.abc import Awaitable, Callable
 from http import HTTPStatus
 
-from componentbase import tasks
+from componentbase import interrupts, tasks
 from deploy.access.control import HostDown
 from deploy.system import namespaces
 from hardway.chaos import active
@@ -153,6 +153,6 @@ def _cancel_on_signals() -> None:
         with contextlib.suppress(OSError):  # the terminal may be gone
             print("Undoing the faults, and removing the application.", file=sys.stderr)
 
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+    for number in interrupts.STOP_SIGNALS:
         if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
             asyncio.get_running_loop().add_signal_handler(number, interrupt)

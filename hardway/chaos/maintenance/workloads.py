@@ -1,4 +1,4 @@
-"""What the objects of an application say about its pods: how many, whose they are, and how slow. Pure."""
+"""Reads the number, the owners and the timing of an application's pods from its objects. Pure."""
 
 from __future__ import annotations
 
@@ -137,7 +137,7 @@ def is_rolled_out(workload: Object) -> bool:
 
 
 def behaviour_of(pod: Pod, container: Container, objects: Mapping[Ref, Object]) -> Behaviour:
-    """What the annotations of the pod and of its namespace say about a container."""
+    """A container's behaviour, from the annotations of its pod and its namespace."""
     namespace = objects.get(Ref("v1", "Namespace", "", o.namespace(pod)), {})
     return behaviours.of_container(pod, container["name"], o.annotations_of(namespace))
 

@@ -21,7 +21,7 @@ KEPT = 5000  # entries, terms, votes and reads
 
 @dataclass
 class _BeforeBlocking:
-    """What a member had promised before it ran ahead."""
+    """A member's promises from before it ran ahead of the timeline."""
 
     term: int
     acknowledged: int
