@@ -42,6 +42,7 @@ def main() -> NoReturn:
     detach.forget_descriptors(set() if terminal is None else {terminal})
     process.join_groups(spec["cgroups"])
     own = process.own_users(spec)
+    process.forbid_imports()
     for path in spec["enter"]:
         linux.join(path)
     pid = os.fork()

@@ -20,7 +20,9 @@ import signal
 import socket
 import stat
 import struct
+import sys
 import termios
+from importlib.machinery import PathFinder
 from typing import Any, NoReturn
 
 from componentbase import linux
@@ -43,6 +45,15 @@ _TIOCSPTLCK = 0x40045431
 
 class CannotStart(Exception):
     """The program cannot be started. The text is for the container's status."""
+
+
+def forbid_imports() -> None:
+    """Call this before the container's files replace the host's.
+
+    The standard library imports some modules at their first use. Python would then look for them in the
+    image, and run what it finds there with the privileges of the host.
+    """
+    sys.meta_path.remove(PathFinder)
 
 
 def join_groups(files: list[str]) -> None:
@@ -89,7 +100,8 @@ def new_terminal(channel: int, about: dict[str, Any]) -> None:
     if about["uid"] is not None:
         os.fchown(theirs, about.get("first_user", 0) + about["uid"], -1)
     with socket.socket(fileno=channel) as sock:
-        socket.send_fds(sock, [b"t"], [ours])
+        # `socket.send_fds` imports a module in newer versions of Python. See `forbid_imports`.
+        sock.sendmsg([b"t"], [(socket.SOL_SOCKET, socket.SCM_RIGHTS, struct.pack("i", ours))])
     os.close(ours)
     for standard in (0, 1, 2):
         os.dup2(theirs, standard)
@@ -199,6 +211,7 @@ def become(spec: dict[str, Any], keep: set[int], terminal: int | None = None) ->
     # In a cgroup namespace, /proc/self/cgroup agrees with what is mounted at /sys/fs/cgroup.
     linux.unshare(linux.CLONE_NEWNS | (linux.CLONE_NEWCGROUP if spec["root"].get("cgroups") else 0))
     prepare_spaces(spec)
+    forbid_imports()
     root.build(spec["root"], own, spec["process"].get("first_user", 0))
     if terminal is not None:
         new_terminal(terminal, spec["process"])

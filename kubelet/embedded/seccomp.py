@@ -130,16 +130,18 @@ def _opened(by: int, capabilities: Collection[int]) -> bool:
     return by in capabilities or (by in (BPF, PERFMON) and SYS_ADMIN in capabilities)
 
 
+class _Program(ctypes.Structure):
+    """The kernel's `struct sock_fprog`. Defining it imports a module, so that must not wait for `install`."""
+
+    _fields_ = (("length", ctypes.c_ushort), ("filter", ctypes.c_void_p))
+
+
 def install(capabilities: Collection[int]) -> None:
     """Apply the profile to this process and its future children. Raises OSError."""
     made = profile(platform.machine(), capabilities)
     code = b"".join(struct.pack("HBBI", *instruction) for instruction in made)
     buffer = ctypes.create_string_buffer(code, len(code))
-
-    class Program(ctypes.Structure):
-        _fields_ = (("length", ctypes.c_ushort), ("filter", ctypes.c_void_p))
-
-    program = Program(len(made), ctypes.addressof(buffer))
+    program = _Program(len(made), ctypes.addressof(buffer))
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.prctl(PR_SET_SECCOMP, ctypes.c_ulong(MODE_FILTER), ctypes.byref(program), 0, 0) != 0:
         number = ctypes.get_errno()

@@ -8,6 +8,8 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
+import subprocess
+import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
@@ -82,6 +84,24 @@ def test_the_default_seccomp_profile_is_applied(live: Callable[[Scenario], None]
         assert "not permitted" in await said(runtime, container, "/bin/busybox", "unshare", "-m", "true")
 
     live(scenario)
+
+
+@pytest.mark.needs("root")
+def test_a_container_gets_a_terminal(live: Callable[[Scenario], None], tmp_path: Path) -> None:
+    async def scenario(runtime: EmbeddedRuntime) -> None:
+        config = alone("sleep", "1000")
+        config.tty = True
+        _, container = await running(runtime, tmp_path, config)
+        assert await said(runtime, container, "/bin/busybox", "readlink", "/proc/1/fd/1") == "/dev/pts/0"
+
+    live(scenario)
+
+
+def test_a_process_that_enters_a_container_imports_no_more_files(tmp_path: Path) -> None:
+    (tmp_path / "of_the_image.py").touch()
+    code = "from kubelet.embedded import process; process.forbid_imports(); import of_the_image"
+    ended = subprocess.run([sys.executable, "-c", code], cwd=tmp_path, capture_output=True, check=False)
+    assert b"No module named 'of_the_image'" in ended.stderr
 
 
 @pytest.mark.needs("root")
