@@ -157,7 +157,13 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         return self.clock.monotonic()
 
     def run_in_executor(self, executor: Any, func: Callable[..., T], *args: Any) -> asyncio.Future[T]:  # type: ignore[override]
-        job = super().run_in_executor(executor, func, *args)
+        return self._count_as_job(super().run_in_executor(executor, func, *args))
+
+    async def shutdown_default_executor(self, *timeout: Any) -> None:
+        """Wait for the threads as for a job. Or the clock would skip to the timeout of newer Pythons."""
+        await self._count_as_job(self.create_task(super().shutdown_default_executor(*timeout)))
+
+    def _count_as_job(self, job: asyncio.Future[T]) -> asyncio.Future[T]:
         self._jobs.add(job)
         job.add_done_callback(self._jobs.discard)
         return job

@@ -70,6 +70,17 @@ def test_a_test_moves_the_clock_by_hand() -> None:
     virtualtime.run(main(), VirtualClock(1000))
 
 
+def test_no_time_is_skipped_while_the_threads_end() -> None:
+    async def main() -> None:
+        await asyncio.to_thread(int)
+        asyncio.get_running_loop().call_later(300, int)  # like the timeout with which newer Pythons close
+
+    clock = VirtualClock()
+    for _ in range(50):  # the threads race with the loop
+        virtualtime.run(main(), clock)
+    assert clock.monotonic() == 0
+
+
 def test_a_test_that_hangs_fails() -> None:
     async def hang() -> None:
         while True:  # noqa: ASYNC110
