@@ -113,7 +113,9 @@ def lacking(unit: Mapping[str, Any]) -> str:
         with urllib.request.urlopen(unit["health"], timeout=RESPONSE_TIMEOUT, context=context) as response:
             return "" if response.status == 200 else f"responds with {response.status}"
     except urllib.error.HTTPError as error:
-        failed = re.findall(r"^\[-\](\S+)", error.read().decode(errors="replace"), re.MULTILINE)
+        with error:
+            body = error.read().decode(errors="replace")
+        failed = re.findall(r"^\[-\](\S+)", body, re.MULTILINE)
         return f"responds with {error.code}" + (
             f", since this is not ready: {', '.join(failed)}" if failed else ""
         )
