@@ -17,7 +17,7 @@ from collections.abc import Generator, Iterator
 from pathlib import Path
 
 import pytest
-from hypothesis import HealthCheck, settings
+from hypothesis import HealthCheck, find, settings, strategies
 
 import componentbase.grpcfork  # noqa: F401
 from deploy import UMASK
@@ -134,6 +134,9 @@ def pytest_collection() -> Generator[None, object, object]:
     try:
         return (yield)
     finally:
+        # At its first run, Hypothesis asks the collector who refers to its generator of random numbers.
+        # A frozen object is never the answer, so that run must come first.
+        find(strategies.none(), lambda _: True)
         gc.collect()
         gc.freeze()
         gc.set_threshold(10_000, 20, 20)  # as in the daemons: most objects go soon without help

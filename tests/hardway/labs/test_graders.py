@@ -119,7 +119,8 @@ def grade_edited(name: str, edit: Callable[[bytes], bytes]) -> grading.Failure |
     module = importlib.import_module(file.removesuffix(".py").replace("/", "."))
     definition = ast.Module([stubs.find_function(edit((ROOT / file).read_bytes()), name)], [])
     compiled = compile(definition, ROOT / file, "exec", __future__.annotations.compiler_flag)
-    [code] = [constant for constant in compiled.co_consts if isinstance(constant, type(compiled))]
+    codes = {each.co_name: each for each in compiled.co_consts if isinstance(each, type(compiled))}
+    code = codes[name.rpartition(".")[2]]  # since Python 3.14, the annotations are code too
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(functools.reduce(getattr, name.split("."), module), "__code__", code)
         return grade(exercise.lab)
