@@ -150,12 +150,11 @@ class AuditRequest:
     """The step of the chain that begins the trail, when the caller is known."""
 
     app: App
-    audit: Audit | None
+    audit: Audit
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if self.audit is not None:
-            request: Request = scope[STATE]
-            request.trail = await self.audit.begin(request)
+        request: Request = scope[STATE]
+        request.trail = await self.audit.begin(request)
         await self.app(scope, receive, send)
 
 
@@ -164,14 +163,12 @@ class AuditResponse:
     """The step of the chain that records the response. It comes early, so that it sees all refusals."""
 
     app: App
-    audit: Audit | None
+    audit: Audit
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if self.audit is None:
-            return await self.app(scope, receive, send)
         recorder = _Recorder(self.audit, scope[STATE], send)
         try:
-            return await self.app(scope, receive, recorder.send)
+            await self.app(scope, receive, recorder.send)
         finally:
             await recorder.complete()
 

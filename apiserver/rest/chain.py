@@ -101,6 +101,8 @@ def build_chain(
     trace_objects: bool = False,
 ) -> list[Middleware]:
     """The steps in the order of the request. The response passes them in the opposite order."""
+    audit_response_if_enabled = [Middleware(AuditResponse, audit)] if audit is not None else []
+    audit_request_if_enabled = [Middleware(AuditRequest, audit)] if audit is not None else []
     trace_if_enabled = [Middleware(Trace, trace_objects)] if tracing.enabled() else []
     return [
         Middleware(Describe),
@@ -108,14 +110,14 @@ def build_chain(
         Middleware(Compress),
         Middleware(AddHeaders),
         Middleware(Measure),
-        Middleware(AuditResponse, audit),
+        *audit_response_if_enabled,
         Middleware(WriteErrors),
         # Every step from here on may wait, for a webhook or in a queue.
         Middleware(LimitTime, request_timeout),
         Middleware(Authenticate, authenticator),
         *trace_if_enabled,  # not earlier, since it depends on the user whether a request may join a trace
         # The audit policy goes by the real user, so it comes before impersonation.
-        Middleware(AuditRequest, audit),
+        *audit_request_if_enabled,
         Middleware(Impersonate, Impersonation(authorizer)),
         # Fairness needs the user. It comes before authorization, which a flood of requests could overload.
         Middleware(TakeSeat, flow),

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
+
 import orjson
 
 from apimachinery import table
@@ -11,6 +13,12 @@ from apiserver.request import protobuf
 from apiserver.request.negotiate import TABLE, MediaType
 from apiserver.rest import render
 from apiserver.storage.watchcache import Entry, Event
+
+
+@lru_cache(64)
+def _name_format(media_type: MediaType, include: table.IncludeObject, first: bool) -> str:
+    """Framers of one kind with the same name make the same bytes."""
+    return f"{media_type}/{include}/{first}"
 
 
 class Framer:
@@ -25,9 +33,7 @@ class Framer:
         first: bool = True,
     ) -> None:
         self._kind, self._media_type, self._include, self._first = kind, media_type, include, first
-        self.name = (
-            f"{media_type}/{include}/{first}"  # framers of one kind with the same name make the same bytes
-        )
+        self.name = _name_format(media_type, include, first)
         self.later = (
             Framer(kind, media_type, include, first=False) if first and media_type.shape == TABLE else self
         )

@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 
 from cryptography import x509
+from prometheus_client import Gauge
 
 from apiserver.flowcontrol.flow import LONG_RUNNING, is_long_running
 from apiserver.registry import patching
@@ -127,7 +128,7 @@ class RequestMetrics:
     def record(self, request: Request, seconds: float, excused_seconds: float) -> None:
         info = request.info
         if request.counted_as_open:
-            OPEN.labels(*_make_labels(request)).dec()
+            _open_requests(_make_labels(request)).dec()
         if request.terminated:
             self._record_termination(request)
         if not request.status or not (request.routed or info.path in HEALTH_CHECKS):
@@ -175,10 +176,15 @@ def note_routed(request: Request, *, deprecated: bool) -> None:
     info = request.info
     if is_long_running(info):
         request.counted_as_open = True
-        OPEN.labels(*_make_labels(request)).inc()
+        _open_requests(_make_labels(request)).inc()
     if deprecated:
         DEPRECATED_APIS.labels(info.group, info.version, info.resource, info.subresource, "").set(1)
         request.annotations["k8s.io/deprecated"] = "true"
+
+
+@lru_cache(1024)  # the library checks and converts the labels at each call
+def _open_requests(labels: _Labels) -> Gauge:
+    return OPEN.labels(*labels)
 
 
 def note_client_certificate(der: bytes) -> None:

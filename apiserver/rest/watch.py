@@ -18,10 +18,11 @@ Upstream: `endpoints/handlers/watch.go` and `storage/cacher/cache_watcher.go`.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import enum
 import random
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 
 from apimachinery import errors
 from apimachinery.objects import Object
@@ -82,7 +83,8 @@ class Watcher:
         self._accepts = selector_filter(kind, options, self._namespace)
         self._selection = (self._namespace, options.label_selector, options.field_selector)
         self._cache: ResourceCache = cacher.of(kind)
-        self._woken = asyncio.Event()
+        self._loop = asyncio.get_running_loop()
+        self._woken: asyncio.Future[None] | None = None  # what the task waits for while it sleeps
         self._generation = 0  # that of the cache at the start
         self._restores = cacher.restores
         # The client knows all changes up to here. If it listed at another server, our cache may be behind.
@@ -104,14 +106,15 @@ class Watcher:
         self._generation = self._cache.generation
         if self._wants_initial_objects():
             self.position = self._cache.end_position
-            return self._stream_events(self._reader.selected(self._kind, self._namespace, self._options))
+            initial_objects = self._reader.selected(self._kind, self._namespace, self._options)
+            return self._stream_objects_and_changes(initial_objects)
         if self._restores and self._start_revision > self._cacher.revision:
             return self._stream_error(errors.gone(RESTORED))
         if self._start_revision < self._cache.floor:
             why = f"too old resource version: {self._start_revision} ({self._cache.floor})"
             return self._stream_error(errors.gone(why))
         self.position = self._cache.position_after(self._start_revision)
-        return self._stream_events([])
+        return self._stream_changes()
 
     def _wants_initial_objects(self) -> bool:
         """True if the watch begins with an ADDED event for each existing object."""
@@ -142,8 +145,8 @@ class Watcher:
         """Clients expect "410 Gone" as an ERROR event, in a response with the status 200."""
         yield self._framer.of_error(error.status)
 
-    async def _stream_events(self, initial_objects: list[Entry]) -> AsyncIterator[bytes]:
-        """The whole body: the initial objects, and then the changes."""
+    async def _stream_objects_and_changes(self, initial_objects: list[Entry]) -> AsyncIterator[bytes]:
+        """The body of a watch that begins with the existing objects."""
         buffer = bytearray()
         async for entry in paced(initial_objects):
             buffer += self._take_framer().of_entry("ADDED", entry)
@@ -156,37 +159,37 @@ class Watcher:
             yield bytes(buffer)
         # A generator keeps its variables alive, and thousands of these sleep for up to an hour.
         del initial_objects, buffer
-        self._free_seat()
-        with self._watches.register(self._cache, self) as dispatcher:
-            async for chunk in self._follow_log(dispatcher):
-                if chunk:
-                    yield chunk
+        async with contextlib.aclosing(self._stream_changes()) as changes:
+            async for chunk in changes:
+                yield chunk
                 del chunk
 
-    async def _follow_log(self, dispatcher: Dispatcher) -> AsyncIterator[bytes]:
+    async def _stream_changes(self) -> AsyncGenerator[bytes]:
         """Do what each state calls for, until the watch ends. A chunk may be empty."""
-        now = asyncio.get_running_loop().time
+        self._free_seat()
+        now = self._loop.time
         # After a restart all clients connect at once. Random times keep them from acting in step for ever.
         end_time = now() + (self._options.timeout_seconds or MIN_TIMEOUT * random.uniform(1, 2))
         bookmark_time = now() + BOOKMARK_SECONDS * random.uniform(0.8, 1.2)
-        while True:
-            match self._find_state(now(), end_time, bookmark_time):
-                case _State.RESTORED:
-                    yield self._framer.of_error(errors.gone(RESTORED).status)
-                    return
-                case _State.LOST:
-                    return
-                case _State.BEHIND:
-                    yield self._read_next_chunk()
-                    await asyncio.sleep(0)  # a fast client never makes us wait, so give others their turn
-                case _State.ENDING:
-                    yield self._report_progress()
-                    return
-                case _State.BOOKMARK_DUE:
-                    bookmark_time = now() + BOOKMARK_SECONDS
-                    yield self._report_progress()
-                case _State.CAUGHT_UP:
-                    await self._sleep_at_dispatcher(dispatcher, until=min(end_time, bookmark_time))
+        with self._watches.register(self._cache, self) as dispatcher:
+            while True:
+                match self._find_state(now(), end_time, bookmark_time):
+                    case _State.RESTORED:
+                        yield self._framer.of_error(errors.gone(RESTORED).status)
+                        return
+                    case _State.LOST:
+                        return
+                    case _State.BEHIND:
+                        yield self._read_next_chunk()
+                        await asyncio.sleep(0)  # a fast client never makes us wait, so let others run
+                    case _State.ENDING:
+                        yield self._report_progress()
+                        return
+                    case _State.BOOKMARK_DUE:
+                        bookmark_time = now() + BOOKMARK_SECONDS
+                        yield self._report_progress()
+                    case _State.CAUGHT_UP:
+                        await self._sleep_at_dispatcher(dispatcher, until=min(end_time, bookmark_time))
 
     def _find_state(self, now: float, end_time: float, bookmark_time: float) -> _State:
         if self._cacher.restores != self._restores:
@@ -225,14 +228,13 @@ class Watcher:
         if self._start_revision <= self._cacher.revision_of(self._cache):
             # All further events are newer anyway. Watchers that began at different times now share chunks.
             self._start_revision = 0
-        self._woken.clear()
+        self._woken = self._loop.create_future()
         dispatcher.add_sleeper(self)
+        timer = self._loop.call_at(until, self.wake_task)
         try:
-            async with asyncio.timeout_at(until):
-                await self._woken.wait()
-        except TimeoutError:
-            return
+            await self._woken
         finally:
+            timer.cancel()
             dispatcher.remove_sleeper(self)
 
     # What the dispatcher calls while the task sleeps.
@@ -255,7 +257,8 @@ class Watcher:
         return True
 
     def wake_task(self) -> None:
-        self._woken.set()
+        if self._woken is not None and not self._woken.done():
+            self._woken.set_result(None)
 
     # Encoding.
 
