@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import contextlib
 import signal
-from collections.abc import Iterator
+import threading
+from collections.abc import Callable, Iterator
+from types import FrameType
 
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
@@ -16,9 +18,33 @@ STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 @contextlib.contextmanager
 def on_stop_signals() -> Iterator[None]:
     """In this block, each of them raises KeyboardInterrupt, as Ctrl-C does. Only for the main thread."""
+    with _handled_by(signal.default_int_handler):
+        yield
+
+
+@contextlib.contextmanager
+def deferred() -> Iterator[None]:
+    """They take effect after this block. So none falls between a child's start and the plan to stop it.
+
+    Blocking them would not do, because the child would inherit that.
+    """
+    if threading.current_thread() is not threading.main_thread():  # no other thread is ever interrupted
+        yield
+        return
+    received: list[int] = []
+    try:
+        with _handled_by(lambda number, _: received.append(number)):
+            yield
+    finally:
+        if received:
+            signal.raise_signal(received[0])
+
+
+@contextlib.contextmanager
+def _handled_by(handler: Callable[[int, FrameType | None], object]) -> Iterator[None]:
     with contextlib.ExitStack() as restore:
         for number in STOP_SIGNALS:
             if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
-                before = signal.signal(number, signal.default_int_handler)
+                before = signal.signal(number, handler)
                 restore.callback(signal.signal, number, before)
         yield

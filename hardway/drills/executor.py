@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import signal
@@ -10,6 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from componentbase import interrupts
 from deploy.access.control import Control
 from deploy.bare import layout
 from deploy.bare.access import BareHost
@@ -108,26 +110,25 @@ class Executor:
         """Run a script on a host. Returns whether it succeeded, and its output. Raises HostDown."""
         environment = {name: value for name, value in os.environ.items() if not FOREIGN.fullmatch(name)}
         command = self._command(script, host)
-        with (
-            (self.state.root / "pki" / INSIDE_KUBECONFIG).open("rb") as kubeconfig,
-            subprocess.Popen(
-                command,
-                env=environment,
-                stdin=kubeconfig,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.STDOUT,
-                encoding="utf-8",
-                errors="replace",
-                start_new_session=True,
-            ) as process,
-        ):
+        with contextlib.ExitStack() as cleanup:
+            kubeconfig = cleanup.enter_context((self.state.root / "pki" / INSIDE_KUBECONFIG).open("rb"))
+            with interrupts.deferred():
+                process = subprocess.Popen(
+                    command,
+                    env=environment,
+                    stdin=kubeconfig,
+                    stdout=subprocess.PIPE,
+                    stderr=subprocess.STDOUT,
+                    encoding="utf-8",
+                    errors="replace",
+                    start_new_session=True,
+                )
+                cleanup.enter_context(process)
+                cleanup.callback(_kill_if_running, process)
             try:
                 output = process.communicate(timeout=timeout)[0]
             except subprocess.TimeoutExpired:
                 return False, f"no response in {timeout:.0f} s"
-            finally:
-                if process.returncode is None:
-                    os.killpg(process.pid, signal.SIGKILL)
         return process.returncode == 0, output.strip()
 
     def must(self, script: str, host: Host, field: str) -> str:
@@ -143,3 +144,8 @@ class Executor:
         for step in steps:
             for host in self.hosts(step.place):
                 self.must(step.script, host, field)
+
+
+def _kill_if_running(step: subprocess.Popen[str]) -> None:
+    if step.returncode is None:
+        os.killpg(step.pid, signal.SIGKILL)

@@ -38,6 +38,19 @@ executor = drills.Executor(load(file), state, "drill", "worker-0")
 drills.ACTIONS["check"] = lambda context: executor.attempt(script, None)
 drills.drill(drills.Context(load(file), state, Namespace(action="check")))
 """
+# The signal comes before the command knows its program.
+SLOW_START = """
+import subprocess
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGHUP])
+class Popen(subprocess.Popen):
+    def __init__(self, *arguments, **options):
+        super().__init__(*arguments, **options)
+        self.stdout.read(100000)
+        signal.sigwait([signal.SIGHUP])
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGHUP])
+        signal.raise_signal(signal.SIGHUP)
+subprocess.Popen = Popen
+"""
 EXEC = """
 import os
 from hardway.cli.hosts import _in_a_child
@@ -47,8 +60,13 @@ _in_a_child("host", lambda: _in_a_child("sh", lambda: os.execlp("sh", "sh", "-c"
 
 @pytest.mark.parametrize(
     ("command", "number"),
-    [(LAB, signal.SIGTERM), (DRILL, signal.SIGHUP), (EXEC, signal.SIGTERM)],
-    ids=["lab", "drill", "exec"],
+    [
+        (LAB, signal.SIGTERM),
+        (DRILL, signal.SIGHUP),
+        (SLOW_START + DRILL, signal.SIGHUP),
+        (EXEC, signal.SIGTERM),
+    ],
+    ids=["lab", "drill", "drill at its start", "exec"],
 )
 def test_the_running_program_ends_too(tmp_path: Path, command: str, number: int) -> None:
     os.mkfifo(tmp_path / "pid")
