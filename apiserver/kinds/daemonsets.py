@@ -13,6 +13,7 @@ from apimachinery.kinds.common import NONE, column, number, spec_of
 from apimachinery.kinds.pod.spec import validate_template
 from apimachinery.kinds.pod.warnings import template_warnings
 from apimachinery.objects import Object
+from apimachinery.schema.units import POD_TEMPLATE, semantically_equal
 from apimachinery.scheme import Kind, Strategy
 from apiserver.kinds import workloads
 
@@ -88,7 +89,7 @@ def _template_count(daemon_set: Object) -> int:
 
 def _prepare_update(new: Object, old: Object) -> None:
     common.keep_status(new, old)
-    changed = spec_of(new).get("template") != spec_of(old).get("template")
+    changed = not semantically_equal(spec_of(new).get("template"), spec_of(old).get("template"), POD_TEMPLATE)
     _count_templates(new, _template_count(old) + changed)
 
 

@@ -10,6 +10,8 @@ from apimachinery.errors import Cause
 from apimachinery.field import quote
 from apimachinery.kinds.common import restore
 from apimachinery.objects import Object
+from apimachinery.schema.decode import definition_of
+from apimachinery.schema.units import semantically_equal
 from apimachinery.scheme import Kind
 from apiserver.registry import storageerrors
 
@@ -180,7 +182,8 @@ def bump_generation(kind: Kind, new: Object, old: Object, subresource: str = "")
     if not kind.strategy.has_generation:
         return
     counts = kind.strategy.generation_counts
-    changed = _desired(new) != _desired(old) and counts != "nothing"
+    definition = definition_of(kind.group, kind.version, kind.kind)
+    changed = counts != "nothing" and not semantically_equal(_desired(new), _desired(old), definition)
     if counts == "annotations" and not subresource:
         changed |= o.annotations_of(new) != o.annotations_of(old)
     if changed:

@@ -25,6 +25,7 @@ from apimachinery.api import (
     PodTemplateSpec,
     ReplicaSet,
 )
+from apimachinery.schema.units import POD_TEMPLATE, semantically_equal
 from componentbase.tracing.objects import ANNOTATIONS as TRACE_ANNOTATIONS
 from controllers.hashing import template_hash
 
@@ -60,8 +61,8 @@ def revision(obj: Deployment | ReplicaSet) -> int:
 
 
 def same_template(left: PodTemplateSpec, right: PodTemplateSpec) -> bool:
-    """True if the templates are equal, apart from the hash label that the controller adds."""
-    return _without_hash(left) == _without_hash(right)
+    """True if the templates are equal, apart from units and the hash label that the controller adds."""
+    return semantically_equal(_without_hash(left), _without_hash(right), POD_TEMPLATE)
 
 
 def _without_hash(template: PodTemplateSpec) -> PodTemplateSpec:

@@ -143,3 +143,23 @@ def test_an_immutable_quantity_may_change_its_unit(memory: str, argument: str, c
         assert (await api.call("PATCH", f"{PODS}/x", patch, headers=headers)).status_code == code
 
     run(test)
+
+
+@pytest.mark.parametrize(
+    ("memory", "argument", "generation"), [("1024", "1Ki", 1), ("1025", "1Ki", 2), ("1Ki", "1024", 2)]
+)
+def test_another_unit_is_no_new_generation(memory: str, argument: str, generation: int) -> None:
+    def sized(memory: str, argument: str) -> Object:
+        only = container(args=[argument], resources={"requests": {"memory": memory}})
+        template = {"metadata": {"labels": {"app": "x"}}, "spec": {"containers": [only]}}
+        spec = {"selector": {"matchLabels": {"app": "x"}}, "template": template}
+        return made(kind_of("apps", "daemonsets"), spec=spec)
+
+    async def test(api: Harness) -> None:
+        path = "/apis/apps/v1/namespaces/default/daemonsets"
+        await api.ok("POST", path, sized("1Ki", "1Ki"))
+        stored = (await api.ok("PUT", f"{path}/x", sized(memory, argument)))["metadata"]
+        assert stored["generation"] == generation
+        assert stored["annotations"]["deprecated.daemonset.template.generation"] == str(generation)
+
+    run(test)

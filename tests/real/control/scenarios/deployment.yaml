@@ -365,3 +365,12 @@ a-rollout-continues-after-a-restart:
 - start: manager
 - *done
 - expect ReplicaSet: [{revision: 1}, {revision: 2}, {revision: 3, spec.replicas: 4}]
+
+another-unit-is-no-rollout:
+- create Deployment/web: {spec.template.spec.volumes: [{name: cache, emptyDir: {sizeLimit: 1Ki}}]}
+- *done
+- patch Deployment/web: {spec.template.spec.volumes: [{name: cache, emptyDir: {sizeLimit: "1024"}}]}
+- patch Deployment/web: {spec.replicas: 3}
+- *done
+- expect Deployment/web: {revision: 1}
+- expect ReplicaSet: [{spec.replicas: 3}]
