@@ -63,8 +63,7 @@ async def _send_whole(request: Request, response: Response, send: Send) -> None:
 async def _send_stream(request: Request, response: Stream, send: Send) -> None:
     async def body() -> None:
         async for chunk in response.chunks:
-            if chunk:
-                await send(_body(chunk, more=True))
+            await send(_body(chunk, more=True))
             del chunk  # the next one may come in an hour
         await send(_body(b"", more=False))
 

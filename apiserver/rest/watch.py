@@ -165,7 +165,7 @@ class Watcher:
                 del chunk
 
     async def _stream_changes(self) -> AsyncGenerator[bytes]:
-        """Do what each state calls for, until the watch ends. A chunk may be empty."""
+        """Do what each state calls for, until the watch ends."""
         self._free_seat()
         now = self._loop.time
         # After a restart all clients connect at once. Random times keep them from acting in step for ever.
@@ -180,14 +180,19 @@ class Watcher:
                     case _State.LOST:
                         return
                     case _State.BEHIND:
-                        yield self._read_next_chunk()
+                        chunk = self._read_next_chunk()
+                        if chunk:
+                            yield chunk
+                        del chunk
                         await asyncio.sleep(0)  # a fast client never makes us wait, so let others run
                     case _State.ENDING:
-                        yield self._report_progress()
+                        if self._options.bookmarks:
+                            yield self._report_progress()
                         return
                     case _State.BOOKMARK_DUE:
                         bookmark_time = now() + BOOKMARK_SECONDS
-                        yield self._report_progress()
+                        if self._options.bookmarks:
+                            yield self._report_progress()
                     case _State.CAUGHT_UP:
                         await self._sleep_at_dispatcher(dispatcher, until=min(end_time, bookmark_time))
 
@@ -214,12 +219,10 @@ class Watcher:
         return chunk
 
     def _report_progress(self) -> bytes:
-        """A bookmark with the newest revision, if the client takes bookmarks.
+        """A bookmark with the newest revision.
 
         A client whose objects never change would otherwise resume from a revision that is long forgotten.
         """
-        if not self._options.bookmarks:
-            return b""
         revision = max(self._start_revision, self._cacher.revision_of(self._cache))
         return self._encode_bookmark(revision)
 
