@@ -6,14 +6,13 @@ import asyncio
 import contextlib
 import os
 import socket
-import ssl
 
 import httpx
 from starlette.requests import Request
 from starlette.responses import StreamingResponse
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from componentbase import proxies
+from componentbase import proxies, tlsutil
 from deploy.bare import layout
 from deploy.gateway import online, relay
 from deploy.gateway.localregistry import OF_THE_CONNECTION, PULL_TIMEOUT
@@ -33,7 +32,7 @@ class RealRegistries:
 
     def __init__(self, names: Resolver | None) -> None:
         self._names = names
-        self._trusted = ssl.create_default_context()
+        self._trusted = tlsutil.client_context(None)
 
     async def reaches(self, name: str) -> bool:
         if self._names is None:
