@@ -11,6 +11,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from componentbase import tlsutil
 from componentbase.backoff import Backoff
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.transport import REMOVED, Identity, TcpTransport, _Inbound, query
@@ -229,7 +230,7 @@ def test_a_peer_without_our_certificate_does_not_get_in(tmp_path: Path, wrong: s
         if wrong == "another CA":
             _, bad = contexts(tmp_path / "other")
         else:
-            bad = ssl.create_default_context(cafile=str(tmp_path / "ca.pem"))
+            bad = tlsutil.client_context(tmp_path / "ca.pem")
         pair.one = TcpTransport(ME, pair.urls[NodeId(1)], server_tls=server, client_tls=bad)
         pair.one.set_peers(pair.urls)
         async with up(pair):

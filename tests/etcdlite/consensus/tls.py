@@ -12,6 +12,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+from componentbase import tlsutil
+
 
 def _name(text: str) -> x509.Name:
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)])
@@ -44,9 +46,7 @@ def contexts(folder: Path) -> tuple[ssl.SSLContext, ssl.SSLContext]:
     (folder / "peer-key.pem").write_bytes(
         key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
     )
-    server = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(folder / "ca.pem"))
-    server.verify_mode = ssl.CERT_REQUIRED
-    client = ssl.create_default_context(ssl.Purpose.SERVER_AUTH, cafile=str(folder / "ca.pem"))
-    for context in (server, client):
-        context.load_cert_chain(folder / "peer.pem", folder / "peer-key.pem")
+    pair = (folder / "peer.pem", folder / "peer-key.pem")
+    server = tlsutil.server_context(*pair, folder / "ca.pem", require_client=True)
+    client = tlsutil.client_context(folder / "ca.pem", *pair)
     return server, client

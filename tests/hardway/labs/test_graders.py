@@ -6,6 +6,7 @@ import __future__
 import ast
 import functools
 import importlib
+import inspect
 import itertools
 from collections.abc import Callable
 
@@ -117,12 +118,17 @@ def grade_edited(name: str, edit: Callable[[bytes], bytes]) -> grading.Failure |
     """Grade with the function's code from the edited file. All that have imported it see the change."""
     exercise, file = FUNCTIONS[name]
     module = importlib.import_module(file.removesuffix(".py").replace("/", "."))
-    definition = ast.Module([stubs.find_function(edit((ROOT / file).read_bytes()), name)], [])
-    compiled = compile(definition, ROOT / file, "exec", __future__.annotations.compiler_flag)
+    function = functools.reduce(getattr, name.split("."), module)
+    definition = stubs.find_function(edit((ROOT / file).read_bytes()), name)
+    if inspect.isgeneratorfunction(function):  # since Python 3.13, its new code must be a generator's too
+        definition.body += ast.parse("yield from ()").body
+    compiled = compile(
+        ast.Module([definition], []), ROOT / file, "exec", __future__.annotations.compiler_flag
+    )
     codes = {each.co_name: each for each in compiled.co_consts if isinstance(each, type(compiled))}
-    code = codes[name.rpartition(".")[2]]  # since Python 3.14, the annotations are code too
+    code = codes[definition.name]  # since Python 3.14, the annotations are code too
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(functools.reduce(getattr, name.split("."), module), "__code__", code)
+        patch.setattr(function, "__code__", code)
         return grade(exercise.lab)
 
 
