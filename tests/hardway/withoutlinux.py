@@ -38,6 +38,8 @@ for module_name, pattern in sorted(EXTRAS.items()):  # `socket` looks for epoll,
         delattr(module, name)
         if name in getattr(module, "__all__", ()):
             module.__all__.remove(name)
+if hasattr(os, "process_cpu_count"):  # since Python 3.13; on Linux it calls `sched_getaffinity`
+    os.process_cpu_count = os.cpu_count
 system = os.uname_result(("OtherOS", *os.uname()[1:]))
 os.uname = lambda: system
 sys.addaudithook(refuse)
