@@ -97,7 +97,8 @@ spec:
   containers:
     - name: main
       image: busybox:1.35
-      command: [sh, -c, "exec tail /dev/zero"]
+      # containerd listens for OOM kills only after the start, and reports an earlier one as "Error".
+      command: [sh, -c, "sleep 5; exec tail /dev/zero"]
       resources: {limits: {memory: 16Mi}}
 ---
 apiVersion: v1
