@@ -78,11 +78,13 @@ def test_the_issuer_and_the_name_must_fit(
 
 @pytest.mark.slow
 def test_the_pod_gets_a_server_name_and_a_client_certificate(served: Served, context: ssl.SSLContext) -> None:
-    key, names = ec.generate_private_key(ec.SECP256R1()), []
+    key = ec.generate_private_key(ec.SECP256R1())
+    names = {}  # by connection, because a newer OpenSSL may ask for a second ClientHello
     authority = Authority.create("clients", ec.generate_private_key(ec.SECP256R1()))
     issued = authority.issue(Profile(common_name="proxy", usages=frozenset({Usage.CLIENT})), key)
     context.load_verify_locations(cadata=authority.pem.decode())
-    context.verify_mode, context.sni_callback = ssl.CERT_REQUIRED, lambda _, name, __: names.append(name)
+    context.verify_mode = ssl.CERT_REQUIRED
+    context.sni_callback = lambda connection, name, _: names.update({connection: name})
     one = web(
         backend_protocol="HTTPS", proxy_ssl_secret="own", proxy_ssl_name="pod", proxy_ssl_server_name="on"
     )
@@ -92,4 +94,4 @@ def test_the_pod_gets_a_server_name_and_a_client_certificate(served: Served, con
             make.secret("own", certificate_pem(issued), key_pem(key)),
             make.slice_of("a", port, "127.0.0.1"),
         )
-        assert (served.request("http://x/").outcome, names) == ("secure", ["pod"])
+        assert (served.request("http://x/").outcome, list(names.values())) == ("secure", ["pod"])
