@@ -26,6 +26,13 @@ from hardway.cli.hosts import signal_number
 from hardway.trace.packet import TraceError
 
 
+@pytest.fixture(autouse=True)
+def _no_other_clusters(monkeypatch: pytest.MonkeyPatch) -> None:
+    """After `make up`, a cluster has the default address. Commands would report that before anything else."""
+    monkeypatch.setattr("deploy.bringup.started.clusters", list)
+    monkeypatch.setattr("deploy.bringup.selection._state_folders", list)
+
+
 @pytest.mark.parametrize(
     ("text", "number"), [("KILL", 9), ("sigstop", 19), ("15", 15), ("CONT", signal.SIGCONT)]
 )
