@@ -29,7 +29,7 @@ from hardway.trace.packet import TraceError
 @pytest.fixture(autouse=True)
 def _no_other_clusters(monkeypatch: pytest.MonkeyPatch) -> None:
     """After `make up`, a cluster has the default address. Commands would report that before anything else."""
-    monkeypatch.setattr("deploy.bringup.started.clusters", list)
+    monkeypatch.setattr("deploy.bringup.selection.started.clusters", list)
     monkeypatch.setattr("deploy.bringup.selection._state_folders", list)
 
 
