@@ -24,9 +24,9 @@ def on_stop_signals() -> Iterator[None]:
 
 @contextlib.contextmanager
 def deferred() -> Iterator[None]:
-    """They take effect after this block. So none falls between a child's start and the plan to stop it.
+    """Hold stop signals back until this block ends, so that it can start a child and register its cleanup.
 
-    Blocking them would not do, because the child would inherit that.
+    A signal mask would not do, because the child would inherit it.
     """
     if threading.current_thread() is not threading.main_thread():  # no other thread is ever interrupted
         yield

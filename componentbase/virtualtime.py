@@ -160,7 +160,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         return self._count_as_job(super().run_in_executor(executor, func, *args))
 
     async def shutdown_default_executor(self, *timeout: Any) -> None:
-        """Wait for the threads as for a job. Or the clock would skip to the timeout of newer Pythons."""
+        """Skip no time while the threads end. Newer Pythons set a timeout here, which would fire at once."""
         await self._count_as_job(self.create_task(super().shutdown_default_executor(*timeout)))
 
     def _count_as_job(self, job: asyncio.Future[T]) -> asyncio.Future[T]:

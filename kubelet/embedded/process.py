@@ -48,7 +48,7 @@ class CannotStart(Exception):
 
 
 def forbid_imports() -> None:
-    """Call this before the container's files replace the host's.
+    """Stop all imports from files. Call this before the container's files replace the host's.
 
     The standard library imports some modules at their first use. Python would then look for them in the
     image, and run what it finds there with the privileges of the host.
