@@ -24,8 +24,9 @@ from random import Random
 from typing import Any
 
 from apimachinery import atomicfile
-from hardway.chaos import catalogue, disks
+from hardway.chaos import catalogue
 from hardway.chaos.cluster import Cluster
+from hardway.chaos.faults import disks
 from hardway.chaos.faults.fault import Fault
 from hardway.chaos.targets import Choice, Target, needs_leaders, resolve
 
@@ -268,7 +269,7 @@ def ensure_watchdog(cluster: Cluster) -> None:
     argv = [
         sys.executable,
         "-m",
-        "hardway.chaos.watchdog",
+        "hardway.chaos.faults.watchdog",
         str(cluster.topology_file),
         str(cluster.state.root),
     ]

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from componentbase import wellknown
-from hardway.chaos import certificates, daemons, disks, hosts, links, machine
 from hardway.chaos.cluster import Cluster, Layout
+from hardway.chaos.faults import certificates, daemons, disks, hosts, links, machine
 from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.targets import Target
 

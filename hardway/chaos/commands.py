@@ -14,9 +14,10 @@ from types import FrameType
 from componentbase.flags import parse_duration
 from deploy.plan.state import State
 from deploy.topology import Topology
-from hardway.chaos import active, catalogue, schema, targets
+from hardway.chaos import active, catalogue, targets
 from hardway.chaos.catalogue import FAULTS, Entry
 from hardway.chaos.cluster import Cluster
+from hardway.chaos.scenarios import schema
 from hardway.chaos.simulation import options as simulation_options
 
 Commands = argparse._SubParsersAction
@@ -123,7 +124,8 @@ def check_runnable(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> No
 
 def _run(cluster: Cluster, arguments: argparse.Namespace) -> int:
     # Imported here, because it loads the API's client, which no other command needs.
-    from hardway.chaos import campaign, real
+    from hardway.chaos.real import testbed as real
+    from hardway.chaos.scenarios import campaign
 
     names: Sequence[str] = arguments.scenarios
     scenarios = [schema.find(name) for name in names] if names else schema.for_the_cluster()

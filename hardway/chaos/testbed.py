@@ -11,8 +11,8 @@ from contextlib import AbstractAsyncContextManager
 from typing import Protocol
 
 from hardway.chaos.load.etcd import Plan
-from hardway.chaos.record import Backup, Run
-from hardway.chaos.schema import Step
+from hardway.chaos.scenarios.record import Backup, Run
+from hardway.chaos.scenarios.schema import Step
 from hardway.chaos.targets import Target, View
 
 READY_TIMEOUT = 90.0

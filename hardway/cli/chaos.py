@@ -8,11 +8,12 @@ import sys
 
 from componentbase import interrupts
 from hardway.chaos import commands as faults
-from hardway.chaos import remote as faults_on_machines
-from hardway.chaos import schema, targets
+from hardway.chaos import targets
 from hardway.chaos.application import options as application_options
 from hardway.chaos.catalogue import FAULTS, ONLY_IN_SCENARIOS, ONLY_SIMULATED, Entry
 from hardway.chaos.cluster import Cluster
+from hardway.chaos.real import remote as faults_on_machines
+from hardway.chaos.scenarios import schema
 from hardway.cli import commandline, output
 from hardway.cli.context import Context
 from hardway.status.report import table

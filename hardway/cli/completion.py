@@ -10,7 +10,7 @@ from deploy.addons.table import ADDONS
 from deploy.plan.units import unit_names
 from deploy.system import statedir
 from deploy.topology import Topology
-from hardway.chaos import schema
+from hardway.chaos.scenarios import schema
 from hardway.cli import commandline, lookup
 from hardway.develop import daemons
 from hardway.drills import catalogue

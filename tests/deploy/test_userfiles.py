@@ -20,7 +20,7 @@ from apimachinery.userfiles import manifests, nodes
 from controllers.addons import folder
 from deploy import topology
 from deploy.topology import reference
-from hardway.chaos import schema
+from hardway.chaos.scenarios import schema
 from pki import kubeconfig
 
 TOPOLOGY = (topology.TOPOLOGIES / "lab.yaml").read_text()

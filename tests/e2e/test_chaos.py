@@ -16,8 +16,8 @@ import pytest
 from deploy import ROOT, topology
 from deploy.access.control import Control
 from deploy.plan.state import State
-from hardway.chaos import disks
 from hardway.chaos.cluster import Cluster as ChaosCluster
+from hardway.chaos.faults import disks
 from tests.e2e.cluster import Cluster, eventually, run
 from tests.support import pages
 

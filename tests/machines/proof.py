@@ -24,8 +24,8 @@ from typing import Any
 import yaml
 
 from deploy.plan.configs import SHARED_DISK
-from hardway.chaos.checker.checks import check_history, explain
-from hardway.chaos.checker.history import from_json
+from hardway.chaos.checks.etcd.checks import check_history, explain
+from hardway.chaos.checks.etcd.history import from_json
 from tests.machines.world import World, machines
 from tests.programs.identity import shell_test
 

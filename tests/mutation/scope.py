@@ -17,7 +17,7 @@ EXCEPTIONS = {
         deploy/systemd kubelet/embedded kubelet/linux
     """,
     "It acts on a running cluster, so its tests are not among the quick ones.": """
-        deploy/access deploy/backup hardway/chaos/faults hardway/chaos/load hardway/cli hardway/console
+        deploy/access deploy/backup hardway/chaos/faults/linux hardway/chaos/load hardway/cli hardway/console
         hardway/develop hardway/drills hardway/labs hardway/smoke hardway/tutorial hardway/webui
     """,
     "Its tests run it in another process, where a mutant has no effect.": """

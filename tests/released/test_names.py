@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from deploy import topology
-from hardway.chaos import schema
+from hardway.chaos.scenarios import schema
 from tests.e2e.cluster import run
 from tests.released.version import NAMES_SCRIPT, TODAY, Version
 from tests.support import adding, pages

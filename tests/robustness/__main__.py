@@ -14,8 +14,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from deploy.system import packages
-from hardway.chaos.checker import history as histories
-from hardway.chaos.checker.checks import check_history, explain
+from hardway.chaos.checks.etcd import history as histories
+from hardway.chaos.checks.etcd.checks import check_history, explain
 from tests.robustness import netns
 from tests.robustness.broken import STORES
 from tests.robustness.campaign import Plan, Result, Round

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from hardway.chaos.faults import fsync
+from hardway.chaos.faults.linux import fsync
 from tests.programs import pins
 from tests.programs.identity import assert_real_file
 from tests.robustness.netns import CLIENT_PORT, DIES_WITH_US, METRICS_PORT, PEER_PORT, Certificates, Host
@@ -94,7 +94,7 @@ class Member:
 
     @property
     def rule(self) -> Path:
-        """The rule file for its fsync calls; see hardway/chaos/faults/fsync.py."""
+        """The rule file for its fsync calls; see hardway/chaos/faults/linux/fsync.py."""
         return self.folder / "fsync-rule"
 
     @property

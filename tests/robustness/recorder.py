@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 
 from componentbase.grpcwire.status import Code
 from etcdlite.client import EtcdClient, EtcdError, WatchBatch
-from hardway.chaos.checker.history import Batch, Call, Lease, Renewal, Watch
-from hardway.chaos.checker.model import (
+from hardway.chaos.checks.etcd.history import Batch, Call, Lease, Renewal, Watch
+from hardway.chaos.checks.etcd.model import (
     Request,
     Response,
     Revoke,

@@ -21,8 +21,8 @@ from pathlib import Path
 
 from etcdlite.client import EtcdClient, EtcdError
 from etcdlite.wal.records import HEADER_BYTES
-from hardway.chaos.faults import delay, disk, fsync, network, process
 from hardway.chaos.faults.fault import Fault
+from hardway.chaos.faults.linux import delay, disk, fsync, network, process
 from tests.robustness.members import ETCD, Member
 from tests.robustness.netns import DIES_WITH_US, PEER_PORT
 

@@ -11,8 +11,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from hardway.chaos.checker.history import Batch, Event, Watch
-from hardway.chaos.checker.model import Delete, Get, KeyValue, Put
+from hardway.chaos.checks.etcd.history import Batch, Event, Watch
+from hardway.chaos.checks.etcd.model import Delete, Get, KeyValue, Put
 from tests.robustness import __main__ as command
 from tests.robustness import schedule
 from tests.robustness.campaign import Result, _cut, _gap

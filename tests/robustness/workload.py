@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from etcdlite.client import EtcdError
-from hardway.chaos.checker.model import Compare, Delete, Get, Put, Request, Response
+from hardway.chaos.checks.etcd.model import Compare, Delete, Get, Put, Request, Response
 from tests.robustness.recorder import Journal, OpenWatch, Recorder
 
 PREFIX, END = "/r/", "/r0"

@@ -9,15 +9,15 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from hardway.chaos import campaign, schema
 from hardway.chaos.application import manifests, options, page, summary
 from hardway.chaos.application.manifests import Application
 from hardway.chaos.application.verdict import EXIT_CODES, decide, result_of
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.commands import check_runnable
-from hardway.chaos.record import Run
-from hardway.chaos.schedule import Say
-from hardway.chaos.schema import Scenario
+from hardway.chaos.scenarios import campaign, schema
+from hardway.chaos.scenarios.record import Run
+from hardway.chaos.scenarios.schedule import Say
+from hardway.chaos.scenarios.schema import Scenario
 from hardway.why.terminal import plain
 
 RunScenario = Callable[[Application, Scenario, int, Say], Run]

@@ -23,8 +23,8 @@ from componentbase.tasks import deadline
 from hardway.chaos.application.manifests import Application, Manifest
 from hardway.chaos.load.service import FAILURES
 from hardway.chaos.load.setup import insist
-from hardway.chaos.maintenance import api, workloads
-from hardway.chaos.observed import Observed, Remark
+from hardway.chaos.scenarios.maintenance import api, workloads
+from hardway.chaos.scenarios.observed import Observed, Remark
 from hardway.why import kinds
 from hardway.why.chain import Ref
 from kubeclient import resources as r

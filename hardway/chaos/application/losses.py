@@ -16,9 +16,9 @@ from apimachinery import objects as o
 from apimachinery.api import Container
 from hardway.chaos.application.findings import Cause, more_replicas, no_controller
 from hardway.chaos.catalogue import MAINTENANCE
-from hardway.chaos.maintenance import workloads
-from hardway.chaos.observed import PROXY_DELAY, PodHistory, Requests
-from hardway.chaos.record import Run, Strike
+from hardway.chaos.scenarios.maintenance import workloads
+from hardway.chaos.scenarios.observed import PROXY_DELAY, PodHistory, Requests
+from hardway.chaos.scenarios.record import Run, Strike
 from hardway.why.chain import Ref
 from kubelet.pods.behaviour import serving_container
 

@@ -12,13 +12,13 @@ from html import escape
 from itertools import pairwise
 
 from apimachinery import objects as o
-from hardway.chaos import report, timeline
 from hardway.chaos.application import summary
 from hardway.chaos.application.manifests import Application
 from hardway.chaos.application.verdict import PASSED, Verdict
-from hardway.chaos.observed import PodHistory, Requests
-from hardway.chaos.record import Run
-from hardway.chaos.timeline import BAR, Picture
+from hardway.chaos.reports import report, timeline
+from hardway.chaos.reports.timeline import BAR, Picture
+from hardway.chaos.scenarios.observed import PodHistory, Requests
+from hardway.chaos.scenarios.record import Run
 from hardway.why.chain import Ref
 
 POD_HEIGHT = 7.0

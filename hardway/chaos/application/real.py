@@ -20,12 +20,12 @@ from hardway.chaos.application.install import Installation
 from hardway.chaos.application.manifests import Application
 from hardway.chaos.application.runner import install_and_run
 from hardway.chaos.cluster import Cluster
-from hardway.chaos.maintenance import api
-from hardway.chaos.observed import Observed, Remark, Requests
-from hardway.chaos.real import RealTestbed
-from hardway.chaos.record import Run
-from hardway.chaos.schedule import Say
-from hardway.chaos.schema import Scenario
+from hardway.chaos.real.testbed import RealTestbed
+from hardway.chaos.scenarios.maintenance import api
+from hardway.chaos.scenarios.observed import Observed, Remark, Requests
+from hardway.chaos.scenarios.record import Run
+from hardway.chaos.scenarios.schedule import Say
+from hardway.chaos.scenarios.schema import Scenario
 from kubeclient.rest import RestClient
 
 RATE = 30  # requests a second to each port

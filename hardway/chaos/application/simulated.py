@@ -22,11 +22,11 @@ from hardway.chaos.application.manifests import Application
 from hardway.chaos.application.options import Workers
 from hardway.chaos.application.runner import install_and_run
 from hardway.chaos.catalogue import MAINTENANCE
-from hardway.chaos.observed import Observed, Requests
-from hardway.chaos.record import Run, Simulated
-from hardway.chaos.runner import describe_error
-from hardway.chaos.schedule import Say
-from hardway.chaos.schema import Scenario, Step
+from hardway.chaos.scenarios.observed import Observed, Requests
+from hardway.chaos.scenarios.record import Run, Simulated
+from hardway.chaos.scenarios.runner import describe_error
+from hardway.chaos.scenarios.schedule import Say
+from hardway.chaos.scenarios.schema import Scenario, Step
 from hardway.chaos.simulation import etcdadmin
 from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
 from hardway.chaos.simulation.faults import SIMULATED, Faults

@@ -1,13 +1,7 @@
-"""Faults that can be applied to a running system and undone.
+"""The faults of the catalogue. Each is applied once, and undone once (`fault.py`).
 
-Every fault is a `Fault`: a context manager that also has `apply` and `undo`.
-
-    process.py   kill, paused                                   by pid
-    network.py   partitioned, lossy, throttled                  by the path of a network namespace
-    stall.py     stalled                                        by the path of a network namespace
-    delay.py     delayed                                        by the path of a network namespace
-    disk.py      full, small_disk, flip_byte                    by directory or file
-    fsync.py     slow and failing fsync of a program started under it
-
-A fault changes only the process, namespace or file that it is given, never the machine's own network rules.
+daemons.py, disks.py, hosts.py, links.py, machine.py, certificates.py   act on a running cluster
+linux/                     has their means: signals, packet filters, full disks
+maintenance.py             rolls out and drains through the API, so it serves both testbeds
+watchdog.py, poweron.py    are processes that undo faults
 """

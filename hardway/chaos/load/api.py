@@ -20,7 +20,7 @@ from typing import Any
 
 from apimachinery import errors
 from componentbase.backoff import Backoff
-from hardway.chaos.counters import Counters, Seen
+from hardway.chaos.checks.counters import Counters, Seen
 from hardway.chaos.load.setup import create, insist
 from kubeclient.resources import CONFIGMAPS
 from kubeclient.rest import MERGE, ConnectionFailed, RestClient

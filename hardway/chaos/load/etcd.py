@@ -28,8 +28,8 @@ from etcdlite.client import (
     WatchBroken,
     prefix_end,
 )
-from hardway.chaos.checker.history import Batch, Call, Event, History, Watch, to_json
-from hardway.chaos.checker.model import Compare, Get, Put, Request
+from hardway.chaos.checks.etcd.history import Batch, Call, Event, History, Watch, to_json
+from hardway.chaos.checks.etcd.model import Compare, Get, Put, Request
 from hardway.chaos.load import recording
 
 REQUEST_TIMEOUT = 8.0

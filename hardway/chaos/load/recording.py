@@ -14,8 +14,18 @@ from componentbase.grpcwire.status import Code
 from etcdlite.client import EtcdClient, EtcdError, OutcomeUnknown, RequestFailed
 from etcdlite.pb import kv_pb2
 from etcdlite.pb import rpc_pb2 as rpc
-from hardway.chaos.checker.history import Call, Event
-from hardway.chaos.checker.model import Compare, Delete, Get, KeyValue, Op, OpResult, Put, Request, Response
+from hardway.chaos.checks.etcd.history import Call, Event
+from hardway.chaos.checks.etcd.model import (
+    Compare,
+    Delete,
+    Get,
+    KeyValue,
+    Op,
+    OpResult,
+    Put,
+    Request,
+    Response,
+)
 
 # After these errors a write is certainly not in etcd (rpctypes: refused before it was proposed).
 CERTAIN = frozenset(

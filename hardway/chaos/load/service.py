@@ -15,7 +15,7 @@ from typing import Any
 
 from apimachinery import errors
 from hardway.chaos.load.setup import create
-from hardway.chaos.schema import Work
+from hardway.chaos.scenarios.schema import Work
 from kubeclient.resources import DEPLOYMENTS, PODS, SERVICES
 from kubeclient.rest import ConnectionFailed, RestClient
 

@@ -11,7 +11,7 @@ from etcdlite.raft import messages as m
 from etcdlite.raft.log import Log
 from etcdlite.raft.node import RawNode
 from etcdlite.raft.types import Role
-from hardway.chaos.schema import Moment
+from hardway.chaos.scenarios.schema import Moment
 from hardway.chaos.simulation import situations
 from hardway.chaos.simulation.cluster import ApiRequest, SimulatedCluster
 from hardway.chaos.simulation.machine import taps

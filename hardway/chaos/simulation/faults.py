@@ -13,11 +13,11 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager, asyn
 from componentbase import wellknown
 from deploy.backup import etcd as backups
 from etcdlite.client import EtcdError
-from hardway.chaos import daemons, disks, links
 from hardway.chaos import targets as selectors
 from hardway.chaos.catalogue import MAINTENANCE, Values
+from hardway.chaos.faults import daemons, disks, links
 from hardway.chaos.faults.fault import FaultError
-from hardway.chaos.schema import Scenario
+from hardway.chaos.scenarios.schema import Scenario
 from hardway.chaos.simulation import etcdadmin
 from hardway.chaos.simulation.cluster import SimulatedCluster
 from hardway.chaos.simulation.daemons import UNITS

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 
 from componentbase.flags import parse_duration
-from hardway.chaos.schema import GENERATED
+from hardway.chaos.scenarios.schema import GENERATED
 
 DEFAULT_LENGTH = 120.0
 DEFAULT_TIME = 300.0

@@ -11,7 +11,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from random import Random
 
-from hardway.chaos.schema import GENERATED, Scenario, Step, Work
+from hardway.chaos.scenarios.schema import GENERATED, Scenario, Step, Work
 from hardway.chaos.simulation.options import DEFAULT_LENGTH, format_numbers
 from hardway.chaos.simulation.schedule import generate_faults
 from hardway.chaos.simulation.settings import Settings, generate_settings

@@ -15,7 +15,7 @@ from random import Random
 
 from componentbase import wellknown
 from hardway.chaos.catalogue import SCHEDULABLE, Value
-from hardway.chaos.schema import Moment, Step
+from hardway.chaos.scenarios.schema import Moment, Step
 from hardway.chaos.simulation.settings import Settings
 from hardway.chaos.simulation.situations import Situation
 from hardway.chaos.simulation.user.actions import Action

@@ -12,11 +12,11 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from hardway.chaos import campaign
-from hardway.chaos.campaign import Result
-from hardway.chaos.cases import Tally
-from hardway.chaos.expectations import decide
-from hardway.chaos.record import Run
+from hardway.chaos.checks.cases import Tally
+from hardway.chaos.checks.expectations import decide
+from hardway.chaos.scenarios import campaign
+from hardway.chaos.scenarios.campaign import Result
+from hardway.chaos.scenarios.record import Run
 from hardway.chaos.simulation import workers
 from hardway.chaos.simulation.judges.rules.catalogue import RULES
 from hardway.chaos.simulation.plan import Plan, generate_events, generate_plan

@@ -15,7 +15,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 
-from hardway.chaos.schema import Step
+from hardway.chaos.scenarios.schema import Step
 from hardway.chaos.simulation.plan import Event
 
 Numbers = frozenset[int]

@@ -8,11 +8,11 @@ import math
 import time
 from collections.abc import AsyncIterator
 
-from hardway.chaos import backups
+from hardway.chaos.checks import backups
 from hardway.chaos.faults.fault import FaultError
 from hardway.chaos.load import etcd, service
-from hardway.chaos.record import Backup, Run, Sample
-from hardway.chaos.schema import Step
+from hardway.chaos.scenarios.record import Backup, Run, Sample
+from hardway.chaos.scenarios.schema import Step
 from hardway.chaos.simulation import etcdadmin
 from hardway.chaos.simulation.cluster import SimulatedCluster
 from hardway.chaos.simulation.faults import SIMULATED, Faults

@@ -10,9 +10,9 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from hardway.chaos import expectations
 from hardway.chaos.catalogue import FAULTS
-from hardway.chaos.schema import Scenario, Step
+from hardway.chaos.checks import expectations
+from hardway.chaos.scenarios.schema import Scenario, Step
 from hardway.chaos.simulation import debugger, images, runner, workers
 from hardway.chaos.simulation.plan import LIGHT_WORK, Plan
 from hardway.chaos.simulation.user import manifests

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from hardway.chaos.checker.history import Batch, Call, Event, History, Watch
-from hardway.chaos.checker.model import Get, KeyValue, Put, Request, Response
-from hardway.chaos.counters import Counters, Seen
+from hardway.chaos.checks.counters import Counters, Seen
+from hardway.chaos.checks.etcd.history import Batch, Call, Event, History, Watch
+from hardway.chaos.checks.etcd.model import Get, KeyValue, Put, Request, Response
 from hardway.chaos.load import service
 from hardway.chaos.load.rollout import Rollout
-from hardway.chaos.record import Backup, Run, Sample, Strike
-from hardway.chaos.schema import ASKED, Scenario, Step
+from hardway.chaos.scenarios.record import Backup, Run, Sample, Strike
+from hardway.chaos.scenarios.schema import ASKED, Scenario, Step
 
 MEMBERS = ("c0", "c1", "c2")
 WORKERS = ("w0", "w1")

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from hardway.chaos import schema
+from hardway.chaos.scenarios import schema
 from hardway.chaos.simulation import faults
 from hardway.cli import app
 from tests.hardway.console.webdriver import chromium

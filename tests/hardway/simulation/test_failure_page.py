@@ -4,9 +4,9 @@ import contextlib
 
 import pytest
 
-from hardway.chaos import campaign
-from hardway.chaos.expectations import decide
-from hardway.chaos.schema import Scenario, Step
+from hardway.chaos.checks.expectations import decide
+from hardway.chaos.scenarios import campaign
+from hardway.chaos.scenarios.schema import Scenario, Step
 from hardway.chaos.simulation import images, runner, workers
 from hardway.chaos.simulation.plan import LIGHT_WORK, Plan
 from hardway.chaos.simulation.user.actions import Action

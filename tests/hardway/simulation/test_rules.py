@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hardway.chaos.cases import Case
+from hardway.chaos.checks.cases import Case
 from hardway.chaos.simulation.judges.history import KEPT_CHANGES
 from hardway.chaos.simulation.judges.rules.catalogue import LIVENESS, RULES, SAFETY
 from hardway.chaos.simulation.judges.rules.jobs import TRACKING

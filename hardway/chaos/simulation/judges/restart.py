@@ -10,7 +10,7 @@ from typing import Any
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.chaos.cases import JUDGED, Case
+from hardway.chaos.checks.cases import JUDGED, Case
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import Container, History
 from hardway.chaos.simulation.judges.rules import budgets, programs

@@ -12,8 +12,8 @@ from dataclasses import replace
 
 from apimachinery import objects as o
 from apimachinery.objects import AnyObject
-from hardway.chaos.cases import JUDGED, Case, Tally
-from hardway.chaos.checker.violation import Violation
+from hardway.chaos.checks.cases import JUDGED, Case, Tally
+from hardway.chaos.checks.violation import Violation
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import LAG, Delay, History, describe
 from hardway.chaos.simulation.judges.rules.catalogue import (

@@ -14,7 +14,7 @@ from apimachinery import quantity
 from apimachinery.api import (
     ResourceQuota,
 )
-from hardway.chaos.cases import JUDGED, Case
+from hardway.chaos.checks.cases import JUDGED, Case
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import History, describe
 from hardway.chaos.simulation.judges.rules.common import (

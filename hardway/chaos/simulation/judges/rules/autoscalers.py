@@ -10,7 +10,7 @@ from apimachinery.api import (
     HorizontalPodAutoscaler,
 )
 from apimachinery.objects import AnyObject
-from hardway.chaos.cases import JUDGED
+from hardway.chaos.checks.cases import JUDGED
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import History, describe
 from hardway.chaos.simulation.judges.rules.common import (

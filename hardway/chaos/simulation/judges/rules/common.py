@@ -8,7 +8,7 @@ from typing import Any
 from apimachinery import objects as o
 from apimachinery.api import Container, ContainerStatus, Pod
 from apimachinery.objects import AnyObject
-from hardway.chaos.cases import Case
+from hardway.chaos.checks.cases import Case
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import History
 

@@ -12,7 +12,7 @@ from apimachinery.api import (
     Pod,
 )
 from apimachinery.objects import AnyObject
-from hardway.chaos.cases import JUDGED, Case
+from hardway.chaos.checks.cases import JUDGED, Case
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import History, describe
 from hardway.chaos.simulation.judges.rules import excuses, placement

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from apimachinery import objects as o
 from apimachinery.api import Pod
 from apimachinery.objects import Object
-from hardway.chaos.cases import JUDGED, Case
+from hardway.chaos.checks.cases import JUDGED, Case
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import History
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from apimachinery import objects as o
-from hardway.chaos.cases import JUDGED, Case
+from hardway.chaos.checks.cases import JUDGED, Case
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import ELECTIONS, History
 from hardway.chaos.simulation.judges.rules.common import (

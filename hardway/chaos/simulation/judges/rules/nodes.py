@@ -9,7 +9,7 @@ from apimachinery.api import (
     Node,
     Pod,
 )
-from hardway.chaos.cases import JUDGED, Case
+from hardway.chaos.checks.cases import JUDGED, Case
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import LAG, History
 from hardway.chaos.simulation.judges.rules import excuses

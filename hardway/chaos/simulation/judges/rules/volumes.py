@@ -12,7 +12,7 @@ from apimachinery.api import (
     PersistentVolumeClaim,
     Pod,
 )
-from hardway.chaos.cases import JUDGED
+from hardway.chaos.checks.cases import JUDGED
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import History, describe
 from hardway.chaos.simulation.judges.rules.common import (

@@ -1,0 +1,1 @@
+"""Checks what a run has recorded. `expectations.py` calls the others."""

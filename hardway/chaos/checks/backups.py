@@ -1,0 +1,45 @@
+"""Makes a backup while a fault is in force, and reads what a cluster would have that is restored from it."""
+
+from __future__ import annotations
+
+import tempfile
+import time
+from dataclasses import replace
+from pathlib import Path
+
+from deploy.backup import archive, etcd, save
+from deploy.topology import Topology
+from hardway.chaos.cluster import Cluster
+from hardway.chaos.load.api import numbers
+from hardway.chaos.scenarios.record import Backup
+
+
+def take(cluster: Cluster, namespace: str, during: str) -> Backup:
+    """A backup of etcd, restored as far as the data of a new member. Blocks."""
+    began = time.monotonic()
+    with tempfile.TemporaryDirectory(prefix="hardway-chaos-") as name:
+        folder = Path(name)
+        try:
+            save.save(
+                save.local_source(cluster.topology, cluster.state),
+                folder / "backup",
+                save.PARTS,
+                lambda _: None,
+            )
+        except (archive.BackupError, OSError) as error:
+            return Backup(during, began, refused=str(error))
+        try:
+            snapshot = archive.read(folder / "backup", folder).snapshot
+        except (archive.BackupError, OSError) as error:
+            return Backup(during, began, damaged=str(error))
+        return examine(Backup(during, began), snapshot, cluster.topology, namespace)
+
+
+def examine(backup: Backup, snapshot: Path, topology: Topology, namespace: str) -> Backup:
+    """Restore a member beside the snapshot, and add the load's numbers to `backup`. Blocks."""
+    try:
+        etcd.make_member(snapshot, topology, topology.by_role("controller")[0], snapshot.with_name("member"))
+        stored = etcd.objects(snapshot, [f"/registry/configmaps/{namespace}/"])
+    except (archive.BackupError, OSError) as error:
+        return replace(backup, damaged=str(error))
+    return replace(backup, numbers=numbers(stored.values()))

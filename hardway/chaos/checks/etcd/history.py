@@ -1,0 +1,211 @@
+"""The record of clients: their requests, the responses, watches and leases. Times are in seconds of one
+monotonic clock.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from hardway.chaos.checks.etcd.model import Compare, Delete, Get, KeyValue, Op, Put, Request, Response, Revoke
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Call:
+    """One request of one client.
+
+    If `response` and `returned` are None, the outcome is unknown: the request may have taken effect at any
+    time after `invoked`, or never. `refused` is the error of a request that certainly had no effect.
+    """
+
+    client: str
+    request: Request
+    invoked: float
+    returned: float | None = None
+    response: Response | None = None
+    refused: str = ""
+
+    @property
+    def unknown(self) -> bool:
+        return self.response is None and not self.refused
+
+
+@dataclass(frozen=True, slots=True)
+class Event:
+    """A change of one key at a revision. `value` None: the key was deleted.
+
+    `previous` is the previous value as the watch reported it, or None.
+    """
+
+    revision: int
+    key: str
+    value: KeyValue | None
+    previous: KeyValue | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Batch:
+    """One response of a watch stream. Without events it is a bookmark: all up to `revision` was sent."""
+
+    at: float
+    revision: int
+    events: tuple[Event, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Watch:
+    """One watcher of [key, end), from revision `start`. It may use several streams, one after the other.
+
+    `complete` is a revision that the watcher must have reached, or 0.
+    """
+
+    name: str
+    key: str
+    end: str
+    start: int
+    batches: tuple[Batch, ...] = ()
+    previous: bool = False  # the watch asked for previous values
+    complete: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Renewal:
+    """A grant or keep-alive of a lease that was acknowledged with `ttl` seconds."""
+
+    invoked: float
+    returned: float
+    ttl: float
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Lease:
+    """One lease. `revoking` is the time of the first request to revoke it, or None."""
+
+    id: int
+    renewals: tuple[Renewal, ...]
+    revoking: float | None = None
+
+
+@dataclass(slots=True)
+class History:
+    """A whole run.
+
+    `log` has every change after revision `base`, whose state is `initial`. Its source does not matter,
+    because a history is accepted only if all responses agree with it. With `whole`, only these clients wrote
+    to etcd, so every revision must belong to one of them. Otherwise revisions may be missing, but `log` has
+    all changes of the keys in the calls.
+    """
+
+    calls: list[Call] = field(default_factory=list)
+    watches: list[Watch] = field(default_factory=list)
+    leases: list[Lease] = field(default_factory=list)
+    log: list[Event] = field(default_factory=list)
+    initial: tuple[KeyValue, ...] = ()
+    base: int = 0
+    final: int = 0
+    whole: bool = True
+
+
+def put(key: str, value: str, lease: int = 0) -> Request:
+    """A request with a single put."""
+    return Request((Put(key, value, lease),))
+
+
+def get(key: str, end: str = "", *, revision: int = 0, serializable: bool = False) -> Request:
+    """A request with a single range."""
+    return Request((Get(key, end, revision),), serializable=serializable)
+
+
+def delete(key: str, end: str = "") -> Request:
+    """A request with a single delete."""
+    return Request((Delete(key, end),))
+
+
+# -- JSON ----------------------------------------------------------------------------------------------------
+
+_STORED_RESULTS = "answers"  # the key of `Response.results` in a history's file
+_OPS: Mapping[str, type[Op]] = {"put": Put, "get": Get, "delete": Delete, "revoke": Revoke}
+
+
+def to_json(history: History) -> dict[str, Any]:
+    """The history as a document that `from_json` reads."""
+    document = dataclasses.asdict(history, dict_factory=_stored)
+    for call, entry in zip(history.calls, document["calls"], strict=True):
+        for branch in ("success", "failure"):
+            ops: Sequence[Op] = getattr(call.request, branch)
+            for op, written in zip(ops, entry["request"][branch], strict=True):
+                written["op"] = type(op).__name__.lower()
+    return document
+
+
+def from_json(document: Mapping[str, Any]) -> History:
+    """The history from a document of `to_json`. Raises KeyError, TypeError."""
+    return History(
+        calls=[_call(entry) for entry in document["calls"]],
+        watches=[_watch(entry) for entry in document["watches"]],
+        leases=[_lease(entry) for entry in document["leases"]],
+        log=[_event(entry) for entry in document["log"]],
+        initial=_values(document["initial"]),
+        base=document["base"],
+        final=document["final"],
+        whole=document["whole"],
+    )
+
+
+def _value(entry: Mapping[str, Any] | None) -> KeyValue | None:
+    return None if entry is None else KeyValue(**entry)
+
+
+def _values(entries: Iterable[Mapping[str, Any]]) -> tuple[KeyValue, ...]:
+    return tuple(KeyValue(**entry) for entry in entries)
+
+
+def _event(entry: Mapping[str, Any]) -> Event:
+    return Event(entry["revision"], entry["key"], _value(entry["value"]), _value(entry["previous"]))
+
+
+def _watch(entry: Mapping[str, Any]) -> Watch:
+    batches = tuple(
+        Batch(batch["at"], batch["revision"], tuple(_event(event) for event in batch["events"]))
+        for batch in entry["batches"]
+    )
+    return Watch(**{**entry, "batches": batches})
+
+
+def _stored(fields: list[tuple[str, Any]]) -> dict[str, Any]:
+    return {_STORED_RESULTS if name == "results" else name: value for name, value in fields}
+
+
+def _lease(entry: Mapping[str, Any]) -> Lease:
+    return Lease(**{**entry, "renewals": tuple(Renewal(**one) for one in entry["renewals"])})
+
+
+def _op(entry: Mapping[str, Any]) -> Op:
+    fields = dict(entry)
+    return _OPS[fields.pop("op")](**fields)
+
+
+def _call(entry: Mapping[str, Any]) -> Call:
+    request = entry["request"]
+    response = entry["response"]
+    return Call(
+        **{
+            **entry,
+            "request": Request(
+                tuple(_op(op) for op in request["success"]),
+                tuple(Compare(**compare) for compare in request["compares"]),
+                tuple(_op(op) for op in request["failure"]),
+                request["serializable"],
+            ),
+            "response": None if response is None else _response(response),
+        }
+    )
+
+
+def _response(entry: Mapping[str, Any]) -> Response:
+    results = tuple(
+        _values(result) if isinstance(result, list | tuple) else result for result in entry[_STORED_RESULTS]
+    )
+    return Response(entry["revision"], results, entry["succeeded"])

@@ -1,0 +1,121 @@
+"""Faults of a whole host: its power, and the clock of its daemons."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from deploy.access.control import HostDown
+from hardway.chaos.cluster import Cluster
+from hardway.chaos.faults import daemons
+from hardway.chaos.faults.fault import Fault, FaultError
+from hardway.chaos.faults.linux import process
+from hardway.chaos.targets import Target
+
+LIBRARIES = ("/usr/lib/*/faketime/libfaketimeMT.so.1", "/usr/lib/faketime/libfaketimeMT.so.1")
+POWER_ON_TIMEOUT = 120.0
+
+
+def powered_off(
+    cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str
+) -> Fault:
+    """Kill each host's pid 1, which kills all its processes. All hosts die at nearly the same moment."""
+    hosts = [target.host for target in targets]
+
+    def apply() -> None:
+        pids = []
+        for host in hosts:
+            with contextlib.suppress(HostDown):
+                pids.append(cluster.pid(host))
+        for pid in pids:
+            os.kill(pid, signal.SIGKILL)
+        for pid in pids:
+            process.kill(pid)  # waits for the death
+
+    return Fault("power off", apply, lambda: power_on(cluster, hosts))
+
+
+def powered_on(
+    cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str
+) -> Fault:
+    """Start the hosts that are down."""
+    return Fault("power on", lambda: power_on(cluster, [target.host for target in targets]), lambda: None)
+
+
+def power_on(cluster: Cluster, hosts: Sequence[str]) -> None:
+    """Start hosts from a new process: it must have one thread and all daemons imported when it forks them."""
+    down = [host for host in hosts if not cluster.is_up(host)]
+    if not down:
+        return
+    argv = [
+        sys.executable,
+        "-m",
+        "hardway.chaos.faults.poweron",
+        str(cluster.topology_file),
+        str(cluster.state.root),
+        *down,
+    ]
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(entry for entry in sys.path if entry)}
+    done = subprocess.run(
+        argv, capture_output=True, text=True, timeout=POWER_ON_TIMEOUT, check=False, env=environment
+    )
+    if done.returncode != 0:
+        raise FaultError(f"power on {', '.join(down)}: {(done.stderr or done.stdout).strip()[-300:]}")
+
+
+def faketime_library() -> str:
+    """The library that shifts the wall clock of a program. Raises FaultError if it is not installed."""
+    for pattern in LIBRARIES:
+        for path in sorted(Path("/").glob(pattern.lstrip("/"))):
+            return str(path)
+    raise FaultError("clock: libfaketime is not installed (Debian package libfaketime)")
+
+
+def faketime_environment(library: str, seconds: float) -> dict[str, str]:
+    """The environment that shifts the wall clock by a constant.
+
+    Monotonic time, which timeouts and elections use, and the times of files stay true: a wrong clock does not
+    change how fast time passes.
+    """
+    return {
+        "LD_PRELOAD": library,
+        "FAKETIME": f"{seconds:+.3f}s",
+        "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+        "NO_FAKE_STAT": "1",
+    }
+
+
+def clock(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
+    """Restart the unit with a shifted wall clock. Undoing restarts it with the true one.
+
+    Time namespaces shift only the monotonic and boot clocks (time_namespaces(7)), so a preloaded library
+    shifts the wall clock. It has no effect on programs that make system calls without libc, such as those in
+    Go. These are refused.
+    """
+    target = targets[0]
+    host, unit = target.host, str(target.unit)
+    seconds = float(str(values["seconds"]))
+
+    def apply() -> None:
+        if (
+            unit in ("containerd", "haproxy")
+            or cluster.topology.change_of(cluster.topology.host(host), unit).exec
+        ):
+            raise FaultError(
+                f"clock: {target} is not one of Hardway's own daemons; its clock cannot be shifted"
+            )
+        library = faketime_library()
+        daemons.stop(cluster, host, unit)
+        daemons.start(cluster, host, unit, environment=faketime_environment(library, seconds))
+
+    def undo() -> None:
+        with contextlib.suppress(HostDown):
+            daemons.stop(cluster, host, unit)
+            daemons.start(cluster, host, unit)
+
+    return Fault("clock", apply, undo)

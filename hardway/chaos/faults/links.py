@@ -1,0 +1,154 @@
+"""Faults of the network between hosts. Rules and queues are in the network namespace of the target host."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Literal, cast
+
+from componentbase import wellknown
+from deploy.access.control import HostDown
+from deploy.plan import configs
+from hardway.chaos.cluster import Cluster, Layout
+from hardway.chaos.faults.fault import Fault, FaultError
+from hardway.chaos.faults.linux import network, stall
+from hardway.chaos.faults.linux.delay import delayed as delayed_link
+from hardway.chaos.targets import Target
+
+NOWHERE = "/nonexistent"  # stands for the namespace of a host that is down: there is nothing to undo
+ROLES = {"controllers": "controller", "workers": "worker", "balancer": "balancer"}
+
+
+def together(name: str, faults: Sequence[Fault]) -> Fault:
+    """Several faults as one. All are in force or none."""
+
+    def apply() -> None:
+        for fault in faults:
+            fault.apply()
+
+    def undo() -> None:
+        for fault in reversed(faults):
+            fault.adopt()
+            fault.undo()
+
+    return Fault(name, apply, undo)
+
+
+def namespace(cluster: Cluster, host: str) -> str:
+    """The path of the host's network namespace, or one that does not exist if the host is down."""
+    try:
+        return cluster.network(host)
+    except HostDown:
+        return NOWHERE
+
+
+def others(cluster: Layout, side: Iterable[str], wanted: str) -> tuple[str, ...]:
+    """The hosts on the other side. `wanted` has `everyone`, roles in the plural, or names, with commas.
+
+    Raises FaultError, TopologyError.
+    """
+    names: list[str] = []
+    for word in (part.strip() for part in wanted.split(",")):
+        if word == "everyone":
+            names += [host.name for host in cluster.topology.hosts]
+        elif word in ROLES:
+            names += cluster.hosts(ROLES[word])
+        else:
+            names.append(cluster.topology.host(word).name)
+    here = set(side)
+    far = tuple(name for name in dict.fromkeys(names) if name not in here)
+    if not far:
+        raise FaultError(f"partition: nobody is left to be cut off from ({wanted})")
+    return far
+
+
+def addresses(cluster: Cluster, hosts: Iterable[str], *, router: bool) -> list[str]:
+    """The addresses that these hosts and their pods use on the network."""
+    found = [str(cluster.topology.network.router.ip)] if router else []
+    for host in hosts:
+        found.append(cluster.address(host))
+        if (pods := _pod_range(cluster, host)) is not None:
+            found.append(pods)
+    return found
+
+
+def _pod_range(cluster: Cluster, host: str) -> str | None:
+    """The range of a worker's pods, from its CNI configuration."""
+    try:
+        text = (cluster.root(host) / configs.CNI_CONF.lstrip("/")).read_text()
+    except (OSError, HostDown):
+        return None
+    subnet: str = json.loads(text)["plugins"][0]["ipam"]["ranges"][0][0]["subnet"]
+    return subnet
+
+
+def partitioned(
+    cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str
+) -> Fault:
+    """Cut the targets off from the hosts of `from`. `direction` is as seen from the targets."""
+    side, wanted = [target.host for target in targets], str(values["from"])
+    ports = (wellknown.ETCD_PEER_PORT,) if values["traffic"] == "store-peers" else ()
+    direction = cast(Literal["both", "in", "out"], values["direction"])
+    cuts = []
+    for host in side:
+        far = others(cluster, [host] if values["sides"] == "apart" else side, wanted)
+        peers = addresses(cluster, far, router=wanted == "everyone")
+        where, table = namespace(cluster, host), f"chaos_{key}"
+        cuts.append(network.partitioned(where, peers=peers, ports=ports, direction=direction, table=table))
+    return together("partition", cuts)
+
+
+def _on_host(cluster: Cluster, target: Target, make: Callable[[str], Fault]) -> Fault:
+    return together(target.host, [make(namespace(cluster, target.host))])
+
+
+def delayed(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
+    """Delay all packets on the host's network interface."""
+    wait, jitter = float(str(values["ms"])), float(str(values["jitter"]))
+    return _on_host(cluster, targets[0], lambda where: delayed_link(where, wait, jitter, name=f"chaos-{key}"))
+
+
+def lossy(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
+    """Drop a share of the packets in both directions."""
+    host, wanted, percent = targets[0].host, str(values["from"]), float(str(values["percent"]))
+    peers = addresses(cluster, others(cluster, [host], wanted), router=wanted == "everyone")
+    return together(
+        "loss", [network.lossy(namespace(cluster, host), percent, peers=peers, table=f"chaos_{key}")]
+    )
+
+
+def throttled(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
+    """Limit the bandwidth of packets that the host sends."""
+    kilobits = int(float(str(values["kbit"])))
+    return _on_host(cluster, targets[0], lambda where: network.throttled(where, kilobits))
+
+
+def stalled(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
+    """Let a connection of the unit fall silent."""
+    target = targets[0]
+    port = int(float(str(values["port"])))
+    where = namespace(cluster, target.host)
+
+    def find() -> Sequence[stall.Connection]:
+        own = _open_files(cluster, target)
+        candidates = [
+            one
+            for one in stall.connections(where)
+            if one.peer_port == port and f"socket:[{one.inode}]" in own
+        ]
+        if not candidates:
+            raise FaultError(f"stall: {target} has no connection to a port {port}")
+        return stall.choose(candidates, str(values["connection"]))
+
+    return stall.stalled(where, find, f"chaos_{key}")
+
+
+def _open_files(cluster: Cluster, target: Target) -> set[str]:
+    """The names that /proc has for the open files of a unit's process. Raises HostDown."""
+    pid = cluster.control(target.host).call("status")["units"][target.unit]["pid"]
+    names = set()
+    for link in (cluster.root(target.host) / f"proc/{pid}/fd").glob("*"):
+        with contextlib.suppress(FileNotFoundError):  # it was closed meanwhile
+            names.add(str(link.readlink()))
+    return names

@@ -1,0 +1,13 @@
+"""The means of Linux from which the faults are made. They know nothing of a cluster.
+
+Every fault is a `Fault`: a context manager that also has `apply` and `undo`.
+
+    process.py   kill, paused                                   by pid
+    network.py   partitioned, lossy, throttled                  by the path of a network namespace
+    stall.py     stalled                                        by the path of a network namespace
+    delay.py     delayed                                        by the path of a network namespace
+    disk.py      full, small_disk, flip_byte                    by directory or file
+    fsync.py     slow and failing fsync of a program started under it
+
+A fault changes only the process, namespace or file that it is given, never the machine's own network rules.
+"""

@@ -1,0 +1,85 @@
+"""Stalls single TCP connections: they stay open, and no more data arrives on them.
+
+Bare acknowledgements still pass. So the kernel and its keepalive see a healthy connection, as with a frozen
+server behind a balancer. Only the program can notice, by a deadline or a PING. New connections work.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Collection, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from hardway.chaos.faults.fault import Fault
+from hardway.chaos.faults.linux import network
+
+LONGEST_ACKNOWLEDGEMENT = 80  # bytes: the header of IPv4, and that of TCP with all options
+_SOCKET = re.compile(r"\d+\s+\d+\s+\S+:(?P<port>\d+)\s+\S+:(?P<peer_port>\d+)\s.*\bino:(?P<inode>\d+)")
+
+
+class Connection(NamedTuple):
+    """An established connection. `idle` is the milliseconds since it has last sent data."""
+
+    port: int
+    peer_port: int
+    inode: int
+    has_keepalive: bool
+    idle: int
+    received: int
+
+
+def connections(namespace: str | Path) -> list[Connection]:
+    """All connections of a network namespace. Raises FaultError."""
+    listed = network.run_inside(namespace, "ss", "-tnieHO", "state", "established")
+    return [
+        Connection(
+            port=int(socket["port"]),
+            peer_port=int(socket["peer_port"]),
+            inode=int(socket["inode"]),
+            has_keepalive="timer:(keepalive" in line,
+            idle=_counter(line, "lastsnd"),
+            received=_counter(line, "bytes_received"),
+        )
+        for line in listed.splitlines()
+        if (socket := _SOCKET.match(line))
+    ]
+
+
+def _counter(line: str, name: str) -> int:
+    """ss(8) leaves out a zero."""
+    counter = re.search(rf"\b{name}:(\d+)", line)
+    return int(counter[1]) if counter else 0
+
+
+def choose(candidates: Sequence[Connection], which: str) -> Sequence[Connection]:
+    """The connection of a client's `watches`, that of its next `requests`, or `all`. Pure.
+
+    Our watches have PINGs in place of TCP's keepalive. A client in Go has one connection for everything.
+    """
+    if which == "all" or len(candidates) < 2:
+        return candidates
+    of_watches = max(candidates, key=lambda one: (not one.has_keepalive, one.idle > 0, one.received))
+    if which == "watches":
+        return [of_watches]
+    return [min((one for one in candidates if one != of_watches), key=lambda one: one.idle)]
+
+
+def ruleset(table: str, stalled: Collection[Connection]) -> str:
+    """Rules that drop all data, and also the peer's attempts to close. Pure."""
+    rules = [
+        f"tcp dport {connection.port} tcp sport {connection.peer_port} {packets} counter drop"
+        for connection in stalled
+        for packets in ("tcp flags & (psh | fin | rst) != 0", f"meta length > {LONGEST_ACKNOWLEDGEMENT}")
+    ]
+    hook = f"type filter hook input priority {network.PRIORITY}"
+    return f"table inet {table} {{\nchain input {{ {'; '.join([hook, *rules])}; }}\n}}\n"
+
+
+def stalled(namespace: str | Path, find: Callable[[], Collection[Connection]], table: str) -> Fault:
+    """Stall the connections that `find` gives when the fault is applied."""
+
+    def apply() -> None:
+        network.run_inside(namespace, "nft", "-f", "-", feed=ruleset(table, find()))
+
+    return Fault(f"stall in {namespace}", apply, lambda: network.delete_table(namespace, table))

@@ -1,0 +1,43 @@
+"""`python -m hardway.chaos.faults.poweron TOPOLOGY STATE HOST...`: starts hosts of a running cluster.
+
+It waits only for their pid 1.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from pathlib import Path
+
+from deploy import topology
+from deploy.access.goals import Reporter
+from deploy.bringup.plan import Plan
+from deploy.bringup.start import Start
+from deploy.plan.state import Busy, State
+
+LOCK_TIMEOUT = 60.0
+
+
+def main(argv: list[str]) -> int:
+    """Start the named hosts that are down."""
+    loaded = topology.load(Path(argv[0]))
+    state = State(loaded.name, Path(argv[1]))
+    plan, report = Plan(loaded, state), Reporter()
+    deadline = time.monotonic() + LOCK_TIMEOUT
+    while True:
+        try:
+            with state.lock():
+                wanted = [loaded.host(name) for name in argv[2:]]
+                down = [host for host in wanted if not plan.control(host).is_up()]
+                if down:
+                    plan.make_certificates(report)
+                    Start(plan, report).run(down)
+                return 0
+        except Busy:
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(0.1)
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,26 @@
+"""Undoes faults that are over or whose owner has died.
+
+python -m hardway.chaos.faults.watchdog TOPOLOGY STATE
+"""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+from deploy import topology
+from deploy.plan.state import State
+from hardway.chaos.active import keep
+from hardway.chaos.cluster import Cluster
+
+
+def main(argv: list[str]) -> int:
+    """Run until no fault is in force."""
+    file = Path(argv[0])
+    loaded = topology.load(file)
+    keep(Cluster(loaded, State(loaded.name, Path(argv[1])), file))
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,1 @@
+"""The testbed of real processes: a cluster on this machine, or on others over ssh."""

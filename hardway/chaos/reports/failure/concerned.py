@@ -1,0 +1,133 @@
+"""Chooses the writes that matter for a violation. Pure.
+
+The *subjects* are the objects that the violation names. A cause often lies beside them. So the timeline also
+has what they refer to, and the whole families of all these: the topmost owners with all their dependents.
+
+Objects go by kind and name here, so a predecessor of the same name is included.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from apimachinery import objects as o
+from apimachinery import selectors
+from apimachinery.objects import Object
+from hardway.chaos.checks.violation import Violation
+from hardway.chaos.scenarios.journal import Write
+from hardway.why import general, volumes, workloads
+
+_WORD = re.compile(r"[\w/:.-]*\w")
+_SELECTING = ("Service", "PodDisruptionBudget")
+
+
+def name_of(obj: Object) -> str:
+    return f"{obj['kind']} {o.key(obj)}"
+
+
+def name_in(reference: Mapping[str, str], namespace: str = "") -> str:
+    """The name of the object that a reference points to."""
+    metadata = {"namespace": reference.get("namespace", namespace), "name": reference.get("name", "")}
+    return name_of({"kind": reference.get("kind", ""), "metadata": metadata})
+
+
+def is_event(obj: Object) -> bool:
+    return obj["kind"] == "Event" and "involvedObject" in obj
+
+
+class Concerned:
+    """The objects of one violation. `writes` are those of API objects, up to the violation."""
+
+    def __init__(self, violation: Violation, writes: Sequence[Write]) -> None:
+        self.latest = {name_of(write.object): write for write in writes}
+        self._owners: dict[str, set[str]] = defaultdict(set)
+        self._dependents: dict[str, set[str]] = defaultdict(set)
+        self._link_owners(writes)
+        self.subjects = self._find_subjects(violation)
+        with_owners = _reachable(self.subjects, self._owners)
+        referred = {other for name in with_owners for other in self._references(self.latest[name].object)}
+        ancestors = _reachable(with_owners | (referred & self.latest.keys()), self._owners)
+        self.names = _reachable(ancestors, self._dependents)
+        self._nodes = {f"Node {_node_of(self.latest[name].object)}" for name in self.subjects}
+
+    def _link_owners(self, writes: Sequence[Write]) -> None:
+        """Former owners count too, since a wrong adoption or release may be the cause."""
+        by_uid = {o.uid(write.object): name_of(write.object) for write in writes}
+        for write in writes:
+            for reference in o.owner_references(write.object):
+                if owner := by_uid.get(reference["uid"]):
+                    self._owners[name_of(write.object)].add(owner)
+                    self._dependents[owner].add(name_of(write.object))
+
+    def _find_subjects(self, violation: Violation) -> list[str]:
+        """A text may leave out the kind of a node or a pod, or give only a pod's address."""
+        by_address = {o.status(pod).get("podIP"): name_of(pod) for pod in self._all("Pod")}
+        names = list(violation.objects)
+        words = _WORD.findall(violation.what)
+        for before, word in zip(["", *words], words, strict=False):
+            address, _, _port = word.partition(":")
+            candidates = (f"{before} {word}", f"Node {word}", f"Pod {word}", by_address.get(address, ""))
+            names.append(next((name for name in candidates if name in self.latest), ""))
+        return [name for name in dict.fromkeys(names) if name in self.latest]
+
+    def _references(self, obj: Object) -> Iterator[str]:
+        if not general.is_built_in(obj):
+            return
+        kind, namespace, spec = obj["kind"], o.namespace(obj), o.spec(obj)
+        if kind == "Pod":
+            yield from (f"PersistentVolumeClaim {namespace}/{claim}" for claim in volumes.claim_names(obj))
+            yield from (name_of(each) for each in self._all("PodDisruptionBudget") if _selects(each, obj))
+        elif kind in _SELECTING:
+            yield from (name_of(pod) for pod in self._all("Pod") if _selects(obj, pod))
+        elif kind == "PersistentVolumeClaim":
+            yield f"PersistentVolume {spec.get('volumeName')}"
+        if kind in ("Service", "Endpoints"):
+            yield from (f"Service {o.key(obj)}", f"Endpoints {o.key(obj)}")
+        for field in ("claimRef", "scaleTargetRef"):
+            if field in spec:
+                yield name_in(spec[field], namespace)
+
+    def _all(self, kind: str) -> list[Object]:
+        objects = (write.object for write in self.latest.values())
+        return [obj for obj in objects if obj["kind"] == kind and general.is_built_in(obj)]
+
+    def _includes_lease(self, write: Write) -> bool:
+        """A new leader always matters. Renewals do only if the violation is about the Lease or its owner."""
+        name = name_of(write.object)
+        if name in self.subjects or self._owners[name].intersection(self.subjects[:1]):
+            return True
+        holders = [o.dig(each, "spec", "holderIdentity") for each in (write.old, write.new)]
+        return write.old is not None and holders[0] != holders[1]
+
+    def includes(self, write: Write) -> bool:
+        obj = write.object
+        if is_event(obj):
+            return write.new is not None and name_in(obj["involvedObject"]) in self.names
+        if obj["kind"] == "Lease":
+            return self._includes_lease(write)
+        if name_of(obj) in self.names or name_of(obj) in self._nodes:
+            return True
+        # Of the other pods on a node, it matters only when they came and went.
+        return f"Node {_node_of(obj)}" in self.subjects and _node_of(write.old) != _node_of(write.new)
+
+
+def _node_of(obj: Object | None) -> object:
+    return o.dig(obj, "spec", "nodeName")
+
+
+def _selects(obj: Object, pod: Object) -> bool:
+    if o.namespace(obj) != o.namespace(pod) or "selector" not in o.spec(obj):
+        return False
+    return selectors.parse_label_selector(workloads.selector_of(obj)).matches(o.labels(pod))
+
+
+def _reachable(names: Iterable[str], edges: Mapping[str, set[str]]) -> set[str]:
+    found = set(names)
+    unvisited = list(found)
+    while unvisited:
+        new = edges.get(unvisited.pop(), set()) - found
+        found |= new
+        unvisited += new
+    return found

@@ -1,0 +1,272 @@
+"""The report of a campaign: one HTML file without scripts or other files, for light and dark mode. Pure.
+
+It begins with the first violation of each failed run. Then come an overview, and each run in full.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from html import escape
+from pathlib import PurePath
+from urllib.parse import quote
+
+from hardway.chaos.checks.expectations import Evaluation
+from hardway.chaos.checks.violation import Violation
+from hardway.chaos.reports import elections, timeline
+from hardway.chaos.reports.failure import page as failure_page
+from hardway.chaos.reports.failure.rows import explain
+from hardway.chaos.scenarios.journal import Journal
+from hardway.chaos.scenarios.record import CheckResult, Run
+
+SHOWN = 30
+STYLE = """
+:root { color-scheme: light dark; --bg: #fff; --fg: #1c2126; --dim: #667; --rule: #d9dde3; --card: #f6f7f9;
+  --good: #2e9e63; --warn: #d9921a; --bad: #cf3b3b; --etcd: #2d6fd2; --api: #8a4fc9; --band: #cf3b3b14;
+  --h0: #2d6fd2; --h1: #2e9e63; --h2: #c2701c; --h3: #8a4fc9; --h4: #c23f7d; --fault: #f3c1bd; }
+@media (prefers-color-scheme: dark) { :root { --bg: #14171b; --fg: #e6e9ee; --dim: #98a1ad; --rule: #2c333c;
+  --card: #1b2026; --good: #3fae74; --warn: #d9a13f; --bad: #e06060; --etcd: #6aa3f5; --api: #b58af0;
+  --band: #e0606022; --h0: #2f62ac; --h1: #2a7a50; --h2: #9a5d20; --h3: #6c45a0; --h4: #94386a;
+  --fault: #6b2f2f; } }
+body { background: var(--bg); color: var(--fg); font: 15px/1.5 system-ui, sans-serif; margin: 2rem auto;
+  max-width: 66rem; padding: 0 1rem; }
+h1 { font-size: 1.5rem; margin: 0; } h2 { font-size: 1.15rem; margin: 0; }
+p { margin: .4rem 0; max-width: 48rem; }
+.dim, .small { color: var(--dim); } .held { color: var(--good); } .violated { color: var(--bad); }
+table { border-collapse: collapse; margin: .8rem 0; width: 100%; } th { text-align: left; color: var(--dim);
+  font-weight: 500; } td, th { padding: .25rem .7rem .25rem 0; border-bottom: 1px solid var(--rule);
+  vertical-align: top; } td.n, th.n { text-align: right; font-variant-numeric: tabular-nums; }
+section { background: var(--card); border: 1px solid var(--rule); border-radius: 8px;
+  margin: 1.4rem 0; padding: 1rem 1.2rem; }
+a { color: inherit; } pre { overflow-x: auto; white-space: pre-wrap; margin: .3rem 0; font-size: 12.5px; }
+svg { width: 100%; height: auto; margin: .6rem 0; }
+svg text { fill: var(--fg); font: 12px system-ui, sans-serif; } svg .name { fill: var(--dim); }
+svg .small { fill: var(--dim); font-size: 10.5px; } svg .on { fill: #fff; }
+svg .grid { stroke: var(--rule); stroke-width: .6; } svg .band { fill: var(--band); }
+svg .fault { fill: var(--fault); } svg .action { fill: var(--etcd); } svg .failed { fill: var(--bad); }
+svg .good { fill: var(--good); opacity: .55; } svg .warn { fill: var(--warn); } svg .bad { fill: var(--bad); }
+svg .unknown { fill: var(--rule); } svg .host0 { fill: var(--h0); } svg .host1 { fill: var(--h1); }
+svg .host2 { fill: var(--h2); } svg .host3 { fill: var(--h3); } svg .host4 { fill: var(--h4); }
+svg .line { fill: none; stroke-width: 1.6; } svg .line.etcd { stroke: var(--etcd); }
+svg .line.api { stroke: var(--api); } svg .area.etcd { fill: var(--etcd); opacity: .14; }
+svg .area.api { fill: var(--api); opacity: .14; }
+.item { white-space: nowrap; }
+.key { display: inline-block; width: .8em; height: .8em; border-radius: 2px; margin: 0 .3em 0 .9em; }
+"""
+LEGEND = (
+    ("--etcd", "writes to etcd"),
+    ("--api", "writes through the API"),
+    ("--good", "works"),
+    ("--warn", "partly, or without a leader"),
+    ("--bad", "silent, failed"),
+    ("--rule", "not known: the API did not respond"),
+)
+
+
+def _seconds(value: float | None) -> str:
+    return "never" if value is None else f"{value:.2f} s"
+
+
+def recovery_times(run: Run, evaluation: Evaluation) -> tuple[str, str]:
+    """The columns "no write for" and "back after"."""
+    if not run.measures_recovery:
+        return "-", "-"
+    return _seconds(evaluation.gap), _seconds(evaluation.back.all)
+
+
+def count_violations(number: int) -> str:
+    return "1 violation" if number == 1 else f"{number} violations"
+
+
+def _mark(evaluation: Evaluation) -> str:
+    if evaluation.violations:
+        return f'<span class="violated">&#10007; {count_violations(evaluation.violations)}</span>'
+    return '<span class="held">&#10003; held</span>'
+
+
+def _overview(pairs: Sequence[tuple[Run, Evaluation]]) -> str:
+    rows = []
+    for run, evaluation in pairs:
+        name = escape(run.scenario.name)
+        numbers = (
+            len(run.strikes),
+            len(run.etcd_writes()),
+            len(run.counters.writes),
+            *recovery_times(run, evaluation),
+        )
+        cells = "".join(f'<td class="n">{number}</td>' for number in numbers)
+        link = f'<a href="#{name}">{escape(run.scenario.title)}</a>'
+        rows.append(f"<tr><td>{link}</td>{cells}<td>{_mark(evaluation)}</td></tr>")
+    head = "".join(
+        f'<th class="n">{word}</th>'
+        for word in ("faults", "writes to etcd", "writes to API", "no write for", "back after")
+    )
+    return f"<table><tr><th>scenario</th>{head}<th>result</th></tr>{''.join(rows)}</table>"
+
+
+def _is_idle(check: CheckResult) -> bool:
+    return check.holds and check.judged == 0
+
+
+def _check_row(check: CheckResult) -> str:
+    mark = '<span class="held">&#10003;</span>' if check.holds else '<span class="violated">&#10007;</span>'
+    if _is_idle(check):
+        mark = '<span class="dim">&ndash;</span>'
+    counts = "" if check.judged is None else f"{check.judged} judged, {check.excused} excused"
+    broken = ""
+    if check.violations:
+        shown = "\n".join(check.violations[:SHOWN])
+        more = len(check.violations) - SHOWN
+        tail = f"\nand {more} more" if more > 0 else ""
+        broken = f"<pre>{escape(shown + tail)}</pre>"
+    return (
+        f"<tr><td>{mark}</td><td>{escape(check.check)}</td><td>{escape(check.meaning)}{broken}</td>"
+        f'<td class="n item dim">{counts}</td></tr>'
+    )
+
+
+def _checks(run: Run, evaluation: Evaluation) -> str:
+    """The judges of a simulation have many rules. Those that held are folded away."""
+    folded = [check for check in run.simulated.results if check.holds] if run.simulated else []
+    shown = [check for check in evaluation.results if check not in folded]
+    idle = [check for check in folded if _is_idle(check)]
+    held = [check for check in folded if not _is_idle(check)]
+    parts = [_check_table(shown)]
+    for checks, summary in (
+        (held, f"Further promises of Kubernetes that held: {len(held)}"),
+        (idle, f"Rules that judged nothing: {', '.join(check.check for check in idle)}"),
+    ):
+        if checks:
+            parts.append(f"<details><summary>{escape(summary)}</summary>{_check_table(checks)}</details>")
+    return "".join(parts)
+
+
+def _check_table(checks: Sequence[CheckResult]) -> str:
+    return f"<table>{''.join(map(_check_row, checks))}</table>"
+
+
+def _strikes(run: Run) -> str:
+    if not run.strikes:
+        return ""
+    rows = "".join(
+        f'<tr><td class="n">{one.asked - run.start:.1f} s</td><td>{escape(str(one))}</td>'
+        f'<td class="n">{max(0.0, one.ended - one.began):.1f} s</td><td>{escape(one.error)}</td></tr>'
+        for one in run.strikes
+    )
+    return (
+        "<details><summary>Faults as they were injected</summary>"
+        '<table><tr><th class="n">at</th><th>fault</th><th class="n">for</th><th></th></tr>'
+        f"{rows}</table></details>"
+    )
+
+
+def _simulation(run: Run) -> str:
+    if run.simulated is None:
+        return ""
+    return (
+        '<p class="simulated"><strong>This run was simulated.</strong> '
+        "The real daemons ran on a simulated clock, network and disk, and no container ran. "
+        "Its times say nothing about the speed of a real cluster. "
+        f"Seed {run.seed}, history <code>{escape(run.simulated.history_hash)}</code>. "
+        f"{escape('; '.join(run.simulated.settings))}</p>"
+    )
+
+
+def _actions(run: Run) -> str:
+    if run.simulated is None or not run.simulated.actions:
+        return ""
+    lines = "\n".join(f"{at:6.1f} s  {text}" for at, text in run.events())
+    return f"<details><summary>What the user did meanwhile</summary><pre>{escape(lines)}</pre></details>"
+
+
+def _elections(run: Run) -> str:
+    if run.simulated is None:
+        return ""
+    return elections.draw(run.simulated.elections, run.members, run.start)
+
+
+def _recovery(run: Run, evaluation: Evaluation) -> str:
+    if not run.measures_recovery:
+        return ""
+    back = ", ".join(f"{name} {_seconds(time)}" for name, time in evaluation.back.parts.items())
+    caveat = (
+        " The load is light, so these times include its own pauses." if run.scenario.work.pause >= 1 else ""
+    )
+    return (
+        f'<p class="dim">After the last fault: {escape(back)}. '
+        f"Longest time without an acknowledged write to etcd: {_seconds(evaluation.gap)}.{caveat}</p>"
+    )
+
+
+def _log_link(run: Run) -> str:
+    """The file lies beside the report, so the link survives a move of both."""
+    if run.simulated is None or not run.simulated.log:
+        return ""
+    name = PurePath(run.simulated.log).name
+    return (
+        f'<p class="dim">The logs of all daemons: <a class="log" href="{quote(name)}">{escape(name)}</a></p>'
+    )
+
+
+def _first_violation(run: Run, evaluation: Evaluation) -> Violation:
+    """The judges watch the run. The scenario's own checks come at its end."""
+    if run.simulated and run.simulated.violations:
+        return run.simulated.violations[0]
+    check = next(check for check in evaluation.results if not check.holds)
+    end = max([run.start, run.end, *(strike.asked for strike in run.strikes)])
+    return Violation(check.check, check.violations[0], at=end)
+
+
+def _failure(run: Run, evaluation: Evaluation) -> str:
+    violation = _first_violation(run, evaluation)
+    promise = next(check.meaning for check in evaluation.results if check.check == violation.rule)
+    explanation = explain(run, run.simulated.journal if run.simulated else Journal(), violation)
+    footer = f'<p class="dim">Again: <code>{escape(run.replay)}</code></p>'
+    if run.simulated and 0 < run.start <= violation.at:
+        option = f"--stop-at {failure_page.seconds_into(run, violation.at)}s"
+        footer += (
+            f'<p class="dim">Add <code class="stop">{option}</code> for a shell in which kubectl reads '
+            "the cluster of that moment.</p>"
+        )
+    return failure_page.draw(run, explanation, promise, footer + _log_link(run))
+
+
+def _scenario(run: Run, evaluation: Evaluation) -> str:
+    scenario = run.scenario
+    return (
+        f'<section id="{escape(scenario.name)}">'
+        f"<h2>{escape(scenario.title)} <small>{_mark(evaluation)}</small></h2>"
+        f"<p>{escape(scenario.why)}</p>{_simulation(run)}{timeline.draw(run)}"
+        f"{_recovery(run, evaluation)}{_checks(run, evaluation)}"
+        f"{_strikes(run)}{_actions(run)}{_elections(run)}"
+        f'<p class="dim">Again: <code>{escape(run.replay)}</code></p>{_log_link(run)}</section>'
+    )
+
+
+def page(title: str, pairs: Sequence[tuple[Run, Evaluation]]) -> str:
+    """The whole HTML file."""
+    violations = sum(evaluation.violations for _, evaluation in pairs)
+    words = count_violations(violations) if violations else "0 violations: everything held"
+    kind = "violated" if violations else "held"
+    legend = " ".join(
+        f'<span class="item"><span class="key" style="background: var({colour})"></span>'
+        f"{escape(meaning)}</span>"
+        for colour, meaning in LEGEND
+    )
+    return document(
+        title,
+        f'<p class="{kind}"><strong>{words}</strong></p>'
+        f"{''.join(_failure(run, evaluation) for run, evaluation in pairs if evaluation.violations)}"
+        f'{_overview(pairs)}<p class="small">{legend}</p>'
+        f"{''.join(_scenario(run, evaluation) for run, evaluation in pairs)}",
+    )
+
+
+def document(title: str, body: str) -> str:
+    """An HTML file with the style of all reports."""
+    return (
+        '<!doctype html><html lang="en"><head><meta charset="utf-8">'
+        '<meta name="viewport" content="width=device-width, initial-scale=1">'
+        f"<title>Chaos: {escape(title)}</title><style>{STYLE}{elections.STYLE}{failure_page.STYLE}</style>"
+        "</head><body>"
+        f'<h1>Chaos</h1><p class="dim">{escape(title)}</p>{body}</body></html>\n'
+    )

@@ -1,0 +1,169 @@
+"""Runs scenarios one after another, then prints a table and writes a report."""
+
+from __future__ import annotations
+
+import json
+import os
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from hardway.chaos.checks.etcd.history import to_json
+from hardway.chaos.checks.expectations import Evaluation, decide
+from hardway.chaos.reports import report
+from hardway.chaos.scenarios.record import CheckResult, Run
+from hardway.chaos.scenarios.runner import describe_error
+from hardway.chaos.scenarios.schedule import Say
+from hardway.chaos.scenarios.schema import Scenario
+from hardway.status.report import table
+
+SHOWN = 8
+OVERHEAD = 15.0  # estimated seconds for the set-up, the recovery and the checks of a scenario
+
+
+@dataclass(frozen=True)
+class Result:
+    """The outcome of one scenario."""
+
+    run: Run
+    evaluation: Evaluation
+
+
+@dataclass(frozen=True)
+class Campaign:
+    """How scenarios are run, and where their report goes. `cluster` is a name for its title."""
+
+    cluster: str
+    run_scenario: Callable[[Scenario, int, Say], Run]
+    report: Path
+    in_real_time: bool = True
+
+
+def default_report(folder: Path) -> Path:
+    """The name of a new report in `folder`."""
+    return folder / time.strftime("%Y%m%d-%H%M%S.html")
+
+
+def checked_report(chosen: Path) -> Path:
+    """Make the folder of a report, so that a wrong name fails before the run. Raises OSError."""
+    chosen.parent.mkdir(parents=True, exist_ok=True)
+    if chosen.is_dir() or not os.access(chosen.parent, os.W_OK):
+        raise OSError(
+            f"--report {chosen}: needs the name of a file in a folder that this account may write to"
+        )
+    return chosen
+
+
+def report_title(cluster: str) -> str:
+    return f"{cluster}, {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}"
+
+
+def run(campaign: Campaign, scenarios: Sequence[Scenario], *, seed: int | None) -> bool:
+    """Run all scenarios. True if there were no violations.
+
+    After Ctrl-C, it reports the finished scenarios, and then passes the KeyboardInterrupt on.
+    """
+    started = time.monotonic()
+    results: list[Result] = []
+    try:
+        for index, scenario in enumerate(scenarios):
+            if campaign.in_real_time:
+                print(_remaining(scenarios[index:]), flush=True)
+            results.append(_one(campaign, scenario, scenario.seed if seed is None else seed))
+    except KeyboardInterrupt:
+        print(f"\nInterrupted after {len(results)} of {_counted(len(scenarios))}.")
+        if results:
+            _report(campaign, results, started)
+        raise
+    return _report(campaign, results, started)
+
+
+def _counted(scenarios: int) -> str:
+    return "1 scenario" if scenarios == 1 else f"{scenarios} scenarios"
+
+
+def _remaining(scenarios: Sequence[Scenario]) -> str:
+    seconds = sum(scenario.length + OVERHEAD for scenario in scenarios)
+    minutes = max(1, round(seconds / 60))
+    return f"{_counted(len(scenarios))} to go, about {minutes} min. Ctrl-C reports those that are done."
+
+
+def _report(campaign: Campaign, results: Sequence[Result], started: float) -> bool:
+    """Print the table and write the report. True if there were no violations."""
+    print()
+    print(summary(results))
+    file = campaign.report
+    write_report(file, campaign.cluster, results)
+    for result in results:
+        if result.evaluation.violations and result.run.simulated is None:
+            kept = _keep(file, result)
+            print(f"what clients of etcd did and saw in {result.run.scenario.name}: {kept}")
+    violations = sum(result.evaluation.violations for result in results)
+    print(f"\n{report.count_violations(violations)}", end=" ")
+    print(f"in {_counted(len(results))}, {time.monotonic() - started:.0f} s. Report: {file}")
+    return violations == 0
+
+
+def _one(campaign: Campaign, scenario: Scenario, seed: int) -> Result:
+    """Run one scenario. An error that stops it counts as a violation, and the next scenario still runs."""
+    print(f"\n{scenario.name} (seed {seed}): {scenario.title}", flush=True)
+    try:
+        done = campaign.run_scenario(scenario, seed, lambda line: print(f"  {line}", flush=True))
+    except Exception as error:
+        done = Run(scenario, seed, broken=describe_error(error))
+    result = Result(done, decide(done))
+    print_outcome(result)
+    return result
+
+
+def print_outcome(result: Result) -> None:
+    """Print the violations of a run, and how to repeat it."""
+    for check in result.evaluation.results:
+        _say(check)
+    if result.evaluation.violations:
+        print(f"  replay: {result.run.replay}")
+    simulated = result.run.simulated
+    if simulated is not None and simulated.history_hash:
+        print(f"simulated: {simulated.seconds:.0f} s")
+        print(f"history: {simulated.history_hash}")
+
+
+def _say(result: CheckResult) -> None:
+    if result.holds:
+        return
+    print(f"  VIOLATED  {result.check}: {result.meaning}")
+    for violation in result.violations[:SHOWN]:
+        print("    " + violation.replace("\n", "\n    "))
+    if len(result.violations) > SHOWN:
+        print(f"    and {len(result.violations) - SHOWN} more")
+
+
+def summary(results: Sequence[Result]) -> str:
+    """A table with one row per scenario."""
+    head = ("SCENARIO", "FAULTS", "ETCD", "API", "UNKNOWN", "NO WRITE FOR", "BACK AFTER", "VIOLATIONS")
+    rows = []
+    for result in results:
+        run, evaluation = result.run, result.evaluation
+        unknown = sum(call.unknown for call in run.etcd.calls)
+        unknown += sum(len(each.unknown) for each in run.counters.keys.values())
+        acknowledged = (len(run.etcd_writes()), len(run.counters.writes))
+        times = report.recovery_times(run, evaluation)
+        rows.append(
+            (run.scenario.name, len(run.strikes), *acknowledged, unknown, *times, evaluation.violations)
+        )
+    return table(head, rows)
+
+
+def _keep(report: Path, result: Result) -> Path:
+    """Save the checked history beside the report, since a replay may not hit the same moment again."""
+    file = report.with_suffix(f".{result.run.scenario.name}.json")
+    file.write_text(json.dumps(to_json(result.run.etcd)))
+    return file
+
+
+def write_report(file: Path, cluster: str, results: Sequence[Result]) -> None:
+    """Write the HTML report. Raises OSError."""
+    file.parent.mkdir(parents=True, exist_ok=True)
+    pairs = [(result.run, result.evaluation) for result in results]
+    file.write_text(report.page(report_title(cluster), pairs), encoding="utf-8")

@@ -1,0 +1,164 @@
+"""Watches the workloads of an application, records the history of their pods, and waits for them.
+
+No fixed time suits every application. So a wait goes on while pods make progress, or may still do so by their
+own probes and grace periods.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from collections.abc import AsyncIterator, Callable
+
+from apimachinery import objects as o
+from apimachinery.api import Pod
+from apimachinery.objects import Object
+from hardway.chaos.catalogue import MAINTENANCE
+from hardway.chaos.scenarios.maintenance import workloads
+from hardway.chaos.scenarios.observed import NEVER, Period, PodHistory
+from hardway.chaos.scenarios.record import Run
+from hardway.chaos.testbed import READY_TIMEOUT
+from hardway.why.chain import Ref
+from kubeclient.informer import InformerFactory
+from kubeclient.resources import PODS
+from kubeclient.rest import RestClient
+
+POLL = 0.5
+PROGRESS_TIMEOUT = 30.0  # seconds in which controllers and scheduler do what they can
+START_TIMEOUT = 90.0  # further seconds for a pod on a node: for its volumes, images and programs
+LONGEST_WAIT = 3600.0
+
+
+class Observer:
+    """`workloads` are those that the run judges. The runner removes those that never start."""
+
+    def __init__(self, client: RestClient, run: Run) -> None:
+        self.observed = run.application
+        self.workloads = [ref for ref, obj in self.observed.objects.items() if workloads.is_workload(obj)]
+        self._run = run
+        self._pods: dict[Ref, dict[str, PodHistory]] = {ref: {} for ref in self.workloads}
+        self._progress_at = 0.0
+        self._factory = InformerFactory(client)
+        self._stores = {
+            ref: self._factory.informer(workloads.RESOURCES[ref.kind], namespace=ref.namespace).store
+            for ref in self.workloads
+        }
+        for namespace in sorted({ref.namespace for ref in self.workloads}):
+            pods = self._factory.informer(PODS, namespace=namespace)
+            pods.add_handler(self._note_pod, self._note_update, self._note_removal)
+
+    @contextlib.asynccontextmanager
+    async def watching(self) -> AsyncIterator[None]:
+        async with asyncio.TaskGroup() as group:
+            informers = group.create_task(self._factory.run(), name="informers")
+            await self._factory.wait_synced(READY_TIMEOUT)
+            yield
+            informers.cancel()
+
+    # -- recording
+
+    def _note_pod(self, pod: Pod) -> None:
+        workload = workloads.workload_of(pod)
+        if workload not in self._pods:
+            return
+        if o.status(pod).get("phase") in ("Succeeded", "Failed"):
+            self._note_removal(pod)
+            return
+        history = self._pods[workload].get(o.uid(pod))
+        if history is None:
+            history = self._pods[workload][o.uid(pod)] = PodHistory(workload, pod)
+            self.observed.pods.append(history)
+        history.pod = pod
+        now = time.monotonic()
+        if history.node and history.scheduled == NEVER:
+            history.scheduled = self._progress_at = now
+        if o.is_terminating(pod) and history.deleted == NEVER:
+            history.deleted = self._progress_at = now
+        is_ready = o.condition_status(pod, "Ready") == "True" and not o.is_terminating(pod)
+        if is_ready and not history.ready:  # only the first time counts, or a crash loop would be progress
+            self._progress_at = now
+        if is_ready and not history.is_ready:
+            history.ready.append(Period(now))
+        elif history.is_ready and not is_ready:
+            history.ready[-1].end = now
+
+    def _note_update(self, old: Pod, new: Pod) -> None:
+        if o.uid(old) != o.uid(new):  # after a new list, a StatefulSet's pod may be another of the same name
+            self._note_removal(old)
+        self._note_pod(new)
+
+    def _note_removal(self, pod: Pod) -> None:
+        history = self._pods.get(workloads.workload_of(pod), {}).pop(o.uid(pod), None)
+        if history is None:
+            return
+        history.gone = self._progress_at = time.monotonic()
+        history.deleted = min(history.deleted, history.gone)
+        if history.is_ready:
+            history.ready[-1].end = history.gone
+
+    # -- the present
+
+    def current(self, workload: Ref) -> Object:
+        """The latest version that we know. The response to our own write may be newer than the watch."""
+        written = self.observed.objects[workload]
+        watched = self._stores[workload].get(o.key(written))
+        if (
+            watched is None
+            or o.uid(watched) != o.uid(written)
+            or o.generation(watched) < o.generation(written)
+        ):
+            return written
+        return {**watched, "apiVersion": workload.api_version, "kind": workload.kind}
+
+    def pods(self, workload: Ref) -> list[PodHistory]:
+        return list(self._pods[workload].values())
+
+    def movable_pods(self) -> list[PodHistory]:
+        """The pods that are on a node, but do not belong to it."""
+        movable = (workload for workload in self.workloads if workload.kind != "DaemonSet")
+        return [pod for workload in movable for pod in self.pods(workload) if pod.node]
+
+    def is_complete(self, workload: Ref) -> bool:
+        """True if it has the pods that it wants, all are ready, and no old one is left."""
+        current, pods = self.current(workload), self.pods(workload)
+        if len(pods) != workloads.wanted_pods(current):
+            return False
+        return all(pod.is_ready for pod in pods) and workloads.is_rolled_out(current)
+
+    # -- waiting
+
+    async def wait_until(self, is_done: Callable[[Ref], bool]) -> list[Ref]:
+        """Wait for all workloads. Returns those that are stuck. Raises TimeoutError after LONGEST_WAIT."""
+        began = time.monotonic()
+        while pending := [workload for workload in self.workloads if not is_done(workload)]:
+            if self._is_stuck(began):
+                break
+            if time.monotonic() - began > LONGEST_WAIT:
+                raise TimeoutError(f"{pending[0]} was still on its way after {LONGEST_WAIT:g} s")
+            await asyncio.sleep(POLL)
+        return pending
+
+    def _is_stuck(self, began: float) -> bool:
+        now = time.monotonic()
+        faults = [strike.ended or now for strike in self._run.strikes if strike.fault not in MAINTENANCE]
+        last_progress = max(began, self._progress_at, *faults)
+        # A controller doubles its delay after each failure, so it may wait as long again as it has failed.
+        back_off = last_progress - began
+        overdue = now - last_progress - back_off - PROGRESS_TIMEOUT
+        pods = (pod for workload in self.workloads for pod in self.pods(workload))
+        return overdue > 0 and all(overdue > self._time_needed(pod) for pod in pods)
+
+    def _time_needed(self, history: PodHistory) -> float:
+        """The seconds that the next step of a pod may rightly take."""
+        if history.deleted != NEVER:
+            return workloads.grace_seconds(history.pod)
+        if history.is_ready:
+            return float(o.spec(self.current(history.workload)).get("minReadySeconds", 0))
+        if is_unschedulable(history):
+            return 0.0
+        return START_TIMEOUT + workloads.start_seconds(history.pod, self.observed.objects)
+
+
+def is_unschedulable(history: PodHistory) -> bool:
+    return o.condition_status(history.pod, "PodScheduled") == "False"

@@ -1,0 +1,198 @@
+"""The record of one scenario, from which checks, table and report are made. Pure."""
+
+from __future__ import annotations
+
+import shlex
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from hardway.chaos.checks.cases import Tally
+from hardway.chaos.checks.counters import Counters
+from hardway.chaos.checks.etcd.history import Call, History
+from hardway.chaos.checks.violation import Violation
+from hardway.chaos.load.rollout import Rollout
+from hardway.chaos.load.service import Look, Seen
+from hardway.chaos.reports.elections import Election
+from hardway.chaos.scenarios.journal import Journal
+from hardway.chaos.scenarios.observed import Observed
+from hardway.chaos.scenarios.schema import Scenario
+
+
+@dataclass(slots=True)
+class Strike:
+    """One injected fault. All times are monotonic seconds.
+
+    `asked` is the start of the injection. `began` is when the fault was in force. `ended` is when it was
+    undone; for a fault that happens once, when it had happened. `met` is True if the condition of `until`
+    came true.
+    """
+
+    step: int
+    fault: str
+    targets: tuple[str, ...]
+    asked: float
+    began: float = 0.0
+    ended: float = 0.0
+    met: bool | None = None
+    error: str = ""
+
+    @property
+    def hosts(self) -> set[str]:
+        return {target.split("/")[0] for target in self.targets}
+
+    def __str__(self) -> str:
+        return f"{self.fault} {', '.join(self.targets)}"
+
+
+@dataclass(frozen=True, slots=True)
+class Sample:
+    """The status of a member. `role` is 1 leader, 0 follower, -1 without a leader, -2 no response."""
+
+    at: float
+    host: str
+    role: int
+    term: int
+    applied: int
+
+
+@dataclass(frozen=True, slots=True)
+class Backup:
+    """A backup that began during a fault. `numbers` are those of the API's load, if they can be read."""
+
+    during: str
+    began: float
+    numbers: Mapping[str, int] | None = None
+    refused: str = ""  # why there is none
+    damaged: str = ""  # why it does not restore
+
+
+@dataclass(frozen=True)
+class CheckResult:
+    """The result of one check, with all violations."""
+
+    check: str
+    meaning: str
+    violations: tuple[str, ...] = ()
+    judged: int | None = None  # the number of cases, if the check counts them
+    excused: int = 0  # further cases, in which Kubernetes promises nothing
+
+    @property
+    def holds(self) -> bool:
+        return not self.violations
+
+
+@dataclass(slots=True)
+class Simulated:
+    """What only the record of a simulated run has."""
+
+    options: tuple[str, ...] = ()  # those that a replay needs, beside the seed
+    settings: tuple[str, ...] = ()  # what the seed has chosen for the cluster
+    history_hash: str = ""
+    seconds: float = 0.0  # of simulated time
+    actions: list[tuple[float, str]] = field(default_factory=list)  # what the user did, and when
+    results: list[CheckResult] = field(default_factory=list)  # of the judges
+    cases: Tally = field(default_factory=Tally)
+    situations: Counter[str] = field(default_factory=Counter)  # how often each rare one was reached
+    elections: list[Election] = field(default_factory=list)
+    violations: list[Violation] = field(default_factory=list)  # of the judges, in their order
+    journal: Journal = field(default_factory=Journal)
+    log: str = ""  # the file with the logs of all daemons
+    cut_short: bool = False  # it ended at a violation, so the record of its clients is not complete
+
+
+@dataclass(slots=True)
+class Run:
+    """The record of a scenario. `start` is when the load was steady, `end` when it was stopped."""
+
+    scenario: Scenario
+    seed: int
+    start: float = 0.0
+    end: float = 0.0
+    strikes: list[Strike] = field(default_factory=list)
+    counters: Counters = field(default_factory=Counters)
+    stored: dict[str, int] = field(default_factory=dict)
+    etcd: History = field(default_factory=History)
+    samples: list[Sample] = field(default_factory=list)
+    bindings: list[tuple[int, str, str]] = field(default_factory=list)
+    backups: list[Backup] = field(default_factory=list)
+    service: Seen = field(default_factory=Seen)
+    rollout: Rollout = field(default_factory=Rollout)
+    members: tuple[str, ...] = ()
+    workers: tuple[str, ...] = ()
+    lacking: str = ""  # the part that had not recovered when waiting ended
+    broken: str = ""  # the error that stopped the scenario
+    simulated: Simulated | None = None
+    application: Observed = field(default_factory=Observed)
+
+    @property
+    def replay(self) -> str:
+        """The command that runs it again."""
+        words = ["hardway", "chaos", "run", self.scenario.file or self.scenario.name]
+        seed = ["--seed", str(self.seed)]
+        if self.simulated is None:
+            return shlex.join([*words, *seed])
+        return shlex.join([*words, "--simulate", *seed, *self.simulated.options])
+
+    def events(self) -> list[tuple[float, str]]:
+        """The faults and the user's actions in their order, with the seconds since the start."""
+        events = list(self.simulated.actions) if self.simulated else []
+        for strike in self.strikes:
+            step = self.scenario.steps[strike.step]
+            events.append((strike.asked, " ".join([str(strike), *step.options])))
+        return sorted((at - self.start, text) for at, text in events)
+
+    @property
+    def measures_recovery(self) -> bool:
+        """False without a fault, and for a run that ended before it could recover."""
+        return bool(self.strikes) and not (self.simulated and self.simulated.cut_short)
+
+    @property
+    def healed(self) -> float:
+        """The time at which the last fault was over."""
+        return max((strike.ended for strike in self.strikes), default=self.start)
+
+    def etcd_writes(self) -> list[Call]:
+        """etcd's acknowledged requests that can write, in the order of their responses."""
+        done = [call for call in self.etcd.calls if call.response is not None and call.request.may_write]
+        return sorted(done, key=lambda call: call.returned or 0.0)
+
+    def etcd_acknowledged(self) -> list[float]:
+        """The times at which etcd acknowledged a write."""
+        return [call.returned for call in self.etcd_writes() if call.returned is not None]
+
+    def etcd_failed(self) -> list[float]:
+        """The times at which a client of etcd gave up a request."""
+        return sorted(call.returned or call.invoked for call in self.etcd.calls if call.response is None)
+
+    def api_acknowledged(self) -> list[float]:
+        return [seen.at for seen in self.counters.writes]
+
+    def is_whole(self, look: Look) -> bool:
+        """True if the Deployment has as many ready pods as it wants."""
+        wanted = self.scenario.work.replicas
+        return look.nodes is not None and look.ready == wanted and len(look.nodes) == wanted
+
+
+@dataclass(slots=True)
+class Reign:
+    """The leadership of one member in one term, from its first to its last report."""
+
+    host: str
+    term: int
+    start: float
+    end: float
+
+
+def leaders(samples: Sequence[Sample]) -> list[Reign]:
+    """The leaders by rising term. Reports of a member that has missed the end of its term are ignored."""
+    found: list[Reign] = []
+    for sample in sorted(samples, key=lambda sample: sample.at):
+        last = found[-1] if found else None
+        if sample.role != 1 or (last is not None and sample.term < last.term):
+            continue
+        if last is not None and (last.host, last.term) == (sample.host, sample.term):
+            last.end = sample.at
+        else:
+            found.append(Reign(sample.host, sample.term, sample.at, sample.at))
+    return found

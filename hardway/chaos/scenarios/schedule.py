@@ -1,0 +1,149 @@
+"""Follows the steps of a scenario: chooses their targets, injects each fault, undoes it, and records it.
+
+It knows nothing of the load, which is Hardway's own (`runner.py`) or the user's (`application/runner.py`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import random
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable
+from dataclasses import dataclass, field, replace
+
+from deploy.access.control import HostDown, Refused
+from hardway.chaos import targets
+from hardway.chaos.catalogue import MAINTENANCE
+from hardway.chaos.faults.fault import FaultError
+from hardway.chaos.faults.maintenance import Maintenance
+from hardway.chaos.scenarios.record import Run, Strike
+from hardway.chaos.scenarios.schema import Moment, Step
+from hardway.chaos.testbed import READY_TIMEOUT, Hosts, NotReady, Undo
+
+CHOICE_TIMEOUT = 20.0
+POLL = 0.1
+INJECTING = (FaultError, HostDown, Refused, OSError, ValueError)
+Say = Callable[[str], None]
+
+
+@dataclass
+class Schedule:
+    """`hold` waits while a fault is in force. It returns whether the condition of `until` came true."""
+
+    testbed: Hosts
+    run: Run
+    say: Say
+    hold: Callable[[Step, Strike], Awaitable[bool | None]]
+    wait_for_moment: Callable[[Moment], Awaitable[None]] | None = None
+    maintenance: Maintenance | None = None
+    preferred_workers: Callable[[], set[str]] = set
+    """`any-worker` is one of these, if there are any. The loss of an empty worker would prove nothing."""
+    _maintenance_turn: asyncio.Lock = field(default_factory=asyncio.Lock)
+
+    @contextlib.asynccontextmanager
+    async def prepared(self) -> AsyncIterator[None]:
+        """Keep the faults of `prepare` in force. etcd must be healthy before each next target."""
+        async with contextlib.AsyncExitStack() as in_force:
+            for step in self.run.scenario.prepare:
+                choice = targets.Choice(await self.testbed.view(leaders=True), random.Random(self.run.seed))
+                for target in targets.resolve(step.target, choice):
+                    in_force.push_async_callback(await self.testbed.inject(step, (target,)))
+                    await self.wait_for(f"{target} after {step.fault}", self.members_lacking, READY_TIMEOUT)
+            yield
+
+    async def members_lacking(self) -> str | None:
+        """A message about the first etcd member that is not healthy, or None."""
+        for host in self.testbed.hosts("controller"):
+            found = await self.testbed.member_lacking(host)
+            if found is not None:
+                return f"{host}: {found}"
+        return None
+
+    async def wait_for(self, what: str, lacking: Callable[[], Awaitable[str | None]], timeout: float) -> None:
+        """Wait until `lacking` returns None. Raises NotReady."""
+        deadline = time.monotonic() + timeout
+        while (found := await lacking()) is not None:
+            if time.monotonic() > deadline:
+                raise NotReady(f"{what}: not within {timeout:g} s: {found}")
+            await asyncio.sleep(self.run.scenario.work.probe_interval / 5)
+
+    async def sleep_until(self, at: float) -> None:
+        await asyncio.sleep(max(0.0, self.run.start + at - time.monotonic()))
+
+    async def follow(self, index: int, step: Step) -> None:
+        """Run one step of the schedule, as often as it asks for."""
+        chance = random.Random(f"{self.run.seed}/{index}")
+        struck: list[str] = []
+        for number in range(step.times):
+            await self.sleep_until(step.at + number * step.every)
+            if step.moment and self.wait_for_moment:
+                await self.wait_for_moment(step.moment)
+            chosen = await self.choose(step, chance, struck)
+            if chosen and step.fault in MAINTENANCE:
+                struck += [target.host for target in chosen]
+                await self.maintain(index, step, chosen)
+                continue
+            strike = Strike(index, step.fault, tuple(str(target) for target in chosen), time.monotonic())
+            self.run.strikes.append(strike)
+            struck += strike.hosts
+            if chosen:
+                await self.strike(step, strike, functools.partial(self.testbed.inject, step, chosen))
+            elif step.optional:
+                self.run.strikes.remove(strike)
+            else:
+                strike.error = f"nobody was {step.target} for {CHOICE_TIMEOUT:g} s"
+
+    async def maintain(self, index: int, step: Step, chosen: tuple[targets.Target, ...]) -> None:
+        """Rollouts and drains take as long as they need. So each waits for the end of the one before."""
+        assert self.maintenance is not None
+        names = [str(step.values["workload"])] if step.fault == "rollout" else list(map(str, chosen))
+        async with self._maintenance_turn:
+            for name in names:
+                strike = Strike(index, step.fault, (name,), time.monotonic())
+                self.run.strikes.append(strike)
+                await self.strike(step, strike, functools.partial(self.maintenance.inject, step, name))
+                await self.maintenance.settle()
+
+    async def choose(
+        self, step: Step, chance: random.Random, struck: list[str]
+    ) -> tuple[targets.Target, ...]:
+        """The current targets of a step. Waits some time for a leader; an empty tuple if there is none."""
+        deadline = time.monotonic() + CHOICE_TIMEOUT
+        leaders = targets.needs_leaders([step.target])
+        while True:
+            view = await self.testbed.view(leaders=leaders)
+            if targets.split(step.target)[0] == "any-worker":
+                preferred = sorted(self.preferred_workers().intersection(view.workers))
+                view = replace(view, workers=tuple(preferred) or view.workers)
+            try:
+                return targets.resolve(step.target, targets.Choice(view, chance, struck))
+            except targets.TargetError:
+                if step.optional or time.monotonic() > deadline:
+                    return ()
+            await asyncio.sleep(POLL)
+
+    async def strike(self, step: Step, strike: Strike, inject: Callable[[], Awaitable[Undo]]) -> None:
+        """Inject a fault, wait, and undo it. An error is recorded as a violation and does not end the run."""
+        self.say(f"{strike.asked - self.run.start:6.1f} s  {strike}")
+        undo: Undo | None = None
+        try:
+            undo = await inject()
+            strike.began = time.monotonic()
+            if step.duration is not None:
+                strike.met = await self.hold(step, strike)
+        except INJECTING as error:
+            strike.error = f"{type(error).__name__}: {error}"
+        finally:
+            # before the undoing, so that checks only cover the time in which the fault was in force
+            strike.ended = time.monotonic()
+            if undo is not None:
+                await self.end(undo, strike)
+            strike.began = strike.began or strike.ended
+
+    async def end(self, undo: Undo, strike: Strike) -> None:
+        try:
+            await undo()
+        except INJECTING as error:
+            strike.error = f"could not be undone: {type(error).__name__}: {error}"

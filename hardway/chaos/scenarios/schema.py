@@ -1,0 +1,312 @@
+"""Parses scenarios: a load, a schedule of faults, and checks. A scenario is one YAML file. Pure.
+
+    name: leader-killed                  for the report
+    title: The etcd leader is killed every few seconds
+    why: |                               explanation for the report
+    seed: 1                              optional
+    length: 20s                          length of the schedule; recovery comes afterwards
+    workload: {storeClients: 4, apiWriters: 3, replicas: 3, toleration: 5s}      all optional
+    prepare: [...]                       faults in force before the load begins and until it ends
+    faults:
+    - {at: 2s, fault: kill, target: leader/etcdlite, every: 4s, times: 4}
+    - {at: 2s, fault: partition, target: minority, for: 10s, with: {direction: in}}
+    - {at: 2s, fault: power-off, target: any-worker, for: 120s, until: pods-moved}
+    expect:                              checks beyond ALWAYS
+    - writes-continue
+
+An invalid field is refused with its line and its path.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from apimachinery.userfiles.nodes import Invalid, Node, reading
+from apimachinery.userfiles.shapes import Choice, Field, ListOf, MapOf, Parsed, Record, Text, Whole
+from componentbase.flags import parse_duration
+from hardway.chaos import targets
+from hardway.chaos.catalogue import MAINTENANCE, SCHEDULABLE, CatalogueError, Entry, Value
+
+SCENARIOS = Path(__file__).parent
+GENERATED = "generated"  # the scenario that a simulation makes from its seed
+FOR_APPLICATIONS = "maintenance"  # the scenario that runs with `-f` if none is named
+NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?")
+LONGEST = 366 * 24 * 3600.0
+
+# ALWAYS is checked in every scenario, ASKED on request. The values are the meanings for the report.
+ALWAYS: Mapping[str, str] = {
+    "acknowledged": "no acknowledged write was lost, in etcd and through the API",
+    "linearizable": "every response agrees with one order of all requests",
+    "watches": "watches saw every change once and in order",
+    "bound-once": "no pod was bound to two nodes",
+    "recovered": "after the last fault: members agree, writes go through, Deployment whole, Service responds",
+}
+ASKED: Mapping[str, str] = {
+    "writes-continue": "etcd acknowledged writes while each fault was in force",
+    "no-quorum-no-write": "no write that began after the fault was in force was acknowledged before its end",
+    "service-continues": "the Service responded on every worker that was up while each fault was in force",
+    "pods-moved": "the Deployment became whole on other nodes while the fault was in force",
+    "pods-stay": "no pod of the Deployment was evicted",
+    "pods-ready": "every pod of the Deployment stayed Ready, so no node was taken for lost",
+    "no-restart": "no container of the Deployment was restarted, though each has a liveness probe",
+    "rolls-out": "after the faults: every node reported and was Ready, and a new Deployment rolled out",
+    "backups-complete": "a backup during each fault restores, with all writes acknowledged before it began",
+}
+# Conditions that end a fault early, before its `for` is over.
+UNTIL = ("pods-moved", "rolled-out")
+
+
+class ScenarioError(ValueError):
+    """The scenario is not valid; the message begins with the field's path."""
+
+
+@dataclass(frozen=True)
+class Work:
+    """The steady load. The Deployment's pods stay on a lost node for `toleration` seconds."""
+
+    etcd_clients: int = 4
+    etcd_keys: int = 6
+    api_writers: int = 3
+    replicas: int = 3
+    toleration: int = 5
+    pause: float = 0.08
+    probe_interval: float = 0.5  # between two looks at the Deployment and the Service
+    tolerated: tuple[str, ...] = ()  # the keys of taints that do not keep its pods away
+
+
+@dataclass(frozen=True)
+class Moment:
+    """A generated fault may wait for a situation of the simulated cluster, and strike `delay` after it."""
+
+    situation: str
+    delay: float
+    timeout: float = 22.0  # seconds, after which it strikes anyway; enough for the takeover of a lease
+
+
+@dataclass(frozen=True)
+class Step:
+    """One step of the schedule. Times are seconds since the load became steady."""
+
+    at: float
+    fault: str
+    target: str
+    duration: float | None = None
+    values: Mapping[str, Value] = field(default_factory=dict)
+    every: float = 0.0
+    times: int = 1
+    until: str | None = None
+    optional: bool = False  # it is left out if its target is a leader, and there is none
+    moment: Moment | None = None
+
+    @property
+    def entry(self) -> Entry:
+        return SCHEDULABLE[self.fault]
+
+    @property
+    def options(self) -> list[str]:
+        """Its duration and parameters, as on the command line. Defaults are left out."""
+        options = [] if self.duration is None else [f"--for {self.duration:g}s"]
+        for parameter in self.entry.parameters:
+            value = self.values.get(parameter.name, parameter.default)
+            if value != parameter.default:
+                text = value if isinstance(value, str) else f"{value:g}"
+                options.append(f"--{parameter.name} {text}")
+        return options
+
+    @property
+    def ends(self) -> float:
+        """The latest time at which the fault is in force."""
+        waiting = self.moment.timeout + self.moment.delay if self.moment else 0.0
+        return self.at + waiting + self.every * (self.times - 1) + (self.duration or 0.0)
+
+
+@dataclass(frozen=True)
+class Scenario:
+    """A parsed scenario."""
+
+    name: str
+    title: str
+    why: str
+    length: float
+    steps: tuple[Step, ...]
+    expect: tuple[str, ...] = ()
+    prepare: tuple[Step, ...] = ()
+    work: Work = Work()
+    seed: int = 1
+    file: str = field(default="", compare=False)  # as the user has named it
+
+    @property
+    def checks(self) -> tuple[str, ...]:
+        if (
+            "restore" in self.faults
+        ):  # it takes acknowledged writes back, so the clients' history has no order
+            return ("recovered", *self.expect)
+        return (*ALWAYS, *self.expect)
+
+    @property
+    def faults(self) -> list[str]:
+        """The names of its faults, each once."""
+        return sorted({step.fault for step in (*self.prepare, *self.steps)})
+
+
+Fields = Mapping[str, Any]
+
+
+def _seconds(text: str) -> float:
+    """A duration as Go writes it. A number alone would leave its unit open."""
+    seconds = parse_duration(text.replace(" ", ""))
+    if not 0 <= seconds <= LONGEST:
+        raise ValueError(text)
+    return seconds
+
+
+SECONDS = Parsed("a duration such as 10s or 1m30s, from 0s to a year", _seconds)
+PREPARED = Record(
+    Field("fault", Choice(tuple(SCHEDULABLE))),
+    Field("target", Text()),
+    Field("with", MapOf(Parsed("a number or text", str), Text(), "PARAMETER"), {}),
+)
+SCHEDULED = Record(
+    *PREPARED.fields.values(),
+    Field("at", SECONDS),
+    Field("for", SECONDS, None),
+    Field("every", SECONDS, 0.0),
+    Field("times", Whole(1, 1000), 1),
+    Field("until", Choice(UNTIL), None, optional=True),
+)
+WORKLOAD = Record(
+    Field("storeClients", Whole(1, 64), Work.etcd_clients),
+    Field("storeKeys", Whole(2, 64), Work.etcd_keys),
+    Field("apiWriters", Whole(1, 32), Work.api_writers),
+    Field("replicas", Whole(1, 50), Work.replicas),
+    Field("toleration", SECONDS, Work.toleration),
+    Field("pause", SECONDS, Work.pause),
+)
+SCENARIO = Record(
+    Field("name", Text("a lower-case label of at most 40 characters", NAME)),
+    Field("title", Text()),
+    Field("why", Text(), "", optional=True),
+    Field("length", SECONDS),
+    Field("faults", ListOf(SCHEDULED)),
+    Field("expect", ListOf(Text()), ()),
+    Field("prepare", ListOf(PREPARED), ()),
+    Field("workload", WORKLOAD, {}),
+    Field("seed", Whole(0, 2**31 - 1), 1),
+)
+
+
+def _prepared(where: str, given: Fields) -> Step:
+    try:
+        targets.check(given["target"])
+        return Step(
+            0.0, given["fault"], given["target"], values=SCHEDULABLE[given["fault"]].values(given["with"])
+        )
+    except targets.TargetError as error:
+        raise Invalid(f"{where}.target", str(error)) from None
+    except CatalogueError as error:
+        raise Invalid(f"{where}.with", str(error)) from None
+
+
+def _scheduled(where: str, given: Fields, length: float) -> Step:
+    """A step with its times. Refuses contradictions."""
+    step = _prepared(where, given)
+    at, duration, every, times, until = (given[key] for key in ("at", "for", "every", "times", "until"))
+    for key, is_wrong, problem in (
+        (
+            "for",
+            duration is None and step.entry.lasting,
+            f"required, since {step.fault} lasts until it is undone",
+        ),
+        (
+            "target",
+            step.fault == "rollout" and step.target != "all",
+            "must be `all`; `with: {workload: NAME}` restarts only one workload",
+        ),
+        ("for", duration == 0.0, "must be greater than 0"),
+        ("every", times > 1 and not every, "required with `times`"),
+        ("times", every and times == 1, "required with `every`"),
+        ("until", until and (duration is None or times > 1), "needs `for` as its limit, and no `times`"),
+        ("at", at + every * (times - 1) > length, f"begins after `length` ({length:g} s) is over"),
+    ):
+        if is_wrong:
+            raise Invalid(f"{where}.{key}", problem)
+    return Step(at, step.fault, step.target, duration, step.values, every, times, until)
+
+
+def _work(given: Fields) -> Work:
+    return Work(
+        etcd_clients=given["storeClients"],
+        etcd_keys=given["storeKeys"],
+        api_writers=given["apiWriters"],
+        replicas=given["replicas"],
+        toleration=int(given["toleration"]),
+        pause=given["pause"],
+    )
+
+
+def _expect(names: tuple[str, ...]) -> tuple[str, ...]:
+    for at, name in enumerate(names):
+        if name in ALWAYS:
+            raise Invalid(f"expect[{at}]", f"{name} holds in every scenario; it need not be asked for")
+        if name not in ASKED:
+            raise Invalid(f"expect[{at}]", f"{name!r} is not one of {', '.join(ASKED)}")
+        if names.index(name) != at:
+            raise Invalid(f"expect[{at}]", f"{name} appears twice")
+    return names
+
+
+def _read(source: Path | Node) -> Scenario:
+    with reading(source, ScenarioError) as root:
+        given = SCENARIO.read(root, "")
+        length = given["length"]
+        for at, each in enumerate(given["faults"]):
+            if each["until"] == "rolled-out" and "rolls-out" not in given["expect"]:
+                raise Invalid(f"faults[{at}].until", "needs `rolls-out` in `expect`")
+        for at, each in enumerate(given["prepare"]):
+            if each["fault"] in MAINTENANCE:
+                raise Invalid(f"prepare[{at}].fault", f"{each['fault']} needs the load; put it into `faults`")
+        return Scenario(
+            name=given["name"],
+            title=given["title"],
+            why=given["why"].strip(),
+            length=length,
+            steps=tuple(_scheduled(f"faults[{at}]", each, length) for at, each in enumerate(given["faults"])),
+            expect=_expect(given["expect"]),
+            prepare=tuple(_prepared(f"prepare[{at}]", each) for at, each in enumerate(given["prepare"])),
+            work=_work(given["workload"]),
+            seed=given["seed"],
+        )
+
+
+def parse(document: object) -> Scenario:
+    """Parse the content of a scenario file. Raises ScenarioError."""
+    return _read(Node.of(document))
+
+
+def load(path: Path) -> Scenario:
+    """Read a scenario file. Raises ScenarioError (with file, line and field), OSError."""
+    return _read(path)
+
+
+def shipped() -> list[Scenario]:
+    """The scenarios that come with Hardway, in the order of their file names."""
+    return [load(path) for path in sorted(SCENARIOS.glob("*.yaml"))]
+
+
+def for_the_cluster() -> list[Scenario]:
+    """The scenarios that run without `-f` if none is named."""
+    return [scenario for scenario in shipped() if scenario.name != FOR_APPLICATIONS]
+
+
+def find(name: str) -> Scenario:
+    """Find a shipped scenario by name, or read a file by path. Raises ScenarioError, OSError."""
+    if name.lower().endswith((".yaml", ".yml", ".json")) or "/" in name:
+        return replace(load(Path(name)), file=name)
+    known = {scenario.name: scenario for scenario in shipped()}
+    if name not in known:
+        raise ScenarioError(f"no scenario is called {name!r} (there are {', '.join(known)})")
+    return known[name]

@@ -1,0 +1,75 @@
+"""A campaign always ends with a table, a report and an exit status, also if a scenario fails."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from hardway.chaos.checks.etcd.history import from_json
+from hardway.chaos.scenarios import campaign
+from hardway.chaos.scenarios.record import Run
+from hardway.chaos.scenarios.schedule import Say
+from hardway.chaos.scenarios.schema import Scenario
+from tests.hardway.chaos import runs
+
+
+def outcomes(file: Path, *found: Run | BaseException) -> tuple[campaign.Campaign, list[int]]:
+    """A campaign whose runs have these results, in order, and the seeds of its runs."""
+    seeds: list[int] = []
+    left = list(found)
+
+    def run_scenario(scenario: Scenario, seed: int, say: Say) -> Run:
+        seeds.append(seed)
+        one = left.pop(0)
+        if isinstance(one, BaseException):
+            raise one
+        return one
+
+    return campaign.Campaign("lab", run_scenario, file), seeds
+
+
+def test_all_held(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    good = runs.good()
+    file = tmp_path / "r.html"
+    faked, seeds = outcomes(file, good, good)
+    assert campaign.run(faked, [good.scenario, good.scenario], seed=None)
+    said = capsys.readouterr().out
+    lines = [line.split() for line in said.splitlines() if line.startswith("good  ")]
+    assert lines == [["good", "1", "30", "30", "0", "1.00", "s", "0.20", "s", "0"]] * 2
+    assert "0 violations in 2 scenarios" in said
+    assert seeds == [1, 1]
+    assert file.read_text().count("<svg") == 2
+    assert [path.name for path in tmp_path.iterdir()] == ["r.html"]
+
+
+def test_a_scenario_that_breaks_does_not_end_the_others(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    bad = runs.good()
+    bad.bindings.append((104, "p1", "w0"))
+    file = tmp_path / "r.html"
+    faked, seeds = outcomes(file, RuntimeError("nobody expected this"), bad, runs.good())
+    assert not campaign.run(faked, [bad.scenario] * 3, seed=5)
+    said = capsys.readouterr().out
+    assert "RuntimeError: nobody expected this" in said
+    assert "VIOLATED  bound-once" in said
+    assert "replay: hardway chaos run good --seed 5" in said
+    assert "violations in 3 scenarios" in said
+    assert seeds == [5, 5, 5]
+    kept = tmp_path / "r.good.json"
+    assert from_json(json.loads(kept.read_text())) is not None
+
+
+def test_ctrl_c_reports_what_is_done(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    good = runs.good()
+    file = tmp_path / "r.html"
+    faked, _ = outcomes(file, good, KeyboardInterrupt())
+    with pytest.raises(KeyboardInterrupt):
+        campaign.run(faked, [good.scenario] * 3, seed=None)
+    said = capsys.readouterr().out
+    assert said.startswith("3 scenarios to go, about ")
+    assert "Interrupted after 1 of 3 scenarios" in said
+    assert "0 violations in 1 scenario," in said
+    assert file.read_text().count("<svg") == 1
