@@ -28,7 +28,7 @@ from apiserver.storage.interface import PREFIX, Store
 from componentbase import features, virtualtime
 from componentbase.http.server import Connections
 from etcdlite.client import EtcdClient
-from tests.apiserver.memory import MemoryStore
+from tests.apiserver.storage.memory import MemoryStore
 
 FLAGS = (
     "--etcd-servers=memory",

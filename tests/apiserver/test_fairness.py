@@ -14,9 +14,9 @@ from apiserver.rest import operations, render, swagger
 from apiserver.storage.watchcache import Entry
 from componentbase import pacing
 from componentbase.cel import timeouts
+from tests.apiserver.admission.policies import install, policy, refused
 from tests.apiserver.extensions.crds import CRDS, WIDGETS, condition, define, new_crd
 from tests.apiserver.harness import CONFIG_MAPS, Harness, config_map, run
-from tests.apiserver.policies import install, policy, refused
 
 META = ";g=meta.k8s.io;v=v1"
 LISTS = [

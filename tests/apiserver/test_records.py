@@ -12,8 +12,8 @@ from apiserver.storage import codec
 from apiserver.storage.interface import PREFIX, RevisionMismatch
 from componentbase import virtualtime
 from tests.apiserver.harness import Harness
-from tests.apiserver.memory import MemoryStore
-from tests.apiserver.restores import CRDS, definition, names, run
+from tests.apiserver.storage.memory import MemoryStore
+from tests.apiserver.storage.restores import CRDS, definition, names, run
 
 CRD = f"{CRDS}/widgets.example.com"
 WIDGETS = "/apis/example.com/v1/widgets"

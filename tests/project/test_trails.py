@@ -25,7 +25,7 @@ from kubelet.config.file import KubeletConfig
 from kubelet.simulated.hollow import HollowNodes, run_hollow_nodes
 from scheduler import app as scheduler
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, config_map, harness, pod
-from tests.apiserver.watchers import TABLE, connected
+from tests.apiserver.rest.watchers import TABLE, connected
 from tests.etcdlite.consensus import harness as consensus
 from tests.etcdlite.server import members
 from tests.support.trails import ROOT, Ran, not_run, recording

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from apiserver.admission import plugins
-from tests.apiserver.optionalplugins import FLOOD, STEPS, configured
+from tests.apiserver.admission.optionalplugins import FLOOD, STEPS, configured
 from tests.real import servers
 from tests.real.access.client import Client, User, wait_for
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.apiserver.devicesteps import STEPS
+from tests.apiserver.kinds.devicesteps import STEPS
 from tests.real import servers
 from tests.real.access.client import Client
 

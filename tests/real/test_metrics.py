@@ -8,9 +8,9 @@ import httpx
 import pytest
 
 from componentbase import tlsutil
-from tests.apiserver import scraping
 from tests.apiserver.devserver import Running
-from tests.apiserver.scraping import Series, select, total
+from tests.apiserver.rest import scraping
+from tests.apiserver.rest.scraping import Series, select, total
 from tests.real import servers
 from tests.real.access.client import wait_for
 from tests.support.ports import free_port

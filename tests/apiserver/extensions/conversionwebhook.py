@@ -11,7 +11,7 @@ from pathlib import Path
 import orjson
 
 from apimachinery.objects import Object
-from tests.apiserver.webhooks import credentials
+from tests.apiserver.admission.webhooks import credentials
 
 NAME = "endpoints.stable.example.com"
 V1 = "/apis/stable.example.com/v1/namespaces/default/endpoints"

@@ -14,6 +14,7 @@ from apimachinery.objects import Object
 from apiserver.extensions.conversion import WebhookConversion, converted
 from apiserver.registry.webhookresponses import Unusable
 from apiserver.storage.interface import PREFIX
+from tests.apiserver.admission.webhooks import expose
 from tests.apiserver.extensions.conversionwebhook import (
     NAME,
     V1,
@@ -24,7 +25,6 @@ from tests.apiserver.extensions.conversionwebhook import (
 )
 from tests.apiserver.extensions.crds import CRDS, condition, until
 from tests.apiserver.harness import Harness, harness, run_on_virtual_time
-from tests.apiserver.webhooks import expose
 
 KEY = f"{PREFIX}stable.example.com/endpoints/default/"
 

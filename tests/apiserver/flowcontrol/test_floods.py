@@ -13,10 +13,10 @@ from apiserver.flowcontrol.flow import QUEUE_SECONDS
 from apiserver.request.info import parse
 from apiserver.request.user import User
 from componentbase import virtualtime
-from tests.apiserver import scraping
 from tests.apiserver.flowcontrol.objects import LEVELS, SCHEMAS, level, schema
 from tests.apiserver.harness import CONFIG_MAPS, Harness, harness
-from tests.apiserver.memory import MemoryStore
+from tests.apiserver.rest import scraping
+from tests.apiserver.storage.memory import MemoryStore
 
 WATCH = f"{CONFIG_MAPS}?watch=1&resourceVersion=0&timeoutSeconds=10"
 QUEUE = {"type": "Queue", "queuing": {"queues": 1, "handSize": 1, "queueLengthLimit": 2}}

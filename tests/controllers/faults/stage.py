@@ -24,7 +24,7 @@ from kubeclient.resources import GVR
 from kubeclient.rest import MERGE, RestClient
 from kubeclient.transport import Target
 from tests.apiserver.harness import FLAGS, ByHeader
-from tests.apiserver.memory import MemoryStore
+from tests.apiserver.storage.memory import MemoryStore
 from tests.controllers.faults.wire import Fault, Faulty, Wire
 from tests.controllers.world import Events, running_status
 

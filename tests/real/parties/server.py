@@ -18,7 +18,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
-from tests.apiserver.webhooks import credentials
+from tests.apiserver.admission.webhooks import credentials
 from tests.support.damage import FAULTS, damage
 
 SLOW_SECONDS = 12  # beyond the timeout of an admission webhook

@@ -11,9 +11,9 @@ import pytest
 from apimachinery.objects import Object
 from apiserver.kinds import SCHEME
 from apiserver.request import protobuf
+from tests.apiserver.auth.signingkey import signing
 from tests.apiserver.extensions.crds import WIDGETS, define, widget
 from tests.apiserver.harness import CONFIG_MAPS, DEFAULT_ACCOUNT, PODS, Harness, config_map, pod, run
-from tests.apiserver.signingkey import signing
 from tests.real.protobuf.comparing import ClientGo
 from tests.real.protobuf.gap import is_in_client_go
 

@@ -1,0 +1,89 @@
+"""The allocation of node ports, from a range of two."""
+
+from __future__ import annotations
+
+import copy
+from typing import Any
+
+import pytest
+
+from apimachinery.errors import StatusError
+from apimachinery.objects import Object
+from apiserver.allocation.services import ServiceAllocator
+from componentbase import virtualtime
+from tests.apiserver.storage.memory import MemoryStore
+
+FIRST, LAST = 30000, 30001
+LOCAL: Object = {"type": "LoadBalancer", "externalTrafficPolicy": "Local"}
+DIRECT: Object = {"type": "LoadBalancer", "allocateLoadBalancerNodePorts": False}
+
+
+def port(number: int, node_port: int = 0, protocol: str = "TCP") -> Object:
+    return {
+        "name": f"{protocol.lower()}-{number}",
+        "port": number,
+        "nodePort": node_port,
+        "protocol": protocol,
+    }
+
+
+def service(*ports: Object, name: str = "a", **spec: Any) -> Object:
+    return {
+        "metadata": {"namespace": "ns", "name": name},
+        "spec": {"type": "NodePort", "ports": list(ports), **spec},
+    }
+
+
+async def ports_after(writes: list[Object]) -> list[int]:
+    """Create or update the Services in this order. Returns the node ports of the last one."""
+    allocator = ServiceAllocator(MemoryStore(), "10.0.0.0/24", f"{FIRST}-{LAST}")
+    stored: dict[str, Object] = {}
+    for new in copy.deepcopy(writes):
+        name = new["metadata"]["name"]
+        reservation = await allocator.reserve(new, stored.get(name), dry_run=False)
+        await reservation.commit()
+        stored[name] = new
+    return [each["nodePort"] for each in new["spec"]["ports"]]
+
+
+ONE = service(port(1, FIRST))
+
+
+@pytest.mark.parametrize(
+    ("writes", "expected"),
+    [
+        ([service(port(1, FIRST), port(2))], [FIRST, LAST]),
+        ([service(port(1), port(1, LAST, "UDP"))], [LAST, LAST]),
+        ([service(port(1, FIRST), port(1, LAST, "UDP"))], [FIRST, LAST]),
+        ([service(port(1), **DIRECT)], [0]),
+        ([ONE, service(port(1, FIRST), **DIRECT)], [FIRST]),
+        ([ONE, service(port(1), **DIRECT), service(port(1, FIRST), name="b")], [FIRST]),
+        ([ONE, service(port(1))], [FIRST]),
+        ([ONE, service(port(1, FIRST), port(2))], [FIRST, LAST]),
+        ([ONE, service(port(1, LAST), port(1, LAST, "UDP"))], [LAST, LAST]),
+        ([ONE, service(port(1, LAST)), service(port(1), name="b")], [FIRST]),
+        ([service(port(1, FIRST), **LOCAL), service(port(1), **LOCAL)], [FIRST]),
+        ([service(port(1, FIRST), **LOCAL), ONE, service(port(1), name="b")], [LAST]),
+    ],
+)
+def test_the_ports_that_a_service_gets(writes: list[Object], expected: list[int]) -> None:
+    assert virtualtime.run(ports_after(writes)) == expected
+
+
+@pytest.mark.parametrize(
+    ("writes", "refusal"),
+    [
+        ([service(port(1, FIRST - 1))], "valid ports is 30000-30001"),
+        ([service(port(1, LAST + 1))], "valid ports is 30000-30001"),
+        ([service(port(1), ipFamilies=["IPv6"])], "not configured on this cluster"),
+        ([service(port(1), port(2), port(3))], "range is full"),
+        ([service(port(1), port(2), **LOCAL)], "range is full"),
+        ([service(port(1, FIRST), port(2, FIRST))], "already allocated"),
+        ([ONE, service(port(1), name="b"), service(port(1, LAST))], "already allocated"),
+        ([ONE, service(port(1, FIRST), port(2, FIRST))], "duplicate nodePort: {TCP 30000}"),
+        ([service(port(1, FIRST), healthCheckNodePort=FIRST, **LOCAL)], "HealthCheck NodePort 30000"),
+    ],
+)
+def test_refusals(writes: list[Object], refusal: str) -> None:
+    with pytest.raises(StatusError, match=refusal):
+        virtualtime.run(ports_after(writes))
