@@ -269,7 +269,7 @@ def ensure_watchdog(cluster: Cluster) -> None:
     argv = [
         sys.executable,
         "-m",
-        "hardway.chaos.faults.watchdog",
+        "hardway.chaos.watchdog",
         str(cluster.topology_file),
         str(cluster.state.root),
     ]

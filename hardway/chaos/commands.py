@@ -125,7 +125,7 @@ def check_runnable(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> No
 def _run(cluster: Cluster, arguments: argparse.Namespace) -> int:
     # Imported here, because it loads the API's client, which no other command needs.
     from hardway.chaos.real import testbed as real
-    from hardway.chaos.scenarios import campaign
+    from hardway.chaos.running import campaign
 
     names: Sequence[str] = arguments.scenarios
     scenarios = [schema.find(name) for name in names] if names else schema.for_the_cluster()

@@ -16,7 +16,7 @@ from pathlib import Path
 from etcdlite.client import EtcdClient, EtcdError
 from hardway.chaos.checks.etcd.checks import check_history
 from hardway.chaos.checks.etcd.history import Batch, Event, History, Watch
-from hardway.chaos.checks.violation import Violation
+from hardway.chaos.checks.etcd.violation import Violation
 from hardway.chaos.load.recording import event
 from tests.robustness import netns
 from tests.robustness.members import Member, tells_progress

@@ -12,11 +12,12 @@ from typing import NamedTuple
 from hardway.chaos.application import manifests, options, page, summary
 from hardway.chaos.application.manifests import Application
 from hardway.chaos.application.verdict import EXIT_CODES, decide, result_of
+from hardway.chaos.checks.record import Run
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.commands import check_runnable
-from hardway.chaos.scenarios import campaign, schema
-from hardway.chaos.scenarios.record import Run
-from hardway.chaos.scenarios.schedule import Say
+from hardway.chaos.running import campaign
+from hardway.chaos.running.schedule import Say
+from hardway.chaos.scenarios import schema
 from hardway.chaos.scenarios.schema import Scenario
 from hardway.why.terminal import plain
 

@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.chaos.scenarios.maintenance import workloads
-from hardway.chaos.scenarios.observed import Observed, Stall
+from hardway.chaos.checks.observed import Observed, Stall
+from hardway.chaos.running.maintenance import workloads
 from hardway.why import components as by
 from hardway.why.chain import Chain, Ref, count
 

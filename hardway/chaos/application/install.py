@@ -21,10 +21,10 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from componentbase.tasks import deadline
 from hardway.chaos.application.manifests import Application, Manifest
+from hardway.chaos.checks.observed import Observed, Remark
 from hardway.chaos.load.service import FAILURES
 from hardway.chaos.load.setup import insist
-from hardway.chaos.scenarios.maintenance import api, workloads
-from hardway.chaos.scenarios.observed import Observed, Remark
+from hardway.chaos.running.maintenance import api, workloads
 from hardway.why import kinds
 from hardway.why.chain import Ref
 from kubeclient import resources as r

@@ -16,9 +16,9 @@ from apimachinery import objects as o
 from apimachinery.api import Container
 from hardway.chaos.application.findings import Cause, more_replicas, no_controller
 from hardway.chaos.catalogue import MAINTENANCE
-from hardway.chaos.scenarios.maintenance import workloads
-from hardway.chaos.scenarios.observed import PROXY_DELAY, PodHistory, Requests
-from hardway.chaos.scenarios.record import Run, Strike
+from hardway.chaos.checks.observed import PROXY_DELAY, PodHistory, Requests
+from hardway.chaos.checks.record import Run, Strike
+from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 from kubelet.pods.behaviour import serving_container
 

@@ -16,8 +16,8 @@ from apimachinery.objects import Object
 from apimachinery.userfiles import manifests as schema
 from apimachinery.userfiles import nodes
 from apimachinery.userfiles.nodes import Invalid, Node
-from hardway.chaos.scenarios.maintenance import workloads
-from hardway.chaos.scenarios.observed import Remark
+from hardway.chaos.checks.observed import Remark
+from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 from hardway.why.kinds import BUILT_IN
 from kubeclient.resources import HORIZONTALPODAUTOSCALERS, NAMESPACES, SERVICES

@@ -15,10 +15,10 @@ from apimachinery import objects as o
 from hardway.chaos.application import summary
 from hardway.chaos.application.manifests import Application
 from hardway.chaos.application.verdict import PASSED, Verdict
+from hardway.chaos.checks.observed import PodHistory, Requests
+from hardway.chaos.checks.record import Run
 from hardway.chaos.reports import report, timeline
 from hardway.chaos.reports.timeline import BAR, Picture
-from hardway.chaos.scenarios.observed import PodHistory, Requests
-from hardway.chaos.scenarios.record import Run
 from hardway.why.chain import Ref
 
 POD_HEIGHT = 7.0

@@ -19,12 +19,12 @@ from hardway.chaos.application import traffic
 from hardway.chaos.application.install import Installation
 from hardway.chaos.application.manifests import Application
 from hardway.chaos.application.runner import install_and_run
+from hardway.chaos.checks.observed import Observed, Remark, Requests
+from hardway.chaos.checks.record import Run
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.real.testbed import RealTestbed
-from hardway.chaos.scenarios.maintenance import api
-from hardway.chaos.scenarios.observed import Observed, Remark, Requests
-from hardway.chaos.scenarios.record import Run
-from hardway.chaos.scenarios.schedule import Say
+from hardway.chaos.running.maintenance import api
+from hardway.chaos.running.schedule import Say
 from hardway.chaos.scenarios.schema import Scenario
 from kubeclient.rest import RestClient
 

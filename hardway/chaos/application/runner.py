@@ -14,15 +14,15 @@ from hardway.chaos.application import scope, traffic
 from hardway.chaos.application.findings import describe_chain
 from hardway.chaos.application.install import Installation
 from hardway.chaos.application.manifests import ManifestError
-from hardway.chaos.faults.maintenance import Maintenance
-from hardway.chaos.scenarios.maintenance import api, workloads
-from hardway.chaos.scenarios.maintenance.observer import LONGEST_WAIT, POLL, Observer
-from hardway.chaos.scenarios.observed import Remark, Requests, Stall
-from hardway.chaos.scenarios.record import Run, Strike
-from hardway.chaos.scenarios.runner import describe_error
-from hardway.chaos.scenarios.schedule import Say, Schedule
+from hardway.chaos.checks.observed import Remark, Requests, Stall
+from hardway.chaos.checks.record import Run, Strike
+from hardway.chaos.running.maintenance import api, workloads
+from hardway.chaos.running.maintenance.faults import Maintenance
+from hardway.chaos.running.maintenance.observer import LONGEST_WAIT, POLL, Observer
+from hardway.chaos.running.runner import describe_error
+from hardway.chaos.running.schedule import Say, Schedule
+from hardway.chaos.running.testbed import Hosts
 from hardway.chaos.scenarios.schema import Step
-from hardway.chaos.testbed import Hosts
 from hardway.why.chain import Ref, count
 from kubeclient.rest import RestClient
 

@@ -7,8 +7,8 @@ from typing import cast
 
 from apimachinery import objects as o
 from apimachinery.api import Service
-from hardway.chaos.scenarios.maintenance import workloads
-from hardway.chaos.scenarios.observed import Observed, Remark, Requests
+from hardway.chaos.checks.observed import Observed, Remark, Requests
+from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 from kubeclient.resources import INGRESSES, SERVICES
 from kubelet.pods.behaviour import serving_container

@@ -22,10 +22,11 @@ from hardway.chaos.application.manifests import Application
 from hardway.chaos.application.options import Workers
 from hardway.chaos.application.runner import install_and_run
 from hardway.chaos.catalogue import MAINTENANCE
-from hardway.chaos.scenarios.observed import Observed, Requests
-from hardway.chaos.scenarios.record import Run, Simulated
-from hardway.chaos.scenarios.runner import describe_error
-from hardway.chaos.scenarios.schedule import Say
+from hardway.chaos.checks.observed import Observed, Requests
+from hardway.chaos.checks.record import Run, Simulated
+from hardway.chaos.running.runner import describe_error
+from hardway.chaos.running.schedule import Say
+from hardway.chaos.running.testbed import Undo
 from hardway.chaos.scenarios.schema import Scenario, Step
 from hardway.chaos.simulation import etcdadmin
 from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
@@ -34,7 +35,6 @@ from hardway.chaos.simulation.node import Hardware
 from hardway.chaos.simulation.plan import Plan
 from hardway.chaos.simulation.workers import Worker
 from hardway.chaos.targets import Target, View
-from hardway.chaos.testbed import Undo
 from kubeclient.manager.loops import run_controllers
 from kubeclient.resources import NODES, STORAGECLASSES
 from kubeclient.rest import RestClient

@@ -11,8 +11,8 @@ from apimachinery.objects import Object
 from controllers.localpath.plan import Settings
 from hardway.chaos.application.install import SERVED_BY_PODS
 from hardway.chaos.application.manifests import Application, drop_cluster_ip
-from hardway.chaos.scenarios.maintenance import workloads
-from hardway.chaos.scenarios.observed import Remark
+from hardway.chaos.checks.observed import Remark
+from hardway.chaos.running.maintenance import workloads
 from kubeclient import resources as r
 from kubelet.pods.behaviour import DOMAIN
 

@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from hardway.chaos.application.findings import Cause, Finding
 from hardway.chaos.application.manifests import Application
 from hardway.chaos.application.verdict import FAILED, PASSED, Verdict
-from hardway.chaos.scenarios.observed import Remark, Requests
-from hardway.chaos.scenarios.record import Run
+from hardway.chaos.checks.observed import Remark, Requests
+from hardway.chaos.checks.record import Run
 from hardway.status.report import table
 from hardway.why.chain import count
 from hardway.why.terminal import plain

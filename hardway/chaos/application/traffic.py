@@ -13,8 +13,8 @@ from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from hardway.chaos.catalogue import MAINTENANCE
-from hardway.chaos.scenarios.observed import Requests
-from hardway.chaos.scenarios.record import Run
+from hardway.chaos.checks.observed import Requests
+from hardway.chaos.checks.record import Run
 
 TIMEOUT = 2.0  # seconds, after which a request is lost
 

@@ -13,8 +13,8 @@ from hardway.chaos.application import findings
 from hardway.chaos.application.findings import Cause, Finding
 from hardway.chaos.application.losses import Losses
 from hardway.chaos.catalogue import MAINTENANCE
-from hardway.chaos.scenarios.observed import Remark, Requests
-from hardway.chaos.scenarios.record import Run
+from hardway.chaos.checks.observed import Remark, Requests
+from hardway.chaos.checks.record import Run
 from hardway.why.chain import count
 
 PASSED, FAILED, INCONCLUSIVE = "passed", "failed", "inconclusive"

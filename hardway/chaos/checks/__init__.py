@@ -1,1 +1,1 @@
-"""Checks what a run has recorded. `expectations.py` calls the others."""
+"""The record of a run (`record.py`), and its checks. `expectations.py` calls them. Pure."""

@@ -8,8 +8,8 @@ from itertools import dropwhile
 
 from hardway.chaos.checks.counters import longest_gap, lost_writes, stale_reads, watch_violations
 from hardway.chaos.checks.etcd.checks import check_history
-from hardway.chaos.checks.violation import Violation
-from hardway.chaos.scenarios.record import CheckResult, Run, Strike
+from hardway.chaos.checks.etcd.violation import Violation
+from hardway.chaos.checks.record import CheckResult, Run, Strike
 from hardway.chaos.scenarios.schema import ALWAYS, ASKED
 
 

@@ -1,7 +1,4 @@
-"""The faults of the catalogue. Each is applied once, and undone once (`fault.py`).
+"""The faults of the catalogue, on a running cluster. Each is applied once, and undone once (`fault.py`).
 
-daemons.py, disks.py, hosts.py, links.py, machine.py, certificates.py   act on a running cluster
-linux/                     has their means: signals, packet filters, full disks
-maintenance.py             rolls out and drains through the API, so it serves both testbeds
-watchdog.py, poweron.py    are processes that undo faults
+Each file has the faults of one kind of target. `linux/` has their means: signals, packet filters, full disks.
 """

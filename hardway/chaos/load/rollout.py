@@ -6,10 +6,10 @@ import asyncio
 import contextlib
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from hardway.chaos.checks.deployments import Rollout
 from hardway.chaos.load import service, setup
 from kubeclient.resources import DEPLOYMENTS, LEASES, NODES
 from kubeclient.rest import RestClient
@@ -17,22 +17,6 @@ from kubeclient.rest import RestClient
 NAME = "new"
 TOLERATION = 300
 INTERVAL = 0.5
-
-
-@dataclass(slots=True)
-class Rollout:
-    """One measurement. Both results are seconds since its start, or None if the goal is not reached."""
-
-    nodes_ready: float | None = None
-    rolled_out: float | None = None
-
-    @property
-    def parts(self) -> dict[str, float | None]:
-        return {"nodes Ready": self.nodes_ready, "new Deployment": self.rolled_out}
-
-    @property
-    def done(self) -> bool:
-        return None not in self.parts.values()
 
 
 def all_report(nodes: Sequence[Object], leases: Sequence[Object], since: float) -> bool:

@@ -10,10 +10,10 @@ import asyncio
 import contextlib
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from dataclasses import dataclass, field
 from typing import Any
 
 from apimachinery import errors
+from hardway.chaos.checks.deployments import Look, Seen
 from hardway.chaos.load.setup import create
 from hardway.chaos.scenarios.schema import Work
 from kubeclient.resources import DEPLOYMENTS, PODS, SERVICES
@@ -24,27 +24,6 @@ LABELS = {"app": NAME}
 PORT = 8080
 SERVICE_PORT = 80
 FAILURES = (errors.StatusError, ConnectionFailed, TimeoutError)
-
-
-@dataclass(frozen=True, slots=True)
-class Look:
-    """The state of the Deployment.
-
-    `nodes` maps the uid of a ready pod to its node. It is None if the API did not respond.
-    """
-
-    at: float
-    ready: int
-    nodes: dict[str, str] | None
-    restarts: int = 0
-
-
-@dataclass
-class Seen:
-    """All states of the Deployment, and all requests to the Service (time, worker, True if it responded)."""
-
-    looks: list[Look] = field(default_factory=list)
-    responses: list[tuple[float, str, bool]] = field(default_factory=list)
 
 
 def deployment(

@@ -19,17 +19,16 @@ from componentbase import wellknown
 from deploy.access import probes
 from deploy.access.control import HostDown
 from hardway.chaos import active
-from hardway.chaos.checks import backups
 from hardway.chaos.checks.etcd.history import from_json
+from hardway.chaos.checks.record import Backup, Run, Sample
 from hardway.chaos.cluster import Cluster
-from hardway.chaos.load import service
+from hardway.chaos.load import backups, service
 from hardway.chaos.load.etcd import Plan
-from hardway.chaos.scenarios.record import Backup, Run, Sample
-from hardway.chaos.scenarios.runner import Execution
-from hardway.chaos.scenarios.schedule import Say
+from hardway.chaos.running.runner import Execution
+from hardway.chaos.running.schedule import Say
+from hardway.chaos.running.testbed import READY_TIMEOUT, STOP_TIMEOUT, NotReady, Undo
 from hardway.chaos.scenarios.schema import Scenario, Step
 from hardway.chaos.targets import Target, View
-from hardway.chaos.testbed import READY_TIMEOUT, STOP_TIMEOUT, NotReady, Undo
 from kubeclient.rest import RestClient
 
 # Extra seconds after which the watchdog undoes a fault, should this process hang.

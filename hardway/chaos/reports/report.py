@@ -10,13 +10,14 @@ from html import escape
 from pathlib import PurePath
 from urllib.parse import quote
 
+from hardway.chaos.checks import elections
+from hardway.chaos.checks.etcd.violation import Violation
 from hardway.chaos.checks.expectations import Evaluation
-from hardway.chaos.checks.violation import Violation
-from hardway.chaos.reports import elections, timeline
+from hardway.chaos.checks.journal import Journal
+from hardway.chaos.checks.record import CheckResult, Run
+from hardway.chaos.reports import timeline
 from hardway.chaos.reports.failure import page as failure_page
 from hardway.chaos.reports.failure.rows import explain
-from hardway.chaos.scenarios.journal import Journal
-from hardway.chaos.scenarios.record import CheckResult, Run
 
 SHOWN = 30
 STYLE = """

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Sequence
 from html import escape
 from itertools import pairwise
 
-from hardway.chaos.scenarios.record import Run, Strike, leaders
+from hardway.chaos.checks.record import Run, Strike, leaders
 
 WIDTH, LEFT, RIGHT = 1000, 108, 12
 LANE, GAP, BAR = 64, 12, 18

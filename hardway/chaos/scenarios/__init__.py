@@ -1,1 +1,1 @@
-"""The built-in scenarios, and the code that parses, runs and records a scenario."""
+"""The built-in scenarios, and their parser."""

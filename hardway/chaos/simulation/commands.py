@@ -15,9 +15,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from componentbase import portable
-from hardway.chaos.scenarios import campaign, schema
-from hardway.chaos.scenarios.record import Run
-from hardway.chaos.scenarios.schedule import Say
+from hardway.chaos.checks.record import Run
+from hardway.chaos.running import campaign
+from hardway.chaos.running.schedule import Say
+from hardway.chaos.scenarios import schema
 from hardway.chaos.scenarios.schema import GENERATED, Scenario
 from hardway.chaos.simulation import debugger, faults, frozen, runner, workers
 from hardway.chaos.simulation.options import DEFAULT_LENGTH, DEFAULT_TIME

@@ -8,7 +8,7 @@ from collections import deque
 from etcdlite.raft import messages as m
 from etcdlite.raft.node import RawNode
 from etcdlite.raft.types import Index, NodeId, Role
-from hardway.chaos.reports.elections import SHOWN_ENTRIES, Election, Member, RaftStep
+from hardway.chaos.checks.elections import SHOWN_ENTRIES, Election, Member, RaftStep
 from hardway.chaos.simulation.cluster import SimulatedCluster
 
 MAX_ELECTIONS = 10

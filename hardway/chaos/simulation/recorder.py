@@ -11,7 +11,7 @@ from apimachinery import objects as o
 from apiserver.storage.interface import Stored
 from componentbase.log import LineFormatter
 from componentbase.virtualtime import EPOCH
-from hardway.chaos.scenarios.journal import Journal, LogLine, UserAction, Write
+from hardway.chaos.checks.journal import Journal, LogLine, UserAction, Write
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.cluster import LogEntry, SimulatedCluster
 from hardway.chaos.simulation.frozen import FrozenStore

@@ -14,9 +14,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple, TextIO
 
-from hardway.chaos.scenarios.record import CheckResult, Run, Simulated
-from hardway.chaos.scenarios.runner import Execution, describe_error
-from hardway.chaos.scenarios.schedule import Say
+from hardway.chaos.checks.record import CheckResult, Run, Simulated
+from hardway.chaos.running.runner import Execution, describe_error
+from hardway.chaos.running.schedule import Say
 from hardway.chaos.simulation import rafttrace
 from hardway.chaos.simulation.cluster import LogEntry, SimulatedCluster, simulate
 from hardway.chaos.simulation.coverage import Coverage

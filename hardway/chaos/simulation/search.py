@@ -14,9 +14,9 @@ from pathlib import Path
 
 from hardway.chaos.checks.cases import Tally
 from hardway.chaos.checks.expectations import decide
-from hardway.chaos.scenarios import campaign
-from hardway.chaos.scenarios.campaign import Result
-from hardway.chaos.scenarios.record import Run
+from hardway.chaos.checks.record import Run
+from hardway.chaos.running import campaign
+from hardway.chaos.running.campaign import Result
 from hardway.chaos.simulation import workers
 from hardway.chaos.simulation.judges.rules.catalogue import RULES
 from hardway.chaos.simulation.plan import Plan, generate_events, generate_plan

@@ -8,10 +8,10 @@ import math
 import time
 from collections.abc import AsyncIterator
 
-from hardway.chaos.checks import backups
+from hardway.chaos.checks.record import Backup, Run, Sample
 from hardway.chaos.faults.fault import FaultError
-from hardway.chaos.load import etcd, service
-from hardway.chaos.scenarios.record import Backup, Run, Sample
+from hardway.chaos.load import backups, etcd, service
+from hardway.chaos.running.testbed import Undo
 from hardway.chaos.scenarios.schema import Step
 from hardway.chaos.simulation import etcdadmin
 from hardway.chaos.simulation.cluster import SimulatedCluster
@@ -19,7 +19,6 @@ from hardway.chaos.simulation.faults import SIMULATED, Faults
 from hardway.chaos.simulation.judges.judges import Judges
 from hardway.chaos.simulation.rafttrace import RaftTrace
 from hardway.chaos.targets import Target, View
-from hardway.chaos.testbed import Undo
 from kubeproxy.trace import Packet, Tracer
 
 LOG_INTERVAL = 5.0  # seconds

@@ -17,7 +17,7 @@ from typing import NoReturn
 
 from componentbase import portable
 from componentbase.interrupts import STOP_SIGNALS
-from hardway.chaos.scenarios.record import Run, Simulated
+from hardway.chaos.checks.record import Run, Simulated
 from hardway.chaos.simulation.plan import Plan
 
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from hardway.chaos.checks import deployments
 from hardway.chaos.checks.counters import Counters, Seen
+from hardway.chaos.checks.deployments import Look, Rollout
 from hardway.chaos.checks.etcd.history import Batch, Call, Event, History, Watch
 from hardway.chaos.checks.etcd.model import Get, KeyValue, Put, Request, Response
-from hardway.chaos.load import service
-from hardway.chaos.load.rollout import Rollout
-from hardway.chaos.scenarios.record import Backup, Run, Sample, Strike
+from hardway.chaos.checks.record import Backup, Run, Sample, Strike
 from hardway.chaos.scenarios.schema import ASKED, Scenario, Step
 
 MEMBERS = ("c0", "c1", "c2")
@@ -54,10 +54,10 @@ def counters() -> Counters:
     return made
 
 
-def seen() -> service.Seen:
+def seen() -> deployments.Seen:
     nodes = {"p0": "w0", "p1": "w1", "p2": "w0"}
-    return service.Seen(
-        looks=[service.Look(float(second), 3, dict(nodes)) for second in SECONDS],
+    return deployments.Seen(
+        looks=[Look(float(second), 3, dict(nodes)) for second in SECONDS],
         responses=[(float(second), worker, True) for second in SECONDS for worker in WORKERS],
     )
 

@@ -5,7 +5,7 @@ import contextlib
 import pytest
 
 from hardway.chaos.checks.expectations import decide
-from hardway.chaos.scenarios import campaign
+from hardway.chaos.running import campaign
 from hardway.chaos.scenarios.schema import Scenario, Step
 from hardway.chaos.simulation import images, runner, workers
 from hardway.chaos.simulation.plan import LIGHT_WORK, Plan

@@ -13,8 +13,8 @@ from apiserver.kinds import SCHEME
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.watchcache import Entry
 from hardway.chaos import targets
+from hardway.chaos.checks.record import Run, Simulated
 from hardway.chaos.scenarios import schema
-from hardway.chaos.scenarios.record import Run, Simulated
 from hardway.chaos.simulation import faults
 from hardway.chaos.simulation.judges.verdicts import RECOVERY
 from hardway.chaos.simulation.options import format_numbers, parse_numbers

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from hardway.chaos.checks.etcd import leases, revisions, watches
 from hardway.chaos.checks.etcd.history import History
 from hardway.chaos.checks.etcd.replay import Replay
-from hardway.chaos.checks.violation import Violation
+from hardway.chaos.checks.etcd.violation import Violation
 
 
 def check_history(history: History) -> list[Violation]:

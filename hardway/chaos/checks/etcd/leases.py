@@ -17,7 +17,7 @@ from hardway.chaos.checks.etcd.history import Call, History, Lease
 from hardway.chaos.checks.etcd.model import Put, Revoke
 from hardway.chaos.checks.etcd.replay import Replay
 from hardway.chaos.checks.etcd.seen import Seen
-from hardway.chaos.checks.violation import Violation
+from hardway.chaos.checks.etcd.violation import Violation
 
 
 class _End(NamedTuple):

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from hardway.chaos.checks.etcd.history import Event
 from hardway.chaos.checks.etcd.model import Changes, KeyValue, after_put, covers, same_value
-from hardway.chaos.checks.violation import Violation, format_value
+from hardway.chaos.checks.etcd.violation import Violation, format_value
 
 
 class Change(NamedTuple):

@@ -26,7 +26,7 @@ from hardway.chaos.checks.etcd.history import Call, History
 from hardway.chaos.checks.etcd.model import Effect, Response, agrees, evaluate, same_changes
 from hardway.chaos.checks.etcd.replay import Replay
 from hardway.chaos.checks.etcd.seen import Seen
-from hardway.chaos.checks.violation import Violation, format_changes
+from hardway.chaos.checks.etcd.violation import Violation, format_changes
 
 _MOST_LISTED = 5  # revisions in one message
 

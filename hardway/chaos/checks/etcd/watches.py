@@ -24,7 +24,7 @@ from operator import attrgetter
 from hardway.chaos.checks.etcd.history import Batch, Event, History, Watch
 from hardway.chaos.checks.etcd.model import same_value
 from hardway.chaos.checks.etcd.replay import Change, Replay
-from hardway.chaos.checks.violation import Violation, format_value
+from hardway.chaos.checks.etcd.violation import Violation, format_value
 
 # A key changes at most once in a revision, so these two identify a change.
 _revision_and_key = attrgetter("revision", "key")

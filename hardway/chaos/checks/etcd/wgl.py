@@ -27,7 +27,7 @@ from dataclasses import dataclass
 
 from hardway.chaos.checks.etcd.history import Call
 from hardway.chaos.checks.etcd.model import KeyValue, Put, Revoke, agrees, covers, evaluate
-from hardway.chaos.checks.violation import Violation
+from hardway.chaos.checks.etcd.violation import Violation
 
 KeyRange = tuple[str, str]  # key and end, as for `covers`
 _ALL_KEYS: KeyRange = ("", "\0")

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from apimachinery import objects as o
 from apimachinery import yamldoc
 from apimachinery.objects import Object
-from hardway.chaos.scenarios.journal import Write
+from hardway.chaos.checks.journal import Write
 from hardway.why import story
 
 FIELDS_IN_LINE = 3

@@ -15,8 +15,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from apimachinery import objects as o
 from apimachinery import selectors
 from apimachinery.objects import Object
-from hardway.chaos.checks.violation import Violation
-from hardway.chaos.scenarios.journal import Write
+from hardway.chaos.checks.etcd.violation import Violation
+from hardway.chaos.checks.journal import Write
 from hardway.why import general, volumes, workloads
 
 _WORD = re.compile(r"[\w/:.-]*\w")

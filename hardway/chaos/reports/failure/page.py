@@ -7,8 +7,8 @@ import math
 from collections.abc import Iterator
 from html import escape
 
+from hardway.chaos.checks.record import Run
 from hardway.chaos.reports.failure.rows import Explanation, Row
-from hardway.chaos.scenarios.record import Run
 
 STYLE = """
 .failure { border-color: var(--bad); overflow-wrap: anywhere; } .failure p { max-width: none; }

@@ -12,11 +12,11 @@ from itertools import pairwise
 from typing import Literal
 
 from apimachinery import objects as o
-from hardway.chaos.checks.violation import Violation
+from hardway.chaos.checks.etcd.violation import Violation
+from hardway.chaos.checks.journal import Journal, LogLine, Write
+from hardway.chaos.checks.record import Run
 from hardway.chaos.reports.failure import changes
 from hardway.chaos.reports.failure.concerned import Concerned, is_event, name_in, name_of
-from hardway.chaos.scenarios.journal import Journal, LogLine, Write
-from hardway.chaos.scenarios.record import Run
 from hardway.why import story
 
 MOST_ROWS = 400  # of writes, and of actions

@@ -16,7 +16,7 @@ import orjson
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.chaos.checks.violation import Violation
+from hardway.chaos.checks.etcd.violation import Violation
 from hardway.chaos.load.api import FAILURES
 from hardway.chaos.simulation.judges.etcdclients import Listener
 from hardway.chaos.simulation.judges.history import History

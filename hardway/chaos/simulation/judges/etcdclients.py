@@ -11,7 +11,7 @@ from typing import Protocol
 
 from etcdlite.client import EtcdClient, EtcdError, prefix_end
 from etcdlite.pb.kv_pb2 import Event, KeyValue
-from hardway.chaos.checks.violation import Violation
+from hardway.chaos.checks.etcd.violation import Violation
 from hardway.chaos.simulation.commits import PREFIX
 
 LEASED_KEY = PREFIX + b"judges"

@@ -21,7 +21,7 @@ from etcdlite.client import EtcdClient, EtcdError
 from etcdlite.raft.node import RawNode, Ready
 from etcdlite.raft.types import NodeId
 from hardway.chaos.checks.cases import JUDGED, Case
-from hardway.chaos.checks.violation import Violation
+from hardway.chaos.checks.etcd.violation import Violation
 from hardway.chaos.load.api import FAILURES
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.cluster import ApiRequest, LogEntry, SimulatedCluster

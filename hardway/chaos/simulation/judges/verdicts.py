@@ -13,7 +13,7 @@ from dataclasses import replace
 from apimachinery import objects as o
 from apimachinery.objects import AnyObject
 from hardway.chaos.checks.cases import JUDGED, Case, Tally
-from hardway.chaos.checks.violation import Violation
+from hardway.chaos.checks.etcd.violation import Violation
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import LAG, Delay, History, describe
 from hardway.chaos.simulation.judges.rules.catalogue import (

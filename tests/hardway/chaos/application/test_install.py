@@ -10,7 +10,7 @@ import pytest
 from apimachinery import objects as o
 from hardway.chaos.application import manifests
 from hardway.chaos.application.install import Installation
-from hardway.chaos.scenarios.observed import Observed
+from hardway.chaos.checks.observed import Observed
 from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
 from kubeclient.resources import GVR, NAMESPACES, PERSISTENTVOLUMECLAIMS, PODS, SERVICES
 from kubeclient.rest import RestClient

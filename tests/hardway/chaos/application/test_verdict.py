@@ -9,9 +9,9 @@ import pytest
 from hardway.chaos.application import page, scope, summary
 from hardway.chaos.application.manifests import Application
 from hardway.chaos.application.verdict import FAILED, INCONCLUSIVE, PASSED, decide
+from hardway.chaos.checks.observed import Period, PodHistory, Remark, Requests, Stall
+from hardway.chaos.checks.record import Run, Simulated, Strike
 from hardway.chaos.scenarios import schema
-from hardway.chaos.scenarios.observed import Period, PodHistory, Remark, Requests, Stall
-from hardway.chaos.scenarios.record import Run, Simulated, Strike
 from hardway.why import components
 from hardway.why.chain import Ref, Step
 from tests.hardway.chaos.application.samples import UNSOUND, Sample

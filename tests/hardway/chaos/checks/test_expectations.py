@@ -8,11 +8,11 @@ from dataclasses import replace
 import pytest
 
 from hardway.chaos.checks.counters import Seen
+from hardway.chaos.checks.deployments import Look
 from hardway.chaos.checks.etcd.history import Event
 from hardway.chaos.checks.etcd.model import Response
 from hardway.chaos.checks.expectations import back, decide
-from hardway.chaos.load.service import Look
-from hardway.chaos.scenarios.record import Backup, Reign, Run, Sample, leaders
+from hardway.chaos.checks.record import Backup, Reign, Run, Sample, leaders
 from tests.hardway.chaos import runs
 
 

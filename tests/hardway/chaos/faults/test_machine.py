@@ -11,12 +11,13 @@ from deploy import topology
 from deploy.plan.state import State
 from deploy.system import cgroups
 from hardway.chaos.catalogue import FAULTS, CatalogueError
+from hardway.chaos.checks.deployments import Rollout
 from hardway.chaos.checks.expectations import decide
+from hardway.chaos.checks.record import Run
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults.fault import Fault, FaultError
-from hardway.chaos.load.rollout import Rollout, all_report
+from hardway.chaos.load.rollout import all_report
 from hardway.chaos.scenarios import schema
-from hardway.chaos.scenarios.record import Run
 from hardway.chaos.targets import Target
 from tests.hardway.chaos.runs import good
 

@@ -2,12 +2,12 @@
 
 import pytest
 
+from hardway.chaos.checks.etcd.violation import Violation
 from hardway.chaos.checks.expectations import decide
-from hardway.chaos.checks.violation import Violation
+from hardway.chaos.checks.journal import Journal, LogLine, UserAction, Write
+from hardway.chaos.checks.record import CheckResult, Simulated
 from hardway.chaos.reports import report
 from hardway.chaos.reports.failure import changes, rows
-from hardway.chaos.scenarios.journal import Journal, LogLine, UserAction, Write
-from hardway.chaos.scenarios.record import CheckResult, Simulated
 from tests.hardway.chaos import runs
 
 
@@ -85,7 +85,7 @@ def test_the_timeline_is_in_order_and_ends_at_the_violation():
 
 
 def test_an_object_is_known_after_its_last_write_has_dropped_out(monkeypatch):
-    monkeypatch.setattr("hardway.chaos.scenarios.journal.KEPT", 2)
+    monkeypatch.setattr("hardway.chaos.checks.journal.KEPT", 2)
     journal = journal_of([*CLUSTER, CLUSTER[5]])
     explanation = rows.explain(runs.good(), journal, Violation("rule", "Service n/front is wrong", at=20))
     assert "app: db" in explanation.subjects["Service n/front"]

@@ -7,8 +7,8 @@ from html.parser import HTMLParser
 from xml.etree import ElementTree
 
 from hardway.chaos.checks.expectations import decide
+from hardway.chaos.checks.record import Strike
 from hardway.chaos.reports import report, timeline
-from hardway.chaos.scenarios.record import Strike
 from tests.hardway.chaos import runs
 
 VOID = {"meta", "br", "link", "img"}

@@ -20,7 +20,7 @@ from hardway.chaos.checks.etcd.model import Get, KeyValue, Put, Request, Respons
 from hardway.chaos.checks.etcd.replay import Replay
 from hardway.chaos.checks.etcd.revisions import check
 from hardway.chaos.checks.etcd.seen import Seen
-from hardway.chaos.checks.violation import Violation
+from hardway.chaos.checks.etcd.violation import Violation
 from tests.hardway.chaos.checks.etcd import etcd
 
 SEEDS = st.integers(0, 10**9)

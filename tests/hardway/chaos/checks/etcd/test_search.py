@@ -20,7 +20,7 @@ from hardway.chaos.checks.etcd.model import (
     Response,
     Revoke,
 )
-from hardway.chaos.checks.violation import (
+from hardway.chaos.checks.etcd.violation import (
     format_call,
     format_changes,
     format_request,

@@ -1,7 +1,4 @@
-"""Undoes faults that are over or whose owner has died.
-
-python -m hardway.chaos.faults.watchdog TOPOLOGY STATE
-"""
+"""`python -m hardway.chaos.watchdog TOPOLOGY STATE`: undoes faults that are over or whose owner has died."""
 
 from __future__ import annotations
 

@@ -11,10 +11,10 @@ from pathlib import Path
 
 from hardway.chaos.checks.etcd.history import to_json
 from hardway.chaos.checks.expectations import Evaluation, decide
+from hardway.chaos.checks.record import CheckResult, Run
 from hardway.chaos.reports import report
-from hardway.chaos.scenarios.record import CheckResult, Run
-from hardway.chaos.scenarios.runner import describe_error
-from hardway.chaos.scenarios.schedule import Say
+from hardway.chaos.running.runner import describe_error
+from hardway.chaos.running.schedule import Say
 from hardway.chaos.scenarios.schema import Scenario
 from hardway.status.report import table
 

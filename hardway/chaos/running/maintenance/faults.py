@@ -18,13 +18,13 @@ import orjson
 
 from apimachinery import objects as o
 from apimachinery.api import Pod
+from hardway.chaos.checks.observed import NEVER, PROXY_DELAY, PodHistory, Remark, Stall
 from hardway.chaos.faults.fault import FaultError
 from hardway.chaos.load.setup import insist
-from hardway.chaos.scenarios.maintenance import api, workloads
-from hardway.chaos.scenarios.maintenance.observer import Observer, is_unschedulable
-from hardway.chaos.scenarios.observed import NEVER, PROXY_DELAY, PodHistory, Remark, Stall
+from hardway.chaos.running.maintenance import api, workloads
+from hardway.chaos.running.maintenance.observer import Observer, is_unschedulable
+from hardway.chaos.running.testbed import Undo
 from hardway.chaos.scenarios.schema import Step
-from hardway.chaos.testbed import Undo
 from hardway.why.chain import Ref
 from kubeclient import decoding
 from kubeclient.resources import NODES, PODDISRUPTIONBUDGETS, PODS

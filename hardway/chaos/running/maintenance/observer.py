@@ -15,10 +15,10 @@ from apimachinery import objects as o
 from apimachinery.api import Pod
 from apimachinery.objects import Object
 from hardway.chaos.catalogue import MAINTENANCE
-from hardway.chaos.scenarios.maintenance import workloads
-from hardway.chaos.scenarios.observed import NEVER, Period, PodHistory
-from hardway.chaos.scenarios.record import Run
-from hardway.chaos.testbed import READY_TIMEOUT
+from hardway.chaos.checks.observed import NEVER, Period, PodHistory
+from hardway.chaos.checks.record import Run
+from hardway.chaos.running.maintenance import workloads
+from hardway.chaos.running.testbed import READY_TIMEOUT
 from hardway.why.chain import Ref
 from kubeclient.informer import InformerFactory
 from kubeclient.resources import PODS

@@ -9,9 +9,9 @@ from pathlib import Path
 
 from deploy.backup import archive, etcd, save
 from deploy.topology import Topology
+from hardway.chaos.checks.record import Backup
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.load.api import numbers
-from hardway.chaos.scenarios.record import Backup
 
 
 def take(cluster: Cluster, namespace: str, during: str) -> Backup:

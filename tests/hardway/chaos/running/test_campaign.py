@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from hardway.chaos.checks.etcd.history import from_json
-from hardway.chaos.scenarios import campaign
-from hardway.chaos.scenarios.record import Run
-from hardway.chaos.scenarios.schedule import Say
+from hardway.chaos.checks.record import Run
+from hardway.chaos.running import campaign
+from hardway.chaos.running.schedule import Say
 from hardway.chaos.scenarios.schema import Scenario
 from tests.hardway.chaos import runs
 

@@ -9,13 +9,12 @@ from dataclasses import dataclass, field
 
 from hardway.chaos.checks.cases import Tally
 from hardway.chaos.checks.counters import Counters
+from hardway.chaos.checks.deployments import Look, Rollout, Seen
+from hardway.chaos.checks.elections import Election
 from hardway.chaos.checks.etcd.history import Call, History
-from hardway.chaos.checks.violation import Violation
-from hardway.chaos.load.rollout import Rollout
-from hardway.chaos.load.service import Look, Seen
-from hardway.chaos.reports.elections import Election
-from hardway.chaos.scenarios.journal import Journal
-from hardway.chaos.scenarios.observed import Observed
+from hardway.chaos.checks.etcd.violation import Violation
+from hardway.chaos.checks.journal import Journal
+from hardway.chaos.checks.observed import Observed
 from hardway.chaos.scenarios.schema import Scenario
 
 

@@ -11,13 +11,13 @@ from dataclasses import dataclass
 from apimachinery import errors
 from componentbase.backoff import Backoff
 from hardway.chaos.catalogue import MAINTENANCE
-from hardway.chaos.faults.maintenance import Maintenance
+from hardway.chaos.checks.record import Run, Strike
 from hardway.chaos.load import api, etcd, rollout, service, setup
-from hardway.chaos.scenarios.maintenance.observer import Observer
-from hardway.chaos.scenarios.record import Run, Strike
-from hardway.chaos.scenarios.schedule import POLL, Say, Schedule
+from hardway.chaos.running.maintenance.faults import Maintenance
+from hardway.chaos.running.maintenance.observer import Observer
+from hardway.chaos.running.schedule import POLL, Say, Schedule
+from hardway.chaos.running.testbed import READY_TIMEOUT, NotReady, Testbed
 from hardway.chaos.scenarios.schema import Moment, Scenario, Step
-from hardway.chaos.testbed import READY_TIMEOUT, NotReady, Testbed
 from hardway.why.chain import Ref
 from kubeclient.resources import DEPLOYMENTS, NAMESPACES
 from kubeclient.rest import ConnectionFailed, RestClient

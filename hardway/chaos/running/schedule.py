@@ -16,11 +16,11 @@ from dataclasses import dataclass, field, replace
 from deploy.access.control import HostDown, Refused
 from hardway.chaos import targets
 from hardway.chaos.catalogue import MAINTENANCE
+from hardway.chaos.checks.record import Run, Strike
 from hardway.chaos.faults.fault import FaultError
-from hardway.chaos.faults.maintenance import Maintenance
-from hardway.chaos.scenarios.record import Run, Strike
+from hardway.chaos.running.maintenance.faults import Maintenance
+from hardway.chaos.running.testbed import READY_TIMEOUT, Hosts, NotReady, Undo
 from hardway.chaos.scenarios.schema import Moment, Step
-from hardway.chaos.testbed import READY_TIMEOUT, Hosts, NotReady, Undo
 
 CHOICE_TIMEOUT = 20.0
 POLL = 0.1

@@ -10,8 +10,8 @@ from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from typing import Protocol
 
+from hardway.chaos.checks.record import Backup, Run
 from hardway.chaos.load.etcd import Plan
-from hardway.chaos.scenarios.record import Backup, Run
 from hardway.chaos.scenarios.schema import Step
 from hardway.chaos.targets import Target, View
 

@@ -1,0 +1,1 @@
+"""Rollouts and drains, and the watch on their workloads. They serve our own load and the user's."""
