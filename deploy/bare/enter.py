@@ -12,6 +12,7 @@ import sys
 from collections.abc import Sequence
 
 from componentbase import linux
+from componentbase.forwarder import Forwarder
 from deploy import UMASK
 from deploy.bare import isolation
 from deploy.system import cgroups
@@ -40,17 +41,13 @@ def _start(process: str, cgroup: str, command: Sequence[str]) -> subprocess.Pope
 
 def main(argv: Sequence[str]) -> int:
     """Return the exit code of the command, as a shell reports it."""
-    try:
-        child = _start(argv[0], argv[1], argv[2:])
-    except (OSError, subprocess.SubprocessError) as error:
-        print(f"hardway: cannot enter the host: {error}", file=sys.stderr)
-        return 127
-    for number in (signal.SIGINT, signal.SIGQUIT):  # the terminal sends them to the command too
-        signal.signal(number, signal.SIG_IGN)
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda received, _: child.send_signal(received))
-    code = child.wait()
-    return code if code >= 0 else 128 - code
+    with Forwarder() as forwarder:
+        try:
+            child = _start(argv[0], argv[1], argv[2:])
+        except (OSError, subprocess.SubprocessError) as error:
+            print(f"hardway: cannot enter the host: {error}", file=sys.stderr)
+            return 127
+        return forwarder.wait(child)
 
 
 if __name__ == "__main__":

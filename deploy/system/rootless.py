@@ -25,12 +25,12 @@ import struct
 import subprocess
 import sys
 import time
-import traceback
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import accounts, linux
+from componentbase.forwarder import Forwarder
 from deploy import ROOT
 from deploy.plan import folder
 
@@ -348,57 +348,28 @@ def run(state: Path, action: Callable[[], int]) -> int:
     """Run `action` as root of the cluster of `state` and return its result. Raises RootlessError."""
     if not Handle(state).holder() and (problem := forbidden()):
         raise RootlessError(problem)
-    with Handle(state).using() as holder:
-        sys.stdout.flush()
-        sys.stderr.flush()
-        outer = os.getuid()
-        pid = os.fork()
-        if pid == 0:
-            code = 1
-            try:
-                with contextlib.suppress(OSError):  # only the local registry needs it
-                    _made_outside.append(accounts.new_socket())
-                _enter(holder)
-                linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)  # for `exit_with_caller`
-                os.environ[WHO] = str(outer)
-                code = _in_there(action)
-            except OSError as error:
-                print(f"hardway: the rootless cluster cannot be entered: {error}", file=sys.stderr)
-            finally:
-                os._exit(code)
-        return _wait(pid)
+    with Handle(state).using() as holder, Forwarder() as forwarder:
+        return forwarder.fork(lambda: _run_inside(holder, action))
+
+
+def _run_inside(holder: int, action: Callable[[], int]) -> int:
+    os.environ[WHO] = str(os.getuid())
+    with contextlib.suppress(OSError):  # only the local registry needs it
+        _made_outside.append(accounts.new_socket())
+    try:
+        with Forwarder() as forwarder:
+            _enter(holder)
+            linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)  # for `exit_with_caller`
+            return forwarder.fork(action)
+    except OSError as error:
+        print(f"hardway: the rootless cluster cannot be entered: {error}", file=sys.stderr)
+        return 1
 
 
 def exit_with_caller() -> None:
     """Inside a rootless cluster, get SIGTERM when the process that the user has started is killed."""
     if inside():
         linux.control(linux.PR_SET_PDEATHSIG, signal.SIGTERM)
-
-
-def _in_there(action: Callable[[], int]) -> int:
-    pid = os.fork()
-    if pid == 0:
-        code = 1
-        try:
-            code = action()
-        except SystemExit as error:
-            code = error.code if isinstance(error.code, int) else 1
-        except BaseException:
-            traceback.print_exc()
-        finally:
-            sys.stdout.flush()
-            sys.stderr.flush()
-            os._exit(code)
-    return _wait(pid)
-
-
-def _wait(pid: int) -> int:
-    """Wait for a child. An interrupt of the terminal reaches the child too, which decides how to react."""
-    while True:
-        try:
-            return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) & 0xFF
-        except KeyboardInterrupt:
-            continue
 
 
 def accounts_outside() -> socket.socket | None:

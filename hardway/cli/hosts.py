@@ -10,6 +10,7 @@ import sys
 from collections.abc import Callable, Sequence
 
 from componentbase import linux
+from componentbase.forwarder import Forwarder
 from deploy import systemd
 from deploy.access.code import check_before_restart, start_from_disk
 from deploy.access.goals import tail
@@ -64,14 +65,14 @@ def fresh_option(parser: argparse.ArgumentParser) -> None:
 # -- in a local cluster ------------------------------------------------------------------------------------
 
 
-def _enter(context: Context, command: Sequence[str]) -> int:
+def _enter(context: Context, command: Sequence[str], *, is_shell: bool = False) -> int:
     """Run a command inside a host (`router`: the outer network namespace); return its exit code."""
 
     def execute() -> int:
         os.environ["PATH"] = namespaces.search_path()
         os.execvp(command[0], list(command))
 
-    def on_the_host(pid: int) -> int:
+    def join_the_host(pid: int) -> None:
         if namespaces.has_own_cgroups(pid):  # from outside its root, a runtime could start no container
             cgroups.join(cgroups.find(), context.state.host_cgroup(context.host().name))
         namespaces.enter(pid)
@@ -79,33 +80,36 @@ def _enter(context: Context, command: Sequence[str]) -> int:
         # The caller's kubeconfig is for the machine, and may lead to any cluster. So may ~/.kube/config.
         if not os.environ.get("KUBECONFIG", "").startswith(ETC):
             os.environ["KUBECONFIG"] = ADMIN
-        return _in_a_child(command[0], execute)
+
+    def on_the_host(pid: int) -> int:
+        with Forwarder() as forwarder:
+            join_the_host(pid)
+            return _in_a_child(forwarder, command[0], execute)
 
     if context.arguments.host == ROUTER:
-        namespaces.enter_network(context.state.router_netns)
-        os.environ["KUBECONFIG"] = os.devnull  # it has the machine's files, and no kubeconfig of its own
-        return _in_a_child(command[0], execute)
+        with Forwarder(is_shell=is_shell) as forwarder:
+            namespaces.enter_network(context.state.router_netns)
+            os.environ["KUBECONFIG"] = os.devnull  # it has the machine's files, and no kubeconfig of its own
+            return _in_a_child(forwarder, command[0], execute)
     context.control().refresh()
     pid = context.control().pid()
     # This process keeps the machine's files: after sudo, it has some to give back to the user.
-    return _in_a_child(context.arguments.host, lambda: on_the_host(pid))
+    with Forwarder(is_shell=is_shell) as forwarder:
+        return _in_a_child(forwarder, context.arguments.host, lambda: on_the_host(pid))
 
 
-def _in_a_child(name: str, work: Callable[[], int]) -> int:
-    """The exit code of a child that does `work`. The terminal's signals are for the child."""
-    pid = os.fork()
-    if pid == 0:
-        code = 127
+def _in_a_child(forwarder: Forwarder, name: str, work: Callable[[], int]) -> int:
+    """The exit code of a child that does `work`."""
+
+    def be_the_child() -> int:
         try:
-            linux.control(linux.PR_SET_PDEATHSIG, signal.SIGTERM)  # `kill` reaches only our process
-            code = work()
+            linux.control(linux.PR_SET_PDEATHSIG, signal.SIGTERM)  # nobody can forward SIGKILL
+            return work()
         except OSError as error:
             print(f"{name}: {error.strerror}", file=sys.stderr)
-        finally:
-            os._exit(code)
-    for number in (signal.SIGINT, signal.SIGQUIT):
-        signal.signal(number, signal.SIG_IGN)
-    return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) & 0xFF
+            return 127
+
+    return forwarder.fork(be_the_child)
 
 
 def command_in(arguments: argparse.Namespace) -> Sequence[str]:
@@ -129,6 +133,7 @@ def shell(context: Context) -> int:
             os.environ.get("SHELL", "/bin/sh"),
             *(["--norc"] if os.environ.get("SHELL", "").endswith("bash") else []),
         ],
+        is_shell=True,
     )
 
 

@@ -5,17 +5,16 @@ from __future__ import annotations
 import argparse
 import contextlib
 import os
-import signal
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from types import FrameType
 
 from apimachinery import atomicfile
-from componentbase import pipes
+from componentbase import interrupts, pipes
+from componentbase.forwarder import Forwarder
 from hardway.testing import envtest, waiting
 from hardway.testing.controlplane.access import NotAvailable
 from hardway.testing.controlplane.files import LEVELS, NODES, node_count
@@ -87,10 +86,6 @@ def _explore_options(parser: argparse.ArgumentParser) -> None:
     parser.set_defaults(run=_explore)
 
 
-def _stop(number: int, frame: FrameType | None) -> None:
-    raise KeyboardInterrupt
-
-
 def _api(arguments: argparse.Namespace) -> int:
     parent = os.getppid()
     ready: Path | None = arguments.ready_file
@@ -141,10 +136,12 @@ def _run(command: list[str], settings: dict[str, str]) -> int:
     from hardway.testing.faults.control import Proxy
 
     with contextlib.closing(Proxy()) as proxy:
-        code = subprocess.call(command, env={**os.environ, **settings, "HARDWAY_FAULTS": proxy.url})
+        environment = {**os.environ, **settings, "HARDWAY_FAULTS": proxy.url}
+        with Forwarder() as forwarder:
+            code = forwarder.wait(subprocess.Popen(command, env=environment))
         if code == 0:
             proxy.call("GET", f"{proxy.url}/unmatched")
-    return code if code >= 0 else 128 - code
+    return code
 
 
 def _explore(arguments: argparse.Namespace) -> int:
@@ -164,9 +161,9 @@ def _main(argv: Sequence[str]) -> int:
         parser.error("explore needs the operator after --: hardway explore scenario.yaml -- ./operator")
     arguments = parser.parse_args(argv[:split])
     arguments.command = list(argv[split + 1 :])
-    signal.signal(signal.SIGTERM, _stop)
     try:
-        return int(arguments.run(arguments))
+        with interrupts.on_stop_signals():
+            return int(arguments.run(arguments))
     except KeyboardInterrupt:
         return 130
     except (NotAvailable, ApiError, waiting.Died, OSError, ValueError) as error:

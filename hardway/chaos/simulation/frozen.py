@@ -11,11 +11,10 @@ would let Events expire.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import os
 import shlex
-import signal
 import socket
+import subprocess
 import sys
 from collections.abc import AsyncGenerator, Sequence
 from dataclasses import dataclass
@@ -30,11 +29,11 @@ from apiserver.storage.interface import Batch, Compacted, FutureRevision, Page, 
 from componentbase import tasks
 from componentbase.clock import RealClock
 from componentbase.flags import Values
+from componentbase.forwarder import Forwarder
 from componentbase.http.server import listen, serve
 from deploy.etcdtools import serve as snapshots
 
 START_SECONDS = 120.0
-STOP_SECONDS = 5.0
 
 
 @dataclass(frozen=True)
@@ -101,7 +100,7 @@ def run_command(store: FrozenStore, command: Sequence[str], folder: Path, *, is_
         variables = {"KUBECONFIG": str(pki.admin_kubeconfig), "KUBECACHEDIR": str(folder / "cache")}
         if is_shell:
             _explain_shell(pki.admin_kubeconfig)
-        return asyncio.run(_serve_during(command, variables, values, store, listener))
+        return asyncio.run(_serve_during(command, variables, values, store, listener, is_shell))
 
 
 def _explain_shell(kubeconfig: Path) -> None:
@@ -119,6 +118,7 @@ async def _serve_during(
     values: Values,
     store: FrozenStore,
     listener: socket.socket,
+    is_shell: bool,
 ) -> int:
     server = Server(values, store)
     async with server.running(), tasks.Background("frozen") as background:
@@ -127,28 +127,14 @@ async def _serve_during(
             await server.custom_resources.settle()
         context = tls.serving_context(values)
         background.spawn("listener", serve(server.app, sock=listener, ssl_context=context, shutdown_grace=0))
-        return await _run_in_foreground(command, variables)
+        with Forwarder(is_shell=is_shell) as forwarder:
+            return await asyncio.to_thread(_run_in_foreground, forwarder, command, variables)
 
 
-async def _run_in_foreground(command: Sequence[str], variables: dict[str, str]) -> int:
+def _run_in_foreground(forwarder: Forwarder, command: Sequence[str], variables: dict[str, str]) -> int:
     try:
-        process = await asyncio.create_subprocess_exec(*command, env={**os.environ, **variables})
+        process = subprocess.Popen(command, env={**os.environ, **variables})
     except OSError as error:
         print(f"hardway: {command[0]}: {error.strerror}", file=sys.stderr)
         return 126
-
-    def send(number: int) -> None:
-        with contextlib.suppress(ProcessLookupError):
-            process.send_signal(number)
-
-    def hang_up() -> None:
-        send(signal.SIGHUP)  # an interactive shell ignores SIGTERM
-        loop.call_later(STOP_SECONDS, send, signal.SIGKILL)
-
-    loop = asyncio.get_running_loop()
-    loop.add_signal_handler(signal.SIGINT, lambda: None)  # the terminal sends Ctrl-C to the command too
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
-            loop.add_signal_handler(number, hang_up)
-    code = await process.wait()
-    return code if code >= 0 else 128 - code
+    return forwarder.wait(process)

@@ -53,8 +53,11 @@ subprocess.Popen = Popen
 """
 EXEC = """
 import os
-from hardway.cli.hosts import _in_a_child
-_in_a_child("host", lambda: _in_a_child("sh", lambda: os.execlp("sh", "sh", "-c", script)))
+from hardway.cli.hosts import Forwarder, _in_a_child
+def wrap(work):
+    with Forwarder() as forwarder:
+        return _in_a_child(forwarder, "sh", work)
+wrap(lambda: wrap(lambda: os.execlp("sh", "sh", "-c", script)))
 """
 
 
@@ -65,8 +68,9 @@ _in_a_child("host", lambda: _in_a_child("sh", lambda: os.execlp("sh", "sh", "-c"
         (DRILL, signal.SIGHUP),
         (SLOW_START + DRILL, signal.SIGHUP),
         (EXEC, signal.SIGTERM),
+        (EXEC, signal.SIGKILL),
     ],
-    ids=["lab", "drill", "drill at its start", "exec"],
+    ids=["lab", "drill", "drill at its start", "exec", "killed exec"],
 )
 def test_the_running_program_ends_too(tmp_path: Path, command: str, number: int) -> None:
     os.mkfifo(tmp_path / "pid")
