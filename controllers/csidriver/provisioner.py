@@ -39,31 +39,39 @@ class ProvisionerController(Controller):
         self.informer = self.watch(PERSISTENTVOLUMES, self.enqueue)
         self.volumes = MutationCache(self.informer)
         self.classes = ctx.informers.informer(STORAGECLASSES)
+        self._in_progress: set[str] = set()
+        """The volumes that the driver may have created, and that are not known to have a PersistentVolume."""
 
-    def _is_for_this_node(self, claim: PersistentVolumeClaim) -> bool:
-        return o.annotations_of(claim).get(m.SELECTED_NODE) == self.node
+    def _topology_for(self, claim: PersistentVolumeClaim) -> pb.Topology | None:
+        """Where the claim's volume belongs, or None if this provisioner must not create it."""
+        return self.topology if o.annotations_of(claim).get(m.SELECTED_NODE) == self.node else None
+
+    def _may_delete(self, volume: PersistentVolume) -> bool:
+        return p.is_at(volume, self.topology)
 
     def _on_claim(self, claim: PersistentVolumeClaim) -> None:
-        if self._is_for_this_node(claim):
+        if self._topology_for(claim) is not None:
             self.queue.add(shared.volume_name(claim))
 
     async def sync(self, key: str) -> float | None:
         volume = self.volumes.get(key)
         if volume is not None:
-            if shared.is_ours(volume, self.settings) and p.is_at(volume, self.topology):
+            self._in_progress.discard(key)
+            if shared.is_ours(volume, self.settings) and self._may_delete(volume):
                 await self._clean(volume)
             return None
         claim = next(iter(self.claims.store.by_index("volume", key)), None)
         if claim is None or o.is_terminating(claim):
             await self._abandon(key)
-        elif self._is_for_this_node(claim) and shared.wants_volume(claim, self.settings):
-            await self._provision(claim)
+        elif shared.wants_volume(claim, self.settings) and (topology := self._topology_for(claim)):
+            await self._provision(claim, topology)
         return None
 
-    async def _provision(self, claim: PersistentVolumeClaim) -> None:
+    async def _provision(self, claim: PersistentVolumeClaim, topology: pb.Topology) -> None:
         storage_class = self.classes.store.get(m.class_of(claim)) or {}
         try:
-            request = p.request_for(claim, storage_class, self.topology)
+            request = p.request_for(claim, storage_class, topology)
+            self._in_progress.add(request.name)
             made = await invoke(self.driver, "CreateVolume", request, TIMEOUT)
         except (Unprovisionable, DriverFailure) as error:
             text = f'failed to provision volume with StorageClass "{m.class_of(claim)}": {error}'
@@ -79,6 +87,7 @@ class ProvisionerController(Controller):
         except errors.StatusError as error:
             if not errors.is_already_exists(error):
                 raise
+        self._in_progress.discard(request.name)
         text = f"Successfully provisioned volume {o.name(volume)}"
         self.event(claim, PERSISTENTVOLUMECLAIMS, "ProvisioningSucceeded", text)
 
@@ -91,10 +100,14 @@ class ProvisionerController(Controller):
     async def _abandon(self, key: str) -> None:
         """The claim was deleted. Delete what was created for it, if it never became a PersistentVolume.
 
-        It reads from the API, because the cache may lack a new volume, and its data may have to be kept.
+        A missing PersistentVolume alone does not show that: the user may have deleted one whose data is kept.
         """
+        if key not in self._in_progress:
+            return
+        # The cache may lack a volume whose creation has lost its response.
         if await ignore_not_found(self.client.get(PERSISTENTVOLUMES, key)) is None:
             await invoke(self.driver, "DeleteVolume", pb.DeleteVolumeRequest(volume_id=key), TIMEOUT)
+        self._in_progress.discard(key)
 
     async def _clean(self, cached: PersistentVolume) -> None:
         """Delete a released volume with its data, or give up one whose data is to be kept."""

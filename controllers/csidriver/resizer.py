@@ -42,9 +42,12 @@ class ResizerController(Controller):
         volume = self.volumes.store.get(str(o.spec(claim).get("volumeName")))
         if volume is None or not m.refers_to(volume, claim) or not shared.is_ours(volume, self.settings):
             return None
-        if p.is_at(volume, self.topology):
+        if self._can_reach(volume):
             await self._expand(claim, volume)
         return None
+
+    def _can_reach(self, volume: PersistentVolume) -> bool:
+        return p.is_at(volume, self.topology)
 
     async def _expand(self, claim: PersistentVolumeClaim, volume: PersistentVolume) -> None:
         now = o.format_time(self.clock.now())

@@ -269,6 +269,9 @@ def test_volumes_of_other_nodes_and_kept_ones_stay(tmp_path: Path) -> None:
             await site.world.until(lambda: len(api.all(r.PERSISTENTVOLUMES)) == 2)
             await site.world.settle()
             assert site.names() == ["far", "kept"]
+            api.drop(r.PERSISTENTVOLUMES, "kept")
+            await site.world.settle()
+            assert site.names() == ["far", "kept"]
 
     run(scenario())
 
@@ -358,9 +361,9 @@ def test_only_a_claim_for_its_node_wakes_the_provisioner() -> None:
         ([FAR_CLAIM], GONE, ""),
         ([make.changed(CLAIM, spec={"volumeName": "other"})], GONE, ""),
         ([make.changed(CLAIM, spec={"dataSource": {"name": "a"}})], GONE, ""),
-        ([make.deleted(CLAIM)], GONE, "get driver.DeleteVolume"),
-        ([], GONE, "get driver.DeleteVolume"),
-        ([], RETAINED, "get"),
+        # The volume may have been retained, or removed by force while a pod uses it.
+        ([make.deleted(CLAIM)], GONE, ""),
+        ([], GONE, ""),
     ],
 )
 def test_a_volume_that_is_not_cached(claims: list[Object], live: Any, verbs: str) -> None:
@@ -392,6 +395,18 @@ def test_the_api_decides_about_a_deletion(cached: Object, live: list[Any], verbs
     bench = provisioner_with(persistentvolumes=[cached])
     bench.client.get.side_effect = live
     assert (bench.sync("pvc-x"), bench.verbs()) == (None, verbs)
+
+
+@pytest.mark.parametrize(("live", "verbs"), [(GONE, "get driver.DeleteVolume"), (RETAINED, "get")])
+def test_a_volume_is_abandoned_only_if_it_never_got_its_object(live: Any, verbs: str) -> None:
+    bench = provisioner_with(persistentvolumeclaims=[CLAIM])
+    bench.client.create.side_effect = BROKEN
+    bench.client.get.side_effect = [live]
+    with pytest.raises(errors.StatusError):
+        bench.sync("pvc-x")
+    bench.cache("persistentvolumeclaims", make.deleted(CLAIM))
+    for _ in range(2):
+        assert (bench.sync("pvc-x"), bench.verbs()) == (None, f"driver.CreateVolume create {verbs}")
 
 
 def test_a_claim_keeps_its_node_while_the_api_or_the_driver_fails() -> None:
