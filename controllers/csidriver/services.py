@@ -135,6 +135,11 @@ class Controller:
         self._store.delete(request.volume_id)
         return pb.DeleteVolumeResponse()
 
+    def ControllerPublishVolume(self, request: Any, context: grpc.ServicerContext) -> None:
+        context.abort(grpc.StatusCode.UNIMPLEMENTED, "these volumes need no attaching")
+
+    ControllerUnpublishVolume = ControllerPublishVolume
+
     @with_status
     def ControllerExpandVolume(
         self, request: pb.ControllerExpandVolumeRequest

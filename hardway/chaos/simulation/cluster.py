@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import logging
 import math
 import tempfile
@@ -27,6 +28,7 @@ from typing import Any, Final, TypeVar
 
 import orjson
 
+from apimachinery import objects as o
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apiserver import encryptionconfig
@@ -34,6 +36,7 @@ from apiserver.request.info import RequestInfo
 from apiserver.request.message import Request
 from apiserver.storage.cacher import Cacher
 from componentbase import tasks, wellknown
+from controllers.options import Options
 from deploy.topology import API_PORT, Topology
 from etcdlite.client import EtcdClient
 from etcdlite.server.server import EtcdServer
@@ -46,11 +49,15 @@ from hardway.chaos.simulation.machine.disk import Disk
 from hardway.chaos.simulation.machine.processes import Machine, Process
 from hardway.chaos.simulation.node import Hardware
 from hardway.chaos.simulation.runtime import Container
+from hardway.chaos.simulation.storage import sidecars
+from hardway.chaos.simulation.storage.driver import SimulatedDriver
+from hardway.chaos.simulation.storage.objects import NODE_LABEL, SIDECARS, csi_driver
 from hardway.chaos.simulation.supervisor import Exit, Supervised
 from hardway.chaos.targets import View
 from kubeclient.http1.message import ConnectionFailed
+from kubeclient.manager.loops import run_controllers
 from kubeclient.reflector import Reflector
-from kubeclient.resources import NODES, SERVICEACCOUNTS
+from kubeclient.resources import CSIDRIVERS, NODES, SERVICEACCOUNTS
 from kubeclient.rest import RestClient
 from kubeclient.transport import from_kubeconfig
 from kubeproxy.rules import RuleSet
@@ -60,6 +67,7 @@ T = TypeVar("T")
 
 BOOT_SECONDS: Final = 120.0
 BOOT_POLL: Final = 0.25
+CSI_CALL_SECONDS: Final = 0.2
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,6 +147,12 @@ class SimulatedCluster:
             for host, installation in self._hosts.items()
             for unit in installation.units
         }
+        zones = dict(zip(self.hosts("worker"), itertools.cycle(hardware.zones)))
+        self.storage = SimulatedDriver(
+            zones, attach_seconds=hardware.attach_seconds, call_seconds=CSI_CALL_SECONDS
+        )
+        # Like the driver's Controller service, they are outside the cluster. No fault kills them.
+        self._sidecars = Process(machine, machine.user.host, SIDECARS)
 
     # -- starting
 
@@ -158,6 +172,10 @@ class SimulatedCluster:
             patches.compaction_limited(lambda: self.compaction_limit()),
             taps.writes_followed(self.commits),
             patches.writes_failing(lambda: chance.random() < self._share_of_failing_writes),
+            patches.driver_connected(
+                lambda: self.storage.channel(self.machine.current.host.name),
+                lambda: self.storage.mount_points(self.machine.current.host.name),
+            ),
         ):
             return self.machine.run(boot_and_run)
 
@@ -174,8 +192,18 @@ class SimulatedCluster:
                 await _wait_until(_is_ready, client)
         for host, unit in self._units:
             self.start(host, unit)
+        async with self.client(controllers[0]) as client:
+            await client.create(CSIDRIVERS.untyped, csi_driver())
         async with self.client() as client:
             await _wait_until(self._can_run_pods, client)
+        self._sidecars.start(self._run_sidecars)
+
+    async def _run_sidecars(self) -> None:
+        try:
+            async with self.client() as client:
+                await run_controllers(client, Options(), sidecars.builders(self.storage))
+        except Exception as error:
+            self._report(Exit(self._sidecars.host.name, SIDECARS, error))
 
     async def _can_run_pods(self, client: RestClient) -> bool:
         workers = self.hosts("worker")
@@ -183,7 +211,8 @@ class SimulatedCluster:
             return False
         await client.get(SERVICEACCOUNTS, "default", "default")
         nodes = (await client.list(NODES))["items"]
-        return len(nodes) == len(workers) and not any(node["spec"].get("taints") for node in nodes)
+        usable = [node for node in nodes if NODE_LABEL in o.labels(node) and not node["spec"].get("taints")]
+        return len(usable) == len(workers)
 
     # -- hosts and clients
 
@@ -265,6 +294,8 @@ class SimulatedCluster:
     def power_on(self, host: str) -> None:
         if not self.is_up(host):
             self.machine.power_on(host)
+            # Until now, nobody outside the host could know that its mounts are gone.
+            self.storage.reboot(host)
             for unit in self.units(host):
                 self._units[host, unit].start_if_wanted()
 
@@ -301,7 +332,8 @@ class SimulatedCluster:
         return process.state.get(EtcdServer) if process else None
 
     def processes(self, *units: str) -> list[Process]:
-        return [each.process for (_, unit), each in self._units.items() if each.process and unit in units]
+        running = [each.process for each in self._units.values() if each.process]
+        return [process for process in (*running, self._sidecars) if process.unit in units]
 
     def etcd_leader(self) -> str | None:
         """Of the members that believe to lead, the one with the latest term."""

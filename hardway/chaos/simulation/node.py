@@ -6,19 +6,24 @@ Unlike a hollow node, each has its own credentials, watches and loops. Neither s
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from apimachinery import objects as o
+from apimachinery.errors import StatusError
 from componentbase import features, log, tasks
 from componentbase.clock import RealClock
+from componentbase.csi.pb.registration_pb2 import PluginInfo
 from hardway.chaos.simulation.runtime import SimulatedRuntime
+from hardway.chaos.simulation.storage.objects import DRIVER
 from kubeclient.informer import InformerFactory
-from kubeclient.rest import RestClient
+from kubeclient.rest import ConnectionFailed, RestClient
 from kubeclient.transport import from_kubeconfig
 from kubelet import app as kubelet_app
+from kubelet.base.pluginmanager import SCAN, PluginManager
 from kubelet.config import flags as kubelet_flags
 from kubelet.config.settings import Settings
 from kubelet.node.machine import Machine
@@ -38,18 +43,22 @@ from kubeproxy.rules import RuleSet
 
 @dataclass(frozen=True)
 class Hardware:
-    """The size of a worker, and the seconds that its kernel takes to change the rules of kube-proxy."""
+    """The workers and their disks."""
 
     cpus: int = hollow.MACHINE.cpus
     memory: int = hollow.MACHINE.memory
     rule_seconds: float = 0.02
+    """A kernel takes so long to change the rules of kube-proxy."""
+    zones: Sequence[str] = ("default",)
+    """The workers get these in turn. A disk attaches only in its own zone."""
+    attach_seconds: float = 2.0
 
 
 class _Volumes(VolumeManager):
-    """A volume needs its ConfigMap, Secret, token or bound claim, but has no files."""
+    """A volume needs its ConfigMap, Secret, token or bound claim, but has no files. Only disks mount."""
 
     def uids(self) -> set[str]:
-        return set(self._held)
+        return set(self._held) | super().uids()
 
     async def _set_up(self, pod: Any, volume: Mapping[str, Any], held: Any, in_use: bool) -> tuple[Path, str]:
         if claims.claim_name(pod, volume):
@@ -61,6 +70,8 @@ class _Volumes(VolumeManager):
     async def _persistent(
         self, pod: Any, volume: Mapping[str, Any], persistent: Mapping[str, Any], found: claims.Backing
     ) -> tuple[Path, str]:
+        if found.kind == "csi" and found.source["driver"] == DRIVER:
+            return await super()._persistent(pod, volume, persistent, found)
         return self._path(pod, volume), "simulated"
 
     async def _write(self, pod: Any, volume: Mapping[str, Any], held: Any) -> None:
@@ -71,8 +82,24 @@ class _Volumes(VolumeManager):
 
     async def tear_down(self, uid: str) -> None:
         self._held.pop(uid, None)
+        await self._unmount(uid)
 
-    remove = tear_down
+    async def remove(self, uid: str) -> None:
+        await (super().remove(uid) if self.pod_dir(uid).exists() else self.tear_down(uid))
+
+
+class _Plugins(PluginManager):
+    """The simulated driver is the only plugin, and has no socket that could be found."""
+
+    async def run(self) -> None:
+        about = PluginInfo(type="CSIPlugin", name=DRIVER, supported_versions=["1.0.0"])
+        while True:
+            if self._has_node():
+                with contextlib.suppress(StatusError, ConnectionFailed, OSError):
+                    await self._register(about, self._directory / DRIVER)
+                    break
+            await asyncio.sleep(SCAN)
+        await asyncio.Event().wait()
 
 
 class _Kubelet(ModelKubelet):
@@ -87,12 +114,18 @@ class _Kubelet(ModelKubelet):
     def _inspect_machine(self) -> Machine:
         return self._simulated_machine
 
-    def _make_csi(self) -> None:
-        return None
+    def _make_plugin_manager(self, csi: Any) -> PluginManager:
+        handlers = {"CSIPlugin": csi.drivers}
+        return _Plugins(self.settings.root, handlers, lambda: bool(self.node.object), self.clock)
 
     def _make_volumes(self) -> VolumeManager:
+        assert self.csi is not None
         return _Volumes(
-            self.settings.root, self.objects, self.downward_sources, lambda: o.labels(self.node.object)
+            self.settings.root,
+            self.objects,
+            self.downward_sources,
+            lambda: o.labels(self.node.object),
+            self.csi.volumes,
         )
 
     def _make_log_files(self) -> LogFiles:

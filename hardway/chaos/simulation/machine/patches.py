@@ -28,6 +28,7 @@ from types import FunctionType
 from typing import Any, Final, NoReturn, Self
 
 import fastapi.dependencies.models
+import grpc.aio
 import jwt.api_jwt
 import lmdb
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -37,7 +38,18 @@ from prometheus_client.samples import Sample
 from apiserver.request.message import Request
 from apiserver.rest.metrics import RequestMetrics
 from apiserver.storage.etcd import EtcdStore
-from componentbase import features, linux, log, series, tasks, timeouts, tlsutil, virtualtime
+from componentbase import (
+    features,
+    grpcio,
+    linux,
+    log,
+    mountinfo,
+    series,
+    tasks,
+    timeouts,
+    tlsutil,
+    virtualtime,
+)
 from etcdlite.client import EtcdClient, Unavailable
 from etcdlite.raft.node import RawNode
 from hardway.chaos.simulation.machine.files import Database
@@ -422,6 +434,30 @@ def writes_failing(must_fail: Callable[[], bool]) -> Iterator[None]:
 
     with Patcher() as patcher:
         patcher.set(EtcdClient, "swap", swap_or_fail)
+        yield
+
+
+class _MountTable:
+    """In the place of the file /proc/self/mountinfo."""
+
+    def __init__(self, mount_points: Callable[[], Iterable[str]]) -> None:
+        self._mount_points = mount_points
+
+    def read_bytes(self) -> bytes:
+        escapes = {ord(character): f"\\{ord(character):03o}" for character in " \t\n\\"}
+        lines = [f"2 1 8:0 / {path.translate(escapes)} rw - ext4 disk rw\n" for path in self._mount_points()]
+        return os.fsencode("".join(lines))
+
+
+@contextlib.contextmanager
+def driver_connected(
+    channel: Callable[[], object], mount_points: Callable[[], Iterable[str]]
+) -> Iterator[None]:
+    """Lead each channel of grpcio to a CSI driver, and let the kernel list only that driver's mounts."""
+    with Patcher() as patcher:
+        patcher.set(grpcio, "_keep_running", lambda: None)
+        patcher.set(grpc.aio, "insecure_channel", lambda *_, **__: channel())
+        patcher.set(mountinfo, "MOUNTS", _MountTable(mount_points))
         yield
 
 

@@ -18,6 +18,7 @@ from hardway.chaos.simulation.judges.rules.common import (
     is_by_user,
     node_of,
 )
+from hardway.chaos.simulation.storage.objects import DRIVER
 from hardway.chaos.simulation.user.actions import CUSTOM_RESOURCES, RESOURCES, WIDGETS
 
 DEFINITION = "CustomResourceDefinition"
@@ -87,12 +88,16 @@ def finalizers_hold(change: Change, history: History) -> Objections:
             yield f"is no longer held by the finalizer {name}, which the user has not removed"
 
 
+def _is_set_by_kubelet(label: str) -> bool:
+    return "kubernetes.io/" in label or label.startswith(DRIVER)
+
+
 def _settings_of_user(obj: AnyObject) -> dict[str, object]:
     spec = o.spec(obj)
     if obj["kind"] != "Node":
         return {f"spec.{name}": value for name, value in spec.items()}
     taints = [taint for taint in spec.get("taints", []) if "kubernetes.io/" not in taint["key"]]
-    labels = {key: value for key, value in o.labels(obj).items() if "kubernetes.io/" not in key}
+    labels = {key: value for key, value in o.labels(obj).items() if not _is_set_by_kubelet(key)}
     return {"taints": taints, "labels": labels, "spec.unschedulable": bool(spec.get("unschedulable"))}
 
 

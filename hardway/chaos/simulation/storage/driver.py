@@ -1,0 +1,148 @@
+"""The simulated CSI driver. Its calls take time and can fail, and it judges each of them.
+
+    driver = SimulatedDriver({"worker-0": "east", "worker-1": "west"}, attach_seconds=3)
+    driver.choose_failure = lambda call: Failure.LOST_RESPONSE if call.method == "NodeStageVolume" else None
+    node = csi_pb2_grpc.NodeStub(driver.channel("worker-0"))
+    ...
+    assert driver.violations == []
+
+It needs only an event loop. A call takes effect in the middle of its time, so a caller that dies or gives up
+cannot know the result.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import enum
+from collections import deque
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any, NamedTuple
+
+from grpc import StatusCode
+
+from hardway.chaos.simulation.storage.disks import Call, Rule, judge
+from hardway.chaos.simulation.storage.objects import NODE_LABEL
+from hardway.chaos.simulation.storage.services import REMEMBERED, Services, rpc_error
+
+ATTACH = "ControllerPublishVolume"
+DETACH = "ControllerUnpublishVolume"
+
+
+class Failure(enum.Enum):
+    """The ways in which a call fails, with the status that its caller gets."""
+
+    ERROR = StatusCode.INTERNAL
+    """It has no effect, and the status says so."""
+    LOST_REQUEST = StatusCode.UNAVAILABLE
+    """It has no effect, but the caller cannot know that."""
+    LOST_RESPONSE = StatusCode.DEADLINE_EXCEEDED
+    """It succeeds, but the caller cannot know that."""
+
+
+class Judgement(NamedTuple):
+    """One rule, applied to one call. `problem` is empty if the call obeys the rule."""
+
+    rule: Rule
+    call: Call
+    problem: str
+    is_excused: bool
+
+    def __str__(self) -> str:
+        where = f" for {self.call.node}" if self.call.node else ""
+        return f"the disk {self.call.handle} got {self.call.method}{where}, although {self.problem}"
+
+
+class SimulatedDriver(Services):
+    """A detach takes as long as an attach. A local disk needs no time for either."""
+
+    def __init__(
+        self, zones: Mapping[str, str], *, attach_seconds: float = 0.0, call_seconds: float = 0.0
+    ) -> None:
+        super().__init__(zones)
+        self.attach_seconds = attach_seconds
+        self.call_seconds = call_seconds
+        self.calls: deque[Call] = deque(maxlen=REMEMBERED)
+        self.violations: list[str] = []
+        self.choose_failure: Callable[[Call], Failure | None] = lambda call: None
+        self.on_judgement: Callable[[Judgement], None] = lambda judgement: None
+
+    def channel(self, node: str = "") -> Channel:
+        """A channel to the Node service on a node, or without one to the Controller service."""
+        return Channel(self, node)
+
+    def excuse_detach(self, handle: str, node: str) -> None:
+        """Kubernetes has rightly given up waiting for this node to unmount the disk."""
+        if handle in self.disks:
+            self.disks[handle].given_up.add(node)
+
+    async def call(self, node: str, method: str, request: Any) -> Any:
+        """Send a request, and wait for its response. Raises AioRpcError."""
+        call = make_call(node, method, request)
+        half = self._seconds_for(call) / 2
+        await asyncio.sleep(half)
+        response = self.respond(call)
+        await asyncio.sleep(half)
+        return response
+
+    def respond(self, call: Call) -> Any:
+        """Serve a call at once. A wrong call is a violation even if it then fails. Raises AioRpcError."""
+        serve = getattr(self, call.method, None)
+        if serve is None:
+            raise rpc_error(StatusCode.UNIMPLEMENTED, f"{call.method} is not supported")
+        self.calls.append(call)
+        problems = self._judge(call)
+        # A cloud cannot see the mounts inside a machine, so it refuses no detach.
+        if problems and call.method != DETACH:
+            raise rpc_error(StatusCode.FAILED_PRECONDITION, f"{call.handle}: {problems[0]}")
+        failure = self.choose_failure(call)
+        if failure is None:
+            return serve(call)
+        if failure is Failure.LOST_RESPONSE:
+            serve(call)
+        raise rpc_error(failure.value, f"a fault has struck {call.method}")
+
+    def _judge(self, call: Call) -> list[str]:
+        disk = self.disks.get(call.handle)
+        if disk is None:
+            return []
+        is_excused = call.node in disk.given_up and call.method != ATTACH
+        judgements = [Judgement(rule, call, problem, is_excused) for rule, problem in judge(call, disk)]
+        for judgement in judgements:
+            self.on_judgement(judgement)
+            if judgement.problem and not is_excused and len(self.violations) < REMEMBERED:
+                self.violations.append(str(judgement))
+        return [judgement.problem for judgement in judgements if judgement.problem]
+
+    def _seconds_for(self, call: Call) -> float:
+        disk = self.disks.get(call.handle)
+        is_remote = disk is not None and NODE_LABEL not in disk.topology
+        return self.attach_seconds if is_remote and call.method in (ATTACH, DETACH) else self.call_seconds
+
+
+def make_call(node: str, method: str, request: Any) -> Call:
+    """`node` has received the request. A request to the Controller service may name one itself."""
+    handle = request.name if method == "CreateVolume" else getattr(request, "volume_id", "")
+    return Call(method, getattr(request, "node_id", node), handle, request)
+
+
+class Channel:
+    """As much of `grpc.aio.Channel` as the generated stubs use."""
+
+    def __init__(self, driver: SimulatedDriver, node: str) -> None:
+        self._driver = driver
+        self._node = node
+
+    def unary_unary(self, path: str, **_: object) -> Callable[..., Awaitable[Any]]:
+        method = path.rpartition("/")[2]
+
+        async def call(request: object, timeout: float | None = None) -> Any:
+            try:
+                async with asyncio.timeout(timeout):
+                    return await self._driver.call(self._node, method, request)
+            except TimeoutError:
+                raise rpc_error(StatusCode.DEADLINE_EXCEEDED, "Deadline Exceeded") from None
+
+        return call
+
+    async def close(self) -> None:
+        """It has no connection."""
