@@ -23,9 +23,9 @@ from apimachinery.api import (
 )
 from componentbase import metrics
 from controllers import pods
-from controllers.attachdetach import csi_of, unique_name
 from controllers.runtime import Context, Controller, in_namespace
 from controllers.volumeprotection import claims_of
+from controllers.volumes.attachments import disk_of
 from kubeclient.resources import CSIDRIVERS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS
 
 RECURSIVE, MOUNT_OPTION = "Recursive", "MountOption"
@@ -153,12 +153,12 @@ class SELinuxWarningController(Controller):
         """The persistent CSI volumes of a pod, as far as their claims are bound."""
         for volume in o.spec(pod).get("volumes") or ():
             found = self._persistent(pod, volume)
-            if found is None or not csi_of(found):
+            if found is None or "csi" not in o.spec(found):
                 continue
-            driver = self.drivers.store.get(csi_of(found)["driver"]) or {}
+            driver = self.drivers.store.get(o.spec(found)["csi"]["driver"]) or {}
             supported, name = bool(o.spec(driver).get("seLinuxMount")), volume["name"]
             try:
-                yield unique_name(found), compute_use(pod, name, supported)
+                yield disk_of(found), compute_use(pod, name, supported)
             except MultipleLabels:
                 text = f'Volume "{name}" is mounted twice with different SELinux labels inside this pod'
                 self.warn(pod, PODS, "MultipleSELinuxLabels", text)

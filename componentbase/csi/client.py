@@ -16,6 +16,16 @@ FINAL = frozenset(
         grpc.StatusCode.UNIMPLEMENTED,
     }
 )
+# After these, the driver may have done the work, or may still be at it.
+UNCERTAIN = frozenset(
+    {
+        grpc.StatusCode.CANCELLED,
+        grpc.StatusCode.DEADLINE_EXCEEDED,
+        grpc.StatusCode.UNAVAILABLE,
+        grpc.StatusCode.RESOURCE_EXHAUSTED,
+        grpc.StatusCode.ABORTED,
+    }
+)
 
 
 class DriverFailure(OSError):
@@ -27,6 +37,9 @@ class DriverFailure(OSError):
         """The same request can never succeed."""
         self.exhausted = code == grpc.StatusCode.RESOURCE_EXHAUSTED
         """There is no capacity for the volume in this topology."""
+        self.uncertain = code in UNCERTAIN
+        self.not_found = code == grpc.StatusCode.NOT_FOUND
+        self.failed_precondition = code == grpc.StatusCode.FAILED_PRECONDITION
 
 
 async def invoke(stub: Any, method: str, request: object, timeout: float) -> Any:

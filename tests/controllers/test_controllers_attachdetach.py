@@ -8,8 +8,10 @@ import pytest
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase.csi.volumes import attachment_name
 from controllers import attachdetach as ad
 from controllers import taints as tt
+from controllers.volumes.attachments import LONGEST_UNMOUNT, disk_of
 from kubeclient import resources as r
 from tests.controllers import make
 from tests.controllers.conftest import run
@@ -27,12 +29,12 @@ def volume(name: str = "pv", mode: str = "ReadWriteOnce") -> Object:
 def node(name: str, *in_use: Object, **spec: Any) -> Object:
     made = make.node(name, **spec)
     made["metadata"]["annotations"] = {ad.MANAGED: "true"}
-    made["status"]["volumesInUse"] = [ad.unique_name(each) for each in in_use]
+    made["status"]["volumesInUse"] = [disk_of(each) for each in in_use]
     return made
 
 
 def attachment(of: Object, on: str, *, attached: bool = True, **extra: Any) -> Object:
-    metadata = make.meta(ad.attachment_name(of, on), "", **extra)
+    metadata = make.meta(attachment_name(disk_of(of), on), "", **extra)
     spec = {"attacher": DRIVER, "nodeName": on, "source": {"persistentVolumeName": o.name(of)}}
     return {"metadata": metadata, "spec": spec, "status": {"attached": attached}}
 
@@ -50,65 +52,130 @@ OUT = {"key": tt.OUT_OF_SERVICE, "effect": "NoExecute"}
 
 
 def test_names_are_those_the_field_knows() -> None:
-    assert ad.unique_name(PV) == ENTRY["name"]
-    name = ad.attachment_name(PV, "n1")
-    assert name.startswith("csi-") and len(name) == 4 + 64 and name != ad.attachment_name(PV, "n2")
+    assert disk_of(PV) == ENTRY["name"]
+    name = attachment_name(disk_of(PV), "n1")
+    assert name.startswith("csi-") and len(name) == 4 + 64 and name != attachment_name(disk_of(PV), "n2")
+
+
+def world_with(**parts: list[Object]) -> World:
+    """By default, a pod on n1 wants the volume."""
+    world = World()
+    usual = {
+        "nodes": [node("n1"), node("n2")],
+        "persistentvolumes": [PV],
+        "persistentvolumeclaims": [CLAIM],
+        "pods": [user()],
+    }
+    for resource, objects in (usual | parts).items():
+        for each in objects:
+            world.api.put(getattr(r, resource.upper()), each)
+    return world
+
+
+def attached_to(world: World) -> list[str]:
+    return sorted(o.spec(each)["nodeName"] for each in world.api.all(r.VOLUMEATTACHMENTS))
+
+
+def driver(**spec: bool) -> list[Object]:
+    return [{"metadata": make.meta(DRIVER, ""), "spec": spec}]
+
+
+HERE = {"volumeattachments": [attachment(PV, "n1")]}
+UNWANTED = {**HERE, "pods": []}
+MOUNTED = {**HERE, "nodes": [node("n1", PV), node("n2")]}
+ELSEWHERE = {"nodes": [node("n1"), node("n2", PV)], "volumeattachments": [attachment(PV, "n2")]}
+TWIN = {**PV, "metadata": make.meta("twin", "")}
+ENDING: Object = {"deletionTimestamp": make.START, "finalizers": ["attacher"]}
 
 
 @pytest.mark.parametrize(
-    ("driver", "wanted"),
-    [(None, True), ({}, True), ({"attachRequired": True}, True), ({"attachRequired": False}, False)],
-)
-def test_a_driver_decides_whether_it_is_attached(driver: Object | None, wanted: bool) -> None:
-    drivers = {} if driver is None else {DRIVER: {"spec": driver}}
-    assert ad.attachable(PV, drivers) is wanted
-    assert not ad.attachable({"spec": {"hostPath": {"path": "/x"}}}, drivers)
-
-
-def test_what_the_pods_of_a_node_stand_on() -> None:
-    claims, volumes = {"default/data": CLAIM}, {"pv": PV}
-    assert ad.compute_wanted([user()], claims, volumes) == {"pv": PV}
-    assert ad.compute_wanted([user(deletionTimestamp=make.START)], claims, volumes) == {"pv": PV}
-    assert (
-        ad.compute_wanted([user()], {"default/data": {**CLAIM, "status": {"phase": "Pending"}}}, volumes)
-        == {}
-    )
-    assert ad.compute_wanted([user(phase="Succeeded")], claims, volumes) == {}
-    assert ad.compute_wanted([user()], {}, volumes) == {} == ad.compute_wanted([user()], claims, {})
-
-
-@pytest.mark.parametrize(
-    ("state", "wanted", "there", "attach", "detach", "blocked", "attached"),
+    ("parts", "nodes", "listed"),
     [
-        (node("n1"), True, [], 1, 0, 0, []),
-        (node("n1"), True, [attachment(PV, "n1", attached=False)], 0, 0, 0, []),
-        (node("n1"), True, [attachment(PV, "n1")], 0, 0, 0, [ENTRY]),
-        (node("n1"), False, [attachment(PV, "n1")], 0, 1, 0, []),
-        (node("n1", PV), False, [attachment(PV, "n1")], 0, 0, 0, [ENTRY]),  # the kubelet still has it mounted
-        (node("n1", PV, taints=[OUT]), False, [attachment(PV, "n1")], 0, 1, 0, []),
-        (None, False, [attachment(PV, "n1")], 0, 1, 0, []),
-        (node("n1"), True, [attachment(PV, "n2")], 0, 0, 1, []),
-        (node("n1"), True, [attachment(PV, "n1", deletionTimestamp=make.START)], 0, 0, 0, []),
+        ({}, ["n1"], []),
+        ({"csidrivers": driver()}, ["n1"], []),
+        ({"csidrivers": driver(attachRequired=True)}, ["n1"], []),
+        ({"csidrivers": driver(attachRequired=False)}, [], []),
+        ({"persistentvolumes": [{**PV, "spec": {"hostPath": {"path": "/x"}, "claimRef": HOLDER}}]}, [], []),
+        ({"pods": [user(**ENDING)]}, ["n1"], []),
+        ({"pods": [user(phase="Succeeded")]}, [], []),
+        ({"persistentvolumeclaims": [{**CLAIM, "status": {"phase": "Pending"}}]}, [], []),
+        ({"persistentvolumeclaims": []}, [], []),
+        ({"persistentvolumes": []}, [], []),
+        (HERE, ["n1"], [ENTRY]),
+        ({"volumeattachments": [attachment(PV, "n1", **ENDING)]}, ["n1"], []),
+        (UNWANTED, [], []),
+        (UNWANTED | MOUNTED, ["n1"], [ENTRY]),
+        (UNWANTED | {"nodes": [node("n1", PV, taints=[OUT])]}, [], []),
+        (UNWANTED | {"nodes": []}, ["n1"], []),
+        (UNWANTED | {"persistentvolumes": []}, [], []),
+        (MOUNTED | {"persistentvolumes": []}, ["n1"], [ENTRY]),
+        (MOUNTED | {"csidrivers": driver(attachRequired=False)}, ["n1"], [ENTRY]),
+        (ELSEWHERE, ["n2"], []),
+        (ELSEWHERE | {"volumeattachments": [attachment(TWIN, "n2")]}, ["n2"], []),
+        (ELSEWHERE | {"persistentvolumes": [volume("pv", "ReadWriteMany")]}, ["n1", "n2"], []),
     ],
 )
-def test_plans(
-    state: Object | None,
-    wanted: bool,
-    there: list[Object],
-    attach: int,
-    detach: int,
-    blocked: int,
-    attached: list[Object],
-) -> None:
-    plan = ad.compute_plan("n1", state, {"pv": PV} if wanted else {}, there, {"pv": PV})
-    assert (len(plan.attach), len(plan.detach), len(plan.blocked)) == (attach, detach, blocked)
-    assert list(plan.attached) == attached
+def test_what_a_new_controller_does(parts: Object, nodes: list[str], listed: list[Object]) -> None:
+    async def scenario() -> None:
+        world = world_with(**parts)
+        async with world.running(ad.AttachDetachController):
+            await world.pass_time(2)
+            assert (attached_to(world), volumes_attached(world, "n1")) == (nodes, listed)
+
+    run(scenario())
 
 
-def test_a_shared_volume_may_be_on_two_nodes() -> None:
-    shared = volume("pv", "ReadWriteMany")
-    plan = ad.compute_plan("n1", node("n1"), {"pv": shared}, [attachment(shared, "n2")], {"pv": shared})
-    assert len(plan.attach) == 1 and not plan.blocked
+def test_a_deleted_node_keeps_its_disk_for_six_minutes() -> None:
+    async def scenario() -> None:
+        world = world_with(**MOUNTED, pods=[user(), user("next", "n2")])
+        async with world.running(ad.AttachDetachController):
+            await world.pass_time(2)
+            world.api.drop(r.NODES, "n1")
+            world.api.drop(r.PODS, "p", "default")
+            await world.pass_time(LONGEST_UNMOUNT - 20, step=10)
+            assert attached_to(world) == ["n1"]
+            await world.pass_time(40, step=5)
+            assert attached_to(world) == ["n2"]
+
+    run(scenario())
+
+
+def test_a_pod_wants_its_disk_without_the_persistent_volume() -> None:
+    async def scenario() -> None:
+        world = world_with(**HERE, nodes=[node("n1", PV, ready=False)])
+        async with world.running(ad.AttachDetachController):
+            await world.pass_time(2)
+            world.api.drop(r.PERSISTENTVOLUMES, "pv")
+            await world.pass_time(2 * LONGEST_UNMOUNT, step=60)
+            assert attached_to(world) == ["n1"]
+
+    run(scenario())
+
+
+def test_a_mounted_disk_stays_taken_without_its_attachment() -> None:
+    async def scenario() -> None:
+        world = world_with(**MOUNTED, pods=[user("next", "n2")])
+        async with world.running(ad.AttachDetachController):
+            await world.pass_time(2)
+            world.api.drop(r.VOLUMEATTACHMENTS, o.name(attachment(PV, "n1")))
+            await world.pass_time(30, step=5)
+            assert attached_to(world) == []
+            world.api.put(r.NODES, node("n1"))
+            await world.until(lambda: attached_to(world) == ["n2"])
+
+    run(scenario())
+
+
+def test_a_silent_attacher_is_reported() -> None:
+    async def scenario() -> None:
+        world = world_with()
+        async with world.running(ad.AttachDetachController):
+            await world.pass_time(ad.ATTACH_TIMEOUT - 20, step=10)
+            assert not world.events.reasons
+            await world.pass_time(50, step=10)
+            assert "FailedAttachVolume" in world.events.reasons
+
+    run(scenario())
 
 
 def attacher(world: World) -> None:
@@ -197,7 +264,7 @@ def test_a_volume_leaves_a_silent_node_after_six_minutes() -> None:
         world.api.put(r.PERSISTENTVOLUMECLAIMS, CLAIM)
         world.api.put(r.VOLUMEATTACHMENTS, attachment(PV, "n1"))
         async with world.running(ad.AttachDetachController):
-            await world.pass_time(ad.LONGEST_UNMOUNT - 20, step=10)
+            await world.pass_time(LONGEST_UNMOUNT - 20, step=10)
             assert world.api.all(r.VOLUMEATTACHMENTS) and volumes_attached(world, "n1") == [ENTRY]
             await world.pass_time(40, step=5)
             assert not world.api.all(r.VOLUMEATTACHMENTS) and not volumes_attached(world, "n1")
@@ -213,11 +280,11 @@ def test_the_six_minutes_begin_again_after_a_pod_has_needed_the_volume() -> None
         world.api.put(r.PERSISTENTVOLUMECLAIMS, CLAIM)
         world.api.put(r.VOLUMEATTACHMENTS, attachment(PV, "n1"))
         async with world.running(ad.AttachDetachController):
-            await world.pass_time(ad.LONGEST_UNMOUNT - 20, step=10)
+            await world.pass_time(LONGEST_UNMOUNT - 20, step=10)
             world.api.put(r.PODS, user())
             await world.pass_time(10)
             world.api.drop(r.PODS, "p", "default")
-            await world.pass_time(ad.LONGEST_UNMOUNT - 20, step=10)
+            await world.pass_time(LONGEST_UNMOUNT - 20, step=10)
             assert world.api.all(r.VOLUMEATTACHMENTS)
             await world.pass_time(40, step=5)
             assert not world.api.all(r.VOLUMEATTACHMENTS)
