@@ -38,7 +38,6 @@ from kubelet.pods.static import CONFIG_MIRROR, CONFIG_SEEN, is_mirror, with_orig
 from kubelet.runtime.pleg import Relister
 from kubelet.sync.manifests import CHECK
 from kubelet.sync.work import log_fields
-from kubelet.volumes.expansion import Expansion
 from kubelet.wiring import Parts
 
 log = logging.getLogger(__name__)
@@ -74,11 +73,9 @@ class Kubelet(Parts):
         if self.plugin_manager is not None:
             loops["plugins"] = self.plugin_manager.run
         if self.csi is not None:
-            expansion = Expansion(
-                self.client, self.objects, self.volumes.growers, self.clock, self.recorder.event
-            )
-            loops["storage drivers"] = self.csi.run
-            loops["expansion"] = expansion.run
+            loops["storage drivers"] = self.csi.drivers.run
+        if self.volume_reconciler is not None:
+            loops["expansion"] = self.volume_reconciler.run
         async with asyncio.TaskGroup() as group:
             for name, loop in loops.items():
                 group.create_task(supervise(name, loop, self.clock), name=name)

@@ -74,8 +74,15 @@ from kubelet.sync.statuses import StatusManager
 from kubelet.sync.stopping import Stopper
 from kubelet.sync.workers import PodWorkers
 from kubelet.volumes import selinux
-from kubelet.volumes.csi.service import CsiService
+from kubelet.volumes.attachments import Attachments
+from kubelet.volumes.csi import registration
+from kubelet.volumes.csi.records import Records
+from kubelet.volumes.csi.volumes import CsiVolumes
+from kubelet.volumes.expansion import Expander
+from kubelet.volumes.intree.volumes import InTreeVolumes
 from kubelet.volumes.manager import VolumeManager
+from kubelet.volumes.mounter import Mounter
+from kubelet.volumes.reconciler import Reconciler
 
 log = logging.getLogger(__name__)
 
@@ -146,6 +153,7 @@ class Parts(ABC):
         self.objects = self._make_objects()
         self.csi = self._make_csi()
         self.plugin_manager = self._make_plugin_manager(self.csi) if self.csi else None
+        self.volume_reconciler = self._make_volume_reconciler(self.csi) if self.csi else None
         self.volumes = self._make_volumes()
         self.images = ImagePuller(
             self.runtime, self.clock, config.parallel_pulls, config.pull_qps, config.pull_burst
@@ -207,7 +215,7 @@ class Parts(ABC):
             pressures=lambda: self.eviction_manager.conditions,
             problems=lambda: [NOT_READY] if self.shutdown.shutting_down else [],
             record_event=self.record_node_event,
-            volumes_in_use=lambda: self.csi.attachments.in_use() if self.csi else [],
+            volumes_in_use=lambda: self.volume_reconciler.in_use() if self.volume_reconciler else [],
             count_devices=self._count_further_resources,
             update_every=config.node_status_update,
             report_every=config.node_status_report,
@@ -325,20 +333,32 @@ class Parts(ABC):
             allocatable=self.allocatable,
         )
 
-    def _make_csi(self) -> CsiService | None:
-        return CsiService(
-            self.settings.root,
-            self.settings.node_name,
-            self.client,
+    def _make_csi(self) -> CsiVolumes | None:
+        name, config = self.settings.node_name, self.settings.config
+        return CsiVolumes(
+            Records(self.settings.root, name),
+            registration.Drivers(self.client, self.objects, self.clock, lambda: self.node.object),
+            Attachments(self.client, self.clock, name, self.node.report, config.controller_attaches),
             self.objects,
-            self.clock,
-            lambda: self.node.object,
-            self.node.report,
-            self._tasks,
-            controller_attaches=self.settings.config.controller_attaches,
         )
 
-    def _make_plugin_manager(self, csi: CsiService) -> PluginManager:
+    def _make_mounters(self, csi: CsiVolumes) -> list[Mounter]:
+        return [
+            csi,
+            InTreeVolumes(self.settings.root, self.settings.node_name, csi.attachments, self.objects),
+        ]
+
+    def _make_volume_reconciler(self, csi: CsiVolumes) -> Reconciler:
+        return Reconciler(
+            self._make_mounters(csi),
+            Expander(self.client, self.clock, self.recorder.event),
+            lambda: self.node.object,
+            self.node.report,
+            self.clock,
+            self._tasks,
+        )
+
+    def _make_plugin_manager(self, csi: CsiVolumes) -> PluginManager:
         handlers: dict[str, PluginHandler] = {
             "CSIPlugin": csi.drivers,
             "DRAPlugin": self.claims.drivers,
@@ -352,9 +372,8 @@ class Parts(ABC):
             self.objects,
             self.downward_sources,
             lambda: o.labels(self.node.object),
-            self.csi.volumes if self.csi else None,
+            self.volume_reconciler,
             selinux.file_context(),
-            self.settings.node_name,
         )
 
     # -- the sync of a pod -----------------------------------------------------------------------------------
@@ -427,6 +446,7 @@ class Parts(ABC):
             cgroup_driver=self.cgroup_driver,
             user_ranges=UserRanges(self.volumes.root, self.spec.max_pods, self.settings.config.users_per_pod),
             pod_dir=self.volumes.pod_dir,
+            volume_groups=self.volumes.groups,
             downward_sources=self.downward_sources,
             handler_features=self._handler_features,
         )

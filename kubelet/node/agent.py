@@ -87,6 +87,7 @@ class NodeAgent:
         self._reported: Object | None = None
         self._stored: Object = {}  # what the API made of the last report
         self._reported_at = 0.0
+        self._reporting = asyncio.Lock()
         self._cordoned = False
         self._lacks_network = False
         self.ready = False
@@ -233,6 +234,11 @@ class NodeAgent:
         It is also written if others have changed its conditions, for example because the node was regarded as
         lost while this process was suspended. Raises the client's errors.
         """
+        # One at a time: an older status that arrived last would take a disk out of `volumesInUse`.
+        async with self._reporting:
+            await self._report()
+
+    async def _report(self) -> None:
         # From the server's cache. If the response is old, this costs only one unnecessary patch.
         async with asyncio.timeout(self._heartbeat_timeout):
             self._node = await self._client.get(NODES, self._spec.name, params={"resourceVersion": "0"})

@@ -38,7 +38,8 @@ from kubelet.sync.configuring import ConfigBuilder, ContainerStart
 from kubelet.sync.prober import Outcome, RunAction
 from kubelet.sync.resizing import Resizer
 from kubelet.sync.statuses import StatusManager
-from kubelet.volumes.manager import DEVICES, VolumeManager
+from kubelet.volumes.host import DEVICES
+from kubelet.volumes.manager import VolumeManager
 from kubelet.volumes.mounts import PodVolumes, mounts
 from kubelet.wiring import PodSource
 

@@ -34,7 +34,8 @@ from kubelet.pods.isolation import require_users
 from kubelet.pods.observed import RUNNING, PodView
 from kubelet.pods.status import pod_ips
 from kubelet.volumes.claims import read_only
-from kubelet.volumes.manager import DEVICES, SUB_PATHS
+from kubelet.volumes.host import DEVICES
+from kubelet.volumes.manager import SUB_PATHS
 from kubelet.volumes.mounts import PodVolumes, bind_sub_path, devices, mounts, read_in_volume
 
 VOLUME_TIMEOUT = 120.0  # seconds for a subPath or an env file, whose volume may have lost its server
@@ -78,6 +79,7 @@ class ConfigBuilder:
     cgroup_driver: CgroupDriver
     user_ranges: UserRanges
     pod_dir: Callable[[str], Path]
+    volume_groups: Callable[[str], list[int]]
     downward_sources: Callable[[Pod], Sources]
     handler_features: Callable[[str], Handler]
     _volume_calls: BlockingCalls = field(default_factory=lambda: BlockingCalls(VOLUME_TIMEOUT))
@@ -128,6 +130,8 @@ class ConfigBuilder:
             round=start.view.round,
             users=users,
         )
+        groups = config.linux.security_context.supplemental_groups
+        groups.extend([group for group in self.volume_groups(start.uid) if group not in groups])
         await self._add_devices(start, config)
         if users is not None:
             _map_file_owners(config.mounts, users)

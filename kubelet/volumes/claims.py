@@ -5,16 +5,20 @@ Every error has a message for the pod's events.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
+from apimachinery import objects as o
 from apimachinery.nodeaffinity import selector_matches_node
 from kubelet.objects.payload import CONTENT_KINDS, VolumeError, WrongVolumeMode
 from kubelet.volumes.intree.plugins import PLUGINS
 
 Object = Mapping[str, Any]
 SOURCES = ("hostPath", "csi", *PLUGINS)
+PROTECTION = "kubernetes.io/pvc-protection"
+GROUP = "pv.beta.kubernetes.io/gid"
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +30,30 @@ class Backing:
     name: str = ""
     options: tuple[str, ...] = ()
     block: bool = False
+    volume: Object = field(default_factory=dict, compare=False)
+    claim: Object = field(default_factory=dict, compare=False)
+
+    @property
+    def plugin(self) -> str:
+        """The name of its plugin in Kubernetes, after `kubernetes.io/`."""
+        if self.kind in PLUGINS:
+            return PLUGINS[self.kind].name
+        return "host-path" if self.kind == "hostPath" else self.kind
+
+    @property
+    def access_modes(self) -> list[str]:
+        return list(o.spec(self.volume).get("accessModes") or ())
+
+    @property
+    def single_options(self) -> list[str]:
+        """One entry of `mountOptions` may hold several options."""
+        return [each.strip() for option in self.options for each in option.split(",")]
+
+    @property
+    def group(self) -> int | None:
+        """The group that the containers join, if the PersistentVolume names a valid one."""
+        text = o.annotations_of(self.volume).get(GROUP, "")
+        return int(text) if re.fullmatch(r"[0-9]{1,10}", text) else None
 
 
 def claim_name(pod: Object, volume: Object) -> str:
@@ -47,7 +75,8 @@ def bound_volume(pod: Object, volume: Object, claim: Object | None) -> str:
         raise VolumeError(
             f"PVC {namespace}/{name} was not created for pod {namespace}/{pod['metadata']['name']}"
         )
-    if claim["metadata"].get("deletionTimestamp"):
+    # The finalizer keeps the claim for as long as the pod exists, so the pod can go on using it.
+    if o.is_terminating(claim) and PROTECTION not in (claim["metadata"].get("finalizers") or ()):
         raise VolumeError(f"PVC {namespace}/{name} is being deleted")
     phase = (claim.get("status") or {}).get("phase", "")
     bound = (claim.get("spec") or {}).get("volumeName", "")
@@ -79,7 +108,7 @@ def backing(claim: Object, volume: Object | None, name: str, labels: Mapping[str
     if kind := next((kind for kind in SOURCES if kind in spec), None):
         if block and not (kind == "csi" or (kind in PLUGINS and PLUGINS[kind].device)):
             raise VolumeError(f"volumeMode Block is not supported for {kind} volumes")
-        return Backing(kind, spec[kind], name, tuple(spec.get("mountOptions") or ()), block)
+        return Backing(kind, spec[kind], name, tuple(spec.get("mountOptions") or ()), block, volume, claim)
     kinds = sorted(key for key in spec if isinstance(spec[key], Mapping) and key not in _NOT_SOURCES)
     raise VolumeError(f"persistent volume source {kinds} is not supported")
 

@@ -1,8 +1,7 @@
-"""Volumes on the host: hostPath, local volumes, and a pod's own directories. Blocking."""
+"""Volumes on the host: hostPath, and a pod's own directories. Blocking."""
 
 from __future__ import annotations
 
-import contextlib
 import errno
 import logging
 import os
@@ -15,12 +14,14 @@ from typing import Any
 from componentbase import linux
 from componentbase.mountinfo import mounted_below, unmount
 from kubelet.base.directories import tree_size
-from kubelet.base.safepaths import by_descriptor, opened
+from kubelet.base.safepaths import opened
 from kubelet.linux.atomicwriter import give
 from kubelet.objects.payload import VolumeError
 
 log = logging.getLogger(__name__)
 
+DEVICES = "volumeDevices"
+"""The directory of a pod with a link to each of its raw block volumes."""
 UNFINISHED = 0o1700  # the mode of a tmpfs between its mount and its set-up
 _KINDS = {
     "Directory": (stat.S_ISDIR, "is not a directory"),
@@ -55,56 +56,12 @@ def check_host_path(source: Mapping[str, Any]) -> Path:
     return path
 
 
-def check_local(source: Mapping[str, Any], group: int | None) -> Path:
-    """The directory of a local volume. It gets the pod's fsGroup, if any. Raises `VolumeError`."""
-    path = Path(source["path"])
-    if not path.exists():
-        raise VolumeError(f'path "{path}" does not exist')
-    if not path.is_dir():
-        raise VolumeError(f'path "{path}" is neither a directory nor a block device')
-    if group is not None:
-        give_to_group(path, group, always=False)
-    return path
-
-
-def give_to_group(root: Path, group: int, *, always: bool) -> None:
-    """Give a volume to a pod's fsGroup: `always`, or else if its directory has another group (KEP-695)."""
-    if always or root.stat().st_gid != group:
-        hand_to(root, group)
-
-
 def link_device(device: Path, link: Path) -> Path:
     """Let `link` lead to the device of a raw block volume, and return `link`."""
     link.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
     link.unlink(missing_ok=True)
     link.symlink_to(device)
     return link
-
-
-def hand_to(root: Path, group: int) -> None:
-    """Give a directory and its content to a group, with write access. New files inherit the group.
-
-    The directory itself is changed last, so that an interrupted change is repeated. Links are not followed,
-    because other pods may write here at the same time.
-    """
-    with opened(root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC) as top:
-        for _, directories, names, directory in os.fwalk(".", topdown=False, dir_fd=top):
-            for name in [*directories, *names]:
-                with (
-                    contextlib.suppress(FileNotFoundError),
-                    opened(name, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, directory) as path,
-                ):
-                    _hand_one(path, group)
-        _hand_one(top, group)
-
-
-def _hand_one(path: int, group: int) -> None:
-    mode = os.fstat(path).st_mode
-    if stat.S_ISLNK(mode):
-        return
-    extra = 0o2770 if stat.S_ISDIR(mode) else 0o660
-    give(path, -1, group)
-    Path(by_descriptor(path)).chmod(stat.S_IMODE(mode) | extra)
 
 
 def make_directory(path: Path, group: int | None) -> None:

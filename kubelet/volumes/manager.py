@@ -2,6 +2,7 @@
 
 A volume is set up once. After that only its content is refreshed, and a failure there leaves it as it is.
 Every step is idempotent and checks the disk, so a restarted kubelet continues where the last one stopped.
+Volumes with storage of their own go to the `Reconciler`. `states.py` shows their life.
 """
 
 from __future__ import annotations
@@ -21,7 +22,6 @@ from apimachinery.api import Pod
 from componentbase import tracing
 from componentbase.log import V2, kobj
 from kubelet.base import metrics
-from kubelet.base.blocking import BlockingCalls
 from kubelet.linux import atomicwriter
 from kubelet.objects.payload import (
     CONTENT_KINDS,
@@ -37,11 +37,9 @@ from kubelet.pods.environment import Sources
 from kubelet.pods.resources import pod_limit, whole
 from kubelet.pods.spec import mount_points_in, used_volumes
 from kubelet.volumes import claims, host, selinux
-from kubelet.volumes.csi import model
-from kubelet.volumes.csi.volumes import CsiVolumes
-from kubelet.volumes.expansion import Grow
 from kubelet.volumes.intree.plugins import PLUGINS
-from kubelet.volumes.intree.volumes import InTreeVolumes, PodVolume
+from kubelet.volumes.mounter import PodVolume
+from kubelet.volumes.reconciler import Reconciler
 
 log = logging.getLogger(__name__)
 
@@ -55,12 +53,9 @@ OWN_DIRECTORIES = {
 """The volumes that live in the pod's directory, with the names that Kubernetes gives them there."""
 IN_TREE = tuple(kind for kind, plugin in PLUGINS.items() if plugin.inline)
 SUPPORTED = (*OWN_DIRECTORIES, *IN_TREE, "hostPath", "persistentVolumeClaim", "ephemeral", "csi")
-CSI, HOST_PATH, LOCAL = "kubernetes.io/csi", "kubernetes.io/host-path", "kubernetes.io/local-volume"
+HOST_PATH = "kubernetes.io/host-path"
 SUB_PATHS = "volume-subpaths"
 """The directory of a pod for subPath mounts. Each belongs to one container."""
-DEVICES = "volumeDevices"
-"""The directory of a pod with a link to each of its raw block volumes."""
-USAGE_SECONDS = 2.0  # after which a volume's server counts as silent
 
 
 class Usage(NamedTuple):
@@ -98,6 +93,7 @@ class _Held:
     plugins: dict[str, str] = field(default_factory=dict)
     devices: dict[str, Path] = field(default_factory=dict)
     """The raw block volumes. Their `paths` are links to these paths."""
+    groups: set[int] = field(default_factory=set)
     lock: threading.Lock = field(default_factory=threading.Lock)
     removed: bool = False
 
@@ -130,25 +126,23 @@ class VolumeManager:
         objects: Objects,
         sources: Callable[[Pod], Sources],
         labels: Callable[[], Mapping[str, str]] = dict,
-        csi: CsiVolumes | None = None,
+        reconciler: Reconciler | None = None,
         file_context: str = "",
-        node: str = "",
     ) -> None:
         """`file_context` is the machine's SELinux label for containers' files; "" without SELinux."""
-        self._csi, self._file_context = csi, file_context
+        self._reconciler = reconciler
+        self._file_context = file_context
         self._labels = labels
         self.root = root / "pods"
         self._objects = objects
         self._sources = sources
         self._held: dict[str, _Held] = {}
-        self._in_tree = InTreeVolumes(root, node)
-        self._measuring = BlockingCalls(USAGE_SECONDS)
 
     def pod_dir(self, uid: str) -> Path:
         return self.root / uid
 
     def uids(self) -> set[str]:
-        """The pods that have a directory on this node."""
+        """The pods that have a directory on this node. Blocking."""
         return {entry.name for entry in self.root.iterdir()} if self.root.exists() else set()
 
     async def ensure(self, pod: Pod, *, in_use: bool = False) -> dict[str, Path]:
@@ -181,8 +175,8 @@ class VolumeManager:
         async def renew(volume: Mapping[str, Any]) -> None:
             if _kind(volume) in CONTENT_KINDS:
                 await self._write(pod, volume, held)
-            elif self._csi is not None:
-                await self._csi.republish(pod, (held.paths | held.devices)[volume["name"]])
+            elif self._reconciler is not None:
+                await self._reconciler.republish(pod["metadata"]["uid"], volume["name"])
 
         await _for_each([v for v in pod["spec"].get("volumes") or () if v["name"] in held.paths], renew)
 
@@ -194,11 +188,9 @@ class VolumeManager:
         if kind == "hostPath":
             return await asyncio.to_thread(host.check_host_path, volume["hostPath"]), HOST_PATH
         if kind in ("persistentVolumeClaim", "ephemeral"):
-            return await self._claimed(pod, volume, held)
-        if kind in IN_TREE:
-            return await self._without_driver(pod, volume, claims.Backing(kind, volume[kind]))
-        if kind == "csi":
-            return await self._mount(pod, model.inline(pod, volume)), CSI
+            return await self._claimed(pod, volume, held, in_use)
+        if kind in (*IN_TREE, "csi"):
+            return await self._persistent(pod, volume, claims.Backing(kind, volume[kind]), in_use)
         path = self._directory(pod, volume)
         if not (in_use and await asyncio.to_thread(atomicwriter.is_written, path)):
             await held.change(self._maker(pod, volume, path))
@@ -233,7 +225,9 @@ class VolumeManager:
         group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
         await held.change(lambda: atomicwriter.write(path, content, group=group, mount_points=nested))
 
-    async def _claimed(self, pod: Pod, volume: Mapping[str, Any], held: _Held) -> tuple[Path, str]:
+    async def _claimed(
+        self, pod: Pod, volume: Mapping[str, Any], held: _Held, in_use: bool
+    ) -> tuple[Path, str]:
         """The path and the plugin of a bound claim's volume."""
         namespace = pod["metadata"].get("namespace", "default")
         claim = await self._objects.claim(namespace, claims.claim_name(pod, volume))
@@ -241,59 +235,31 @@ class VolumeManager:
         assert claim is not None
         persistent = await self._objects.volume(name)
         found = claims.backing(claim, persistent, name, self._labels())
-        assert persistent is not None
         claims.check_volume_mode(pod["spec"], volume["name"], block=found.block)
-        path, plugin = await self._persistent(pod, volume, persistent, found)
+        path, plugin = await self._persistent(pod, volume, found, in_use)
+        if found.group is not None:
+            held.groups.add(found.group)
         if found.block:
-            device, path = path, self.pod_dir(pod["metadata"]["uid"]) / DEVICES / volume["name"]
+            device, path = path, self.pod_dir(pod["metadata"]["uid"]) / host.DEVICES / volume["name"]
             await held.change(partial(host.link_device, device, path))
             held.devices[volume["name"]] = device
         return path, plugin
 
     async def _persistent(
-        self, pod: Pod, volume: Mapping[str, Any], persistent: Mapping[str, Any], found: claims.Backing
+        self, pod: Pod, volume: Mapping[str, Any], backing: claims.Backing, in_use: bool
     ) -> tuple[Path, str]:
-        if found.kind == "csi":
-            read_only = bool((volume.get("persistentVolumeClaim") or {}).get("readOnly"))
-            modes = persistent["spec"].get("accessModes") or []
-            label = selinux.mount_label(pod["spec"], volume["name"], modes, self._file_context)
-            return await self._mount(pod, model.persistent(persistent, read_only=read_only, label=label)), CSI
-        if found.kind == "hostPath":
-            return await asyncio.to_thread(host.check_host_path, found.source), HOST_PATH
-        if (name_of := PLUGINS[found.kind].unique_name) and self._csi is not None:
-            unique = name_of(found.source)
-            await self._csi.attachments.until_attached(pod["metadata"]["uid"], found.name, unique)
-        path = Path(found.source.get("path", ""))
-        if found.kind != "local" or found.block or await asyncio.to_thread(path.is_block_device):
-            return await self._without_driver(pod, volume, found)
-        group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
-        directory = await asyncio.to_thread(host.check_local, found.source, group)
-        self._in_tree.use_directory(pod["metadata"]["uid"], found.name)
-        return directory, LOCAL
-
-    async def _without_driver(
-        self, pod: Pod, volume: Mapping[str, Any], found: claims.Backing
-    ) -> tuple[Path, str]:
-        secret: Mapping[str, str] = {}
-        if (ref := found.source.get("secretRef")) and found.source.get("chapAuthSession"):
-            namespace = ref.get("namespace") or pod["metadata"].get("namespace", "default")
-            if (named := await self._objects.secret(namespace, ref["name"])) is None:
-                raise VolumeError(f'secret "{namespace}/{ref["name"]}" not found')
-            secret = model.secret_values(named)
-        name, security = volume["name"], pod["spec"].get("securityContext") or {}
-        wanted = PodVolume(
-            pod["metadata"]["uid"], name, found, name in claims.read_only(pod["spec"]), security, secret
-        )
-        return await self._in_tree.set_up(wanted), f"kubernetes.io/{PLUGINS[found.kind].name}"
-
-    async def growers(self) -> dict[str, Grow]:
-        """The functions that expand volumes in use, by the names of their PersistentVolumes."""
-        return self._in_tree.growers() | (await self._csi.growers() if self._csi else {})
-
-    async def _mount(self, pod: Pod, volume: model.CsiVolume) -> Path:
-        if self._csi is None:
-            raise VolumeError("CSI volumes are not supported on this node")
-        return await self._csi.mount(pod, volume)
+        """The path and the plugin of a volume whose storage is not in the pod's directory."""
+        if backing.kind == "hostPath":
+            return await asyncio.to_thread(host.check_host_path, backing.source), HOST_PATH
+        if self._reconciler is None:
+            raise VolumeError(f"{backing.kind} volumes are not supported on this node")
+        name, label = volume["name"], ""
+        if backing.kind == "csi":
+            label = selinux.mount_label(pod["spec"], name, backing.access_modes, self._file_context)
+        # A volume for an ephemeral container can be new to a pod that runs.
+        has_started = in_use and volume in used_volumes({**pod["spec"], "ephemeralContainers": []})
+        path = await self._reconciler.mount(PodVolume(pod, name, backing, has_started, label))
+        return path, f"kubernetes.io/{backing.plugin}"
 
     async def _material(self, pod: Pod, volume: Mapping[str, Any]) -> Material:
         wanted, namespace = needs(volume), pod["metadata"].get("namespace", "default")
@@ -319,6 +285,10 @@ class VolumeManager:
         """The names of the pod's raw block volumes that are set up."""
         return set(self._held[uid].devices) if uid in self._held else set()
 
+    def groups(self, uid: str) -> list[int]:
+        """The supplemental groups that the pod's PersistentVolumes ask for."""
+        return sorted(self._held[uid].groups) if uid in self._held else []
+
     def plugins(self) -> list[str]:
         """The plugin of each volume that is set up, as Kubernetes names it."""
         return [plugin for held in self._held.values() for plugin in held.plugins.values()]
@@ -326,29 +296,24 @@ class VolumeManager:
     async def usage(self, pod: Pod, *, only_claims: bool = False) -> list[Usage]:
         """The usage of the pod's volumes. As in Kubernetes, a hostPath has none."""
         held = self._held.get(pod["metadata"]["uid"], _Held())
-        drivers = await self._csi.usage(pod) if self._csi and CSI in held.plugins.values() else {}
-        out = []
-        for volume in pod["spec"].get("volumes") or ():
-            name, claim = volume["name"], claims.claim_name(pod, volume)
-            if name not in held.paths or held.plugins[name] == HOST_PATH or (only_claims and not claim):
-                continue
-            path, own = held.paths[name], _kind(volume) in OWN_DIRECTORIES
-            if held.plugins[name] == CSI:
-                stats = drivers.get(held.devices.get(name, path).parent.name)
-            elif own:
-                own = not await asyncio.to_thread(os.path.ismount, path)
-                stats = await asyncio.to_thread(host.usage, path, walk=own)
-            else:
-                stats = {} if name in held.devices else await self._measured(pod, name, path)
-            if stats:
-                out.append(Usage(name, claim, stats, own))
-        return out
+        volumes = [
+            volume
+            for volume in pod["spec"].get("volumes") or ()
+            if held.plugins.get(volume["name"], HOST_PATH) != HOST_PATH
+            and (claims.claim_name(pod, volume) or not only_claims)
+        ]
+        found = await asyncio.gather(
+            *(self._usage_of(pod, each, held.paths[each["name"]]) for each in volumes)
+        )
+        return [usage for usage in found if usage.stats]
 
-    async def _measured(self, pod: Pod, name: str, path: Path) -> dict[str, int]:
-        try:
-            return await self._measuring.call(pod["metadata"]["uid"], name, partial(host.usage, path))
-        except TimeoutError:
-            return {}
+    async def _usage_of(self, pod: Pod, volume: Mapping[str, Any], path: Path) -> Usage:
+        name = volume["name"]
+        if _kind(volume) in OWN_DIRECTORIES:
+            on_disk = not await asyncio.to_thread(os.path.ismount, path)
+            return Usage(name, "", await asyncio.to_thread(host.usage, path, walk=on_disk), on_disk)
+        stats = await self._reconciler.usage(pod["metadata"]["uid"], name) if self._reconciler else {}
+        return Usage(name, claims.claim_name(pod, volume), stats)
 
     async def tear_down(self, uid: str) -> None:
         """Unmount and delete the volumes of a pod that has terminated. Idempotent. Raises OSError."""
@@ -356,18 +321,14 @@ class VolumeManager:
             await asyncio.to_thread(self._held[uid].close)
             self._held.pop(uid, None)
         await asyncio.to_thread(host.remove_tree, self.pod_dir(uid) / SUB_PATHS)
-        await self._in_tree.tear_down(uid)
-        await self._unmount(uid)
+        if self._reconciler is not None:
+            await self._reconciler.unmount(uid)
         await asyncio.to_thread(host.remove_tree, self.pod_dir(uid) / "volumes")
 
     async def remove(self, uid: str) -> None:
         """Unmount and delete the pod's whole directory. Idempotent. Raises OSError."""
         await self.tear_down(uid)
         await asyncio.to_thread(host.remove_tree, self.pod_dir(uid))
-
-    async def _unmount(self, uid: str) -> None:
-        if self._csi is not None:
-            await self._csi.unmount(uid)
 
 
 def _kind(volume: Mapping[str, Any]) -> str:

@@ -28,6 +28,6 @@ async def bind_claim(world: World, uid: str, **spec: Any) -> Path:
     volume = pv(local={"path": str(directory)}, claimRef={"uid": uid}, **spec)
     volume |= {"metadata": {"name": "pv"}, "status": {"phase": "Bound"}}
     await world.api.write("/api/v1/persistentvolumes/pv", volume)
-    claim = {**CLAIM, "metadata": {"name": "data", "uid": uid}}
+    claim = {**CLAIM, "metadata": {"name": "data", "namespace": "default", "uid": uid}}
     await world.api.write("/api/v1/namespaces/default/persistentvolumeclaims/data", claim)
     return directory

@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
 import pytest
 
 from kubelet.objects.payload import VolumeError
-from kubelet.volumes.claims import Backing, backing, bound_volume, claim_name, reachable, read_only
-from kubelet.volumes.host import check_local
+from kubelet.volumes.claims import (
+    PROTECTION,
+    Backing,
+    backing,
+    bound_volume,
+    claim_name,
+    reachable,
+    read_only,
+)
 from tests.kubelet.builders import container, pod
 from tests.kubelet.claims import CLAIM, VOLUME, bind_claim, pv
 from tests.kubelet.world import World
@@ -71,10 +77,9 @@ def test_affinity_terms_are_alternatives() -> None:
     assert reachable({}, {})
 
 
-def test_a_local_directory_must_exist(tmp_path: Path) -> None:
-    assert check_local({"path": str(tmp_path)}, None) == tmp_path
-    with pytest.raises(VolumeError, match="does not exist"):
-        check_local({"path": str(tmp_path / "none")}, None)
+def test_a_terminating_claim_is_usable_while_it_is_protected() -> None:
+    metadata = {**CLAIM["metadata"], "deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": [PROTECTION]}
+    assert bound_volume(pod(), VOLUME, {**CLAIM, "metadata": metadata}) == "pv"
 
 
 def test_a_pod_waits_for_its_claim_and_mounts_it(play: Callable[..., None]) -> None:
@@ -90,7 +95,11 @@ def test_a_pod_waits_for_its_claim_and_mounts_it(play: Callable[..., None]) -> N
         path = "/api/v1/namespaces/default/persistentvolumeclaims/data"
         held = pv(local={"path": str(directory)})
         status = {"phase": "Bound"}
-        made = {**held, "metadata": {"name": "pv"}, "status": status}
+        made = {
+            **held,
+            "metadata": {"name": "pv", "annotations": {"pv.beta.kubernetes.io/gid": "77"}},
+            "status": status,
+        }
         await world.api.write("/api/v1/persistentvolumes/pv", made)
         claim = {"metadata": {"name": "data", "namespace": "default", "uid": "c1"}, "spec": CLAIM["spec"]}
         await world.api.write(path, {**claim, "status": status})
@@ -98,6 +107,7 @@ def test_a_pod_waits_for_its_claim_and_mounts_it(play: Callable[..., None]) -> N
         (running,) = world.living()
         seen = {m.container_path: m for m in world.runtime.config_of(running).mounts}
         assert (seen["/data"].host_path, seen["/data"].readonly) == (str(directory), True)
+        assert world.runtime.config_of(running).linux.security_context.supplemental_groups == [77]
 
     play(scenario)
 

@@ -13,14 +13,14 @@ import orjson
 import pytest
 
 from componentbase.csi.pb import csi_pb2 as pb
+from componentbase.csi.volumes import attachment_name
 from componentbase.mountinfo import mounted_below, unmount
 from controllers.csidriver.app import offered
 from controllers.csidriver.store import Store
 from kubelet.base import pluginmanager
 from kubelet.server.stats import summary
-from kubelet.volumes import expansion
-from kubelet.volumes.csi import attachments, model, records, registration, volumes
-from kubelet.volumes.csi.model import attachment_name, persistent
+from kubelet.volumes import attachments, expansion, reconciler
+from kubelet.volumes.csi import registration
 from tests.kubelet.csidriver import NAME, MemoryDriver
 from tests.kubelet.world import NODE, World
 
@@ -138,7 +138,7 @@ def test_the_limit_of_volumes_is_read_again_each_period(play_csi: Callable[..., 
 def test_a_pod_is_rejected_when_no_more_volumes_can_be_attached(play_csi: Callable[..., None]) -> None:
     async def scenario(world: World, driver: MemoryDriver) -> None:
         await provide(world, attachRequired=True, nodeAllocatableUpdatePeriodSeconds=3600)
-        name = attachment_name(persistent(world.api.objects[PV]), "worker-0")
+        name = attachment_name(UNIQUE, "worker-0")
         status = {"attached": False, "attachError": {"errorCode": 8}}
         await world.api.write(f"{ATTACHMENTS}/{name}", {"metadata": {"name": name}, "status": status})
         driver.max_volumes = 2
@@ -208,21 +208,6 @@ def test_a_volume_that_cannot_grow_reports_it(play_csi: Callable[..., None]) -> 
     play_csi(scenario)
 
 
-def test_a_mount_counts_only_after_the_last_step(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(records, "mounted_below", lambda directory: [str(directory / "mount")])
-    written, record = records.Records(tmp_path, "worker-0"), records.Record(NAME, "disk", "pv")
-    directory = written.published("uid", "pv")
-    written.write(directory, record, unfinished=True)
-    assert not records.is_complete(directory) and written.of_pods() == [("uid", record)]
-    written.write(directory, record)
-    assert records.is_complete(directory)
-
-
-@pytest.mark.parametrize(("mode", "takes"), [("ReadWriteOncePod", True), ("ReadWriteMany", False)])
-def test_a_volume_of_one_node_gets_the_group(mode: str, takes: bool) -> None:
-    assert model.takes_group(model.CsiVolume(NAME, "disk", "pv", fs_type="ext4", modes=(mode,)), {}) is takes
-
-
 def test_two_pods_share_one_staged_volume(play_csi: Callable[..., None]) -> None:
     async def scenario(world: World, driver: MemoryDriver) -> None:
         await provide(world)
@@ -244,7 +229,7 @@ def test_a_volume_is_mounted_only_when_it_is_attached(play_csi: Callable[..., No
         await world.pod("p", volumes=[BY_CLAIM], containers=[CONTAINER])
         await world.api.until(lambda: world.api.objects[NODE]["status"].get("volumesInUse") == [UNIQUE])
         assert not driver.staged
-        name = attachment_name(persistent(world.api.objects[PV]), "worker-0")
+        name = attachment_name(UNIQUE, "worker-0")
         status = {"attached": True, "attachmentMetadata": {"device": "vdb"}}
         await world.api.write(f"{ATTACHMENTS}/{name}", {"metadata": {"name": name}, "status": status})
         node = world.api.objects[NODE]
@@ -262,7 +247,7 @@ def test_a_volume_is_mounted_only_when_it_is_attached(play_csi: Callable[..., No
 def test_an_inline_volume_lives_as_long_as_its_pod(
     play_csi: Callable[..., None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(volumes, "REPUBLISH", 0.0)
+    monkeypatch.setattr(reconciler, "REPUBLISH", 0.0)
     volume = {"name": "v", "csi": {"driver": NAME, "volumeAttributes": {"colour": "blue"}}}
 
     async def scenario(world: World, driver: MemoryDriver) -> None:

@@ -7,13 +7,16 @@ from typing import Any
 
 import pytest
 
+from componentbase import mountinfo
 from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.csi.pb import registration_pb2 as rpb
+from componentbase.csi.volumes import State
 from kubelet.objects.payload import VolumeError
 from kubelet.volumes.csi import csinode, model
-from kubelet.volumes.csi.records import Record, Records
+from kubelet.volumes.csi.records import Records, clear
 from kubelet.volumes.csi.registration import check
-from kubelet.volumes.expansion import waits_for_node
+from kubelet.volumes.expansion import pending_size
+from kubelet.volumes.states import unidentified_name
 
 Mode = pb.VolumeCapability.AccessMode
 NODE: dict[str, Any] = {"metadata": {"name": "n1", "uid": "u", "labels": {"zone": "a"}}}
@@ -36,21 +39,6 @@ def volume(*modes: str, **more: Any) -> model.CsiVolume:
 )
 def test_access_modes(requested: str, finer: bool, mode: int) -> None:
     assert model.access_mode(volume(requested), finer=finer) == mode
-
-
-@pytest.mark.parametrize(
-    ("policy", "of", "taken"),
-    [
-        (None, volume("ReadWriteOnce"), False),
-        (None, volume("ReadWriteOnce", fs_type="ext4"), True),
-        (None, volume("ReadWriteMany", fs_type="ext4"), False),
-        ("File", volume("ReadWriteMany"), True),
-        ("File", volume("ReadWriteOnce", read_only=True), False),
-        ("None", volume("ReadWriteOnce", fs_type="ext4"), False),
-    ],
-)
-def test_the_policy_decides_about_the_fs_group(policy: str | None, of: model.CsiVolume, taken: bool) -> None:
-    assert model.takes_group(of, {"fsGroupPolicy": policy}) is taken
 
 
 def test_a_driver_supports_the_types_of_volumes_that_it_names() -> None:
@@ -101,27 +89,53 @@ def test_topology_labels_are_added_and_never_changed() -> None:
     ],
 )
 def test_the_node_expands_only_what_the_resizer_left_to_it(status: dict[str, Any], waits: bool) -> None:
-    assert waits_for_node({"status": status}) is waits
+    persistent = {"spec": {"capacity": {"storage": "2Gi"}}}
+    assert pending_size(persistent, {"status": status}) == ("2Gi" if waits else None)
 
 
-def test_a_damaged_record_hides_only_its_own_volume(tmp_path: Path) -> None:
+@pytest.mark.parametrize("damage", ["", "{", "[]", "{}"])
+def test_a_damaged_record_hides_only_the_name_of_its_own_disk(tmp_path: Path, damage: str) -> None:
     records = Records(tmp_path, "n1")
     for name in ("good", "bad"):
-        records.write(records.published("uid", name), Record("d", f"handle-{name}", name, attachment="a"))
-    (records.published("uid", "bad") / "vol_data.json").write_text("{")
-    assert records.of_pods("uid") == [("uid", Record("d", "handle-good", "good", attachment="a"))]
+        records.write(records.published("uid", name), volume(), attached=True, finished=True)
+    (records.published("uid", "bad") / "vol_data.json").write_text(damage)
+    found = {target.name: disk.name for disk in records.reconstruct() for target in disk.mounts}
+    assert found == {"good": volume().unique_name, "bad": unidentified_name("csi")}
+
+
+@pytest.mark.parametrize(
+    ("finished", "mounted", "published"),
+    [(True, True, State.YES), (False, True, State.UNCERTAIN), (True, False, State.UNCERTAIN)],
+)
+def test_a_mount_counts_only_after_the_last_step(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, finished: bool, mounted: bool, published: State
+) -> None:
+    monkeypatch.setattr(mountinfo, "mounted_below", lambda path: [f"{path}/mount"] if mounted else [])
+    records = Records(tmp_path, "n1")
+    records.write(records.published("uid", "pv"), volume(), attached=True, finished=finished)
+    (disk,) = records.reconstruct()
+    assert [mount.published for mount in disk.mounts.values()] == [published]
+
+
+def test_a_staging_record_of_the_real_kubelet_keeps_its_disk_in_use(tmp_path: Path) -> None:
+    records = Records(tmp_path, "n1")
+    directory = records.staged(volume().unique_name)
+    directory.mkdir(parents=True)
+    (directory / "vol_data.json").write_text('{"driverName":"d","volumeHandle":"h"}')
+    (disk,) = records.reconstruct()
+    assert (disk.name, disk.attached, disk.staged) == (volume().unique_name, State.UNCERTAIN, State.UNCERTAIN)
 
 
 def test_a_directory_with_data_is_never_removed(tmp_path: Path) -> None:
     records = Records(tmp_path, "n1")
     directory = records.published("uid", "v")
-    records.write(directory, Record("d", "h", "v"))
+    records.write(directory, volume(), attached=False, finished=True)
     (directory / "mount").mkdir()
     (directory / "mount" / "data").touch()  # as if the driver had not unmounted
     with pytest.raises(OSError, match="not empty"):
-        records.clear(directory)
-    assert records.of_pods()
+        clear(directory)
+    assert records.reconstruct()
     (directory / "mount" / "data").unlink()
     for _ in range(2):
-        records.clear(directory)
+        clear(directory)
     assert not directory.exists()

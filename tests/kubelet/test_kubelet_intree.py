@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 import threading
 from collections.abc import Callable
 from pathlib import Path
@@ -13,13 +14,13 @@ import pytest
 from componentbase import mountinfo
 from kubelet.base.blocking import BlockingCalls
 from kubelet.pods.environment import ConfigError
-from kubelet.volumes import host, mounts
+from kubelet.volumes import host, mounts, states
 from kubelet.volumes.claims import Backing
 from kubelet.volumes.csi import model
-from kubelet.volumes.expansion import has_grown
+from kubelet.volumes.expansion import pending_size
 from kubelet.volumes.intree import disks, iscsi, nfs, tools
-from kubelet.volumes.intree.volumes import InTreeVolumes, PodVolume
 from tests.kubelet.builders import container
+from tests.kubelet.disks import in_tree, pod_volume, set_up, tear_down
 from tests.kubelet.mounts import in_own_mounts
 from tests.kubelet.world import World
 
@@ -57,19 +58,14 @@ def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Programs:
     return made
 
 
-def wanted(uid: str, backing: Backing, *, read_only: bool = False, **secret: str) -> PodVolume:
-    return PodVolume(uid, "v", backing, read_only, {}, secret)
-
-
 def test_nfs_gets_the_options_of_its_volume(tmp_path: Path, programs: Programs) -> None:
     backing = Backing("nfs", {"server": "files", "path": "/a b"}, "pv", ("hard, nfsvers=4.1",))
-    volumes = InTreeVolumes(tmp_path, "n")
-    path = asyncio.run(volumes.set_up(wanted("u", backing, read_only=True)))
+    path = asyncio.run(set_up(tmp_path, pod_volume("u", backing, read_only=True)))
     assert path == tmp_path / "pods/u/volumes/kubernetes.io~nfs/v"
     assert programs.lines == [f"mount.nfs files:/a b {path} -o hard,nfsvers=4.1,ro,fg,retry=0"]
     (path / "data").touch()
     with pytest.raises(OSError, match="not empty"):
-        asyncio.run(volumes.tear_down("u"))
+        asyncio.run(tear_down(tmp_path, "u"))
     assert (path / "data").exists(), "nothing in a volume is ever deleted"
 
 
@@ -116,17 +112,16 @@ def test_two_pods_share_a_local_disk_and_its_files_stay(tmp_path: Path) -> None:
     backing = Backing("local", {"path": device}, "pv")
 
     async def scenario() -> None:
-        volumes = InTreeVolumes(tmp_path, "n")
-        writer = await volumes.set_up(PodVolume("one", "v", backing, False, {"fsGroup": 77}, {}))
+        writer = await set_up(tmp_path, pod_volume("one", backing, fsGroup=77))
         (writer / "file").write_text("kept")
-        reader = await volumes.set_up(wanted("two", backing, read_only=True))
-        assert (reader / "file").stat().st_gid == 77 and list(volumes.growers()) == ["pv"]
+        reader = await set_up(tmp_path, pod_volume("two", backing, read_only=True))
+        assert (reader / "file").stat().st_gid == 77
         with pytest.raises(OSError, match="Read-only"):
             (reader / "new").touch()
         for uid in ("one", "two"):
-            await volumes.tear_down(uid)
-        assert not writer.exists() and not volumes.growers()
-        assert (await volumes.set_up(wanted("three", backing)) / "file").read_text() == "kept"
+            await tear_down(tmp_path, uid)
+        assert not writer.exists() and not in_tree(tmp_path).reconstruct()
+        assert (await set_up(tmp_path, pod_volume("three", backing)) / "file").read_text() == "kept"
 
     try:
         in_own_mounts(lambda: asyncio.run(scenario()))
@@ -136,27 +131,42 @@ def test_two_pods_share_a_local_disk_and_its_files_stay(tmp_path: Path) -> None:
 
 def test_a_session_lasts_until_its_last_pod_has_terminated(tmp_path: Path, programs: Programs) -> None:
     programs.down = {"192.0.2.1:3260"}
-    source = {**TARGET, "portals": ["192.0.2.2:860"], "chapAuthSession": True}
+    source = {**TARGET, "portals": ["192.0.2.2:860"], "chapAuthSession": True, "secretRef": {"name": "chap"}}
     backing = Backing("iscsi", source, "pv", block=True)
     for uid in ("one", "two"):
-        request = wanted(uid, backing, **{"node.session.auth.password": "word", "node.startup": "automatic"})
-        assert asyncio.run(InTreeVolumes(tmp_path, "n").set_up(request)) == Path("/dev/null")
+        secret = {"node.session.auth.password": "word", "node.startup": "automatic"}
+        assert asyncio.run(set_up(tmp_path, pod_volume(uid, backing), **secret)) == Path("/dev/null")
     assert [line.split()[6] for line in programs.having("--login")] == ["192.0.2.1:3260", "192.0.2.2:860"]
     assert programs.having("-n node.session.auth.password -v word") and not programs.having("automatic")
     for uid, logouts in (("one", []), ("two", ["iscsiadm -m session -r 3 --logout"])):
-        asyncio.run(InTreeVolumes(tmp_path, "n").tear_down(uid))  # as after a restart of the kubelet
+        asyncio.run(tear_down(tmp_path, uid))  # as after a restart of the kubelet
         assert programs.having("--logout") == logouts
     assert not any((tmp_path / "plugins/kubernetes.io/iscsi").iterdir())
+
+
+def test_an_iscsi_disk_is_in_use_after_a_restart(tmp_path: Path, programs: Programs) -> None:
+    asyncio.run(set_up(tmp_path, pod_volume("u", Backing("iscsi", TARGET, "pv", block=True))))
+    found = in_tree(tmp_path).reconstruct()
+    assert states.volumes_in_use(found) == ["kubernetes.io/iscsi/192.0.2.1:iqn.2026-01.test:a:1"]
+
+
+@pytest.mark.parametrize("block", [True, False])
+def test_a_session_without_a_record_is_closed_too(tmp_path: Path, programs: Programs, block: bool) -> None:
+    asyncio.run(set_up(tmp_path, pod_volume("u", Backing("iscsi", TARGET, "pv", block=block))))
+    shutil.rmtree(tmp_path / "pods/u/plugins")  # as 0.5.0 leaves it
+    assert [disk.name for disk in in_tree(tmp_path).reconstruct()] == [states.unidentified_name("iscsi")]
+    asyncio.run(tear_down(tmp_path, "u"))
+    assert programs.having("--logout") and not in_tree(tmp_path).reconstruct()
 
 
 def test_a_node_of_the_same_name_in_another_cluster_has_its_own_session(
     tmp_path: Path, programs: Programs
 ) -> None:
-    clusters = [InTreeVolumes(tmp_path / cluster, "worker-0") for cluster in ("one", "two")]
+    clusters = [tmp_path / cluster for cluster in ("one", "two")]
     for cluster in clusters:
-        asyncio.run(cluster.set_up(wanted("u", Backing("iscsi", TARGET, "pv", block=True))))
+        asyncio.run(set_up(cluster, pod_volume("u", Backing("iscsi", TARGET, "pv", block=True))))
     assert len(set(programs.having("--login"))) == 2
-    asyncio.run(clusters[0].tear_down("u"))
+    asyncio.run(tear_down(clusters[0], "u"))
     assert not programs.having("--logout"), "the one session here is that of the second cluster"
 
 
@@ -238,10 +248,9 @@ def test_a_driver_is_requested_a_raw_volume() -> None:
     spec = {"volumeMode": "Block", "csi": {"driver": "d", "volumeHandle": "h", "fsType": "ext4"}}
     volume = model.persistent({"metadata": {"name": "pv"}, "spec": spec})
     assert model.capability(volume, (), 7).WhichOneof("access_type") == "block"
-    assert not model.takes_group(volume, {"fsGroupPolicy": "File"})
 
 
 @pytest.mark.parametrize(("size", "grown"), [("2Gi", True), ("1024Mi", False), ("1Mi", False)])
 def test_a_local_volume_has_grown_when_its_capacity_has(size: str, grown: bool) -> None:
     claim = {"status": {"capacity": {"storage": "1Gi"}}}
-    assert has_grown({"spec": {"capacity": {"storage": size}}}, claim) is grown
+    assert pending_size({"spec": {"capacity": {"storage": size}}}, claim) == (size if grown else None)

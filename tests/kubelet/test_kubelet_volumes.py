@@ -17,7 +17,7 @@ from kubelet.linux.atomicwriter import File
 from kubelet.node.machine import inspect
 from kubelet.objects.payload import Material, TokenRequest, VolumeError, files, needs
 from kubelet.pods.environment import ConfigError, Sources
-from kubelet.volumes import host, mounts
+from kubelet.volumes import host, mounts, ownership
 from kubelet.volumes.claims import read_only
 from tests.kubelet.builders import container, pod
 from tests.kubelet.mounts import in_own_mounts
@@ -109,7 +109,7 @@ def test_a_token_is_written_in_a_cluster_that_has_only_one_user(tmp_path: Path) 
             Path("/proc/self", name).write_text(text)
         host.make_directory(tmp_path / "volume", 65534)
         atomicwriter.write(tmp_path / "volume", {"token": File(b"1", 0o600, owner=65534)}, group=65534)
-        host.hand_to(tmp_path / "volume", 65534)
+        ownership.apply(tmp_path / "volume", ownership.Change(65534, False))
 
     assert preflight.in_child(write) == ""
     assert visible(tmp_path / "volume") == {"token": b"1"}
@@ -261,7 +261,7 @@ def test_a_volume_is_handed_to_a_group_without_following_links(tmp_path: Path) -
     (volume / "in" / "file").write_text("")
     (volume / "in" / "link").symlink_to(outside)
     group = next((each for each in (4321, *os.getgroups()) if os.getuid() == 0 or each != 4321), os.getgid())
-    assert host.check_local({"path": str(volume)}, group) == volume
+    ownership.apply(volume, ownership.Change(group, only_on_root_mismatch=False))
     if os.getuid() == 0:
         assert (volume / "in" / "file").stat().st_gid == group
         assert (volume / "in").stat().st_mode & 0o7777 == 0o2775

@@ -62,13 +62,13 @@ class _Volumes(VolumeManager):
 
     async def _set_up(self, pod: Any, volume: Mapping[str, Any], held: Any, in_use: bool) -> tuple[Path, str]:
         if claims.claim_name(pod, volume):
-            return await self._claimed(pod, volume, held)
+            return await self._claimed(pod, volume, held, in_use)
         if not in_use and any(kind in volume for kind in CONTENT_KINDS):
             await self._write(pod, volume, held)
         return self._path(pod, volume), "simulated"
 
     async def _persistent(
-        self, pod: Any, volume: Mapping[str, Any], persistent: Mapping[str, Any], found: claims.Backing
+        self, pod: Any, volume: Mapping[str, Any], backing: claims.Backing, in_use: bool
     ) -> tuple[Path, str]:
         if found.kind == "csi" and found.source["driver"] == DRIVER:
             return await super()._persistent(pod, volume, persistent, found)

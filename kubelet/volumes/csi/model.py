@@ -6,13 +6,13 @@ real kubelet use them too.
 
 from __future__ import annotations
 
-import base64
 import hashlib
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from componentbase.csi.pb import csi_pb2 as pb
+from componentbase.csi.volumes import unique_name
 from kubelet.objects.payload import TokenRequest, VolumeError
 
 Object = Mapping[str, Any]
@@ -45,7 +45,7 @@ class CsiVolume:
     @property
     def unique_name(self) -> str:
         """The name of the volume in the status of a Node."""
-        return f"kubernetes.io/csi/{self.driver}^{self.handle}"
+        return unique_name(self.driver, self.handle)
 
 
 def persistent(volume: Object, *, read_only: bool = False, label: str = "") -> CsiVolume:
@@ -89,12 +89,6 @@ def inline(pod: Object, volume: Object) -> CsiVolume:
     )
 
 
-def attachment_name(volume: CsiVolume, node: str) -> str:
-    """The name of the VolumeAttachment that the attach-detach controller creates."""
-    text = f"{volume.handle}{volume.driver}{node}"
-    return f"csi-{hashlib.sha256(text.encode()).hexdigest()}"
-
-
 # -- CSIDriver -----------------------------------------------------------------------------------------------
 
 
@@ -123,18 +117,6 @@ def labelled(volume: CsiVolume, rules: Object) -> CsiVolume:
     return replace(volume, options=(*volume.options, f'context="{volume.label}"'))
 
 
-def takes_group(volume: CsiVolume, rules: Object) -> bool:
-    """True if the files of the volume get the pod's fsGroup (CSIDriver.spec.fsGroupPolicy)."""
-    policy = rules.get("fsGroupPolicy") or "ReadWriteOnceWithFSType"
-    if volume.read_only or volume.block or policy == "None":
-        return False
-    if policy == "File":
-        return True
-    return bool(volume.fs_type) and (
-        volume.inline or bool({"ReadWriteOnce", "ReadWriteOncePod"} & {*volume.modes})
-    )
-
-
 def token_requests(rules: Object) -> list[TokenRequest]:
     """The service account tokens that the driver gets with each NodePublishVolume."""
     return [
@@ -156,14 +138,6 @@ def pod_context(pod: Object, volume: CsiVolume, rules: Object) -> dict[str, str]
         f"{PREFIX}serviceAccount.name": pod["spec"].get("serviceAccountName") or "",
         f"{PREFIX}ephemeral": str(volume.inline).lower(),
     }
-
-
-def secret_values(secret: Object) -> dict[str, str]:
-    """The content of a Secret for a driver. Raises `VolumeError` if it is no text."""
-    try:
-        return {key: base64.b64decode(value).decode() for key, value in (secret.get("data") or {}).items()}
-    except UnicodeDecodeError as error:
-        raise VolumeError(f'secret "{secret["metadata"]["name"]}" has a value that is not UTF-8') from error
 
 
 # -- messages ------------------------------------------------------------------------------------------------

@@ -3,10 +3,10 @@
     <root>/plugins/kubernetes.io/csi/<driver>/<sha256 of the handle>/globalmount    staged, once per node
     <root>/pods/<uid>/volumes/kubernetes.io~csi/<volume>/mount                      published, once per pod
 
-The file `vol_data.json` names the driver and the volume. With it, a restarted kubelet can unmount everything.
-It is written before the first call to the driver and removed after the last one. Containers see only what is
-mounted, never these directories. Directories are removed only when they are empty: if a driver left its
-volume mounted, no data is deleted.
+The file `vol_data.json` names the driver and the volume, in the form of the real kubelet. It is written
+before the first call to the driver and removed after the last one, so a restarted kubelet finds all that was
+begun. Directories are removed only when they are empty: if a driver left its volume mounted, no data is
+deleted.
 """
 
 from __future__ import annotations
@@ -14,15 +14,16 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import logging
-from collections.abc import Iterator
-from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 import orjson
 
 from apimachinery import atomicfile
-from componentbase.mountinfo import mounted_below
+from componentbase import mountinfo
+from componentbase.csi.volumes import CSI, State, attachment_name, driver_and_handle, unique_name
 from kubelet.volumes.csi.model import CsiVolume
+from kubelet.volumes.states import Disk, Mount, Target, unidentified_name
 
 log = logging.getLogger(__name__)
 
@@ -31,96 +32,95 @@ UNFINISHED = "unfinished"
 PUBLISHED, STAGED = "mount", "globalmount"
 
 
-@dataclass(frozen=True, slots=True)
-class Record:
-    """The content of `vol_data.json`. `attachment` is "" if the volume needs no attaching."""
+class Record(NamedTuple):
+    """What `vol_data.json` tells a restarted kubelet."""
 
-    driver: str
-    handle: str
-    name: str
-    inline: bool = False
-    attachment: str = ""
-
-
-def record_of(volume: CsiVolume, attachment: str = "") -> Record:
-    return Record(volume.driver, volume.handle, volume.name, volume.inline, attachment)
+    disk: str
+    is_attached: bool = False
+    is_finished: bool = False
 
 
 class Records:
     """The records below the kubelet's root directory."""
 
     def __init__(self, root: Path, node: str) -> None:
-        self._root, self.node = root, node
+        self._root = root
+        self._node = node
 
     def published(self, uid: str, name: str) -> Path:
         """The directory of a pod's volume."""
         return self._root / "pods" / uid / "volumes" / "kubernetes.io~csi" / name
 
-    def staged(self, driver: str, handle: str) -> Path:
-        """The directory of a volume on this node."""
+    def staged(self, disk: str) -> Path:
+        """The directory of a disk on this node."""
+        driver, handle = driver_and_handle(disk)
         digest = hashlib.sha256(handle.encode()).hexdigest()
         return self._root / "plugins" / "kubernetes.io" / "csi" / driver / digest
 
-    def write(self, directory: Path, record: Record, *, unfinished: bool = False) -> None:
-        """Create the directory with its record, as one step for any reader.
-
-        A record is `unfinished` until the last step has succeeded: a failed call can leave a mount.
-        """
-        message = {
-            "driverName": record.driver,
-            "volumeHandle": record.handle,
-            "specVolID": record.name,
-            "nodeName": self.node,
-            "attachmentID": record.attachment,
-            "volumeLifecycleMode": "Ephemeral" if record.inline else "Persistent",
-            **({UNFINISHED: "true"} if unfinished else {}),
+    def write(self, directory: Path, volume: CsiVolume, *, attached: bool, finished: bool) -> None:
+        """Create the directory with its record. It is `finished` when the files have their owner too."""
+        content = {
+            "driverName": volume.driver,
+            "volumeHandle": volume.handle,
+            "specVolID": volume.name,
+            "nodeName": self._node,
+            "attachmentID": attachment_name(volume.unique_name, self._node) if attached else "",
+            "volumeLifecycleMode": "Ephemeral" if volume.inline else "Persistent",
+            **({} if finished else {UNFINISHED: "true"}),
         }
         directory.mkdir(mode=0o750, parents=True, exist_ok=True)
-        atomicfile.write(directory / FILE, orjson.dumps(message))
+        atomicfile.write_if_changed(directory / FILE, orjson.dumps(content))
 
-    def clear(self, directory: Path) -> None:
-        """Remove an unmounted volume's directory. Raises OSError if the driver left something there."""
-        for name in (PUBLISHED, STAGED):
-            with contextlib.suppress(FileNotFoundError):  # a raw block volume was mounted on a file
-                (directory / name).rmdir() if (directory / name).is_dir() else (directory / name).unlink()
-        # A kubelet that was killed in a write has left a temporary file.
-        for file in (directory / FILE, *directory.glob(f".{FILE}*")):
-            file.unlink(missing_ok=True)
-        with contextlib.suppress(FileNotFoundError):
-            directory.rmdir()
-
-    def of_pods(self, uid: str = "*") -> list[tuple[str, Record]]:
-        """The published volumes with the uid of their pod; those of one pod if `uid` is given."""
-        found = self._root.glob(f"pods/{uid}/volumes/kubernetes.io~csi/*/{FILE}")
-        return [(file.parts[-5], record) for file in found for record in _read(file)]
-
-    def of_node(self) -> list[Record]:
-        """The staged volumes."""
-        found = self._root.glob(f"plugins/kubernetes.io/csi/*/*/{FILE}")
-        return [record for file in found for record in _read(file)]
+    def reconstruct(self) -> list[Disk]:
+        """The disks that an earlier kubelet has left. Only a finished mount that still exists is certain."""
+        disks: dict[str, Disk] = {}
+        for directory in sorted(self._root.glob("pods/*/volumes/kubernetes.io~csi/*")):
+            record = _read(directory) or Record(unidentified_name(CSI))
+            disk = disks.setdefault(record.disk, _uncertain_disk(record.disk))
+            is_certain = record.is_finished and is_mounted(directory)
+            target = Target(directory.parts[-4], CSI, directory.name)
+            disk.mounts[target] = Mount(State.YES if is_certain else State.UNCERTAIN)
+            if record.is_attached:
+                disk.attached = State.UNCERTAIN
+        for file in sorted(self._root.glob(f"plugins/kubernetes.io/csi/*/*/{FILE}")):
+            if (staging := _read(file.parent)) and staging.disk not in disks:
+                disks[staging.disk] = _uncertain_disk(staging.disk)
+                # The real kubelet writes only driver and handle here, so the record cannot rule it out.
+                disks[staging.disk].attached = State.UNCERTAIN
+        return list(disks.values())
 
 
-def is_complete(directory: Path) -> bool:
-    """True if the volume was published, also by an earlier kubelet."""
+def _uncertain_disk(name: str) -> Disk:
+    return Disk(name, staged=State.UNCERTAIN, is_reconstructed=True)
+
+
+def _read(directory: Path) -> Record | None:
+    """The record in a directory; None if it is missing or damaged."""
     try:
-        finished = UNFINISHED not in orjson.loads((directory / FILE).read_bytes())
-    except (FileNotFoundError, ValueError):
-        return False
-    return finished and str(directory / PUBLISHED) in mounted_below(directory)
+        content = orjson.loads((directory / FILE).read_bytes())
+        disk = unique_name(content["driverName"], content["volumeHandle"])
+    except (OSError, ValueError, KeyError, TypeError) as error:
+        log.warning("record of a mounted volume not read: %s", error, extra={"path": str(directory)})
+        return None
+    return Record(disk, bool(content.get("attachmentID")), UNFINISHED not in content)
 
 
-def _read(file: Path) -> Iterator[Record]:
-    """The record in a file; nothing if it has just been removed, or is damaged."""
-    try:
-        message = orjson.loads(file.read_bytes())
-        yield Record(
-            message["driverName"],
-            message["volumeHandle"],
-            message["specVolID"],
-            message.get("volumeLifecycleMode") == "Ephemeral",
-            message.get("attachmentID", ""),
-        )
-    except FileNotFoundError:
-        return
-    except (ValueError, KeyError) as error:
-        log.warning("record of a mounted volume not read: %s", error, extra={"file": str(file)})
+def is_mounted(directory: Path) -> bool:
+    """True if the kernel has a mount in the directory of a record."""
+    return bool(mountinfo.mounted_below(directory))
+
+
+def clear(directory: Path) -> None:
+    """Remove an unmounted volume's directory. Raises OSError if the driver left something there."""
+    if is_mounted(directory):
+        raise OSError(f"{directory}: the driver has left the volume mounted")
+    for name in (PUBLISHED, STAGED):
+        if (directory / name).is_dir():
+            (directory / name).rmdir()
+        else:
+            (directory / name).unlink(missing_ok=True)  # a raw block volume was mounted on a file
+    # A kubelet that was killed in a write has left a temporary file.
+    for file in (directory / FILE, *directory.glob(f".{FILE}*")):
+        file.unlink(missing_ok=True)
+    with contextlib.suppress(FileNotFoundError):
+        directory.rmdir()

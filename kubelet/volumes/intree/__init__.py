@@ -1,1 +1,1 @@
-"""Volumes that the kubelet mounts without a driver: NFS, iSCSI, and local block devices."""
+"""Volumes that the kubelet mounts without a driver: NFS, iSCSI, and local volumes."""

@@ -6,18 +6,12 @@ import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from kubelet.volumes.intree.tools import Source, ToolError, Use, run
+from componentbase import linux
+from componentbase.mountinfo import UMOUNT_NOFOLLOW
+from kubelet.volumes.intree.tools import ToolError, run
 
 USUAL = "ext4"
 NOTHING_FOUND = 2  # blkid(8)
-
-
-def local(source: Source, use: Use) -> Path:
-    """The device of a local volume."""
-    path = Path(source["path"])
-    if not path.is_block_device():
-        raise ToolError(f'path "{path}" {"is not a block device" if path.exists() else "does not exist"}')
-    return path.resolve()
 
 
 def content(device: Path) -> str:
@@ -56,7 +50,7 @@ def mount(device: Path, wanted: str, options: Sequence[str], path: Path, others:
 
 def unmount(path: Path) -> None:
     """Unmount a file system, and wait until all of it is written."""
-    run("umount", path)
+    linux.unmount(path, UMOUNT_NOFOLLOW)
 
 
 def grow(device: Path, path: Path) -> None:

@@ -28,11 +28,6 @@ EXISTS = 15  # an exit status of iscsiadm(8)
 _NAME = re.compile(r"\w[\w.:-]*", re.ASCII)
 
 
-def unique_name(source: Source) -> str:
-    """The name of a volume in the status of a Node."""
-    return f"kubernetes.io/iscsi/{source['targetPortal']}:{source['iqn']}:{source.get('lun', 0)}"
-
-
 def portals(source: Source) -> list[str]:
     """The addresses of the target, each with its port. Pure."""
     named = [source["targetPortal"], *(source.get("portals") or ())]

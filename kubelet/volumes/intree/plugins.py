@@ -6,7 +6,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubelet.volumes.intree import disks, iscsi, nfs
+from componentbase.csi.volumes import iscsi_unique_name
+from kubelet.volumes.intree import disks, iscsi, local, nfs
 from kubelet.volumes.intree.tools import Source, Use
 
 
@@ -18,8 +19,11 @@ class Plugin:
     """Its name in Kubernetes, after `kubernetes.io/`."""
     mount: Callable[[Source, Sequence[str], Path], None] | None = None
     """Mounts a file system with these options at a path that exists."""
-    device: Callable[[Source, Use], Path] | None = None
-    """Finds a block device, which is then formatted and mounted, or given to the pod raw."""
+    device: Callable[[Source, Use], Path | None] | None = None
+    """Finds a block device, which is then formatted and mounted, or given to the pod raw.
+
+    It returns None if the source's `path` is a directory, which is then bound.
+    """
     unmount: Callable[[Path], None] = disks.unmount
     release: Callable[[Path], None] | None = None
     """Undoes `device`. It gets each file `<Use.directory>/*/<uid>` that `device` made for the pod."""
@@ -34,8 +38,8 @@ class Plugin:
 PLUGINS: Mapping[str, Plugin] = {
     "nfs": Plugin(name="nfs", mount=nfs.mount, unmount=nfs.unmount),
     "iscsi": Plugin(
-        name="iscsi", device=iscsi.device, release=iscsi.disconnect, unique_name=iscsi.unique_name
+        name="iscsi", device=iscsi.device, release=iscsi.disconnect, unique_name=iscsi_unique_name
     ),
-    "local": Plugin(name="local-volume", device=disks.local, inline=False, grows=True),
+    "local": Plugin(name="local-volume", device=local.device, inline=False, grows=True),
 }
 """The plugins by the field of their source in a volume."""

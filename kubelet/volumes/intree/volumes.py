@@ -1,154 +1,283 @@
-"""Sets up and removes the volumes of `plugins`.
+"""Mounts and unmounts the volumes of `plugins`. They are not staged: each pod has a mount of its own.
 
-Each pod has a mount of its own, `<root>/pods/<uid>/volumes/kubernetes.io~<plugin>/<volume>`. A server or a
-disk may stop responding at any time, so all work runs in threads of its own.
+    <root>/pods/<uid>/volumes/kubernetes.io~<plugin>/<volume>         the mount
+    <root>/pods/<uid>/plugins/kubernetes.io~<plugin>/<volume>.json    its record, which names the disk
+
+A server or a disk may stop responding at any time, so all work runs in threads of its own.
 """
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
+import logging
 import os
 import threading
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 from weakref import WeakValueDictionary
 
+import orjson
+
+from apimachinery import atomicfile
+from apimachinery import objects as o
+from componentbase import mountinfo
+from componentbase.csi.volumes import State
 from kubelet.base.blocking import BlockingCalls
 from kubelet.objects.payload import VolumeError
-from kubelet.volumes import host
-from kubelet.volumes.claims import Backing
-from kubelet.volumes.expansion import Grow
-from kubelet.volumes.intree import disks, tools
-from kubelet.volumes.intree.plugins import PLUGINS, Plugin
+from kubelet.objects.source import Objects
+from kubelet.volumes import claims, host, ownership
+from kubelet.volumes.attachments import Attachment, Attachments
+from kubelet.volumes.intree import disks, local, tools
+from kubelet.volumes.intree.plugins import PLUGINS
+from kubelet.volumes.mounter import Description, PodVolume, read_secret
+from kubelet.volumes.states import Disk, Mount, Target, unidentified_name
 
-Object = Mapping[str, Any]
+log = logging.getLogger(__name__)
 
-
-@dataclass(frozen=True, slots=True)
-class PodVolume:
-    """A volume `name` of the pod `uid`. `security` is the pod's context, `secret` has the keys of CHAP."""
-
-    uid: str
-    name: str
-    backing: Backing
-    read_only: bool
-    security: Object
-    secret: Mapping[str, str]
-
-    @property
-    def options(self) -> tuple[str, ...]:
-        """The options of its mount. One option of a PersistentVolume may hold several."""
-        named = [each.strip() for option in self.backing.options for each in option.split(",")]
-        return (*named, "ro") if self.read_only or self.backing.source.get("readOnly") else tuple(named)
+Result = TypeVar("Result")
+RECORD_VERSION = 1
+USAGE_SECONDS = 2.0  # after which a volume's server counts as silent
 
 
 class InTreeVolumes:
-    """These volumes of all pods on the node `node`."""
+    """The `Mounter` of NFS, iSCSI and local volumes on the node `node`."""
 
-    def __init__(self, root: Path, node: str) -> None:
-        self._root, self._node = root, node
+    def __init__(self, root: Path, node: str, attachments: Attachments, objects: Objects) -> None:
+        self.plugins = {plugin.name: plugin for plugin in PLUGINS.values()}
+        self._root = root
+        self._node = node
+        self._attachments = attachments
+        self._objects = objects
         self._blocking = BlockingCalls(tools.LONGEST)
+        self._measuring = BlockingCalls(USAGE_SECONDS)
         self._locks: WeakValueDictionary[str, threading.Lock] = WeakValueDictionary()
         self._guard = threading.Lock()
-        self._local: dict[tuple[str, str], Grow] = {}  # by pod and PersistentVolume
+        self._paths: dict[Target, Path] = {}
 
-    async def set_up(self, wanted: PodVolume) -> Path:
-        """The directory of a volume; for a raw one, its device. Raises `VolumeError`, OSError."""
-        backing, plugin = wanted.backing, PLUGINS[wanted.backing.kind]
-        if backing.block and backing.source.get("readOnly") and not wanted.read_only:
+    async def describe(self, volume: PodVolume) -> Description:
+        backing = volume.backing
+        pod_can_write = volume.name not in claims.read_only(volume.pod["spec"])
+        if backing.block and backing.source.get("readOnly") and pod_can_write:
             raise VolumeError("a read-only raw block volume needs `readOnly: true` in the pod too")
-        work = partial(self._set_up, wanted, plugin)
-        path = await self._blocking.call(wanted.uid, f"mount of {wanted.name}", work)
-        if plugin.grows:
-            self._local[wanted.uid, backing.name] = partial(self._grow, wanted, path)
-        return path
+        return _describe(volume)
 
-    def _set_up(self, wanted: PodVolume, plugin: Plugin) -> Path:
-        source, path = wanted.backing.source, self._directory(wanted.uid, plugin) / wanted.name
-        use = tools.Use(wanted.uid, self._node, self._own(plugin), wanted.secret, self._lock)
-        device = plugin.device(source, use) if plugin.device else None
-        if device is not None and wanted.backing.block:
+    def path(self, volume: PodVolume) -> Path:
+        return self._paths[_target_of(volume)]
+
+    async def needs_republish(self, volume: PodVolume) -> bool:
+        return False
+
+    # -- the way up ------------------------------------------------------------------------------------------
+
+    async def wait_for_attachment(self, volume: PodVolume) -> Attachment:
+        return await self._attachments.wait(_describe(volume).disk, volume.backing.name)
+
+    async def stage(self, volume: PodVolume, attachment: Attachment) -> None:
+        return
+
+    async def publish(self, volume: PodVolume, attachment: Attachment) -> None:
+        source, target = volume.backing.source, _target_of(volume)
+        secret: Mapping[str, str] = {}
+        if (reference := source.get("secretRef")) and source.get("chapAuthSession"):
+            namespace = reference.get("namespace") or o.namespace(volume.pod)
+            secret = await read_secret(self._objects, namespace, reference["name"])
+        self._paths[target] = await self._in_thread(target, "mount", partial(self._publish, volume, secret))
+
+    def _publish(self, volume: PodVolume, secret: Mapping[str, str]) -> Path:
+        backing, plugin = volume.backing, PLUGINS[volume.backing.kind]
+        self._write_record(_describe(volume))
+        use = tools.Use(volume.uid, self._node, self._plugin_directory(plugin.name), secret, self._lock)
+        device = plugin.device(backing.source, use) if plugin.device else None
+        if backing.block:
+            if device is None:
+                raise tools.ToolError(f'path "{backing.source["path"]}" is not a block device')
             return device
-        if fresh := not tools.is_mounted(path):
-            path.mkdir(mode=0o750, parents=True, exist_ok=True)
-        if fresh and plugin.mount is not None:
-            plugin.mount(source, wanted.options, path)
-        if device is None:  # as in Kubernetes, the files of a server keep their group
-            return path
-        if fresh:
-            with self._lock(str(device)):
-                kind = source.get("fsType") or ""
-                disks.mount(device, kind, wanted.options, path, self._mounts("*", plugin))
-        group, policy = wanted.security.get("fsGroup"), wanted.security.get("fsGroupChangePolicy")
-        if group is not None and "ro" not in wanted.options:
-            host.give_to_group(path, group, always=fresh and policy != "OnRootMismatch")
+        path = self._mount(volume, device)
+        is_shared = ownership.fs_group(volume) is not None and self._has_other_pod(volume.uid, path)
+        if change := ownership.decide(volume, other_pod_has_it=is_shared):
+            ownership.apply(path, change)
         return path
 
-    def _own(self, plugin: Plugin) -> Path:
-        return self._root / "plugins" / "kubernetes.io" / plugin.name
+    def _mount(self, volume: PodVolume, device: Path | None) -> Path:
+        source, plugin = volume.backing.source, PLUGINS[volume.backing.kind]
+        options = [*volume.backing.single_options, *(["ro"] if volume.read_only else [])]
+        path = self._mount_point(_target_of(volume))
+        is_mounted = tools.is_mounted(path)
+        if not is_mounted:
+            path.mkdir(mode=0o750, parents=True, exist_ok=True)
+        if device is not None:
+            if not is_mounted:
+                with self._lock(str(device)):
+                    disks.mount(device, source.get("fsType") or "", options, path, self._mounts(plugin.name))
+        elif plugin.mount is None:
+            return _bind_directory(volume, options, path, is_mounted=is_mounted)
+        elif not is_mounted:
+            plugin.mount(source, options, path)
+        return path
+
+    def _has_other_pod(self, uid: str, path: Path) -> bool:
+        """True if another pod has mounted the same files, also through another PersistentVolume."""
+        pods = (self._root / "pods").resolve()
+        table = [mount for mount in mountinfo.read() if mount.place.is_relative_to(pods)]
+        place = path.parent.resolve() / path.name  # the mount itself may hang
+        ours = {(mount.device, mount.root) for mount in table if mount.place == place}
+        others = {(mount.device, mount.root) for mount in table if not mount.place.is_relative_to(pods / uid)}
+        return bool(ours & others)
+
+    async def expand(self, volume: PodVolume, size: int) -> None:
+        def grow() -> None:
+            device = Path(volume.backing.source["path"])
+            # A directory and a raw volume have no file system of their own.
+            if device.is_block_device() and not volume.backing.block:
+                disks.grow(device, self.path(volume))
+
+        await self._in_thread(_target_of(volume), "expansion", grow)
+
+    async def usage(self, volume: PodVolume) -> dict[str, int]:
+        path = self._paths.get(_target_of(volume))
+        if path is None or volume.backing.block:
+            return {}
+        try:
+            return await self._measuring.call(volume.uid, volume.name, partial(host.usage, path))
+        except TimeoutError:
+            return {}
+
+    # -- the way down ----------------------------------------------------------------------------------------
+
+    async def unpublish(self, disk: str, target: Target) -> None:
+        if self._blocking.is_busy(f"{target.uid}/{target.name}"):
+            raise OSError("the volume is still being mounted or unmounted")
+        await self._in_thread(target, "unmount", partial(self._unpublish, target))
+        self._paths.pop(target, None)
+
+    def _unpublish(self, target: Target) -> None:
+        plugin, path = self.plugins[target.plugin], self._mount_point(target)
+        if tools.is_mounted(path):
+            plugin.unmount(path)
+        with contextlib.suppress(FileNotFoundError):
+            path.rmdir()  # it fails where a volume is still mounted, so no data is deleted
+        with self._lock(target.uid):
+            # The volumes of a pod can share a session, so the last of them gives it up.
+            if plugin.release is not None and self._targets(target.uid, plugin.name) <= {target}:
+                for mark in self._marks(target.uid, plugin.name):
+                    with self._lock(mark.parent.name):
+                        plugin.release(mark)
+            self._record_file(target).unlink(missing_ok=True)
+
+    async def unstage(self, disk: str) -> None:
+        return
+
+    # -- records ---------------------------------------------------------------------------------------------
+
+    def _write_record(self, description: Description) -> None:
+        record = {
+            "version": RECORD_VERSION,
+            "disk": description.disk,
+            "attached": description.needs_attachment,
+        }
+        # No mount outlives a power loss, so its record need not.
+        atomicfile.write(self._record_file(description.target), orjson.dumps(record), durable=False)
+
+    def _read_record(self, target: Target) -> Mapping[str, Any]:
+        """Empty if it is damaged or missing. Releases up to 0.5.0 wrote none."""
+        with contextlib.suppress(OSError, ValueError):
+            record = orjson.loads(self._record_file(target).read_bytes())
+            if isinstance(record, dict) and record.get("version") == RECORD_VERSION:
+                return record
+        return {}
+
+    def reconstruct(self) -> list[Disk]:
+        """All mounts are uncertain, because it needs no driver to check them again."""
+        found: dict[str, Disk] = {}
+        for plugin in self.plugins:
+            targets = {each for uid in _names_in(self._root / "pods") for each in self._targets(uid, plugin)}
+            # Without a record, a raw volume has left only its share of a session.
+            only_marked = {mark.name for mark in self._marks("*", plugin)} - {each.uid for each in targets}
+            for uid in only_marked:
+                names = _names_in(self._root / "pods" / uid / host.DEVICES) or ["session"]
+                targets |= {Target(uid, plugin, name) for name in names}
+            for target in sorted(targets):
+                record = self._read_record(target)
+                name = record.get("disk") or unidentified_name(plugin)
+                disk = found.setdefault(name, Disk(name, is_reconstructed=True))
+                disk.mounts[target] = Mount(State.UNCERTAIN)
+                if record.get("attached"):
+                    disk.attached = State.UNCERTAIN
+        return list(found.values())
+
+    # -- places ----------------------------------------------------------------------------------------------
+
+    def _pod_directory(self, uid: str, part: str, plugin: str) -> Path:
+        return self._root / "pods" / uid / part / f"kubernetes.io~{plugin}"
+
+    def _mount_point(self, target: Target) -> Path:
+        return self._pod_directory(target.uid, "volumes", target.plugin) / target.name
+
+    def _record_file(self, target: Target) -> Path:
+        return self._pod_directory(target.uid, "plugins", target.plugin) / f"{target.name}.json"
+
+    def _plugin_directory(self, plugin: str) -> Path:
+        return self._root / "plugins" / "kubernetes.io" / plugin
+
+    def _targets(self, uid: str, plugin: str) -> set[Target]:
+        """The volumes of a pod that have a mount point or a record."""
+        names = _names_in(self._pod_directory(uid, "volumes", plugin))
+        names += [file.stem for file in self._pod_directory(uid, "plugins", plugin).glob("*.json")]
+        return {Target(uid, plugin, name) for name in names}
+
+    def _mounts(self, plugin: str) -> list[Path]:
+        """The mounts of all pods."""
+        paths = map(Path, mountinfo.mounted_below(self._root / "pods"))
+        return [path for path in paths if path.parent.name == f"kubernetes.io~{plugin}"]
+
+    def _marks(self, uid: str, plugin: str) -> list[Path]:
+        return list(self._plugin_directory(plugin).glob(f"*/{uid}")) if self.plugins[plugin].release else []
 
     def _lock(self, name: str) -> threading.Lock:
-        """The lock for a device or a session, which pods share."""
+        """The lock for a device, a session or a pod."""
         with self._guard:
             return self._locks.setdefault(name, threading.Lock())
 
-    def _directory(self, uid: str, plugin: Plugin) -> Path:
-        return self._root / "pods" / uid / "volumes" / f"kubernetes.io~{plugin.name}"
-
-    def _mount_points(self, uid: str, plugin: Plugin) -> list[Path]:
-        """The mount points of a pod, or with "*" of all. Listing their directory does not touch them."""
-        directories = self._root.glob(str(self._directory(uid, plugin).relative_to(self._root)))
-        found = []
-        for directory in directories:
-            with contextlib.suppress(FileNotFoundError):
-                found += [directory / name for name in os.listdir(directory)]  # noqa: PTH208
-        return found
-
-    def _mounts(self, uid: str, plugin: Plugin) -> list[Path]:
-        return [path for path in self._mount_points(uid, plugin) if tools.is_mounted(path)]
-
-    def use_directory(self, uid: str, volume: str) -> None:
-        """Record a local volume that is a directory. Its expansion changes only the status of its claim."""
-        self._local[uid, volume] = _nothing_to_grow
-
-    def growers(self) -> dict[str, Grow]:
-        """The functions that expand local volumes, by the names of their PersistentVolumes."""
-        return {name: grow for (_, name), grow in self._local.items()}
-
-    async def _grow(self, wanted: PodVolume, path: Path, volume: Object, size: int) -> None:
-        if not wanted.backing.block:
-            work = partial(disks.grow, Path(wanted.backing.source["path"]), path)
-            await self._blocking.call(wanted.uid, f"expansion of {wanted.name}", work)
-
-    async def tear_down(self, uid: str) -> None:
-        """Unmount the volumes of a pod, and close unused sessions. Idempotent. Raises OSError."""
-        self._local = {key: grow for key, grow in self._local.items() if key[0] != uid}
-        if self._blocking.is_busy(uid):
-            raise OSError("a volume of the pod is still being mounted or unmounted")
-        if await asyncio.to_thread(self._has_any, uid):
-            await self._blocking.call(uid, "unmounting", partial(self._tear_down, uid))
-
-    def _marks(self, uid: str, plugin: Plugin) -> list[Path]:
-        return list(self._own(plugin).glob(f"*/{uid}")) if plugin.release else []
-
-    def _has_any(self, uid: str) -> bool:
-        return any(self._mount_points(uid, each) or self._marks(uid, each) for each in PLUGINS.values())
-
-    def _tear_down(self, uid: str) -> None:
-        for plugin in PLUGINS.values():
-            for path in self._mounts(uid, plugin):
-                plugin.unmount(path)
-            for path in self._mount_points(uid, plugin):
-                path.rmdir()  # it fails where a volume is still mounted, so no data is deleted
-            for mark in self._marks(uid, plugin):
-                assert plugin.release is not None
-                with self._lock(mark.parent.name):
-                    plugin.release(mark)
+    async def _in_thread(self, target: Target, purpose: str, work: Callable[[], Result]) -> Result:
+        return await self._blocking.call(f"{target.uid}/{target.name}", f"{purpose} of {target.name}", work)
 
 
-async def _nothing_to_grow(volume: Object, size: int) -> None:
-    """A directory has no file system of its own."""
+def _target_of(volume: PodVolume) -> Target:
+    return Target(volume.uid, volume.backing.plugin, volume.name)
+
+
+def _describe(volume: PodVolume) -> Description:
+    backing, plugin = volume.backing, PLUGINS[volume.backing.kind]
+    if plugin.unique_name is not None:
+        disk = plugin.unique_name(backing.source)
+    elif plugin.device is not None and backing.name:
+        disk = f"kubernetes.io/{plugin.name}/{backing.name}"
+    else:
+        # The mounts of a file server share nothing, so one that hangs need not hold up another pod's.
+        disk = f"kubernetes.io/{plugin.name}/{volume.uid}-{volume.name}"
+    needs_attachment = plugin.unique_name is not None and bool(backing.name)
+    return Description(disk, _target_of(volume), needs_attachment, plugin.grows)
+
+
+def _bind_directory(volume: PodVolume, options: list[str], path: Path, *, is_mounted: bool) -> Path:
+    """Returns the path for the containers. A kubelet that may not mount gives them the directory itself."""
+    try:
+        if not is_mounted:
+            local.bind(volume.backing.source, path)
+    except PermissionError as error:
+        if volume.backing.options:
+            raise
+        log.warning("local volume is used without a mount: %s", error, extra={"volume": volume.backing.name})
+        return Path(volume.backing.source["path"])
+    local.set_options(options, path)
+    return path
+
+
+def _names_in(directory: Path) -> list[str]:
+    """Listing a directory does not touch the mounts in it, which may hang."""
+    try:
+        return os.listdir(directory)  # noqa: PTH208
+    except (FileNotFoundError, NotADirectoryError):
+        return []
