@@ -58,6 +58,7 @@ class EngineConfig:
     log_bytes: int = 32 << 20  # limit of the log in memory; a larger one is compacted early, to half of this
     segment_bytes: int = defaults.SEGMENT_BYTES
     force_new: bool = False  # `--force-new-cluster`: be the only member, whatever the log says
+    check_members: Callable[[Membership], None] = lambda membership: None  # of the log; it may refuse a start
 
 
 @dataclass(slots=True)
@@ -133,9 +134,8 @@ class Engine:
         if not Wal.exists(disk, WAL_FOLDER):
             first = recovery.first_log(config.metadata, config.bootstrap)
             Wal.create(disk, WAL_FOLDER, config.metadata, first=first, segment_bytes=config.segment_bytes)
-        wal, recovered = Wal.open(disk, WAL_FOLDER, segment_bytes=config.segment_bytes)
+        wal, recovered = Wal.open(disk, WAL_FOLDER, segment_bytes=config.segment_bytes, check=self._check_log)
         try:
-            recovery.check_owner(recovered, config.metadata)
             if config.force_new:
                 recovery.force_new_cluster(wal, recovered, config.raft.id)
             recovery.recover_state_machine(self.state_machine, self.snapshots, recovered)
@@ -143,6 +143,14 @@ class Engine:
             wal.close()
             raise
         return wal, recovered
+
+    def _check_log(self, recovered: Recovered) -> None:
+        """Find every reason to refuse the start, while the files are still as they were."""
+        config = self.config
+        recovery.check_owner(recovered, config.metadata)
+        recovery.check_state_machine(self.state_machine, self.snapshots, recovered)
+        _, membership = recovery.membership_history(recovered)[-1]
+        config.check_members(membership)
 
     def _start_raft(self, recovered: Recovered) -> RawNode:
         """Create the Raft core. It hands out the committed entries again that the state machine has lost."""

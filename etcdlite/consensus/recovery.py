@@ -52,10 +52,8 @@ def check_owner(recovered: Recovered, expected: Metadata) -> None:
         )
 
 
-def recover_state_machine(
-    state_machine: StateMachine, snapshots: SnapshotStore, recovered: Recovered
-) -> None:
-    """Bring the state machine up to the log's marker. Raises ConfigurationError if the two do not fit."""
+def check_state_machine(state_machine: StateMachine, snapshots: SnapshotStore, recovered: Recovered) -> None:
+    """Refuse a state that does not fit the log. Raises ConfigurationError, WalCorrupt."""
     marker = recovered.snapshot
     applied = state_machine.applied_index
     if applied < marker.index:
@@ -65,12 +63,21 @@ def recover_state_machine(
                 f"the state ends at index {applied}, the log begins after {marker.index}, and no snapshot"
                 " fills the gap: the member's data was lost in part; remove the member and add it anew"
             )
-        install_snapshot(state_machine, snapshots, marker)
+        snapshots.verify(marker.index, marker.term)
     last = marker.index + len(recovered.entries)
     if applied > last:
         raise ConfigurationError(
             f"the state has applied index {applied}, but the log ends at {last}: log lost or replaced"
         )
+
+
+def recover_state_machine(
+    state_machine: StateMachine, snapshots: SnapshotStore, recovered: Recovered
+) -> None:
+    """Bring a state machine that has passed its check up to the log's marker."""
+    snapshots.make_folder()
+    if state_machine.applied_index < recovered.snapshot.index:
+        install_snapshot(state_machine, snapshots, recovered.snapshot)
     snapshots.purge()
 
 
@@ -112,7 +119,7 @@ def force_new_cluster(wal: Wal, recovered: Recovered, member_id: NodeId) -> None
     """Append, as committed, the changes that make this member the only one. `recovered` gets them too.
 
     The whole log counts as committed, including its tail: a majority may have acknowledged those entries,
-    and nobody is left to ask. Raises ConfigurationError when this member was removed.
+    and nobody is left to ask. The log must name this member.
     """
     _, membership = membership_history(recovered)[-1]
     term = recovered.hard_state.term
@@ -129,11 +136,7 @@ def force_new_cluster(wal: Wal, recovered: Recovered, member_id: NodeId) -> None
 
 def _changes_to_be_alone(membership: Membership, member_id: NodeId) -> Iterator[MemberChange]:
     """Remove all other members. A learner is promoted first, because the last voter cannot be removed."""
-    own = membership.members.get(member_id)
-    if own is None:
-        raise ConfigurationError(
-            f"--force-new-cluster: member {member_id:x} is not, or no longer, in the cluster of its log"
-        )
+    own = membership.members[member_id]
     if own.is_learner:
         yield MemberChange(ChangeKind.PROMOTE, own)
     for other in membership.members.values():

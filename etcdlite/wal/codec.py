@@ -43,15 +43,25 @@ def decode_entry(encoded: bytes) -> Entry:
     return Entry(Term(raw.term), Index(raw.index), kind, raw.data, encoded)
 
 
-def encode_hard_state(state: HardState) -> bytes:
+def encode_hard_state(state: HardState, synced_bytes: int = 0) -> bytes:
+    """`synced_bytes` is the offset at which its batch begins."""
     raw = pb.HardState()
     raw.term, raw.vote, raw.commit = state
+    raw.synced_bytes = synced_bytes
     return raw.SerializeToString()
 
 
 def decode_hard_state(encoded: bytes) -> HardState:
     raw = pb.HardState.FromString(encoded)
     return HardState(Term(raw.term), NodeId(raw.vote), Index(raw.commit))
+
+
+def decode_synced_bytes(encoded_hard_state: bytes) -> int:
+    """0 if the record does not tell."""
+    try:
+        return pb.HardState.FromString(encoded_hard_state).synced_bytes
+    except DecodeError:
+        return 0
 
 
 def encode_snapshot(meta: SnapshotMeta) -> bytes:

@@ -45,7 +45,7 @@ class Disk(Protocol):
         """Create `path` and its missing parents, durably."""
 
     def list(self, path: str) -> list[str]:
-        """Names in the folder, sorted."""
+        """Names in the folder, sorted. A missing folder has none."""
 
     def read(self, path: str) -> bytes:
         """The whole content."""
@@ -119,7 +119,7 @@ class PosixDisk:
         target = self.root / path
         missing = [p for p in (target, *target.parents) if not p.exists()]
         for folder in reversed(missing):
-            folder.mkdir(mode=0o700)
+            folder.mkdir(mode=0o700, exist_ok=True)  # members that start together may share a parent
             sync_folder(folder.parent)
         for folder in (target, *target.parents):
             if folder not in missing and folder.is_relative_to(self.root):
@@ -129,7 +129,10 @@ class PosixDisk:
         self._made.add(path)
 
     def list(self, path: str) -> list[str]:
-        return sorted(entry.name for entry in (self.root / path).iterdir())
+        try:
+            return sorted(entry.name for entry in (self.root / path).iterdir())
+        except FileNotFoundError:
+            return []
 
     def read(self, path: str) -> bytes:
         return (self.root / path).read_bytes()

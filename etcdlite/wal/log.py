@@ -25,8 +25,10 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import logging
 import time
-from collections.abc import Sequence
+import zlib
+from collections.abc import Callable, Sequence
 
 from etcdlite import measures
 from etcdlite.raft.types import Entry, HardState, SnapshotMeta
@@ -41,6 +43,8 @@ _TEMPORARY = ".tmp"
 _METADATA_BYTES = 4096  # more than the first record of a segment ever is
 _RESERVES_PER_SEGMENT = 512  # 32 KiB each, by default
 FULL = (errno.ENOSPC, errno.EDQUOT)
+
+log = logging.getLogger(__name__)
 
 
 class OutOfSpace(OSError):
@@ -70,8 +74,7 @@ class Wal:
 
     @staticmethod
     def exists(disk: Disk, folder: str) -> bool:
-        """True if there is a log in `folder`. Creates the folder if it is missing."""
-        disk.make_folder(folder)
+        """True if there is a log in `folder`."""
         return bool(segments.list_paths(disk, folder))
 
     @staticmethod
@@ -88,29 +91,54 @@ class Wal:
         cls, disk: Disk, folder: str, metadata: Metadata, *, first: Recovered, segment_bytes: int
     ) -> None:
         """Create a log that holds `first`. It appears whole or not at all. `open` opens it."""
+        disk.make_folder(folder)
         wal = cls(disk, folder, Recovered(metadata, first.snapshot, first.hard_state), segment_bytes)
         wal._begin_segment(first.entries)
         wal.close()
 
     @classmethod
-    def open(cls, disk: Disk, folder: str, *, segment_bytes: int) -> tuple[Wal, Recovered]:
-        """Read all segments, cut a torn end off the last one, and append after it. Raises WalCorrupt."""
-        for name in disk.list(folder):
-            if name.endswith(_TEMPORARY):
-                disk.remove(f"{folder}/{name}")  # a segment that was never finished
+    def open(
+        cls,
+        disk: Disk,
+        folder: str,
+        *,
+        segment_bytes: int,
+        check: Callable[[Recovered], None] = lambda recovered: None,
+    ) -> tuple[Wal, Recovered]:
+        """Read all segments, cut a torn end off the last one, and append after it.
+
+        No file changes before `check` has accepted the content. Raises its errors, WalCorrupt, OutOfSpace.
+        """
         paths = segments.list_paths(disk, folder)
         segments.check_sequence(paths)
-        replay = _read_and_repair(disk, paths)
+        replay = _read(disk, paths)
         recovered = replay.finish()
+        check(recovered)
 
         wal = cls(disk, folder, recovered, segment_bytes)
         wal._segments = replay.segments
         wal._next_sequence = segments.sequence_of(paths[-1]) + 1
         wal._chain = replay.chain
         wal._size = replay.offset
+        wal._repair(replay.tail)
         wal._file = disk.append_to(paths[-1])
         disk.sync_dir(folder)  # the last process may have ended between a rename and its sync
         return wal, recovered
+
+    def _repair(self, tail: bytes) -> None:
+        """Remove what a crash has left: a segment that was never finished, and a torn batch."""
+        for name in self._disk.list(self._folder):
+            if name.endswith(_TEMPORARY):
+                self._disk.remove(f"{self._folder}/{name}")
+        if tail.strip(b"\0"):
+            # Damage within the last batch looks the same, so a person may still want these bytes.
+            # The checksum keeps a later repair at this offset from overwriting them.
+            copy = f"{self._segments[-1].path}.{self._size}.{zlib.crc32(tail):08x}.broken"
+            self._create_synced_file(copy, bytearray(tail)).close()
+            self._disk.sync_dir(self._folder)
+            log.warning("cutting a torn write off the log", extra={"bytes": len(tail), "copy": copy})
+        if tail:
+            self._truncate_to_records()
 
     def close(self) -> None:
         if self._file is not None:
@@ -138,7 +166,8 @@ class Wal:
         if hard_state is not None:
             # It comes last: after a torn batch, the commit index must not point to entries that are lost.
             self._hard_state = hard_state
-            chain = put_record(buffer, RecordKind.HARD_STATE, codec.encode_hard_state(hard_state), chain)
+            encoded = codec.encode_hard_state(hard_state, synced_bytes=self._size)
+            chain = put_record(buffer, RecordKind.HARD_STATE, encoded, chain)
         self._write_batch(self._file, buffer)
         self._chain = chain
         if entries:
@@ -250,16 +279,13 @@ class Wal:
         return file
 
 
-def _read_and_repair(disk: Disk, paths: Sequence[str]) -> Replay:
-    """Replay the segments, and cut off what follows the last whole record."""
+def _read(disk: Disk, paths: Sequence[str]) -> Replay:
+    """Replay the segments. This changes none of them."""
     replay = Replay()
     for path in paths:
         is_last = path == paths[-1]
         if is_last:
             # The page cache may hold data that the last process could not sync. Only the disk's data counts.
             disk.settle(path)
-        data = disk.read(path)
-        replay.read_segment(path, data, last=is_last)
-        if replay.offset < len(data):
-            disk.truncate(path, replay.offset)
+        replay.read_segment(path, disk.read(path), last=is_last)
     return replay

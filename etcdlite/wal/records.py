@@ -12,18 +12,24 @@ A bad record has one of two causes, and they need opposite treatment:
   zeros. Nobody was told of this write, so the log simply ends before the record.
 * The disk has changed the data. The record may have been acknowledged, so to drop it would break a promise.
 
+A failing disk can return zeros too. But only the last batch can be torn, since each batch is written after
+the sync of the one before. So zeros before a later batch are damage.
+
 Upstream: `decodeRecord` and `isTornEntry` in server/storage/wal/decoder.go.
 """
 
 from __future__ import annotations
 
 import enum
+import re
 import struct
 from collections.abc import Iterator
 from typing import NamedTuple
 
 from google_crc32c import extend as _extend
 from google_crc32c import value as _value
+
+from etcdlite.wal import codec
 
 _HEADER = struct.Struct("<IB")
 _SUMS = struct.Struct("<II")
@@ -41,6 +47,8 @@ class RecordKind(enum.IntEnum):
 
 
 _KIND_BYTES = {kind: bytes([kind]) for kind in RecordKind}
+# What may be the header of a hard state or a snapshot marker: a length below 64 KiB, and their kind.
+_EDGE_OF_BATCH = re.compile(rb"(?=..\x00\x00[\x03\x04])", re.DOTALL)
 
 
 class WalCorrupt(Exception):
@@ -61,8 +69,9 @@ class Record(NamedTuple):
 
 
 class _BadRecord(Exception):
-    def __init__(self, reason: str, *, looks_torn: bool) -> None:
+    def __init__(self, reason: str, *, looks_torn: bool, end: int = 0) -> None:
         super().__init__(reason)
+        self.end = end  # known only if the header is sound
         self.looks_torn = looks_torn
 
 
@@ -87,9 +96,11 @@ def read_records(path: str, data: bytes, chain: int, *, last: bool) -> Iterator[
         try:
             record = _read_record(data, offset, chain)
         except _BadRecord as bad:
-            if last and bad.looks_torn:
-                return
-            raise WalCorrupt(path, offset, str(bad)) from None
+            if not last or not bad.looks_torn:
+                raise WalCorrupt(path, offset, str(bad)) from None
+            if _later_batch_follows(data, offset, search_from=max(bad.end, offset + 1)):
+                raise WalCorrupt(path, offset, f"{bad}, and later writes follow") from None
+            return
         yield record
         offset, chain = record.end, record.chain
 
@@ -99,23 +110,47 @@ def _read_record(data: bytes, offset: int, chain: int) -> Record:
     payload_start = offset + HEADER_BYTES
     if payload_start > len(data):
         raise _BadRecord("header runs past the end", looks_torn=True)
-    header = data[offset : offset + _HEADER.size]
-    header_sum, body_sum = _SUMS.unpack_from(data, offset + _HEADER.size)
-    if _value(header) != header_sum:
+    if not _has_sound_header(data, offset):
         raise _BadRecord("bad header checksum", looks_torn=_has_zero_sector(data, offset, payload_start))
 
-    length, kind = _HEADER.unpack(header)
+    length, kind = _HEADER.unpack_from(data, offset)
+    _, body_sum = _SUMS.unpack_from(data, offset + _HEADER.size)
     end = payload_start + length
     if end > len(data):
-        raise _BadRecord("record runs past the end", looks_torn=True)
+        raise _BadRecord("record runs past the end", looks_torn=True, end=end)
     payload = data[payload_start:end]
     chain = _extend(_extend(chain, bytes([kind])), payload)
     if chain != body_sum:
-        raise _BadRecord("bad checksum", looks_torn=_has_zero_sector(data, payload_start, end))
+        raise _BadRecord("bad checksum", looks_torn=_has_zero_sector(data, payload_start, end), end=end)
     try:
         return Record(RecordKind(kind), payload, chain, end)
     except ValueError:
         raise _BadRecord(f"unknown record kind {kind}", looks_torn=False) from None
+
+
+def _later_batch_follows(data: bytes, bad_offset: int, *, search_from: int) -> bool:
+    """True if a batch begins after the bad record. Sound records alone may be the rest of a torn batch.
+
+    The chain is broken here, so records are recognized by the checksums of their headers.
+    """
+    for candidate in _EDGE_OF_BATCH.finditer(data, search_from):
+        offset = candidate.start()
+        payload_start = offset + HEADER_BYTES
+        if payload_start > len(data) or not _has_sound_header(data, offset):
+            continue
+        length, kind = _HEADER.unpack_from(data, offset)
+        end = payload_start + length
+        if kind == RecordKind.SNAPSHOT:
+            return True  # a marker is the first record of its batch
+        if data[end:].strip(b"\0"):
+            return True  # a hard state is the last one
+        return codec.decode_synced_bytes(data[payload_start:end]) > bad_offset
+    return False
+
+
+def _has_sound_header(data: bytes, offset: int) -> bool:
+    header_sum, _ = _SUMS.unpack_from(data, offset + _HEADER.size)
+    return bool(_value(data[offset : offset + _HEADER.size]) == header_sum)
 
 
 def _has_zero_sector(data: bytes, start: int, end: int) -> bool:

@@ -89,6 +89,7 @@ class Replay:
         self.segments: list[Segment] = []
         self.offset = 0  # in the newest segment, after its last whole record
         self.chain = 0  # that record's checksum
+        self.tail = b""  # what follows it: a torn batch, or zeros
 
     def read_segment(self, path: str, data: bytes, *, last: bool) -> None:
         """Apply the records of one segment. Only the `last` may have a torn end. Raises WalCorrupt."""
@@ -97,6 +98,7 @@ class Replay:
             self.chain = peek_header(path, data).chain
         self.segments.append(Segment(path))
         self.offset = 0
+        has_hard_state = False
         for record in read_records(path, data, self.chain, last=last):
             try:
                 self._apply_record(record)
@@ -104,8 +106,10 @@ class Replay:
                 raise WalCorrupt(path, self.offset, str(reason)) from reason
             self.offset = record.end
             self.chain = record.chain
-        if self.offset == 0:
-            raise WalCorrupt(path, 0, "segment has no header")
+            has_hard_state |= record.kind is RecordKind.HARD_STATE
+        if not has_hard_state:  # up to the first one, the file was synced before it got its name
+            raise WalCorrupt(path, self.offset, "segment has no header")
+        self.tail = data[self.offset :]
 
     def _apply_record(self, record: Record) -> None:
         is_first = self.offset == 0

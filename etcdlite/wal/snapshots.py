@@ -71,10 +71,14 @@ class SnapshotStore:
 
     def __init__(self, disk: Disk, folder: str) -> None:
         self._disk, self._folder = disk, folder
-        disk.make_folder(folder)
+
+    def make_folder(self) -> None:
+        """Create the folder if it is missing."""
+        self._disk.make_folder(self._folder)
 
     def writer(self, meta: SnapshotMeta) -> SnapshotWriter:
         """Begin to write the snapshot `meta`."""
+        self.make_folder()
         return SnapshotWriter(self._disk, self._folder, meta)
 
     def has(self, index: Index, term: Term) -> bool:

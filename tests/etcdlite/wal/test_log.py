@@ -383,3 +383,57 @@ def test_a_failing_disk_is_not_a_full_one(monkeypatch: pytest.MonkeyPatch) -> No
     with pytest.raises(OSError, match="broken") as caught:
         wal.append([entry(1)], None, None)
     assert not isinstance(caught.value, OutOfSpace)
+
+
+SEGMENT = f"{FOLDER}/{0:016x}.wal"
+
+
+def files_of(disk: Disk) -> dict[str, bytes]:
+    return {name: disk.read(f"{FOLDER}/{name}") for name in disk.list(FOLDER)}
+
+
+def zero_out(disk: MemoryDisk, start: int, end: int) -> None:
+    content = disk.read(SEGMENT)
+    disk.put(SEGMENT, content[:start] + bytes(end - start) + content[end:])
+
+
+@pytest.mark.parametrize("sectors", [1, 2, 8])
+def test_zeros_before_a_later_batch_are_damage_and_nothing_is_cut(sectors: int) -> None:
+    wal = make(disk := MemoryDisk())
+    for index in range(1, 31):
+        wal.append([entry(index, data=b"x" * 200)], hard(), None)
+    last_batch = len(disk.read(SEGMENT).rstrip(b"\0"))
+    wal.append([entry(31, data=b"x" * 5000)], hard(), None)
+    whole = disk.read(SEGMENT)
+    for start in range(0, last_batch, 512):
+        disk.put(SEGMENT, whole)
+        zero_out(disk, start, start + sectors * 512)
+        before = files_of(disk)
+        with pytest.raises(WalCorrupt):
+            reopen(disk)
+        assert files_of(disk) == before
+
+
+def torn_in_the_middle() -> MemoryDisk:
+    wal = make(disk := MemoryDisk(), entries=[entry(1)])
+    wal.append([entry(index, data=b"x" * 600) for index in range(2, 6)], hard(), None)
+    zero_out(disk, 512, 1024)
+    return disk
+
+
+def test_a_repair_keeps_a_copy_of_the_torn_batch() -> None:
+    disk = torn_in_the_middle()
+    torn = disk.read(SEGMENT)
+    assert indexes(reopen(disk)[1]) == [1]
+    disk.crash(random.Random(0))
+    segment, copy = files_of(disk).values()
+    assert copy and segment + copy == torn
+
+
+def test_a_log_that_its_check_refuses_is_not_repaired() -> None:
+    disk = torn_in_the_middle()
+    disk.put(f"{FOLDER}/{1:016x}.wal.tmp", b"unfinished")
+    before = files_of(disk)
+    with pytest.raises(LookupError):
+        Wal.open(disk, FOLDER, segment_bytes=1 << 20, check=Mock(side_effect=LookupError))
+    assert files_of(disk) == before

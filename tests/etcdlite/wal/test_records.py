@@ -104,3 +104,14 @@ def test_one_sector_of_zeros_is_a_torn_write_only_in_the_last_segment(sector: in
     assert decode(bytes(data)) == []
     with pytest.raises(WalCorrupt):
         decode(bytes(data), last=False)
+
+
+@pytest.mark.parametrize("later", [[RecordKind.HARD_STATE, RecordKind.ENTRY], [RecordKind.SNAPSHOT]])
+def test_a_later_batch_is_found_in_logs_that_name_no_offsets(later: list[RecordKind]) -> None:
+    data = bytearray(SECTOR)
+    for kind in later:
+        put_record(data, kind, b"", 0)
+    with pytest.raises(WalCorrupt, match="later writes follow"):
+        decode(bytes(data))
+    # A client may store such records in a value.
+    assert decode(encode([bytes(data) + b"cut"])[:-1]) == []
