@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import faulthandler
 import logging
 import os
 import ssl
 import sys
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import AsyncIterator, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -16,20 +16,23 @@ from urllib.parse import urlsplit
 from componentbase import flags, log, tasks, tlsutil
 from componentbase.grpcwire.keepalive import Keepalive
 from etcdlite import defaults, otherflags
+from etcdlite.consensus import bootstrap
 from etcdlite.consensus.config import ConsensusConfig
-from etcdlite.consensus.errors import ConfigurationError
+from etcdlite.consensus.errors import ConfigurationError, Removed
 from etcdlite.consensus.membership import check_own_urls, parse_cluster
-from etcdlite.consensus.node import Consensus
 from etcdlite.mvcc.errors import DatabaseDamaged
-from etcdlite.server import compactor, traces
+from etcdlite.server import compactor, ports, traces
 from etcdlite.server.context import CLUSTER_VERSION, SERVER_VERSION, Settings
-from etcdlite.server.grpcserver import ServerTLS
-from etcdlite.server.server import EtcdServer, ListenConfig
+from etcdlite.server.ports import ListenConfig, ServerTLS
+from etcdlite.server.server import EtcdServer
+from etcdlite.server.statemachine import NewerEntry
 from etcdlite.snapshot import datadir
 from etcdlite.wal.records import WalCorrupt
 
 _SETTINGS = Settings()
 _KEEPALIVE = Keepalive()
+# Their messages tell the operator all there is to know, so they get no traceback.
+_EXPECTED_EXITS = (ConfigurationError, DatabaseDamaged, WalCorrupt, NewerEntry, Removed)
 
 
 def declare_flags() -> flags.Flags:
@@ -155,11 +158,16 @@ def _declare_behaviour(known: flags.Flags) -> None:
     known.string("log-format", "console", "console or json.", choices=["console", "json"])
 
 
-def _initial_cluster(given: flags.Values) -> dict[str, list[str]]:
-    """The first members with their URLs; by default this member alone."""
-    if not given.initial_cluster:
-        return {given.name: list(given.initial_advertise_peer_urls)}
-    return parse_cluster(given.initial_cluster)
+def _initial_cluster(given: flags.Values, origin: datadir.Origin) -> dict[str, list[str]]:
+    """The first members with their URLs; by default this member alone. Raises ConfigurationError."""
+    alone = {given.name: list(given.initial_advertise_peer_urls)}
+    if origin is not datadir.Origin.NEW:  # the log knows the members, so no mistake in the flag matters
+        with contextlib.suppress(ConfigurationError):
+            return parse_cluster(given.initial_cluster) | alone
+        return alone
+    cluster = parse_cluster(given.initial_cluster) if given.initial_cluster else alone
+    check_own_urls(cluster, given.name, given.initial_advertise_peer_urls)
+    return cluster
 
 
 def _check(given: flags.Values) -> None:
@@ -180,8 +188,10 @@ def _check(given: flags.Values) -> None:
 
 def _client_tls(given: flags.Values) -> ServerTLS | None:
     if not given.cert_file and not given.key_file:
-        if any(url.startswith("https:") for url in given.listen_client_urls):
+        if any(urlsplit(url).scheme == "https" for url in given.listen_client_urls):
             raise ConfigurationError("--listen-client-urls: https needs --cert-file and --key-file")
+        if any(urlsplit(url).scheme == "https" for url in given.listen_metrics_urls):
+            raise ConfigurationError("--listen-metrics-urls: https needs --cert-file and --key-file")
         return None
     if not given.cert_file or not given.key_file:
         raise ConfigurationError("--cert-file and --key-file must be given together")
@@ -215,19 +225,17 @@ def _either(given: flags.Values, name: str) -> Any:
 
 
 def _consensus_config(
-    given: flags.Values, cluster: Mapping[str, Sequence[str]], data_dir: Path
+    given: flags.Values, data_dir: Path, origin: datadir.Origin, peer_client_tls: ssl.SSLContext | None
 ) -> ConsensusConfig:
-    peer_server_tls, peer_client_tls = _peer_tls(given)
     return ConsensusConfig(
         name=given.name,
         data_dir=data_dir,
-        initial_cluster=cluster,
+        restored=origin is datadir.Origin.RESTORED,
+        initial_cluster=_initial_cluster(given, origin),
         initial_cluster_token=given.initial_cluster_token,
         initial_cluster_state=given.initial_cluster_state,
         force_new_cluster=given.force_new_cluster,
-        listen_peer_urls=given.listen_peer_urls,
         advertise_client_urls=given.advertise_client_urls,
-        peer_server_tls=peer_server_tls,
         peer_client_tls=peer_client_tls,
         heartbeat_interval=given.heartbeat_interval / 1000,
         election_timeout=given.election_timeout / 1000,
@@ -260,38 +268,43 @@ def _settings(given: flags.Values) -> Settings:
     )
 
 
-def build(given: flags.Values) -> EtcdServer:
-    """The member that the flags describe. Raises ConfigurationError, DatabaseDamaged, WalCorrupt, OSError."""
-    _check(given)
+@contextlib.asynccontextmanager
+async def opened(given: flags.Values) -> AsyncIterator[EtcdServer]:
+    """The member that the flags describe, ready to `run`. It has its directory and ports during the block.
+
+    A start has one order: lock, bind, read, check, and only then write. So one that is refused harms neither
+    the data nor a running member. Raises ConfigurationError, DatabaseDamaged, WalCorrupt, OSError.
+    """
+    try:
+        _check(given)
+        traces.setup(given)
+        peer_server_tls, peer_client_tls = _peer_tls(given)
+        listen = _listen_config(given, peer_server_tls)
+        settings = _settings(given)
+        compaction = compactor.parse(given.auto_compaction_mode, given.auto_compaction_retention)
+    except (OSError, ValueError) as error:
+        raise ConfigurationError(str(error)) from error
     data_dir = Path(given.data_dir or f"{given.name}.etcd")
-    cluster = _initial_cluster(given)
-    listen = _listen_config(given)
-    compaction = compactor.parse(given.auto_compaction_mode, given.auto_compaction_retention)
-    origin = datadir.prepare(data_dir, joins=given.initial_cluster_state == "existing")
-    if origin is datadir.Origin.NEW:
-        check_own_urls(cluster, given.name, given.initial_advertise_peer_urls)
-    else:  # the log knows the members
-        cluster.setdefault(given.name, list(given.initial_advertise_peer_urls))
-    config = replace(_consensus_config(given, cluster, data_dir), restored=origin is datadir.Origin.RESTORED)
-    with datadir.kept_if_damaged(data_dir):
-        return EtcdServer(
-            data_dir,
-            _settings(given),
-            listen,
-            lambda state_machine: Consensus(config, state_machine),
-            compaction=compaction,
-        )
+    with datadir.locked(data_dir):
+        async with ports.bound(listen) as bound:
+            origin = datadir.prepare(data_dir, joins=given.initial_cluster_state == "existing")
+            config = _consensus_config(given, data_dir, origin, peer_client_tls)
+            found = await bootstrap.find(config, bound.peers)
+            with datadir.kept_if_damaged(data_dir):
+                server = EtcdServer(config, settings, bound, found, compaction=compaction)
+            yield server
 
 
-def _listen_config(given: flags.Values) -> ListenConfig:
+def _listen_config(given: flags.Values, peer_tls: ssl.SSLContext | None) -> ListenConfig:
     tls = _client_tls(given)
     if tls is not None:
-        tls.context()  # report a file that cannot be read now, not after the election
+        tls.context()  # report a file that cannot be read, even if no URL needs it
     return ListenConfig(
         client_urls=given.listen_client_urls,
         metrics_urls=given.listen_metrics_urls,
         tls=tls,
-        metrics_tls=_metrics_tls(tls, given.listen_metrics_urls),
+        peer_urls=given.listen_peer_urls or given.initial_advertise_peer_urls,
+        peer_tls=peer_tls,
         max_streams=given.max_concurrent_streams,
         keepalive=Keepalive(
             interval=given.grpc_keepalive_interval,
@@ -299,14 +312,6 @@ def _listen_config(given: flags.Values) -> ListenConfig:
             min_time=given.grpc_keepalive_min_time,
         ),
     )
-
-
-def _metrics_tls(tls: ServerTLS | None, urls: Sequence[str]) -> ssl.SSLContext | None:
-    if not any(url.startswith("https:") for url in urls):
-        return None
-    if tls is None:
-        raise ConfigurationError("--listen-metrics-urls: https needs --cert-file and --key-file")
-    return tls.context()
 
 
 def _leaves(group: BaseExceptionGroup[BaseException]) -> Iterator[BaseException]:
@@ -330,21 +335,13 @@ def main(argv: Sequence[str]) -> int:
     async def serve() -> None:
         nonlocal refused
         try:
-            traces.setup(given)
-            server = build(given)
-        except (ConfigurationError, DatabaseDamaged, WalCorrupt, OSError, ValueError) as error:
-            print(f"etcdlite: {error}", file=sys.stderr)
-            refused = True
-            return
-        try:
-            await server.run()
-        except ExceptionGroup as failures:
-            refusals, others = failures.split((ConfigurationError, WalCorrupt, DatabaseDamaged))
-            if refusals is None or others is not None:
-                raise
-            for reason in _leaves(refusals):
+            async with opened(given) as server:
+                await server.run()
+        except* _EXPECTED_EXITS as reasons:
+            for reason in _leaves(reasons):
                 print(f"etcdlite: {reason}", file=sys.stderr)
-            refused = True
+                # As in etcd, a removal is no failure. So `Restart=on-failure` leaves the member stopped.
+                refused |= not isinstance(reason, Removed)
 
     status = tasks.run(serve)
     return 1 if refused else status

@@ -416,12 +416,17 @@ class Server:
 
         With `other`, HTTP/1.1 is preferred in TLS: a client that accepts both is not a gRPC client.
         """
+        return await self._listen(tls, host=host or None, port=port)
+
+    async def listen_bound(self, sock: socket.socket, tls: ssl.SSLContext | None = None) -> int:
+        """The same on a TCP socket that is bound already. It is closed at shutdown."""
+        return await self._listen(tls, sock=sock)
+
+    async def _listen(self, tls: ssl.SSLContext | None, **where: Any) -> int:
         if tls is not None:
             tls.set_alpn_protocols(["http/1.1", "h2"] if self.other is not None else ["h2"])
         loop = asyncio.get_running_loop()
-        listener = await loop.create_server(
-            lambda: _ServerProtocol(self), host or None, port, ssl=tls, backlog=1024
-        )
+        listener = await loop.create_server(lambda: _ServerProtocol(self), ssl=tls, backlog=1024, **where)
         self._listeners.append(listener)
         return int(listener.sockets[0].getsockname()[1])
 

@@ -71,6 +71,7 @@ NOT_STARTED = frozenset(
         "etcdserver: unhealthy cluster",
         "etcdserver: rpc not supported for learner",
         "etcdlite: the disk of this member is full, ask another member",
+        "etcdlite: this member is stopping, ask another member",
     }
 )
 

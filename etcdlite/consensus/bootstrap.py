@@ -1,7 +1,6 @@
 """Finds a member's ids before it takes part in the cluster: in its log, in its flags, or with its peers.
 
-log exists        The log decides. With "new", the flags must belong to the same cluster, unless a restore
-                  has founded it.
+log exists        The log decides, whatever the `--initial-*` flags say.
 "new", no log     It is an initial member, and both ids follow from the flags. If peers know that it has run
                   before, then its data is lost, and with it its vote: it must not start again.
 "existing"        The member asks its peers, and finds itself among the members by its peer URLs.
@@ -10,24 +9,29 @@ log exists        The log decides. With "new", the flags must belong to the same
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from componentbase.backoff import Backoff
-from etcdlite.consensus import newmember, transport, wire
+from componentbase.tasks import all_of
+from etcdlite.consensus import transport, wire
 from etcdlite.consensus.config import ConsensusConfig
-from etcdlite.consensus.engine import Engine
+from etcdlite.consensus.engine import WAL_FOLDER, Engine
 from etcdlite.consensus.errors import BadChange, ConfigurationError
-from etcdlite.consensus.membership import Member, Membership, cluster_id, follows_from, member_id
+from etcdlite.consensus.membership import Member, Membership, cluster_id, member_id
+from etcdlite.consensus.peerport import NOT_RUNNING, PeerPort
 from etcdlite.consensus.transport import Identity
 from etcdlite.pb import raft_pb2 as pb
 from etcdlite.raft.types import NodeId, Role
-from etcdlite.wal.codec import Metadata
+from etcdlite.wal.disk import PosixDisk
+from etcdlite.wal.log import Wal
 
 JOIN_SECONDS = 15.0  # for a joining member to find a peer that responds
 LOOK_SECONDS = 1.0  # for an initial member to find out that the cluster exists already
 READY_PERCENT = 90  # of the leader's log, for a learner to be promoted (etcd's readyPercent)
+NO_DATA = "the member has no data yet"
 NOT_READY = "can only promote a learner member which is in sync with leader"
 
 log = logging.getLogger(__name__)
@@ -39,6 +43,7 @@ class Bootstrapped:
 
     identity: Identity
     membership: Membership = field(default_factory=lambda: Membership({}))
+    is_founder: bool = False
 
 
 def from_flags(config: ConsensusConfig) -> Bootstrapped:
@@ -50,13 +55,12 @@ def from_flags(config: ConsensusConfig) -> Bootstrapped:
         )
     token = config.initial_cluster_token
     identity = Identity(cluster_id(config.initial_cluster, token), member_id(urls, token))
-    return Bootstrapped(identity, Membership.initial(config.initial_cluster, token))
+    return Bootstrapped(identity, Membership.initial(config.initial_cluster, token), is_founder=True)
 
 
-async def find(config: ConsensusConfig, owner: Metadata | None) -> Bootstrapped:
-    """Ids of this member. `owner` is read from its log, None without one. Raises ConfigurationError."""
-    if config.initial_cluster_state not in ("new", "existing"):
-        raise ConfigurationError(f"unknown --initial-cluster-state {config.initial_cluster_state!r}")
+async def find(config: ConsensusConfig, port: PeerPort) -> Bootstrapped:
+    """Ids of this member. It writes nothing. Raises ConfigurationError, WalCorrupt."""
+    owner = Wal.owner(PosixDisk(config.data_dir), WAL_FOLDER)
     if owner is not None:
         return Bootstrapped(Identity(owner.cluster_id, NodeId(owner.member_id)))
     if config.force_new_cluster:
@@ -64,46 +68,75 @@ async def find(config: ConsensusConfig, owner: Metadata | None) -> Bootstrapped:
     if config.initial_cluster_state == "existing":
         return _among(await from_peers(config, JOIN_SECONDS), config)
     bootstrapped = from_flags(config)
+    port.refusal = NO_DATA  # if all founders say so, the cluster is new, and none needs to look any longer
     await _refuse_lost_data(config, bootstrapped.identity)
     return bootstrapped
 
 
 async def from_peers(config: ConsensusConfig, seconds: float, *, founding: bool = False) -> Bootstrapped:
-    """Cluster id and members from the first peer that responds. Raises ConfigurationError.
+    """Cluster id and members from the peer that has applied most. Raises ConfigurationError.
 
     A member that is `founding` gives up as soon as all peers have reported that they have no data.
     """
     urls = [u for name, each in config.initial_cluster.items() if name != config.name for u in each]
     if not urls:
         raise ConfigurationError("--initial-cluster names no member that could be asked about the cluster")
-    backoff, reasons = Backoff(0.025, 1.0), dict[str, str]()
-    try:
-        async with asyncio.timeout(seconds):
-            while True:
-                for url in urls:
-                    try:
-                        response = await transport.query(
-                            url, pb.Hello(ask_members=True), config.peer_client_tls
-                        )
-                    except OSError as reason:  # includes TimeoutError and ssl.SSLError
-                        reasons[url] = str(reason) or type(reason).__name__
-                        continue
-                    membership = wire.from_membership(response.membership)
-                    if membership.members:
-                        return Bootstrapped(Identity(response.cluster_id, NodeId(0)), membership)
-                    reasons[url] = "it knows no members yet"
-                if founding and set(reasons.values()) == {newmember.NO_DATA}:
-                    raise ConfigurationError("no peer has data")
-                await asyncio.sleep(backoff.next())
-    except TimeoutError:
-        text = "; ".join(f"{url}: {reason}" for url, reason in reasons.items()) or "no response"
-        raise ConfigurationError(f"cannot fetch cluster info from peer urls: {text}") from None
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + seconds
+    backoff = Backoff(0.025, 1.0)
+    responses: list[pb.Welcome] = []
+    reasons = dict.fromkeys(urls, "no response")
+
+    async def ask(url: str) -> None:
+        try:
+            async with asyncio.timeout_at(deadline):
+                response = await transport.query(url, pb.Hello(ask_members=True), config.peer_client_tls)
+        except OSError as reason:  # includes TimeoutError and ssl.SSLError
+            reasons[url] = str(reason) or reasons[url]
+            return
+        if response.membership.members:
+            responses.append(response)
+        else:
+            reasons[url] = "it knows no members yet"
+
+    while loop.time() < deadline:
+        await all_of(ask(url) for url in urls)  # at once, so that a silent peer hides no other
+        if responses:
+            newest = max(responses, key=lambda response: response.applied)
+            return Bootstrapped(
+                Identity(newest.cluster_id, NodeId(0)), wire.from_membership(newest.membership)
+            )
+        if founding and set(reasons.values()) == {NO_DATA}:
+            break
+        await asyncio.sleep(min(backoff.next(), deadline - loop.time()))
+    text = "; ".join(f"{url}: {reason}" for url, reason in reasons.items())
+    raise ConfigurationError(f"cannot fetch cluster info from peer urls: {text}")
+
+
+async def members_at_start(config: ConsensusConfig, found: Bootstrapped, in_log: Membership) -> Membership:
+    """The newest members that can be known without a leader."""
+    own_id = found.identity.member_id
+    if own_id in in_log.members or own_id in in_log.removed:
+        return in_log
+    if found.membership.members:
+        return found.membership
+    # Its first start has ended before it had joined. If no peer responds now, the leader will call it.
+    with contextlib.suppress(ConfigurationError):
+        asked = await from_peers(config, LOOK_SECONDS)
+        if asked.identity.cluster_id == found.identity.cluster_id:
+            return asked.membership
+    return in_log
+
+
+def _with_own_urls(membership: Membership, config: ConsensusConfig) -> Member | None:
+    wanted = sorted(config.initial_cluster[config.name])
+    return next((each for each in membership.members.values() if sorted(each.peer_urls) == wanted), None)
 
 
 def _among(bootstrapped: Bootstrapped, config: ConsensusConfig) -> Bootstrapped:
     wanted = sorted(config.initial_cluster[config.name])
     members = bootstrapped.membership.members.values()
-    own = next((member for member in members if sorted(member.peer_urls) == wanted), None)
+    own = _with_own_urls(bootstrapped.membership, config)
     if own is None:
         known = ", ".join(f"{member.name or member.id}={','.join(member.peer_urls)}" for member in members)
         raise ConfigurationError(
@@ -118,14 +151,28 @@ async def _refuse_lost_data(config: ConsensusConfig, identity: Identity) -> None
     if len(config.initial_cluster) == 1:
         return
     try:
-        async with newmember.announced(config):
-            found = await from_peers(config, LOOK_SECONDS, founding=True)
+        found = await from_peers(config, LOOK_SECONDS, founding=True)
     except ConfigurationError as reason:
         log.debug("no cluster yet: %s", reason)
         return
     own = found.membership.members.get(identity.member_id)
     if own is not None:
         _refuse_bootstrapped(own)
+        return
+    # A founder's log would be of no use here, and would stand in the way of a start with the right flags.
+    successor = _with_own_urls(found.membership, config)
+    if successor is not None and not successor.name:
+        raise ConfigurationError(
+            f"member {successor.id:x} was added to a running cluster:"
+            " start it with --initial-cluster-state=existing"
+        )
+    if identity.member_id in found.membership.removed:
+        if successor is not None:
+            _refuse_bootstrapped(successor)
+        raise ConfigurationError(
+            f"member {identity.member_id:x} was removed from the cluster: add it anew (etcdctl member add),"
+            " and start it with --initial-cluster-state=existing"
+        )
 
 
 def _refuse_bootstrapped(own: Member) -> None:
@@ -136,51 +183,41 @@ def _refuse_bootstrapped(own: Member) -> None:
         )
 
 
-def check_log(config: ConsensusConfig, engine: Engine, identity: Identity) -> None:
-    """Refuse a log that belongs to another member or cluster than the flags of a new cluster.
-
-    Membership changes make flags and log differ. Then two things must hold: some member in the log
-    has an id that follows from this cluster's token, and this member has the name or a peer URL of
-    the flags. A cluster of one is only warned: it cannot vote in another's place. Raises ConfigurationError.
-    """
-    if config.restored:
-        if len(engine.membership_in_log.members) == 1 and len(config.initial_cluster) > 1:
-            log.warning(
-                "this restored member is a cluster of its own, although --initial-cluster names others"
+def check_members(config: ConsensusConfig, own_id: NodeId, in_log: Membership) -> None:
+    """Compare the flags with the members in the log. Raises ConfigurationError."""
+    own = in_log.members.get(own_id)
+    if own is None:
+        if config.force_new_cluster:
+            raise ConfigurationError(
+                f"--force-new-cluster: member {own_id:x} is not, or no longer, in the cluster of its log"
             )
         return
-    given = from_flags(config)
-    if config.initial_cluster_state != "new" or given.identity == identity:
-        return
-    members = engine.membership_in_log.members
-    own = members.get(identity.member_id)
-    if own is not None and len(members) == 1 and len(config.initial_cluster) == 1:
-        log.warning(
-            "the data directory was made with other flags; its only member keeps its ID and peer URLs",
-            extra={"member-id": f"{own.id:x}", "peer-urls": ",".join(own.peer_urls)},
-        )
-        return
-    mine = own is not None and (
-        own.name == config.name or bool(set(own.peer_urls) & set(config.initial_cluster[config.name]))
-    )
-    token = config.initial_cluster_token
-    if not mine or not any(follows_from(member, token) for member in members.values()):
+    # With a copy of another member's directory, two processes would vote under one id.
+    names = {member.name for member in in_log.members.values()}
+    is_named_like_another = config.name in names and own.name not in ("", config.name)
+    if is_named_like_another and not config.restored and not config.force_new_cluster:
         raise ConfigurationError(
-            f"the data directory belongs to member {identity.member_id:x} of cluster {identity.cluster_id:x},"
-            f" not to member {given.identity.member_id:x} of cluster {given.identity.cluster_id:x};"
-            " if it was restored with other flags, start it with --initial-cluster-state=existing"
+            f"the data directory belongs to member {own.id:x} ({own.name}), not to {config.name}"
+        )
+    if len(in_log.members) == 1 and len(config.initial_cluster) > 1:
+        log.warning("this member is a cluster of its own, although --initial-cluster names others")
+    if _with_own_urls(in_log, config) is not own:
+        log.warning(
+            "the data directory was made with other flags; the member keeps its ID and peer URLs",
+            extra={"member-id": f"{own.id:x}", "peer-urls": ",".join(own.peer_urls)},
         )
 
 
 def respond(question: pb.Hello, engine: Engine | None, identity: Identity) -> pb.Welcome:
     """The response to a peer that asks for the members, or if a learner may be promoted."""
     if engine is None:
-        return pb.Welcome(refused="the member is not running yet")
+        return pb.Welcome(refused=NOT_RUNNING)
     if question.ask_members:
         membership = engine.membership if engine.membership.members else engine.membership_in_log
         return pb.Welcome(
             cluster_id=identity.cluster_id,
             membership=pb.Membership.FromString(wire.encode_membership(membership)),
+            applied=engine.state_machine.applied_index,
         )
     if engine.node.raft.role is not Role.LEADER:
         return pb.Welcome(refused="not the leader")

@@ -31,12 +31,10 @@ class ConsensusConfig:
     initial_cluster_token: str = defaults.CLUSTER_TOKEN
     # "new", or "existing": without a log in data_dir, the peers are asked.
     initial_cluster_state: str = defaults.CLUSTER_STATE
-    restored: bool = False  # the ids come from a restore, so the `initial` settings need not fit them
+    restored: bool = False  # the names in the log come from a restore, so `name` need not fit them
     force_new_cluster: bool = False
-    listen_peer_urls: Sequence[str] = ()  # default: this member's URLs in initial_cluster
     advertise_client_urls: Sequence[str] = ()  # published to the other members
-    # Required for https:// listeners and for https:// peers.
-    peer_server_tls: ssl.SSLContext | None = field(default=None, repr=False)
+    # Required for https:// peers.
     peer_client_tls: ssl.SSLContext | None = field(default=None, repr=False)
     heartbeat_interval: float = defaults.HEARTBEAT_INTERVAL
     election_timeout: float = defaults.ELECTION_TIMEOUT

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from abc import ABC, abstractmethod
 from collections import deque
+from collections.abc import Callable
 from typing import cast
 
 from etcdlite.consensus import wire
-from etcdlite.consensus.frames import FrameReader, FrameTooLarge
+from etcdlite.consensus.frames import FrameReader, FrameTooLarge, frame
 
 _QUEUE_FRAMES = 4096
+_SILENT_CHECKS = 2
 
 log = logging.getLogger(__name__)
 
@@ -23,6 +26,7 @@ class FramedConnection(asyncio.Protocol, ABC):
         self._reader = FrameReader()
         self.transport: asyncio.Transport | None = None
         self.closed = asyncio.get_running_loop().create_future()
+        self.checks_since_data = 0
         self.writable = True
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -40,6 +44,7 @@ class FramedConnection(asyncio.Protocol, ABC):
         self.writable = True
 
     def data_received(self, data: bytes) -> None:
+        self.checks_since_data = 0
         try:
             for payload in self._reader.feed(data):
                 self.on_frame(payload)
@@ -50,6 +55,14 @@ class FramedConnection(asyncio.Protocol, ABC):
     @abstractmethod
     def on_frame(self, payload: bytes) -> None:
         """Take one whole frame."""
+
+    def stays_silent(self) -> bool:
+        """Count one periodic check. True if nothing has arrived for two whole periods.
+
+        It counts checks and not seconds, so that a member that was frozen does not blame its peers.
+        """
+        self.checks_since_data += 1
+        return self.checks_since_data > _SILENT_CHECKS
 
     def write(self, data: bytes) -> None:
         """Send bytes, if still connected."""
@@ -69,14 +82,26 @@ class Outbound(FramedConnection):
         super().__init__()
         self.responses: asyncio.Queue[bytes] = asyncio.Queue(4)
         self.echoes = False  # the peer responds to probes
+        self.on_round_trip: Callable[[float], None] | None = None  # set once it carries messages
+        self._probed_at: float | None = None
         self._drained = asyncio.Event()
         self._drained.set()
         self.on_writable: deque[bytes] = deque(maxlen=_QUEUE_FRAMES)
 
+    def probe(self) -> None:
+        """Ask the peer for a sign of life, unless the last probe is still on its way."""
+        if self.echoes and self._probed_at is None:
+            self._probed_at = time.perf_counter()
+            self.write(frame(b""))
+
     def on_frame(self, payload: bytes) -> None:
-        if self.responses.full():
-            raise ValueError("unexpected frames")
-        self.responses.put_nowait(payload)
+        if self.on_round_trip is None:
+            if self.responses.full():
+                raise ValueError("unexpected frames")
+            self.responses.put_nowait(payload)
+        elif not payload and self._probed_at is not None:
+            self.on_round_trip(time.perf_counter() - self._probed_at)
+            self._probed_at = None
 
     def connection_lost(self, error: Exception | None) -> None:
         super().connection_lost(error)

@@ -5,7 +5,8 @@ ConsensusError
 ├── ProposalDropped   the leader refused the proposal (leadership transfer, backlog full); safe to retry
 ├── TooLarge          the proposal is over `max_request_bytes`
 ├── DiskFull      the disk is too full for the log or a snapshot; safe to retry elsewhere
-├── Stopped           the member is shutting down, has failed, or was removed from the cluster
+├── Stopped           the member is shutting down or has failed
+│   └── Removed       it was removed from the cluster
 ├── DeadlineExceeded  the wait timed out; a proposal may still commit
 └── BadChange         a membership change that Raft must not make (unknown member, not a learner, ...)
 
@@ -37,6 +38,10 @@ class TooLarge(ConsensusError):
 
 class Stopped(ConsensusError):
     """The member is not running."""
+
+
+class Removed(Stopped):
+    """The member is no longer in its cluster."""
 
 
 class DeadlineExceeded(ConsensusError):

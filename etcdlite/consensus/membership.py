@@ -56,11 +56,6 @@ def member_id_in_etcd(peer_urls: Sequence[str], token: str) -> int:
     return _hash64(["".join(sorted(peer_urls)) + token])
 
 
-def follows_from(member: Member, token: str) -> bool:
-    """True if a member is among the first of a cluster with this token, by our ids or by etcd's."""
-    return member.id in (member_id(member.peer_urls, token), member_id_in_etcd(member.peer_urls, token))
-
-
 def parse_cluster(text: str) -> dict[str, list[str]]:
     """The members of `a=http://1,b=http://2,a=http://3` with their URLs. Raises ConfigurationError."""
     members: dict[str, list[str]] = {}

@@ -22,31 +22,33 @@ import contextlib
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Any, NamedTuple
 
 from componentbase import tracing
 from componentbase.tasks import finish, spawn, threads
 from etcdlite.consensus import bootstrap, raftlog
-from etcdlite.consensus.bootstrap import JOIN_SECONDS
 from etcdlite.consensus.config import ConsensusConfig
 from etcdlite.consensus.diskwriter import DiskWriter
-from etcdlite.consensus.engine import WAL_FOLDER, Engine, EngineConfig
+from etcdlite.consensus.engine import Engine, EngineConfig
 from etcdlite.consensus.errors import (
     BadChange,
     ConsensusError,
     DeadlineExceeded,
     DiskFull,
     NoLeader,
+    Removed,
     Stopped,
     TooLarge,
 )
 from etcdlite.consensus.hashkv import peer_hashes
 from etcdlite.consensus.membership import ChangeKind, Member, MemberChange, Membership
+from etcdlite.consensus.peerport import PeerPort
 from etcdlite.consensus.readindex import PendingReads
 from etcdlite.consensus.readyloop import FULL_DISK_RETRY_SECONDS, FullDisk, ReadyLoop
 from etcdlite.consensus.statemachine import StateMachine
 from etcdlite.consensus.status import ConsensusStatus
-from etcdlite.consensus.transport import REMOVED, TcpTransport
+from etcdlite.consensus.transport import REMOVED, Identity, TcpTransport
 from etcdlite.consensus.waiters import Waiters
 from etcdlite.pb import raft_pb2 as pb
 from etcdlite.raft import messages as m
@@ -54,11 +56,11 @@ from etcdlite.raft.node import ProposalRefused
 from etcdlite.raft.types import NO_TERM, NOBODY, NodeId, Role, Term
 from etcdlite.wal.codec import Metadata
 from etcdlite.wal.disk import PosixDisk
-from etcdlite.wal.log import FULL, OutOfSpace, Wal
+from etcdlite.wal.log import FULL, OutOfSpace
 
 # A change of members can be refused or lost without notice, so it is proposed again after this time.
 _CHANGE_RETRY_SECONDS = 0.5
-_PUBLISH_RETRY_SECONDS = 1.0
+_JOIN_RETRY_SECONDS = 1.0
 
 log = logging.getLogger(__name__)
 
@@ -72,26 +74,22 @@ class Leadership(NamedTuple):
 
 
 class Consensus:
-    """One member. Construct it, then call everything else while `run()` runs in a task group."""
+    """One member. Construct and `open` it, then call everything else while `run()` runs in a task group."""
 
     def __init__(self, config: ConsensusConfig, state_machine: StateMachine) -> None:
-        """Opens nothing yet. Raises ConfigurationError."""
+        """Opens nothing yet."""
         self.config = config
         self._state_machine = state_machine
-        self._identity = bootstrap.from_flags(config).identity  # `_open` sets the one of a joining member
-        self._members_at_start = Membership({})  # whom to contact until the log's members are applied
+        self._identity = Identity(0, NOBODY)  # until `open`
+        self._members_at_start = Membership({})  # may be newer than the applied ones
         self._disk = PosixDisk(config.data_dir)
-        self._transport = TcpTransport(
-            self._identity,
-            config.listen_peer_urls or config.initial_cluster[config.name],
-            server_tls=config.peer_server_tls,
-            client_tls=config.peer_client_tls,
-        )
+        self._transport = TcpTransport(self._identity, config.peer_client_tls)
         self.hasher: Callable[[int], Awaitable[pb.Hash]] | None = None  # of the data up to a revision
 
-        # A member's life: it opens the log, runs, perhaps is removed, and stops. Each step sets one of these.
+        # A member's life: it opens the log, runs, joins, perhaps is removed, and stops. Each step sets one.
         self._engine: Engine | None = None
         self._ready_loop: ReadyLoop | None = None
+        self.joined = asyncio.Event()  # it has all that was committed before its start
         self._leaving: asyncio.Task[None] | None = None
         self._stop_reason: ConsensusError | None = None
 
@@ -103,24 +101,24 @@ class Consensus:
 
     @property
     def member_id(self) -> NodeId:
-        """Id of this member. A joining member has it only after the others have responded."""
+        """Id of this member, from `open` on."""
         return self._identity.member_id
 
     @property
     def cluster_id(self) -> int:
-        """Id of the cluster. A joining member has it only after the others have responded."""
+        """Id of the cluster, from `open` on."""
         return self._identity.cluster_id
 
     # -- running ---------------------------------------------------------------------------------------------
 
-    async def run(self) -> None:
-        """Open or create the log, then take part in the cluster until cancelled.
+    async def run(self, port: PeerPort) -> None:
+        """Take part in the cluster until cancelled.
 
-        Raises the error that stops the member: WalCorrupt, ConfigurationError, OSError of the disk, Stopped
-        when the member was removed from the cluster, or an error of the state machine. Once the log is open,
-        errors come in an exception group.
+        Raises the error that stops the member, in an exception group: Removed, OSError of the disk, or an
+        error of the state machine.
         """
-        engine = await self._open()
+        engine = self._running_engine
+        port.accept = self._transport.accept
         disk_thread = threads(1, "wal")
         try:
             async with asyncio.TaskGroup() as tasks:
@@ -131,26 +129,22 @@ class Consensus:
             self._fail_waiters()
             await finish(disk_thread, engine.close)  # a write may still run, and the log must outlast it
 
-    async def _open(self) -> Engine:
-        """Find out who this member is and who its peers are, and open its log."""
+    async def open(self, found: bootstrap.Bootstrapped) -> None:
+        """Open or create the log. Raises WalCorrupt and ConfigurationError, before it has changed a file."""
         config = self.config
-        log_owner = Wal.owner(self._disk, WAL_FOLDER)
-        discovered = await bootstrap.find(config, log_owner)
-        self._identity = discovered.identity
-        self._transport.identity = discovered.identity
+        self._identity = found.identity
+        self._transport.identity = found.identity
 
-        is_founding = log_owner is None and config.initial_cluster_state == "new"
-        founders = discovered.membership if is_founding else None
-        metadata = Metadata(self.cluster_id, self.member_id)
-        engine = await self._open_engine(config.of_engine(metadata, founders))
-        bootstrap.check_log(config, engine, discovered.identity)
+        founders = found.membership if found.is_founder else None
+        engine_config = config.of_engine(Metadata(self.cluster_id, self.member_id), founders)
+        check_members = partial(bootstrap.check_members, config, self.member_id)
+        engine = await self._open_engine(replace(engine_config, check_members=check_members))
 
-        self._members_at_start = await self._find_members(engine, discovered.membership)
+        self._members_at_start = await bootstrap.members_at_start(config, found, engine.membership_in_log)
         self._engine = engine
         engine.on_membership = self._on_membership
         self._connect_peers(engine.membership)
         engine.node.campaign_soon()  # if the whole cluster starts now, there is no leader to wait for
-        return engine
 
     async def _open_engine(self, config: EngineConfig) -> Engine:
         """Open the log. If that takes space on a full disk, wait for it."""
@@ -162,15 +156,6 @@ class Consensus:
                     raise
                 log.error("the member cannot start, trying again: %s", reason)
                 await asyncio.sleep(FULL_DISK_RETRY_SECONDS)
-
-    async def _find_members(self, engine: Engine, discovered: Membership) -> Membership:
-        """The members that the log names. A joining member has no entries yet, and relies on its peers."""
-        if engine.membership_in_log.members:
-            return engine.membership_in_log
-        if discovered.members:
-            return discovered
-        from_peers = await bootstrap.from_peers(self.config, JOIN_SECONDS)
-        return from_peers.membership
 
     def _start_tasks(self, engine: Engine, tasks: asyncio.TaskGroup, disk_writer: DiskWriter) -> None:
         """Start the loop and the transport. The first turn applies the log's committed entries."""
@@ -184,7 +169,7 @@ class Consensus:
             after_turn=self._announce_progress,
         )
         tasks.create_task(self._transport.run(self), name="peer transport")
-        tasks.create_task(self._publish_attributes(), name="publish attributes")
+        tasks.create_task(self._join(engine), name="join")
         self._schedule_turn()
         if self.member_id in engine.membership.removed:
             self._on_membership(engine.membership)  # it was removed before this start, and must leave again
@@ -206,7 +191,7 @@ class Consensus:
 
     @property
     def _running_engine(self) -> Engine:
-        """The engine. Raises Stopped before `run` has opened it, and after the end."""
+        """The engine. Raises Stopped before `open`, and after the end."""
         self._raise_if_stopped()
         if self._engine is None:
             raise Stopped("the member is not running yet")
@@ -259,25 +244,50 @@ class Consensus:
 
     def _connect_peers(self, membership: Membership) -> None:
         """Tell the transport whom to connect to, and whom to turn away."""
-        members = membership.members or self._members_at_start.members
-        peer_urls = {NodeId(member.id): member.peer_urls for member in members.values()}
+        peer_urls = {NodeId(member.id): member.peer_urls for member in membership.members.values()}
+        for member in self._members_at_start.members.values():
+            # This member goes on listening where it began, also after `member update`.
+            if not self.joined.is_set() or member.id == self.member_id:
+                node = NodeId(member.id)
+                peer_urls[node] = (*member.peer_urls, *peer_urls.get(node, ()))
         self._transport.set_peers(peer_urls, membership.removed)
 
-    async def _publish_attributes(self) -> None:
-        """Put this member's name and client URLs into the log, so that all members can list them."""
-        client_urls = tuple(self.config.advertise_client_urls)
-        while True:
-            engine = self._running_engine
-            recorded = engine.membership.members.get(self.member_id)
-            if recorded is not None:  # otherwise the entry that adds this member is not applied yet
-                wanted = replace(recorded, name=self.config.name, client_urls=client_urls)
-                if wanted == recorded:
+    # -- joining ---------------------------------------------------------------------------------------------
+
+    async def _join(self, engine: Engine) -> None:
+        """Catch up with the leader, and publish this member's name and client URLs. Every start does it."""
+        index: int | None = None
+        while self._stop_reason is None:
+            deadline = asyncio.get_running_loop().time() + _JOIN_RETRY_SECONDS
+            with contextlib.suppress(ConsensusError, ProposalRefused):
+                if index is None:  # it is kept, since under writes a new one could always be ahead
+                    index = await self.read_index(timeout=_JOIN_RETRY_SECONDS)
+                await self.wait_applied(index, timeout=_JOIN_RETRY_SECONDS)
+                index = None
+                if self._publish_attributes(engine):
+                    self.joined.set()
+                    self._connect_peers(engine.membership)
                     return
-                with contextlib.suppress(ProposalRefused, BadChange):
-                    engine.propose_change(MemberChange(ChangeKind.UPDATE, wanted))
-                    self._schedule_turn()
-            with contextlib.suppress(DeadlineExceeded):
-                await self._wait_change(asyncio.get_running_loop().time() + _PUBLISH_RETRY_SECONDS)
+            if self._full_disk is not None and self.member_id in engine.membership.members:
+                self.joined.set()  # it cannot get further, and its operator needs to see why
+            with contextlib.suppress(ConsensusError):
+                await self._wait_change(deadline)
+
+    def _publish_attributes(self, engine: Engine) -> bool:
+        """True if the members know this one's name and client URLs. Otherwise propose them.
+
+        The entry repeats the peer URLs. So a member that is behind would take back a `member update`.
+        """
+        recorded = engine.membership.members.get(self.member_id)
+        if recorded is None:
+            return False
+        wanted = replace(
+            recorded, name=self.config.name, client_urls=tuple(self.config.advertise_client_urls)
+        )
+        if wanted != recorded:
+            engine.propose_change(MemberChange(ChangeKind.UPDATE, wanted))
+            self._schedule_turn()
+        return wanted == recorded
 
     # -- calls from the transport (`transport.Receiver`) -----------------------------------------------------
 
@@ -303,7 +313,7 @@ class Consensus:
     def on_removed(self) -> None:
         """Stop `run`. The log may not show the removal, since peers send nothing to a removed member."""
         if self._ready_loop is not None and self._stop_reason is None:
-            self._stop_reason = Stopped(REMOVED)
+            self._stop_reason = Removed(REMOVED)
             self._ready_loop.abort(self._stop_reason)
 
     def on_question(self, hello: pb.Hello) -> pb.Welcome:

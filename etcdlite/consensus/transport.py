@@ -5,7 +5,12 @@ response, a `Welcome`, refuses members of another cluster and messages for anoth
 message that matters, so messages may be lost: without a connection they are dropped, and a slow connection
 drops its oldest. A snapshot has a connection of its own, so that it delays no heartbeat.
 
-An empty frame between messages is a probe. The peer sends it back, which shows the time of a round trip.
+A member may have missed any changes of members, and only a peer can tell it of them. So it accepts every peer
+of its cluster that was not removed. While that peer is connected, it also tries the URLs in its `Hello`.
+
+An empty frame between messages is a probe, which the peer sends back. Both ends close a connection on which
+nothing has arrived for 4 to 6 s. On a slow network a probe can wait for longer behind other data, so the
+receiver of such data sends signs of life by itself.
 """
 
 from __future__ import annotations
@@ -14,13 +19,11 @@ import asyncio
 import contextlib
 import logging
 import ssl
-import time
 from collections.abc import AsyncIterator, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 from urllib.parse import urlsplit
 
-from componentbase.backoff import Backoff
 from componentbase.orderedset import OrderedSet
 from componentbase.tasks import spawn
 from etcdlite import measures
@@ -28,17 +31,18 @@ from etcdlite.consensus import wire
 from etcdlite.consensus.connections import FramedConnection, Outbound
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.frames import frame
+from etcdlite.consensus.link import Link
 from etcdlite.pb import raft_pb2 as pb
 from etcdlite.raft import messages as m
-from etcdlite.raft.types import NodeId
+from etcdlite.raft.types import NOBODY, NodeId
 
 VERSION = 1
 REMOVED = "the member has been permanently removed from the cluster"
 HANDSHAKE_SECONDS = 5.0
 SNAPSHOT_IDLE_SECONDS = 30.0
-PROBE_SECONDS = 15.0
+PROBE_SECONDS = 2.0
 _SNAPSHOT_FRAME = 1 << 20
-_MAX_BACKOFF = 1.0
+_SIGN_OF_LIFE = frame(b"\0")
 
 log = logging.getLogger(__name__)
 
@@ -84,12 +88,32 @@ class _Inbound(FramedConnection):
         self._owner = owner
         self._hello: pb.Hello | None = None
         self._snapshot: asyncio.Queue[bytes | None] | None = None  # None in it: the connection has closed
+        self._has_echoed = False  # since the last check
         self._timer = asyncio.get_running_loop().call_later(HANDSHAKE_SECONDS, self.close)
 
     @property
     def sender(self) -> int:
         """Id of the peer; 0 before its Hello."""
         return self._hello.sender if self._hello is not None else 0
+
+    @property
+    def peer_urls(self) -> Sequence[str]:
+        """Where the peer says that it can be reached."""
+        return self._hello.peer_urls if self._hello is not None else ()
+
+    @property
+    def carries_snapshot(self) -> bool:
+        return self._snapshot is not None
+
+    def check_alive(self) -> None:
+        """Close the connection if the peer is silent. Otherwise make sure that it hears this member."""
+        if self._hello is None or not self._hello.keepalive:
+            return
+        if self.checks_since_data == 0 and not self._has_echoed and self.writable:
+            self.write(_SIGN_OF_LIFE)
+        self._has_echoed = False
+        if self.stays_silent():
+            self.close()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
@@ -114,6 +138,7 @@ class _Inbound(FramedConnection):
         if self._snapshot is not None:
             self._take_snapshot_frame(payload)
         elif not payload:
+            self._has_echoed = True
             if self.writable:  # else a peer that never reads could fill our memory
                 self.write(frame(b""))
         else:
@@ -169,99 +194,15 @@ class _Inbound(FramedConnection):
             yield chunk
 
 
-class _Link:
-    """Connection to one peer. It is opened again whenever it closes."""
-
-    def __init__(self, owner: TcpTransport, node: NodeId, urls: Sequence[str]) -> None:
-        self.node, self.urls, self._owner = node, tuple(urls), owner
-        self.connection: Outbound | None = None
-        self.task: asyncio.Task[None] | None = None
-        self._traffic = measures.PEERS[node]
-        self._is_up = asyncio.Event()  # the peer has connected to this member since the last attempt
-
-    def hurry(self) -> None:
-        """Connect now and not after the back-off, since the peer is up."""
-        self._is_up.set()
-
-    async def _pause(self, seconds: float) -> None:
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._is_up.wait()
-
-    def send(self, frames: Sequence[bytes]) -> bool:
-        """Send, or queue behind a slow connection. Returns False if there is none."""
-        connection = self.connection
-        if connection is None:
-            self._traffic.unsent_messages += len(frames)
-            return False
-        data = b"".join(frames)
-        self._traffic.sent_bytes += len(data)
-        if connection.writable:
-            connection.write(data)
-        else:
-            if len(connection.on_writable) == connection.on_writable.maxlen:
-                self._traffic.unsent_messages += 1  # a full queue drops its oldest
-            connection.on_writable.append(data)
-        return True
-
-    async def run(self) -> None:
-        """Keep a connection for as long as the peer is a member."""
-        backoff, number, text = Backoff(0.05, _MAX_BACKOFF), 0, ""
-        while True:
-            url = self.urls[number % len(self.urls)]
-            number += 1
-            self._is_up.clear()
-            try:
-                connection = await self._owner.dial(url, self.node, snapshot=False)
-            except Exception as reason:  # one member's bad URL must not close the links to the others
-                if str(reason) == REMOVED:
-                    self._owner.removed()
-                if str(reason) != text:
-                    text = str(reason)
-                    log.warning(
-                        "cannot reach member %x at %s: %s",
-                        self.node,
-                        url,
-                        str(reason) or type(reason).__name__,
-                    )
-                await self._pause(backoff.next())
-                continue
-            text, self.connection = "", connection
-            backoff.reset()
-            log.info("connected to member %x at %s", self.node, url)
-            self._owner.linked(self.node)
-            try:
-                await self._probe_until_closed(connection)
-            finally:
-                self.connection = None
-                connection.close()
-            await self._pause(backoff.next())
-
-    async def _probe_until_closed(self, connection: Outbound) -> None:
-        with contextlib.suppress(ConnectionError):
-            while connection.echoes and not connection.closed.done():
-                began = time.perf_counter()
-                connection.write(frame(b""))
-                await connection.read_frame()
-                self._traffic.round_trips.add(time.perf_counter() - began)
-                await asyncio.wait({connection.closed}, timeout=PROBE_SECONDS)
-        await asyncio.shield(connection.closed)
-
-
 class TcpTransport:
-    """The network of a member, over TCP and TLS. `identity` may be set until `run` is called."""
+    """The network of a member, over TCP and TLS. Its `accept` serves the connections of a `peerport`."""
 
-    def __init__(
-        self,
-        identity: Identity,
-        listen_urls: Sequence[str],
-        *,
-        server_tls: ssl.SSLContext | None = None,
-        client_tls: ssl.SSLContext | None = None,
-    ) -> None:
+    def __init__(self, identity: Identity, client_tls: ssl.SSLContext | None = None) -> None:
         self.identity = identity
-        self._listen_urls, self._server_tls, self._client_tls = listen_urls, server_tls, client_tls
-        self._links: dict[NodeId, _Link] = {}
+        self._client_tls = client_tls
+        self._peers: Mapping[NodeId, Sequence[str]] = {}
+        self._links: dict[NodeId, Link] = {}
+        self._receiving_snapshot = asyncio.Lock()
         self._tasks: asyncio.TaskGroup | None = None
         self._receiver: Receiver | None = None
         self._removed: Collection[int] = ()
@@ -272,39 +213,40 @@ class TcpTransport:
     # -- for consensus ---------------------------------------------------------------------------------------
 
     async def run(self, receiver: Receiver) -> None:
-        """Listen and keep links until cancelled."""
+        """Keep links until cancelled."""
         self._receiver, self.over = receiver, False
-        servers = [await self._server(url) for url in self._listen_urls]
         try:
-            for server in servers:
-                await server.start_serving()
             async with asyncio.TaskGroup() as tasks:
                 self._tasks = tasks
-                for link in self._links.values():
-                    link.task = tasks.create_task(link.run(), name=f"link to {link.node:x}")
-                await asyncio.get_running_loop().create_future()
+                self._update_links()
+                while True:
+                    await asyncio.sleep(PROBE_SECONDS)
+                    for link in self._links.values():
+                        link.check_alive()
+                    for connection in list(self.accepted):
+                        connection.check_alive()
         finally:
             self._tasks, self.over = None, True
-            for server in servers:
-                server.close()
+            self._links.clear()
             for connection in list(self.accepted):
                 connection.close()
 
+    def accept(self) -> asyncio.Protocol:
+        """This member's end of a new connection."""
+        return _Inbound(self)
+
     def set_peers(self, peers: Mapping[NodeId, Sequence[str]], removed: Collection[int] = ()) -> None:
-        """Link to exactly these members. Members in `removed` are refused with that reason."""
+        """Set the URLs of the members, with those of this one. Members in `removed` are refused."""
+        greeted_with = self._own_urls()
+        self._peers = peers
         self._removed = removed
         for connection in list(self.accepted):
             if connection.sender in removed:
                 connection.close()  # it connects again, and is then refused with the reason
-        for node, link in list(self._links.items()):
-            if tuple(peers.get(node, ())) != link.urls:
-                del self._links[node]
-                if link.task is not None:
-                    link.task.cancel()
-        for node, urls in peers.items():
-            if node not in self._links and node != self.identity.member_id and urls:
-                link = self._links[node] = _Link(self, node, urls)
-                link.task = spawn(self._tasks, link.run(), f"link to {node:x}")
+        if not set(self._own_urls()) <= set(greeted_with):
+            for node in list(self._links):
+                self._drop_link(node)  # a peer that is behind learns the new URLs only from a Hello
+        self._update_links()
 
     def send(self, messages: Iterable[m.Message]) -> list[NodeId]:
         """Send without waiting, in one write for each member. Returns those whose messages were dropped."""
@@ -330,7 +272,8 @@ class TcpTransport:
         link = self._links.get(header.to)
         if link is None:
             raise ConnectionError(f"member {header.to:x} is not a peer")
-        connection = await self.dial(link.urls[0], header.to, snapshot=True)
+        connection = await self.dial(link.url, header.to, snapshot=True)
+        link.snapshots.add(connection)
         try:
             connection.write(frame(wire.encode_message(header)))
             while chunk := await asyncio.to_thread(next, chunks, b""):
@@ -347,6 +290,7 @@ class TcpTransport:
             if response.refused:
                 raise ConnectionRefusedError(f"the peer could not take the snapshot: {response.refused}")
         finally:
+            link.snapshots.discard(connection)
             connection.close()
 
     # -- for the connections ---------------------------------------------------------------------------------
@@ -359,8 +303,15 @@ class TcpTransport:
             sender=self.identity.member_id,
             to=to,
             snapshot=snapshot,
+            peer_urls=self._own_urls(),
+            keepalive=not snapshot,
         )
-        connection, welcome = await _handshake(url, hello, self._client_tls)
+        try:
+            connection, welcome = await _handshake(url, hello, self._client_tls)
+        except ConnectionRefusedError as refusal:
+            if str(refusal) == REMOVED and self._receiver is not None:
+                self._receiver.on_removed()
+            raise
         connection.echoes = welcome.echoes
         return connection
 
@@ -379,12 +330,12 @@ class TcpTransport:
             return f"peer protocol {hello.version} is not supported (this is {VERSION})"
         if hello.cluster_id != mine.cluster_id:
             return f"cluster ID mismatch: peer {hello.cluster_id:x}, here {mine.cluster_id:x}"
+        if hello.sender in self._removed:
+            return REMOVED  # also if it calls a former member: it may know none of the current ones
         if hello.to != mine.member_id:
             return f"member ID mismatch: meant for {hello.to:x}, this is {mine.member_id:x}"
-        if hello.sender in self._removed:
-            return REMOVED
-        if hello.sender not in self._links:
-            return f"member {hello.sender:x} is not in this cluster"
+        if hello.sender in (NOBODY, mine.member_id):
+            return f"member {hello.sender:x} is no peer"
         return ""
 
     def deliver(self, message: m.Message) -> None:
@@ -392,13 +343,9 @@ class TcpTransport:
         if self._receiver is not None:
             self._receiver.on_message(message)
 
-    def removed(self) -> None:
-        """Notify the receiver that this member was removed from the cluster."""
-        if self._receiver is not None:
-            self._receiver.on_removed()
-
     def met(self, node: NodeId) -> None:
         """A peer has connected to this member."""
+        self._update_links()
         link = self._links.get(node)
         if link is not None:
             link.hurry()
@@ -409,12 +356,18 @@ class TcpTransport:
             self._receiver.on_connect(node)
 
     def lost(self, node: NodeId) -> None:
-        """Notify the receiver that a peer's connection has closed."""
+        """Notify the receiver that a peer's connection has closed, unless it has opened a new one."""
+        self._update_links()
+        if any(each.sender == node and not each.carries_snapshot for each in self.accepted):
+            return
         if self._receiver is not None and self._tasks is not None:
             self._receiver.on_disconnect(node)
 
     def spawn_snapshot(self, connection: _Inbound, sender: int) -> None:
-        """Receive a snapshot in a task of its own."""
+        """Receive a snapshot in a task of its own. It ends earlier ones, whose senders have given up."""
+        for other in list(self.accepted):
+            if other.carries_snapshot and other is not connection:
+                other.close()
         if spawn(self._tasks, self._receive_snapshot(connection), f"snapshot from {sender:x}") is None:
             connection.close()
 
@@ -425,13 +378,46 @@ class TcpTransport:
 
     # -- inside ----------------------------------------------------------------------------------------------
 
+    def _own_urls(self) -> Sequence[str]:
+        return self._peers.get(self.identity.member_id, ())
+
+    def _urls_of_peers(self) -> dict[NodeId, list[str]]:
+        """Where to call each peer. Either side may be the one that is behind, so both views count."""
+        found: dict[NodeId, list[str]] = {}
+        greetings = [(NodeId(each.sender), each.peer_urls) for each in self.accepted]
+        for node, urls in (*greetings, *self._peers.items()):
+            if urls and node != self.identity.member_id and node not in self._removed:
+                found[node] = list(dict.fromkeys([*found.get(node, ()), *urls]))
+        return found
+
+    def _update_links(self) -> None:
+        """Have one link to each peer. A connection stays for as long as its URL is valid."""
+        if self._tasks is None:
+            return
+        wanted = self._urls_of_peers()
+        for node, link in list(self._links.items()):
+            if link.url not in wanted.get(node, ()):
+                self._drop_link(node)
+        for node, urls in wanted.items():
+            if node in self._links:
+                self._links[node].urls = urls
+            else:
+                link = self._links[node] = Link(self, node, urls)
+                link.task = spawn(self._tasks, link.run(), f"link to {node:x}")
+
+    def _drop_link(self, node: NodeId) -> None:
+        link = self._links.pop(node)
+        if link.task is not None:
+            link.task.cancel()
+
     async def _receive_snapshot(self, connection: _Inbound) -> None:
         refused = ""
         try:
             header = wire.decode_message(await connection.snapshot_frame())
             if not isinstance(header, m.InstallSnapshot) or self._receiver is None:
                 raise ValueError("a snapshot begins with its header")
-            await self._receiver.on_snapshot(header, connection.snapshot_chunks())
+            async with self._receiving_snapshot:  # two attempts may write the same file
+                await self._receiver.on_snapshot(header, connection.snapshot_chunks())
         except Exception as reason:  # the peer is notified, and sends the snapshot again
             refused = str(reason) or type(reason).__name__
             log.warning("snapshot not received: %s", refused)
@@ -445,17 +431,6 @@ class TcpTransport:
             welcome = await self._receiver.on_hash_question(hello)
         connection.write(frame(welcome.SerializeToString()))
         connection.close()
-
-    async def _server(self, url: str) -> asyncio.Server:
-        """A server that does not listen yet, so that it can be closed whenever the member stops."""
-        host, port, tls = address(url, listen=True)
-        if tls and self._server_tls is None:
-            raise ConfigurationError(f"{url} needs a peer certificate (--peer-cert-file, --peer-key-file)")
-        loop = asyncio.get_running_loop()
-        context = self._server_tls if tls else None
-        return await loop.create_server(
-            lambda: _Inbound(self), host, port, ssl=context, reuse_address=True, start_serving=False
-        )
 
 
 async def _handshake(

@@ -63,6 +63,7 @@ class Cluster:
     async def update(self, request: rpc.MemberUpdateRequest) -> bytes:
         """Change a member's peer URLs."""
         self._member.check_admin()
+        await self._requests.confirm()  # the entry repeats name and client URLs, so they must be current
         known = self._requests.consensus.status().members.get(request.ID)
         if known is None:
             raise errors.MemberNotFound

@@ -12,6 +12,7 @@ from etcdlite.consensus.status import ConsensusStatus
 from etcdlite.mvcc import wire
 from etcdlite.mvcc.errors import NoSpace
 from etcdlite.pb import rpc_pb2 as rpc
+from etcdlite.server.readiness import Readiness
 from etcdlite.server.requests import Requests
 from etcdlite.server.resting import RestTracker
 from etcdlite.server.statemachine import EtcdStateMachine
@@ -67,13 +68,16 @@ class Member:
     _identity: bytes = b""
     _header: tuple[int, bytes] = (-1, b"")  # the last one made, since many responses share a revision
     rest: RestTracker = field(init=False)
+    readiness: Readiness = field(init=False)
 
     def __post_init__(self) -> None:
         self.rest = RestTracker(self.requests, self.settings.heartbeat_interval)
+        self.readiness = Readiness(self.settings.election_timeout)
 
     def identify(self, status: ConsensusStatus) -> None:
         """Store cluster, member and term for the headers. Called whenever one of them changes."""
         self.is_learner = status.is_learner
+        self.readiness.set_leader(known=bool(status.leader_id))
         self._identity = (
             wire.number(1, status.cluster_id) + wire.number(2, status.member_id) + wire.number(4, status.term)
         )

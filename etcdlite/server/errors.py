@@ -73,6 +73,16 @@ class Stopped(StoreError):
     text = "etcdserver: server stopped"
 
 
+class Stopping(StoreError):
+    """Go's client tries again after this. It would give up a watch for good after the text of Stopped."""
+
+    text = "etcdlite: this member is stopping, ask another member"
+
+
+class NotJoined(StoreError):
+    text = "etcdlite: this member has not caught up with its cluster yet"
+
+
 class BadLeaderTransferee(StoreError):
     text = "etcdserver: bad leader transferee"
 
@@ -170,6 +180,8 @@ WIRE: Final[dict[type[StoreError], Code]] = {
     RequestTimeout: Code.UNAVAILABLE,
     DiskFull: Code.UNAVAILABLE,
     Stopped: Code.UNAVAILABLE,
+    Stopping: Code.UNAVAILABLE,
+    NotJoined: Code.UNAVAILABLE,
     BadLeaderTransferee: Code.FAILED_PRECONDITION,
     MemberExists: Code.FAILED_PRECONDITION,
     PeerURLExists: Code.FAILED_PRECONDITION,

@@ -1,4 +1,4 @@
-"""The gRPC front: the handler of each method, the mapping of errors to codes, and TLS.
+"""The gRPC front: the handler of each method, the checks before it, and the mapping of errors to codes.
 
 Handlers return encoded responses, which are sent as they are. A method of the API without a handler is
 refused by name.
@@ -6,18 +6,13 @@ refused by name.
 
 from __future__ import annotations
 
-import ssl
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import aclosing
-from dataclasses import dataclass, field
-from pathlib import Path
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import aclosing, asynccontextmanager
 from typing import Any, Final
-from urllib.parse import urlsplit
 
 from google.protobuf.message import DecodeError
 
-from componentbase import tlsutil, wellknown
-from componentbase.grpcwire.server import Caller, Method, Server, ServerStream, Streaming, Unary
+from componentbase.grpcwire.server import Caller, Method, ServerStream, Streaming, Unary
 from componentbase.grpcwire.status import Code, RpcError
 from etcdlite.mvcc.errors import StoreError
 from etcdlite.pb import health_pb2, rpc_pb2, v3election_pb2, v3lock_pb2
@@ -27,33 +22,13 @@ from etcdlite.server.cluster import Cluster, Maintenance
 from etcdlite.server.concurrency import Election, Lock
 from etcdlite.server.context import Credentials, Member, credentials
 from etcdlite.server.kv import KV, Lease
+from etcdlite.server.ports import ServerTLS
 from etcdlite.server.watch import WatchService
 
 UnaryMethod = Callable[[Any], Awaitable[bytes]]
 
 _OVERHEAD_BYTES: Final = 512 * 1024  # etcd's grpcOverheadBytes
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ServerTLS:
-    """PEM files of the client port.
-
-    With `ca`, clients need a certificate that it signed (etcd's --trusted-ca-file). With `names_users`, the
-    certificate's common name is the user's name.
-    """
-
-    cert: Path
-    key: Path = field(repr=False)
-    ca: Path | None = None
-    names_users: bool = False
-
-    def context(self) -> ssl.SSLContext:
-        """Read the files, and again when the certificate is renewed. Raises OSError."""
-        return tlsutil.ReloadingContext(
-            lambda: tlsutil.server_context(self.cert, self.key, self.ca, self.ca is not None),
-            self.cert,
-            self.key,
-        )
+_REQUIRE_LEADER: Final = ("hasleader", "true")  # the metadata of clientv3.WithRequireLeader
 
 
 _MODULES: Final = {"etcdserverpb": rpc_pb2, "v3electionpb": v3election_pb2, "v3lockpb": v3lock_pb2}
@@ -64,13 +39,14 @@ def _message(descriptor: Any) -> Any:
 
 
 class _Interceptor:
-    """Runs before every call: stores its credentials, and refuses calls that a learner cannot serve."""
+    """Runs before every call: stores its credentials, and refuses what this member cannot serve now."""
 
     def __init__(self, member: Member, *, trust_certificates: bool) -> None:
         self._member, self._trust_certificates = member, trust_certificates
 
     async def enter(self, method: str, request: Any, call: Caller) -> None:
-        """Let a call in. Raises NotSupportedForLearner."""
+        """Let a call in. Raises NotSupportedForLearner, and the errors of `Readiness`."""
+        self._member.readiness.check(require_leader=_REQUIRE_LEADER in call.metadata)
         rest = self._member.rest
         rest.called |= method != "Maintenance/Status"  # monitors ask for it all the time
         if rest.may_lag:
@@ -79,6 +55,16 @@ class _Interceptor:
             credentials.set(self._credentials(call))
         if self._member.is_learner and not _learners_too(method, request):
             raise errors.NotSupportedForLearner
+
+    @asynccontextmanager
+    async def stream(self, method: str, request: Any, call: Caller) -> AsyncIterator[None]:
+        """Let a stream in for as long as the member can serve it. Raises RpcError for every refusal."""
+        try:
+            async with self._member.readiness.stream(require_leader=_REQUIRE_LEADER in call.metadata):
+                await self.enter(method, request, call)
+                yield
+        except StoreError as error:
+            raise _refusal(error) from None
 
     def _credentials(self, call: Caller) -> Credentials:
         metadata = dict(call.metadata)
@@ -127,13 +113,9 @@ def _server_stream(
 ) -> Streaming:
     async def handle(call: ServerStream) -> None:
         request = _decode(request_type, await call.read() or b"")
-        try:
-            await gate.enter(name, request, call)
-            async with aclosing(method(request)) as responses:  # type: ignore[type-var]
-                async for response in responses:
-                    await call.write(response)
-        except StoreError as error:
-            raise _refusal(error) from None
+        async with gate.stream(name, request, call), aclosing(method(request)) as responses:  # type: ignore[type-var]
+            async for response in responses:
+                await call.write(response)
 
     return Streaming(handle)
 
@@ -149,24 +131,17 @@ def _streams(
             yield _decode(request_type, message)
 
     async def handle(call: ServerStream) -> None:
-        try:
-            await gate.enter(name, None, call)
-            async with aclosing(method(requests(call))) as responses:  # type: ignore[type-var]
-                async for response in responses:
-                    await call.write(response)
-        except StoreError as error:
-            raise _refusal(error) from None
+        async with gate.stream(name, None, call), aclosing(method(requests(call))) as responses:  # type: ignore[type-var]
+            async for response in responses:
+                await call.write(response)
 
     return Streaming(handle)
 
 
 def _watch(gate: _Interceptor, service: WatchService) -> Streaming:
     async def handle(call: ServerStream) -> None:
-        try:
-            await gate.enter("Watch/Watch", None, call)
-            await service.watch(call, require_leader=("hasleader", "true") in call.metadata)
-        except StoreError as error:
-            raise _refusal(error) from None
+        async with gate.stream("Watch/Watch", None, call):
+            await service.watch(call)
 
     return Streaming(handle)
 
@@ -283,21 +258,3 @@ def _health() -> Unary:
 def max_message(member: Member) -> int:
     """Size in bytes of the largest message that a client may send."""
     return member.settings.max_request_bytes + _OVERHEAD_BYTES
-
-
-async def listen(server: Server, urls: Sequence[str], tls: ServerTLS | None) -> None:
-    """Serve the client URLs.
-
-    Raises OSError if an address cannot be bound, and ValueError if an https URL has no certificate.
-    """
-    for url in urls:
-        parts = urlsplit(url)
-        if parts.scheme not in ("http", "https"):
-            raise ValueError(f"--listen-client-urls: scheme of {url!r} is not supported")
-        if parts.scheme == "https" and tls is None:
-            raise ValueError(f"--listen-client-urls: {url!r} needs --cert-file and --key-file")
-        context = tls.context() if parts.scheme == "https" and tls is not None else None
-        try:
-            await server.listen(parts.hostname or "", parts.port or wellknown.ETCD_PORT, context)
-        except OSError as error:
-            raise OSError(f"cannot listen on {url}: {error}") from error

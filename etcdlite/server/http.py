@@ -2,24 +2,20 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
-import ssl
 from collections.abc import Mapping, Sequence
 from typing import Final
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import parse_qs
 
 from componentbase import debugflags
-from componentbase.http import server
 from etcdlite.mvcc.errors import StoreError
 from etcdlite.pb import rpc_pb2 as rpc
-from etcdlite.server import metrics
+from etcdlite.server import errors, metrics
 from etcdlite.server.context import CLUSTER_VERSION, SERVER_VERSION, Member
 from etcdlite.server.gateway import Gateway, Receive, Scope, Send
 from etcdlite.server.v2 import V2
 from etcdlite.server.watch import WatchService
 
-_GRACE: Final = 0.5
 HttpResponse = tuple[int, str, str]
 
 
@@ -51,17 +47,6 @@ class Probes:
         headers = [(b"content-type", kind.encode()), (b"content-length", b"%d" % len(encoded))]
         await send({"type": "http.response.start", "status": status, "headers": headers})
         await send({"type": "http.response.body", "body": b"" if scope["method"] == "HEAD" else encoded})
-
-
-async def serve(probes: Probes, urls: Sequence[str], tls: ssl.SSLContext | None) -> None:
-    """Serve the metrics URLs until cancelled. Raises OSError if an address cannot be bound."""
-    async with asyncio.TaskGroup() as tasks:
-        for url in urls:
-            parts = urlsplit(url)
-            context = tls if parts.scheme == "https" else None
-            host, port = parts.hostname or "", parts.port or 0
-            serving = server.serve(probes, host=host, port=port, ssl_context=context, shutdown_grace=_GRACE)
-            tasks.create_task(serving, name=url)
 
 
 async def _respond(
@@ -115,9 +100,8 @@ async def _check(member: Member, name: str) -> str:
     if name == "non_learner":
         return "not supported for learner" if member.is_learner else ""
     if name == "linearizable_read":
-        if not member.requests.consensus.status().leader_id:
-            return "etcdserver: no leader"
         try:
+            member.readiness.check_lasting(require_leader=True)
             await member.requests.confirm()
         except StoreError as error:
             return error.text
@@ -136,12 +120,12 @@ async def health(member: Member, *, serializable: bool, excluded: Sequence[str])
         if name not in excluded:
             reason = f"ALARM {name}"
     if not reason and not serializable:
-        if not member.requests.consensus.status().leader_id:
+        try:
+            member.readiness.check_lasting(require_leader=True)
+            await member.requests.confirm()
+        except errors.NoLeader:
             reason = "RAFT NO LEADER"
-        else:
-            try:
-                await member.requests.confirm()
-            except StoreError as error:
-                reason = f"RANGE ERROR:{error.text}"
+        except StoreError as error:
+            reason = f"RANGE ERROR:{error.text}"
     body = json.dumps({"health": str(not reason).lower(), "reason": reason}, separators=(",", ":"))
     return 503 if reason else 200, "application/json", body

@@ -6,31 +6,30 @@ import asyncio
 import gc
 import logging
 import math
-import ssl
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, field
-from pathlib import Path
-from typing import Final, Protocol
+from typing import Final
 
 from componentbase import sdnotify
 from componentbase.clock import until_beat
 from componentbase.grpcwire.connection import Limits
-from componentbase.grpcwire.keepalive import Keepalive
 from componentbase.grpcwire.server import Server
+from componentbase.http import server as httpserver
 from componentbase.http.server import Connections
 from componentbase.tasks import threads
-from etcdlite import defaults
-from etcdlite.consensus.statemachine import StateMachine
+from etcdlite.consensus.bootstrap import Bootstrapped
+from etcdlite.consensus.config import ConsensusConfig
+from etcdlite.consensus.node import Consensus
 from etcdlite.consensus.status import ConsensusStatus
 from etcdlite.mvcc.errors import StoreError
-from etcdlite.pb import internal_pb2, raft_pb2
+from etcdlite.pb import internal_pb2
 from etcdlite.pb import rpc_pb2 as rpc
-from etcdlite.server import callcounts, compactor, http, requests, traces, v2
+from etcdlite.server import callcounts, compactor, http, traces, v2
 from etcdlite.server.context import Member, Settings
 from etcdlite.server.corrupt import CorruptionCheck
 from etcdlite.server.gateway import Gateway
-from etcdlite.server.grpcserver import ServerTLS, listen, max_message, methods
+from etcdlite.server.grpcserver import max_message, methods
+from etcdlite.server.ports import Ports
+from etcdlite.server.readiness import Phase
 from etcdlite.server.requests import Requests
 from etcdlite.server.statemachine import EtcdStateMachine
 from etcdlite.server.watch import WatchService
@@ -45,37 +44,6 @@ _REVIEW_INTERVAL: Final = 1.0
 _THREADS: Final = 4  # for disk work that clients request, and for password hashes
 _STOP_GRACE: Final = 0.5
 READY: Final = "ready to serve client requests"
-Hasher = Callable[[int], Awaitable[raft_pb2.Hash]]
-
-
-class RunningConsensus(requests.Consensus, Protocol):
-    """Consensus, with the methods that start and observe it."""
-
-    async def run(self) -> None: ...
-
-    async def wait_leader(self, timeout: float | None = None) -> int: ...
-
-    def on_change(self, listener: Callable[[ConsensusStatus], None]) -> None: ...
-
-    async def peer_hashes(self, revision: int) -> Mapping[int, raft_pb2.Hash]: ...
-
-    @property
-    def hasher(self) -> Hasher | None: ...
-
-    @hasher.setter
-    def hasher(self, hasher: Hasher | None) -> None: ...
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ListenConfig:
-    """Addresses of the member, with TLS and limits."""
-
-    client_urls: Sequence[str]
-    metrics_urls: Sequence[str] = ()
-    tls: ServerTLS | None = field(default=None, repr=False)
-    metrics_tls: ssl.SSLContext | None = field(default=None, repr=False)
-    max_streams: int = defaults.MAX_STREAMS  # open calls on one connection
-    keepalive: Keepalive = field(default_factory=Keepalive)
 
 
 class EtcdServer:
@@ -83,19 +51,19 @@ class EtcdServer:
 
     def __init__(
         self,
-        data_dir: Path,
+        config: ConsensusConfig,
         settings: Settings,
-        listen: ListenConfig,
-        make_consensus: Callable[[StateMachine], RunningConsensus],
+        ports: Ports,
+        found: Bootstrapped,
         *,
         compaction: compactor.Policy | None = None,
     ) -> None:
-        """Open the database below `data_dir` and load it.
-
-        Raises DatabaseDamaged, OSError, and errors of `make_consensus`.
-        """
+        """Open the database and load it. Raises DatabaseDamaged, OSError."""
+        data_dir = config.data_dir
         PosixDisk(data_dir).make_folder("member")
-        self._listen, self._compaction = listen, compaction
+        self._ports = ports
+        self._found = found
+        self._compaction = compaction
         timeout = settings.request_timeout
         self.requests = Requests(timeout=timeout, max_request_bytes=settings.max_request_bytes)
         self.state_machine = EtcdStateMachine(
@@ -105,9 +73,7 @@ class EtcdServer:
             on_applied=self.requests.resolve,
         )
         gc.freeze()  # the index stays for good: a full collection that walks it would delay every request
-        self.consensus = make_consensus(self.state_machine)
-        if settings.enable_v2:
-            self.state_machine.on_v2 = EtcdFiles(data_dir / "member", self.state_machine.v2).append
+        self.consensus = Consensus(config, self.state_machine)
         self.requests.bind(self.consensus)
         self.member = Member(settings, self.state_machine, self.requests)
         self.requests.caller = self.member.caller
@@ -121,36 +87,49 @@ class EtcdServer:
         self.consensus.on_change(self._on_change)
 
     async def run(self) -> None:
-        """Run the member until cancelled.
+        """Run the member until cancelled. Errors come in an exception group.
 
-        The state machine stops after consensus, which applies entries to it.
+        Each part stops before the one that it needs: first the clients, then consensus, then the database.
+        A cancellation ends the body of a task group before its tasks, which gives this order.
         """
         asyncio.get_running_loop().set_default_executor(threads(_THREADS, "work"))
-        async with asyncio.TaskGroup() as storage:
-            flusher = storage.create_task(self.state_machine.run(), name="state machine")
-            try:
-                async with asyncio.TaskGroup() as tasks:
-                    tasks.create_task(self.consensus.run(), name="consensus")
-                    tasks.create_task(self.requests.run(), name="reads")
-                    tasks.create_task(self.watch.run(), name="watch")
-                    tasks.create_task(self._expire_leases(), name="leases")
-                    tasks.create_task(self._guard_quota(), name="quota")
-                    tasks.create_task(self._review(), name="review")
-                    tasks.create_task(self._compact(), name="auto-compaction")
-                    if self.member.settings.corrupt_check_time > 0:
-                        interval = self.member.settings.corrupt_check_time
-                        tasks.create_task(self._corruption.run(interval), name="corruption check")
-                    tasks.create_task(self._serve_clients(), name="clients")
-                    tasks.create_task(self._serve_probes(), name="probes")
-            finally:
-                flusher.cancel()
+        async with asyncio.TaskGroup() as outer:
+            self._start_probes(outer)
+            await self._open_log()
+            outer.create_task(self.state_machine.run(), name="state machine")
+            async with asyncio.TaskGroup() as tasks:
+                self._start_tasks(tasks)
+                await self._serve_clients()
+
+    async def _open_log(self) -> None:
+        """The last step that can refuse the data. Whatever writes starts after it."""
+        try:
+            await self.consensus.open(self._found)
+        except BaseException:
+            self.state_machine.backend.close()
+            raise
+        if self.member.settings.enable_v2:
+            folder = self.consensus.config.data_dir / "member"
+            self.state_machine.on_v2 = EtcdFiles(folder, self.state_machine.v2).append
+
+    def _start_tasks(self, tasks: asyncio.TaskGroup) -> None:
+        tasks.create_task(self.consensus.run(self._ports.peers), name="consensus")
+        tasks.create_task(self.requests.run(), name="reads")
+        tasks.create_task(self.watch.run(), name="watch")
+        tasks.create_task(self._expire_leases(), name="leases")
+        tasks.create_task(self._guard_quota(), name="quota")
+        tasks.create_task(self._review(), name="review")
+        tasks.create_task(self._compact(), name="auto-compaction")
+        if self.member.settings.corrupt_check_time > 0:
+            interval = self.member.settings.corrupt_check_time
+            tasks.create_task(self._corruption.run(interval), name="corruption check")
 
     async def _serve_clients(self) -> None:
-        """Serve the client port. Like etcd, a member opens it only when it knows a leader."""
-        await self.consensus.wait_leader()
+        """Serve the client port. Like etcd, a member does so only when it has caught up with a leader."""
+        await self.consensus.joined.wait()
         if self.member.settings.initial_corrupt_check:
             await self._corruption.initial()
-        where, limit = self._listen, max_message(self.member)
+        where, limit = self._ports.config, max_message(self.member)
         table = callcounts.counted(traces.with_spans(methods(self.member, self.watch, where.tls)))
         old = v2.V2(self.member) if self.member.settings.enable_v2 else None
         web = Connections(http.Probes(self.member, self.watch, Gateway(table, limit), old))
@@ -160,20 +139,33 @@ class EtcdServer:
         )
         try:
             async with server:
-                await listen(server, where.client_urls, where.tls)
-                log.info(READY, extra={"urls": ",".join(where.client_urls)})
-                sdnotify.ready()
-                await web.run()
+                try:
+                    await self._open_client_ports(server)
+                    await web.run()
+                finally:
+                    self.member.readiness.phase = Phase.STOPPING
         finally:
             await web.close(_STOP_GRACE)
 
-    async def _serve_probes(self) -> None:
+    async def _open_client_ports(self, server: Server) -> None:
+        for port in self._ports.clients:
+            port.listen()
+        self.member.readiness.phase = Phase.SERVING
+        for port in self._ports.clients:
+            await server.listen_bound(port.sock, port.tls)
+        log.info(READY, extra={"urls": ",".join(self._ports.config.client_urls)})
+        sdnotify.ready()
+
+    def _start_probes(self, tasks: asyncio.TaskGroup) -> None:
         probes = http.Probes(self.member, self.watch)
-        await http.serve(probes, self._listen.metrics_urls, self._listen.metrics_tls)
+        for port in self._ports.metrics:
+            serving = httpserver.serve(
+                probes, sock=port.sock, ssl_context=port.tls, shutdown_grace=_STOP_GRACE
+            )
+            tasks.create_task(serving, name=port.url)
 
     def _on_change(self, status: ConsensusStatus) -> None:
         self.member.identify(status)
-        self.watch.leader_changed.set()
         if status.leader_id and status.leader_id != self._leader:
             self._leader = status.leader_id
             self.state_machine.leader_changes += 1

@@ -34,7 +34,6 @@ _NO_WATCH: Final = -1
 _JOIN_BYTES: Final = 512 * 1024  # deliveries to one watch are joined up to this size
 _FRAGMENT_BYTES: Final = 1_572_864  # messages of a fragmenting watch are not much larger than this
 _MAX_WATCHES: Final = 10_000  # on one stream
-_LEADER_CHECK: Final = 0.5
 
 
 class WatchService:
@@ -45,16 +44,15 @@ class WatchService:
         self._state_machine = member.state_machine
         self._streams: OrderedSet[_Stream] = OrderedSet()
         self._ready: list[_Stream] = []  # streams that have something to send
-        self.leader_changed = asyncio.Event()
 
     @property
     def streams(self) -> int:
         """Number of open streams."""
         return len(self._streams)
 
-    async def watch(self, call: ServerStream, *, require_leader: bool) -> None:
-        """Serve one stream until its end. With `require_leader`, raises NoLeader without a leader."""
-        stream = _Stream(self._member, call, self._wake, require_leader=require_leader)
+    async def watch(self, call: ServerStream) -> None:
+        """Serve one stream until its end."""
+        stream = _Stream(self._member, call, self._wake)
         self._streams.add(stream)
         try:
             await stream.run()
@@ -63,11 +61,10 @@ class WatchService:
             stream.forget()
 
     async def run(self) -> None:
-        """Serve unsynced watchers, progress intervals and the loss of the leader, until cancelled."""
+        """Serve unsynced watchers and progress intervals, until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._catch_up(), name="watch-catch-up")
             tasks.create_task(self._progress(), name="watch-progress")
-            tasks.create_task(self._lost_leader(), name="watch-leader")
 
     def _wake(self, stream: _Stream) -> None:
         """Send for this stream soon, together with all others that are ready by then."""
@@ -107,32 +104,12 @@ class WatchService:
             await asyncio.sleep(self._member.settings.progress_notify_interval)
             self._state_machine.hub.notify_progress(self._state_machine.store.revision)
 
-    async def _lost_leader(self) -> None:
-        """After three election timeouts without a leader, end the streams that require one.
-
-        etcd's interceptor.go does the same.
-        """
-        loop = asyncio.get_running_loop()
-        since = loop.time()
-        while True:
-            while self._member.requests.consensus.status().leader_id:
-                self.leader_changed.clear()
-                await self.leader_changed.wait()
-                since = loop.time()
-            if loop.time() - since > 3 * self._member.settings.election_timeout:
-                for stream in self._streams:
-                    stream.leader_lost()
-            await asyncio.sleep(_LEADER_CHECK)
-
 
 class _Stream:
-    def __init__(
-        self, member: Member, call: ServerStream, wake: Callable[[_Stream], None], *, require_leader: bool
-    ) -> None:
+    def __init__(self, member: Member, call: ServerStream, wake: Callable[[_Stream], None]) -> None:
         self._member = member
         self._state_machine = member.state_machine
         self._call = call
-        self._require_leader = require_leader
         self._wake = partial(wake, self)
         self._outbox = Outbox(self._wake)
         self._watchers: dict[int, Watcher] = {}
@@ -154,11 +131,6 @@ class _Stream:
         for watcher in self._watchers.values():
             self._state_machine.hub.remove(watcher)
         self._watchers.clear()
-
-    def leader_lost(self) -> None:
-        """Close the stream if it requires a leader."""
-        if self._require_leader:
-            self.fail(errors.NoLeader())
 
     def fail(self, reason: mvcc.StoreError) -> None:
         """Close the stream with an error."""

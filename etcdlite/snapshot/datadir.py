@@ -22,6 +22,7 @@ from etcdlite.snapshot import adoption, buckets, file, founding
 from etcdlite.snapshot.adoption import ETCD_DATABASE
 from etcdlite.snapshot.founding import ADOPTED, MEMBER, RESTORED, UNFINISHED
 from etcdlite.wal import codec
+from etcdlite.wal.disk import PosixDisk
 from etcdlite.wal.records import RecordKind
 from etcdlite.wal.segments import is_segment, read_only
 
@@ -47,35 +48,50 @@ class Origin(enum.Enum):
     RESTORED = enum.auto()  # from the flags of a restore, which need not be the member's
 
 
-def prepare(data_dir: Path, *, joins: bool = False) -> Origin:
-    """Check a data directory, and convert it if one of etcd's tools has restored it.
+@contextlib.contextmanager
+def locked(data_dir: Path) -> Iterator[None]:
+    """Keep other members and restores out of a directory. Raises ConfigurationError, OSError.
 
-    Raises ConfigurationError, DatabaseDamaged, WalCorrupt, OSError. The directory is unchanged then.
+    A missing one is created, and removed again if the block fails and leaves it empty.
     """
     for path in (data_dir, data_dir / MEMBER, data_dir / WAL_FOLDER, data_dir / DATABASE):
         if path.is_symlink() and not path.exists():
             raise ConfigurationError(f"{path} is a link to {path.readlink()}, which does not exist")
-    if not data_dir.exists():
-        return Origin.NEW
-    if not data_dir.is_dir():
+    existed = data_dir.exists()
+    if existed and not data_dir.is_dir():
         raise ConfigurationError(f"{data_dir} is not a directory; a snapshot must be restored first")
+    PosixDisk(data_dir).make_folder(".")
     with founding.locked(data_dir):
-        if (data_dir / UNFINISHED / ADOPTED).exists() and not (data_dir / MEMBER).exists():
-            founding.finish(data_dir)
-        if any(is_segment(path.name) for path in _entries(data_dir / WAL_FOLDER)):
-            _refuse_second_database(data_dir)
-            _refuse_lost_database(data_dir)
-            return Origin.RESTORED if (data_dir / MEMBER / RESTORED).exists() else Origin.STARTED
-        if backend.has_rows(data_dir / DATABASE):
-            raise ConfigurationError(f"{data_dir} has a database, but its log is lost: {_REPAIR}")
-        if (data_dir / ETCD_DATABASE).exists():
-            _refuse_old_format(data_dir)
-            adoption.adopt(data_dir)
-            return Origin.RESTORED
-        _refuse_remains(data_dir)
-        if not joins:  # a member that joins gets all data from its peers, whatever backups lie here
-            _refuse_misplaced(data_dir)
-        return Origin.NEW
+        try:
+            yield
+        except Exception:
+            if not existed:
+                with contextlib.suppress(OSError):
+                    data_dir.rmdir()
+            raise
+
+
+def prepare(data_dir: Path, *, joins: bool = False) -> Origin:
+    """Check a directory that is `locked`, and convert it if one of etcd's tools has restored it.
+
+    Raises ConfigurationError, DatabaseDamaged, WalCorrupt, OSError. The directory is unchanged then.
+    """
+    if (data_dir / UNFINISHED / ADOPTED).exists() and not (data_dir / MEMBER).exists():
+        founding.finish(data_dir)
+    if any(is_segment(path.name) for path in _entries(data_dir / WAL_FOLDER)):
+        _refuse_second_database(data_dir)
+        _refuse_lost_database(data_dir)
+        return Origin.RESTORED if (data_dir / MEMBER / RESTORED).exists() else Origin.STARTED
+    if backend.has_rows(data_dir / DATABASE):
+        raise ConfigurationError(f"{data_dir} has a database, but its log is lost: {_REPAIR}")
+    if (data_dir / ETCD_DATABASE).exists():
+        _refuse_old_format(data_dir)
+        adoption.adopt(data_dir)
+        return Origin.RESTORED
+    _refuse_remains(data_dir)
+    if not joins:  # a member that joins gets all data from its peers, whatever backups lie here
+        _refuse_misplaced(data_dir)
+    return Origin.NEW
 
 
 @contextlib.contextmanager

@@ -16,12 +16,11 @@ from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.membership import Membership, cluster_id, member_id
 from etcdlite.consensus.transport import address
 from etcdlite.mvcc.backend import Backend, Batch, Meta, has_rows
-from etcdlite.snapshot import buckets, etcdmember, file, founding
+from etcdlite.snapshot import buckets, datadir, etcdmember, file, founding
 from etcdlite.snapshot.adoption import ETCD_DATABASE
 from etcdlite.snapshot.datadir import DATABASE
 from etcdlite.v2 import etcdfiles
 from etcdlite.wal.codec import Metadata
-from etcdlite.wal.disk import PosixDisk
 
 _MAX_BUMP = 1 << 62  # revisions are signed numbers of 64 bits
 
@@ -73,7 +72,8 @@ def restore(wanted: Restore) -> Restored:
     """
     _check_options(wanted)
     write = _write_for_etcd if wanted.layout is Layout.ETCD else _write_for_etcdlite
-    with _empty_directory(wanted.data_dir):
+    with datadir.locked(wanted.data_dir):
+        _check_empty(wanted.data_dir)
         with founding.building(wanted.data_dir) as folder:
             owner, meta = write(wanted, folder)
         founding.finish(wanted.data_dir)
@@ -144,20 +144,9 @@ def _has_v3_data(folder: Path) -> bool:
         return any(database.rows(buckets.KEYS))
 
 
-@contextlib.contextmanager
-def _empty_directory(data_dir: Path) -> Iterator[None]:
-    """Create and lock the directory. If the block fails, remove it unless it was there before."""
-    existed = data_dir.exists()
-    PosixDisk(data_dir).make_folder(".")
-    with founding.locked(data_dir):
-        if {path.name for path in data_dir.iterdir()} - {founding.UNFINISHED, "lost+found"}:
-            raise ConfigurationError(f'data-dir "{data_dir}" not empty or could not be read')
-        try:
-            yield
-        except BaseException:
-            if not existed and not any(data_dir.iterdir()):
-                data_dir.rmdir()
-            raise
+def _check_empty(data_dir: Path) -> None:
+    if {path.name for path in data_dir.iterdir()} - {founding.UNFINISHED, "lost+found"}:
+        raise ConfigurationError(f'data-dir "{data_dir}" not empty or could not be read')
 
 
 @contextlib.contextmanager

@@ -39,8 +39,11 @@ def ran_in_a_member(folder: Path, write: Callable[[EtcdClient], Awaitable[object
     flags = [word for word in member.command if word.startswith("--")]
 
     async def main(ran: Ran) -> Ran:
-        server = app.build(app.declare_flags().parse(flags, {}))
-        async with asyncio.TaskGroup() as tasks, EtcdClient([member.client_url], timeout=60) as client:
+        async with (
+            app.opened(app.declare_flags().parse(flags, {})) as server,
+            asyncio.TaskGroup() as tasks,
+            EtcdClient([member.client_url], timeout=60) as client,
+        ):
             running = tasks.create_task(server.run())
             await client.range(b"a")  # it is repeated until the member serves
             ran.clear()

@@ -120,8 +120,9 @@ class Installation:
         values = etcdlite.app.declare_flags().parse(argv)
 
         async def serve() -> None:
-            server = self._machine.current.state[EtcdServer] = etcdlite.app.build(values)
-            await server.run()
+            async with etcdlite.app.opened(values) as server:
+                self._machine.current.state[EtcdServer] = server
+                await server.run()
 
         return tasks.run(serve)
 

@@ -24,6 +24,7 @@ from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.server import auth
 from etcdlite.server.context import Member, Settings
 from etcdlite.server.grpcserver import methods
+from etcdlite.server.readiness import Phase
 from etcdlite.server.requests import Requests
 from etcdlite.server.statemachine import Applied, EtcdStateMachine
 from etcdlite.server.watch import WatchService
@@ -149,6 +150,7 @@ class Trial:
         self.member = Member(settings, self.leader.state_machine, self.requests)
         self.requests.caller = self.member.caller
         self.member.identify(self.consensus.status())
+        self.member.readiness.phase = Phase.SERVING
         self.watch = WatchService(self.member)
 
     def _applied(self, id: int, outcome: Applied) -> None:

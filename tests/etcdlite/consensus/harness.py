@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from componentbase import virtualtime
+from etcdlite.consensus import bootstrap, peerport
 from etcdlite.consensus.config import ConsensusConfig
 from etcdlite.consensus.node import Consensus
 from etcdlite.consensus.statemachine import Entry, SnapshotSource
@@ -65,7 +66,8 @@ class Harness:
 
     def __init__(self, folder: Path, size: int, **options: Any) -> None:
         self.folder, self.options = folder, {**FAST, **options}
-        scheme = "https" if "peer_server_tls" in options else "http"
+        self._server_tls = self.options.pop("peer_server_tls", None)
+        scheme = "https" if self._server_tls else "http"
         self.cluster = {f"m{n}": [f"{scheme}://127.0.0.1:{free_port()}"] for n in range(size)}
         self.machines = {name: ListMachine() for name in self.cluster}
         self.members: dict[str, Consensus] = {}
@@ -83,7 +85,13 @@ class Harness:
             )
             self.members[name] = member = Consensus(config, self.machines[name])
             loop = asyncio.get_running_loop()
-            self._runs[name] = loop.create_task(member.run(), name=name)
+            self._runs[name] = loop.create_task(self._run(member), name=name)
+
+    async def _run(self, member: Consensus) -> None:
+        config = member.config
+        async with peerport.opened(config.initial_cluster[config.name], self._server_tls) as port:
+            await member.open(await bootstrap.find(config, port))
+            await member.run(port)
 
     async def stop(self, *names: str) -> None:
         """Stop the named members, or all."""

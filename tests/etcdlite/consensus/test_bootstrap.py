@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from etcdlite.consensus import bootstrap, newmember
+from etcdlite.consensus import bootstrap
 from etcdlite.consensus.errors import BadChange, ConfigurationError, Stopped
 from etcdlite.consensus.membership import ChangeKind, Member, MemberChange, member_id
 from tests.etcdlite.consensus.harness import Harness, ListMachine, run, running
@@ -74,7 +74,7 @@ def test_who_was_not_added_cannot_join(tmp_path: Path) -> None:
     async def test() -> None:
         async with running(tmp_path, 1) as cluster:
             await cluster.leader()
-            cluster.cluster = {**cluster.cluster, "m1": ["http://127.0.0.1:1"]}
+            cluster.cluster = {**cluster.cluster, "m1": [f"http://127.0.0.1:{free_port()}"]}
             cluster.machines["m1"] = ListMachine()
             cluster.options["initial_cluster_state"] = "existing"
             cluster.start("m1")
@@ -153,7 +153,7 @@ def test_two_members_that_lost_their_data_still_ask_the_third(
                 shutil.rmtree(tmp_path / name)
                 cluster.machines[name] = ListMachine()
             cluster.start("m1", "m2")
-            await cluster.until(lambda: responses.count(newmember.NO_DATA) >= 4)
+            await cluster.until(lambda: responses.count(bootstrap.NO_DATA) >= 4)
             cluster.start("m0")
             for name in ("m1", "m2"):
                 assert "already been bootstrapped" in str(await cluster.ended(name))

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import shutil
 from pathlib import Path
 
 import pytest
 
+from etcdlite.consensus import bootstrap
 from etcdlite.consensus.config import ConsensusConfig
 from etcdlite.consensus.errors import (
     BadChange,
@@ -364,11 +366,11 @@ def test_a_damaged_log_stops_the_member_by_name(tmp_path: Path) -> None:
 
 def test_a_data_directory_of_another_member_is_refused(tmp_path: Path) -> None:
     async def test() -> None:
-        async with running(tmp_path, 1) as cluster:
+        async with running(tmp_path, 2) as cluster:
             await cluster.leader()
             await cluster.stop()
-            cluster.options |= {"initial_cluster_token": "another"}
-            cluster.cluster = {**cluster.cluster, "m1": ["http://127.0.0.1:1"]}
+            shutil.copytree(tmp_path / "m1", tmp_path / "m0", dirs_exist_ok=True)
+            cluster.machines["m0"] = ListMachine()
             cluster.start("m0")
             reason = await cluster.ended("m0")
             assert isinstance(reason, ConfigurationError) and "belongs to member" in str(reason)
@@ -379,4 +381,4 @@ def test_a_data_directory_of_another_member_is_refused(tmp_path: Path) -> None:
 def test_a_name_that_is_not_in_the_cluster_is_refused(tmp_path: Path) -> None:
     config = ConsensusConfig(name="nobody", data_dir=tmp_path, initial_cluster={"m0": ["http://127.0.0.1:1"]})
     with pytest.raises(ConfigurationError, match="couldn't find local name 'nobody'"):
-        Consensus(config, ListMachine())
+        bootstrap.from_flags(config)

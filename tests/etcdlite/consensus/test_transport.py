@@ -13,6 +13,7 @@ import pytest
 
 from componentbase import tlsutil
 from componentbase.backoff import Backoff
+from etcdlite.consensus import peerport
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.transport import REMOVED, Identity, TcpTransport, _Inbound, query
 from etcdlite.pb import raft_pb2 as pb
@@ -63,11 +64,18 @@ class Pair:
 
     def __init__(self, one: Identity, other: Identity, scheme: str = "http", **tls: ssl.SSLContext) -> None:
         self.urls = {NodeId(n): [f"{scheme}://127.0.0.1:{free_port()}"] for n in (1, 2)}
-        self.one = TcpTransport(one, self.urls[NodeId(1)], **tls)
-        self.other = TcpTransport(other, self.urls[NodeId(2)], **tls)
+        self.one = TcpTransport(one, tls.get("client_tls"))
+        self.other = TcpTransport(other, tls.get("client_tls"))
+        self._server_tls = tls.get("server_tls")
         self.inbox, self.other_inbox = Inbox(), Inbox()
         self.one.set_peers(self.urls)
         self.other.set_peers(self.urls)
+
+    async def run(self, transport: TcpTransport, inbox: Inbox) -> None:
+        urls = self.urls[NodeId(1 if transport is self.one else 2)]
+        async with peerport.opened(urls, self._server_tls) as port:
+            port.accept = transport.accept
+            await transport.run(inbox)
 
     async def deliver(self) -> None:
         """Wait until a message from the first one has arrived."""
@@ -92,8 +100,8 @@ class Pair:
 async def up(pair: Pair) -> AsyncIterator[Pair]:
     async with asyncio.TaskGroup() as tasks:
         runs = [
-            tasks.create_task(pair.one.run(pair.inbox)),
-            tasks.create_task(pair.other.run(pair.other_inbox)),
+            tasks.create_task(pair.run(pair.one, pair.inbox)),
+            tasks.create_task(pair.run(pair.other, pair.other_inbox)),
         ]
         try:
             yield pair
@@ -172,7 +180,7 @@ class Late(asyncio.Transport):
 
 def test_a_connection_that_arrives_after_the_stop_is_closed() -> None:
     async def test() -> None:
-        member = TcpTransport(ME, [f"http://127.0.0.1:{free_port()}"])
+        member = TcpTransport(ME)
         for ended in (False, True):
             late, connection = Late(), _Inbound(member)
             connection.connection_made(late)
@@ -231,7 +239,7 @@ def test_a_peer_without_our_certificate_does_not_get_in(tmp_path: Path, wrong: s
             _, bad = contexts(tmp_path / "other")
         else:
             bad = tlsutil.client_context(tmp_path / "ca.pem")
-        pair.one = TcpTransport(ME, pair.urls[NodeId(1)], server_tls=server, client_tls=bad)
+        pair.one = TcpTransport(ME, bad)
         pair.one.set_peers(pair.urls)
         async with up(pair):
             assert not await pair.connected()
@@ -242,7 +250,7 @@ def test_a_peer_without_our_certificate_does_not_get_in(tmp_path: Path, wrong: s
 def test_https_without_certificates_is_refused_by_name() -> None:
     async def test() -> None:
         with pytest.raises(ConfigurationError, match="--peer-cert-file"):
-            await TcpTransport(ME, [f"https://127.0.0.1:{free_port()}"]).run(Inbox())
+            await peerport.opened([f"https://127.0.0.1:{free_port()}"], None).__aenter__()
 
     run(test)
 
@@ -260,9 +268,9 @@ def test_a_peer_that_comes_back_is_connected_at_once(monkeypatch: pytest.MonkeyP
         monkeypatch.setattr(Backoff, "next", pause)
         pair = Pair(ME, YOU)
         async with asyncio.TaskGroup() as tasks:
-            runs = [tasks.create_task(pair.one.run(pair.inbox))]
+            runs = [tasks.create_task(pair.run(pair.one, pair.inbox))]
             await pausing.wait()
-            runs.append(tasks.create_task(pair.other.run(pair.other_inbox)))
+            runs.append(tasks.create_task(pair.run(pair.other, pair.other_inbox)))
             await pair.inbox.reached.wait()
             for each in runs:
                 each.cancel()
@@ -270,12 +278,16 @@ def test_a_peer_that_comes_back_is_connected_at_once(monkeypatch: pytest.MonkeyP
     run(test)
 
 
-@pytest.mark.parametrize("to", [1, 2, 3], ids=["itself", "without URLs", "no longer a member"])
+@pytest.mark.parametrize("to", [1, 2, 3, 4], ids=["itself", "removed", "no longer a member", "without URLs"])
 def test_who_is_no_peer(to: int) -> None:
-    urls = [f"http://127.0.0.1:{free_port()}"]
-    transport = TcpTransport(ME, [])
-    transport.set_peers({NodeId(3): urls})
-    transport.set_peers({NodeId(1): urls, NodeId(2): []})
-    assert transport.send([m.TimeoutNow(NodeId(1), NodeId(to), Term(1))]) == [to]
-    with pytest.raises(ConnectionError, match="is not a peer"):
-        asyncio.run(transport.send_snapshot(Mock(to=to), iter(())))
+    async def test() -> None:
+        async with up(Pair(ME, YOU)) as pair:
+            await pair.deliver()
+            urls = [f"http://127.0.0.1:{free_port()}"]
+            pair.one.set_peers({NodeId(3): urls}, removed={2})
+            pair.one.set_peers({NodeId(1): urls, NodeId(4): []}, removed={2})
+            assert pair.one.send([m.TimeoutNow(NodeId(1), NodeId(to), Term(1))]) == [to]
+            with pytest.raises(ConnectionError, match="is not a peer"):
+                await pair.one.send_snapshot(Mock(to=to), iter(()))
+
+    run(test)

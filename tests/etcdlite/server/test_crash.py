@@ -186,15 +186,15 @@ async def _read_past_a_frozen_member(members: list[MemberProcess]) -> float:
         return time.monotonic() - begun
 
 
-def test_data_of_another_member_is_refused(tmp_path: Path) -> None:
+def test_the_flags_of_another_cluster_count_only_at_the_first_start(tmp_path: Path) -> None:
     with running("etcdlite", tmp_path) as member:
         member.stop()
         member.command = [part.replace("etcd-cluster", "other") for part in member.command]
         member.command.append("--initial-cluster-token=another")
         member.command.append(f"--initial-cluster=m0={member.peer_url},m1=http://127.0.0.1:1")
         member.start()
-        with pytest.raises(Exited, match="the data directory belongs to member"):
-            member.wait_ready()
+        member.wait_ready()
+        assert "a cluster of its own" in member.log.read_text()
 
 
 def test_the_only_member_starts_under_another_name_and_address(tmp_path: Path) -> None:

@@ -6,15 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from etcdlite import app
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.server.context import Settings
+from tests.etcdlite.server.starts import open_and_close
 
 
 def settings(flags: str, folder: Path) -> Settings:
-    member = app.build(app.declare_flags().parse([f"--data-dir={folder}", *flags.split()], {})).member
-    member.state_machine.backend.close()
-    return member.settings
+    return open_and_close(folder, *flags.split()).member.settings
 
 
 @pytest.mark.parametrize(

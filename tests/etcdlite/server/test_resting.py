@@ -38,7 +38,7 @@ def test_a_call_waits_until_a_resting_member_has_caught_up() -> None:
         member.rest.review(busy=False)
         status, read = "Maintenance/Status", "KV/Range"
         for method, catch_ups in ((status, 1), (status, 2), (read, 3), (read, 3), (status, 3)):
-            await gate.enter(method, None, Mock())
+            await gate.enter(method, None, Mock(metadata=()))
             assert requests.confirm.await_count == catch_ups, "only a client's call ends the rest"
 
     asyncio.run(test())

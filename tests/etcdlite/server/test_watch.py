@@ -32,7 +32,7 @@ def test_no_progress_goes_to_a_client_that_knows_a_later_revision(tmp_path: Path
             client.messages.put_nowait(request.SerializeToString())
         client.messages.put_nowait(None)
         async with asyncio.TaskGroup() as tasks:
-            stream = tasks.create_task(service.watch(client, require_leader=False))
+            stream = tasks.create_task(service.watch(client))
             for _ in ("requests", "responses"):
                 await asyncio.sleep(0)
             assert stream.cancel(), "a watch goes on after the client's last request"
@@ -55,8 +55,8 @@ def test_a_stream_that_fails_does_not_hold_up_the_others(tmp_path: Path) -> None
             request = rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=b"k"))
             each.messages.put_nowait(request.SerializeToString())
         async with asyncio.TaskGroup() as tasks:
-            first = tasks.create_task(_outcome(service.watch(broken, require_leader=False)))
-            second = tasks.create_task(_outcome(service.watch(client, require_leader=False)))
+            first = tasks.create_task(_outcome(service.watch(broken)))
+            second = tasks.create_task(_outcome(service.watch(client)))
             assert isinstance(await first, InternalError)
             assert second.cancel()
         assert len(client.heard) == 1
@@ -99,7 +99,7 @@ async def connected(folder: Path) -> AsyncIterator[Client]:
         client = Client(trial)
         async with asyncio.TaskGroup() as tasks:
             service = tasks.create_task(trial.watch.run())
-            stream = tasks.create_task(trial.watch.watch(client.stream, require_leader=False))
+            stream = tasks.create_task(trial.watch.watch(client.stream))
             yield client
             service.cancel()
             stream.cancel()

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from etcdlite import app
 from etcdlite.bbolt import writer
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.mvcc.backend import Backend
@@ -19,6 +18,7 @@ from etcdlite.snapshot import founding
 from etcdlite.snapshot.datadir import Origin, prepare
 from etcdlite.tools.dump import dump_database
 from etcdlite.tools.restore import Layout, Restore, restore
+from tests.etcdlite.server.starts import open_and_close
 from tests.etcdlite.snapshot.files import content_of, write_snapshot
 
 
@@ -97,7 +97,7 @@ def test_refused_and_untouched(script: str, message: str, arrange: Callable[[str
     data_dir = arrange(script)
     before = content_of(data_dir.parent)
     with pytest.raises((ConfigurationError, DatabaseDamaged), match=message) as refusal:
-        app.build(app.declare_flags().parse([f"--data-dir={data_dir}"], {}))
+        open_and_close(data_dir)
     assert "\n" not in str(refusal.value)
     assert content_of(data_dir.parent) == before
 
@@ -130,10 +130,8 @@ def test_the_unused_etcd_of_debians_package_is_no_obstacle(arrange: Callable[[st
 
 def test_a_wiped_member_joins_again_beside_its_backups(arrange: Callable[[str], Path]) -> None:
     data_dir = arrange("mkdir d; mv snapshot ours d")
-    flags = [f"--data-dir={data_dir}", "--initial-cluster-state=existing"]
-    server = app.build(app.declare_flags().parse(flags, {}))
-    server.member.state_machine.backend.close()
-    assert (data_dir / "member/db").exists()
+    with pytest.raises(ConfigurationError, match="no member that could be asked"):  # the step after the check
+        open_and_close(data_dir, "--initial-cluster-state=existing")
 
 
 def test_a_database_that_is_in_use_is_not_adopted(arrange: Callable[[str], Path]) -> None:

@@ -1,0 +1,157 @@
+"""The ports of a member. All are bound before it reads its data, so a taken one stops the start early.
+
+The client port listens only when the member has joined. Until then the system refuses connections, and
+clients move on to another member at once.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import errno
+import socket
+import ssl
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+from urllib.parse import urlsplit
+
+from componentbase import tlsutil
+from componentbase.grpcwire.keepalive import Keepalive
+from componentbase.http import server as httpserver
+from etcdlite import defaults
+from etcdlite.consensus import peerport
+from etcdlite.consensus.errors import ConfigurationError
+from etcdlite.consensus.peerport import PeerPort
+
+_NO_SUCH_ADDRESS: Final = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServerTLS:
+    """PEM files of the client port.
+
+    With `ca`, clients need a certificate that it signed (etcd's --trusted-ca-file). With `names_users`, the
+    certificate's common name is the user's name.
+    """
+
+    cert: Path
+    key: Path = field(repr=False)
+    ca: Path | None = None
+    names_users: bool = False
+
+    def context(self) -> ssl.SSLContext:
+        """Read the files, and again when the certificate is renewed. Raises OSError."""
+        return tlsutil.ReloadingContext(
+            lambda: tlsutil.server_context(self.cert, self.key, self.ca, self.ca is not None),
+            self.cert,
+            self.key,
+        )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListenConfig:
+    """Addresses of the member, with TLS and limits."""
+
+    client_urls: Sequence[str]
+    peer_urls: Sequence[str]
+    metrics_urls: Sequence[str] = ()
+    tls: ServerTLS | None = field(default=None, repr=False)
+    peer_tls: ssl.SSLContext | None = field(default=None, repr=False)
+    max_streams: int = defaults.MAX_STREAMS  # open calls on one connection
+    keepalive: Keepalive = field(default_factory=Keepalive)
+
+
+class Port(NamedTuple):
+    """A bound socket."""
+
+    url: str
+    sock: socket.socket
+    tls: ssl.SSLContext | None
+
+    def listen(self) -> None:
+        """Raises ConfigurationError: while nobody listens, two processes can bind one address."""
+        try:
+            self.sock.listen()
+        except OSError as error:
+            raise _cannot_listen(self.url, error) from error
+
+
+class Ports(NamedTuple):
+    """All ports of a member."""
+
+    config: ListenConfig
+    peers: PeerPort
+    metrics: Sequence[Port]
+    clients: Sequence[Port]
+
+
+@contextlib.asynccontextmanager
+async def bound(config: ListenConfig) -> AsyncIterator[Ports]:
+    """Hold the ports during the block. Raises ConfigurationError, OSError."""
+    async with peerport.opened(config.peer_urls, config.peer_tls) as peers:
+        with contextlib.ExitStack() as closing:
+            metrics = [_open_metrics(url, config.tls, closing) for url in config.metrics_urls]
+            clients = await _bind_urls(config.client_urls, config.tls, closing)
+            yield Ports(config, peers, metrics, clients)
+
+
+def _context(url: str, tls: ServerTLS | None) -> ssl.SSLContext | None:
+    return tls.context() if tls is not None and urlsplit(url).scheme == "https" else None
+
+
+def _open_metrics(url: str, tls: ServerTLS | None, closing: contextlib.ExitStack) -> Port:
+    parts = urlsplit(url)
+    sock = httpserver.listen(parts.hostname or "", parts.port or 0)
+    closing.callback(sock.close)
+    return Port(url, sock, _context(url, tls))
+
+
+async def _bind_urls(urls: Sequence[str], tls: ServerTLS | None, closing: contextlib.ExitStack) -> list[Port]:
+    ports = []
+    for url in urls:
+        parts = urlsplit(url)
+        context = _context(url, tls)
+        try:
+            sockets = await _bind_host(parts.hostname, parts.port, closing)
+        except OSError as error:
+            raise _cannot_listen(url, error) from error
+        ports += [Port(url, sock, context) for sock in sockets]
+    return ports
+
+
+async def _bind_host(
+    host: str | None, port: int | None, closing: contextlib.ExitStack
+) -> list[socket.socket]:
+    """A socket for each address of the host. `localhost` may name one of IPv6 that this machine lacks."""
+    loop = asyncio.get_running_loop()
+    found = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+    sockets = []
+    failures = []
+    for family, *_, address in dict.fromkeys(found):
+        try:
+            sockets.append(_bind(family, address, closing))
+        except OSError as error:
+            if error.errno not in _NO_SUCH_ADDRESS:
+                raise
+            failures.append(error)
+    if not sockets:
+        raise failures[0]
+    return sockets
+
+
+def _bind(family: int, address: Any, closing: contextlib.ExitStack) -> socket.socket:
+    sock = socket.socket(family, socket.SOCK_STREAM)
+    closing.callback(sock.close)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    if family == socket.AF_INET6:
+        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+    sock.setblocking(False)
+    sock.bind(address)
+    return sock
+
+
+def _cannot_listen(url: str, error: OSError) -> ConfigurationError:
+    return ConfigurationError(f"cannot listen on {url}: {error}")
