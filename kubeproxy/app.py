@@ -25,6 +25,7 @@ from componentbase.http import server
 from componentbase.zpages import COMMON, Pages, WithPages
 from kubeclient.informer import InformerFactory
 from kubeclient.reload import replaced
+from kubeclient.resources import SERVICECIDRS
 from kubeclient.rest import NotInCluster, RestClient
 from kubeproxy import backends, conntrack, iptables, metrics
 from kubeproxy.backends import Mode
@@ -83,7 +84,12 @@ async def run(config: Config, kubeconfig: str, node: str, pages: Pages) -> None:
     When the kubeconfig is replaced, all connections are opened again; rules stay in force meanwhile.
     """
     _enable_forwarding()
-    settings = Settings(config.cluster_cidrs, config.node_port_addresses, config.masquerade_all)
+    settings = Settings(
+        config.cluster_cidrs,
+        config.node_port_addresses,
+        config.masquerade_all,
+        config.conntrack.tcp_be_liberal,
+    )
     async with backends.chosen(config.mode, settings, config.ipvs) as backend:
         await _reconnecting(kubeconfig, lambda: _serve(config, settings, backend, kubeconfig, node, pages))
 
@@ -94,9 +100,13 @@ async def run_policies(config: Config, kubeconfig: str, node: str) -> None:
     async def enforce() -> None:
         async with _connect(config, kubeconfig) as client:
             logger.info("starting, only for NetworkPolicies", extra={"node": node})
-            await PolicyAgent(client, node, ipvs=config.mode == "ipvs").run()
+            await _policy_agent(client, config, node).run()
 
     await _reconnecting(kubeconfig, enforce)
+
+
+def _policy_agent(client: RestClient, config: Config, node: str) -> PolicyAgent:
+    return PolicyAgent(client, node, ipvs=config.mode == "ipvs", sync_period=config.sync_period)
 
 
 async def _reconnecting(kubeconfig: str, serve: Callable[[], Coroutine[Any, Any, None]]) -> None:
@@ -125,6 +135,7 @@ async def _serve(
             min_sync_period=config.min_sync_period,
             sync_period=config.sync_period,
         )
+        agent = _policy_agent(client, config, node)
         checks = HealthChecks(lambda: proxy.healthy)
         proxy.on_synced.append(checks.update)
         logger.info("Using %s Proxier", config.mode, extra={"node": node})
@@ -133,18 +144,26 @@ async def _serve(
             group.create_task(proxy.run(), name="proxy")
             group.create_task(checks.run(), name="health-checks")
             if backend.policies:
-                agent = PolicyAgent(client, node, ipvs=config.mode == "ipvs")
                 group.create_task(agent.run(), name="policies")
+            if config.mode == "nftables":
+                group.create_task(_follow_service_cidrs(client, proxy), name="service-cidrs")
             group.create_task(_after_first_sync(proxy, config), name="after-first-sync")
-            metrics_app = WithPages(Metrics(config.mode, proxy), pages, config.enable_profiling)
-            for address, app in (
-                (config.healthz_bind_address, Healthz(proxy)),
-                (config.metrics_bind_address, metrics_app),
-            ):
-                if address:
-                    host, _, port = address.rpartition(":")
-                    serving = server.serve(app, host=host.strip("[]"), port=int(port))
-                    group.create_task(serving, name=f"http/{address}")
+            metrics_app = WithPages(Metrics(config.mode, proxy, agent), pages, config.enable_profiling)
+            group.create_task(_listen(config.healthz_bind_address, Healthz(proxy, agent)), name="healthz")
+            group.create_task(_listen(config.metrics_bind_address, metrics_app), name="metrics")
+
+
+async def _listen(address: str, app: Healthz | WithPages) -> None:
+    if address:
+        host, _, port = address.rpartition(":")
+        await server.serve(app, host=host.strip("[]"), port=int(port))
+
+
+async def _follow_service_cidrs(client: RestClient, proxy: Proxy) -> None:
+    """No sync waits for this informer, so Services also work if the API has no ServiceCIDRs."""
+    factory = InformerFactory(client)
+    proxy.follow_service_cidrs(factory.informer(SERVICECIDRS))
+    await factory.run()
 
 
 async def _after_first_sync(proxy: Proxy, config: Config) -> None:
@@ -186,8 +205,9 @@ def _enable_forwarding() -> None:
 class Healthz:
     """`/healthz` and `/livez` for load balancers, in kube-proxy's format."""
 
-    def __init__(self, proxy: Proxy) -> None:
+    def __init__(self, proxy: Proxy, policies: PolicyAgent) -> None:
         self._proxy = proxy
+        self._policies = policies
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
         if scope["path"] not in ("/healthz", "/livez"):
@@ -195,7 +215,7 @@ class Healthz:
             return
         # A node that will be removed still serves, but should get no new connections: only /healthz fails.
         eligible = self._proxy.node_eligible
-        healthy = self._proxy.healthy and (eligible or scope["path"] == "/livez")
+        healthy = self._proxy.healthy and self._policies.healthy and (eligible or scope["path"] == "/livez")
         body = {
             "lastUpdated": format_time(self._proxy.last_synced),
             "currentTime": format_time(time.time()),
@@ -209,10 +229,11 @@ class Healthz:
 class Metrics(Health):
     """`/metrics`, `/proxyMode`, and `/healthz`, `/livez` and `/readyz` with named checks."""
 
-    def __init__(self, mode: str, proxy: Proxy) -> None:
+    def __init__(self, mode: str, proxy: Proxy, policies: PolicyAgent) -> None:
         super().__init__()
         self._mode = mode
         self._proxy = proxy
+        self._policies = policies
         self.add("rules-programmed", self._programmed, live=False)
         self.add("rules-fresh", self._fresh)
 
@@ -221,6 +242,10 @@ class Metrics(Health):
             raise RuntimeError("no rules have been programmed yet")
 
     def _fresh(self) -> None:
+        if self._proxy.drifted:
+            raise RuntimeError(f"another program has changed the rules: {self._proxy.drifted[0]}")
+        if not self._policies.healthy:
+            raise RuntimeError("the rules of NetworkPolicies are not in force")
         if self._proxy.lag >= UNSYNCED_IS_SICK:
             raise RuntimeError(f"a change has been waiting for its rules for {self._proxy.lag:.0f} s")
 

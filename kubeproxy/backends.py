@@ -7,7 +7,6 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
 
-from componentbase import metrics
 from kubeproxy import addresses, compiler, iptables_compiler, policy
 from kubeproxy.compiler import Settings
 from kubeproxy.config import IpvsOptions
@@ -21,9 +20,6 @@ from kubeproxy.userspace.backend import Userspace
 
 log = logging.getLogger(__name__)
 
-_enforced = metrics.gauge(
-    "hardway_policy_enforced", "1 if NetworkPolicies are enforced on this node, otherwise 0."
-)
 LIMITS = (
     "NetworkPolicies are not enforced on this node: that needs nftables",
     "backends see this node's address, not their client's",
@@ -48,7 +44,6 @@ class Mode:
 @contextlib.asynccontextmanager
 async def chosen(mode: str, settings: Settings, options: IpvsOptions) -> AsyncIterator[Mode]:
     """The back end for a mode of `config.MODES`, for the life of the daemon."""
-    _enforced.set(mode != "userspace")
     if mode == "userspace":
         for limit in LIMITS:
             log.warning("mode userspace: %s", limit)

@@ -106,11 +106,14 @@ class Settings:
 
     `cluster_cidrs` are the pods' networks: traffic to a ClusterIP from anywhere else is masqueraded. With
     `node_port_networks` node ports are served only on host addresses within them.
+    `service_cidrs` are the ranges of the ClusterIPs. They come from the API.
     """
 
     cluster_cidrs: tuple[str, ...] = ()
     node_port_networks: tuple[str, ...] = ()
     masquerade_all: bool = False
+    tcp_be_liberal: bool = False
+    service_cidrs: tuple[str, ...] = ()
 
 
 @dataclass(slots=True)
@@ -392,7 +395,12 @@ def _endpoints_check_chain(settings: Settings) -> Chain:
     refuse_addresses = Rule((), Lookup(NO_ENDPOINT_IPS))
     refuse_node_ports = Rule(_to_node_port_address(settings), Lookup(NO_ENDPOINT_PORTS))
     reject_unknown_ports = Rule((DestinationInSet(CLUSTER_IPS),), Reject())
-    return Chain((refuse_addresses, refuse_node_ports, reject_unknown_ports))
+    rules = [refuse_addresses, refuse_node_ports, reject_unknown_ports]
+    if settings.service_cidrs:
+        # A packet to a ClusterIP that no Service has would leave the cluster by the default route.
+        # It is not rejected: the Service may be so new that its rules come with the next sync.
+        rules.append(Rule((DestinationIn(settings.service_cidrs),), Drop()))
+    return Chain(tuple(rules))
 
 
 def _to_node_port_address(settings: Settings) -> tuple[Match, ...]:

@@ -6,9 +6,11 @@ pure; `Iptables` does the I/O.
 
 from __future__ import annotations
 
+import asyncio
 import subprocess
 from collections.abc import Iterable, Mapping
 
+from kubeproxy import drift
 from kubeproxy import rules as r
 from kubeproxy.compiler import Settings
 from kubeproxy.iptables_compiler import HOOKED, MARK, assemble
@@ -74,6 +76,20 @@ def ours(saved: str) -> dict[str, Chain]:
     return found
 
 
+def differences(programmed: RuleSet, saved: str) -> list[str]:
+    """The chains in which the output of `iptables-save` differs from our rules."""
+    written = drift.iptables_chains(restore({}, programmed.chains).splitlines())
+    listed = drift.iptables_chains(saved.splitlines())
+    our_chains = {name: listed[name] for name in ours(saved) if name in listed}
+    found = drift.differing(written, our_chains)
+    # The kernel's own chains also have the rules of other programs.
+    for name, chain in HOOKED.items():
+        our_jumps = {terms for rule in chain.rules for terms in drift.iptables_rules(render_rule(rule))}
+        if not our_jumps.issubset(listed.get(name, ())):
+            found.append(name)
+    return found
+
+
 def render_rule(rule: Rule) -> str:
     words = [render_match(match) for match in rule.matches]
     if rule.comment:
@@ -95,6 +111,8 @@ def render_match(match: r.Match) -> str:
             return "-m conntrack --ctstate NEW"
         case r.OpenConnection():
             return "-m conntrack --ctstate RELATED,ESTABLISHED"
+        case r.InvalidState():
+            return "-m conntrack --ctstate INVALID"
         case r.Marked(negate):
             return f"-m mark {'! ' if negate else ''}--mark {_MASK}"
         case r.Protocol(name):
@@ -175,7 +193,7 @@ class Iptables:
 
         Raises IptablesError, OSError, TimeoutError.
         """
-        text = restore(await self._chains() if old is None else old.chains, new.chains)
+        text = restore(ours(await self._saved()) if old is None else old.chains, new.chains)
         if text:
             await self.apply(text)
         if old is None:
@@ -186,16 +204,13 @@ class Iptables:
         """Raises IptablesError."""
         await self._do("iptables-restore", *_WAIT, "--noflush", stdin=text)
 
-    async def present(self) -> bool:
-        """True if our jumps still exist; another program may have flushed the kernel's chains."""
-        for table, chain, rule in jumps():
-            if (await run_command("iptables", *_WAIT, "-t", table, "-C", chain, *rule))[0]:
-                return False
-        return True
+    async def differences(self, programmed: RuleSet) -> list[str]:
+        """What another program has changed in our rules. Raises IptablesError, OSError, TimeoutError."""
+        return await asyncio.to_thread(differences, programmed, await self._saved())
 
     async def remove(self) -> None:
         """Remove all of our rules. If there are none, no empty table is created either."""
-        chains = await self._chains()
+        chains = ours(await self._saved())
         if not chains:
             return
         for table, chain, rule in jumps():
@@ -208,11 +223,11 @@ class Iptables:
             if there:
                 await self._do("iptables", *_WAIT, "-t", table, "-I", chain, *rule)
 
-    async def _chains(self) -> dict[str, Chain]:
+    async def _saved(self) -> str:
         status, output, stderr = await capture("iptables-save")
         if status:
             raise IptablesError(stderr[:2000])
-        return ours(output.decode("utf-8", "replace"))
+        return output.decode("utf-8", "replace")
 
     async def _do(self, *argv: str, stdin: str | None = None) -> None:
         status, stderr = await run_command(*argv, stdin=stdin)

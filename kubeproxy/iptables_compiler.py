@@ -7,6 +7,7 @@ grows with the number of services. The chains have kube-proxy's names; here they
                       -> KUBE-EXT- (masquerade, policy) -> one of these; KUBE-FW- before it with source ranges
     filter/KUBE-SERVICES, KUBE-EXTERNAL-SERVICES, KUBE-PROXY-FIREWALL: refused connections
     filter/KUBE-FORWARD: packets to accept although the machine drops forwarded packets
+    filter/KUBE-NODEPORTS: health checks to accept although the machine drops incoming packets
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from kubeproxy.rules import (
     Dnat,
     Drop,
     Hook,
+    InvalidState,
     Jump,
     Marked,
     Match,
@@ -47,7 +49,8 @@ SERVICES, NODE_PORTS = "nat/KUBE-SERVICES", "nat/KUBE-NODEPORTS"
 MARK, POSTROUTING = "nat/KUBE-MARK-MASQ", "nat/KUBE-POSTROUTING"
 REFUSED, EXTERNAL = "filter/KUBE-SERVICES", "filter/KUBE-EXTERNAL-SERVICES"
 FIREWALL, FORWARDED = "filter/KUBE-PROXY-FIREWALL", "filter/KUBE-FORWARD"
-_SHARED = (SERVICES, NODE_PORTS, REFUSED, EXTERNAL, FIREWALL)
+HEALTH_CHECKS = "filter/KUBE-NODEPORTS"
+_SHARED = (SERVICES, NODE_PORTS, REFUSED, EXTERNAL, FIREWALL, HEALTH_CHECKS)
 _NEW = (NewConnection(),)
 
 
@@ -60,7 +63,10 @@ HOOKED = {
     "nat/PREROUTING": _hooked("nat", "prerouting", -100, SERVICES),
     "nat/OUTPUT": _hooked("nat", "output", -100, SERVICES),
     "nat/POSTROUTING": _hooked("nat", "postrouting", 100, POSTROUTING),
-    "filter/INPUT": _hooked("filter", "input", 0, FIREWALL, EXTERNAL),
+    "filter/INPUT": Chain(
+        (Rule(_NEW, Jump(FIREWALL)), Rule((), Jump(HEALTH_CHECKS)), Rule(_NEW, Jump(EXTERNAL))),
+        Hook("filter", "input", 0),
+    ),
     "filter/FORWARD": Chain(
         (
             *(Rule(_NEW, Jump(name)) for name in (FIREWALL, REFUSED, EXTERNAL)),
@@ -94,10 +100,20 @@ def assemble(fragments: Iterable[Fragment], settings: Settings) -> RuleSet:
     shared[SERVICES].append(Rule(host, Jump(NODE_PORTS), "node ports, which must come last"))
     chains |= {name: Chain(tuple(rules)) for name, rules in shared.items()}
     chains[MARK] = Chain((Rule((), SetMark()),))
-    # With this, node ports also work on machines that drop forwarded packets by default, as Docker sets it.
-    chains[FORWARDED] = Chain((Rule((Marked(),), Accept()), Rule((OpenConnection(),), Accept())))
+    chains[FORWARDED] = _forward_chain(settings)
     chains[POSTROUTING] = Chain(MASQUERADE_MARKED)
     return RuleSet(chains)
+
+
+def _forward_chain(settings: Settings) -> Chain:
+    rules: list[Rule] = []
+    if not settings.tcp_be_liberal:
+        # Such a reply is not translated back. The client would not know its source, and reset the connection.
+        rules.append(Rule((InvalidState(),), Drop()))
+    # With these, node ports also work on machines that drop forwarded packets by default, as Docker sets it.
+    rules.append(Rule((Marked(),), Accept()))
+    rules.append(Rule((OpenConnection(),), Accept()))
+    return Chain(tuple(rules))
 
 
 def compile_port(port: ServicePort, settings: Settings) -> Fragment:
@@ -117,6 +133,9 @@ def compile_port(port: ServicePort, settings: Settings) -> Fragment:
             _refuse(out, REFUSED, at, port)
     if external:
         _external(out, port, settings, cluster, local)
+    if port.health_port:
+        comment = f"{port.display_name} health check node port"
+        out.rules[HEALTH_CHECKS] = [Rule((DestinationPort("tcp", port.health_port),), Accept(), comment)]
     return out
 
 

@@ -40,6 +40,9 @@ conntrack_deleted = metrics.counter(
 last_synced = _timestamp("last", "The time of the last successful sync.")
 last_queued = _timestamp("last_queued", "The last time that a change asked for a sync.")
 service_ports = metrics.gauge("kubeproxy_service_ports", "Service ports that are programmed.")
+policy_enforced = metrics.gauge(
+    "hardway_policy_enforced", "1 if NetworkPolicies are enforced on this node, otherwise 0."
+)
 probes = {
     f"/{name}": metrics.counter(f"kubeproxy_proxy_{name}_total", f"Responses of /{name}.", ["code"])
     for name in ("healthz", "livez")
@@ -56,6 +59,16 @@ def sync_failures(mode: str) -> Counter:
     return metrics.counter(f"{_RULES}_{name}_failures_total", "Syncs that failed.", ["ip_family"]).labels(
         FAMILY
     )
+
+
+def drifted(rules: str) -> Gauge:
+    help = "Chains and sets that another program has changed, and that are not repaired yet."
+    return metrics.gauge("hardway_proxy_rules_drifted", help, ["rules"]).labels(rules)
+
+
+def drifts(rules: str) -> Counter:
+    help = "Comparisons that found the kernel's rules changed by another program."
+    return metrics.counter("hardway_proxy_rules_drifts_total", help, ["rules"]).labels(rules)
 
 
 def count_ports(ports: Sequence[ServicePort]) -> None:

@@ -82,6 +82,7 @@ class Location(NamedTuple):
 
     node: str
     zone: str = ""
+    address: str = ""
 
 
 class _Candidate(NamedTuple):
@@ -152,6 +153,7 @@ def _service_port(
     external_local = spec.get("externalTrafficPolicy") == "Local"
     ingress = (service.get("status") or {}).get("loadBalancer", {}).get("ingress") or []
     cluster_ips = _ipv4(spec.get("clusterIPs") or [spec["clusterIP"]])
+    balancer_ips = _ipv4(each.get("ip") for each in ingress if each.get("ipMode") != "Proxy")
     return ServicePort(
         namespace=metadata["namespace"],
         name=metadata["name"],
@@ -161,8 +163,8 @@ def _service_port(
         cluster_ip=cluster_ips[0] if cluster_ips else "",
         node_port=int(port.get("nodePort") or 0),
         external_ips=_ipv4(spec.get("externalIPs") or ()),
-        load_balancer_ips=_ipv4(each.get("ip") for each in ingress if each.get("ipMode") != "Proxy"),
-        source_ranges=_ranges(spec.get("loadBalancerSourceRanges") or ()),
+        load_balancer_ips=balancer_ips,
+        source_ranges=_source_ranges(spec, balancer_ips, here),
         affinity_seconds=_affinity(spec),
         external_local=external_local,
         internal_local=spec.get("internalTrafficPolicy") == "Local",
@@ -200,7 +202,19 @@ def _affinity(spec: ServiceSpec) -> int:
     return int(config.get("timeoutSeconds") or DEFAULT_AFFINITY_SECONDS)
 
 
-def _ranges(texts: Iterable[str]) -> tuple[str, ...]:
+def _source_ranges(spec: ServiceSpec, balancer_ips: tuple[str, ...], here: Location) -> tuple[str, ...]:
+    """The clients that may use the load balancer's addresses."""
+    ranges = ipv4_ranges(spec.get("loadBalancerSourceRanges") or ())
+    if not ranges or not here.address:
+        return ranges
+    node_address = ipaddress.ip_address(here.address)
+    if any(node_address in ipaddress.ip_network(each) for each in ranges):
+        # Some load balancers give their address to the node. Its own requests then have that source.
+        return ipv4_ranges([*ranges, *balancer_ips])
+    return ranges
+
+
+def ipv4_ranges(texts: Iterable[str]) -> tuple[str, ...]:
     """CIDRs in canonical form. Those of the other family never match and are left out."""
     networks = (ipaddress.ip_network(text.strip(), strict=False) for text in texts)
     return tuple(sorted({str(network) for network in networks if network.version == 4}))

@@ -7,6 +7,7 @@ even when everything is programmed again. Rendering is pure; `Nft` does the I/O.
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import time
 from collections.abc import Iterable, Mapping
@@ -16,6 +17,7 @@ import orjson
 
 from componentbase import programs
 from componentbase.tasks import deadline
+from kubeproxy import drift
 from kubeproxy import rules as r
 from kubeproxy.rules import AddressKey, AddressSet, Chain, Key, Rule, RuleSet, ServiceKey, SlotKey, Target
 
@@ -279,6 +281,8 @@ def render_match(match: r.Match) -> str:
             return "ct state new"
         case r.OpenConnection():
             return "ct state established,related"
+        case r.InvalidState():
+            return "ct state invalid"
         case r.PortsIn(protocol, first, last):
             return f"{protocol} dport {first if first == last else f'{first}-{last}'}"
         case r.DestinationPortInSet(name, protocol):
@@ -371,13 +375,12 @@ async def run_command(*argv: str, stdin: str | None = None) -> tuple[int, str]:
 
 
 class Nft:
-    """Programs one table in the network namespace of this process. `anchor` is a chain that it always has."""
+    """Programs one table in the network namespace of this process."""
 
     mode = "nftables"
 
-    def __init__(self, table: str = TABLE, anchor: str = "nat-prerouting") -> None:
+    def __init__(self, table: str = TABLE) -> None:
         self._table = table
-        self._anchor = anchor
         self._emptied: dict[str, float] = {}  # chains to delete -> time when they were emptied
 
     async def program(self, old: RuleSet | None, new: RuleSet) -> bool:
@@ -425,10 +428,21 @@ class Nft:
         except (ValueError, KeyError):
             return None
 
-    async def present(self) -> bool:
-        """True if our table still exists; another program may have flushed the rule set."""
-        status, _ = await run_command("nft", "list", "chain", *self._table.split(), self._anchor)
-        return status == 0
+    async def differences(self, programmed: RuleSet) -> list[str]:
+        """What another program has changed in our table. Raises NftError, OSError, TimeoutError."""
+        status, output, _ = await capture("nft", "--numeric-priority", "list", "table", *self._table.split())
+        listing = output.decode("utf-8", "replace")
+        if status:
+            return [f"table {self._table}"]
+        if "\n\tflags dormant" in listing:
+            # No rule is in force. The kernel cannot wake a table and replace its hooks in one transaction.
+            await self.remove()
+            return [f"table {self._table}"]
+        return await asyncio.to_thread(self._compare, programmed, listing)
+
+    def _compare(self, programmed: RuleSet, listing: str) -> list[str]:
+        written = drift.nft_written(full(programmed, table=self._table))
+        return drift.differing(written, drift.nft_listed(listing))
 
     async def remove(self) -> None:
         """Remove our table."""

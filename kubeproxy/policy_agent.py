@@ -14,6 +14,8 @@ from kubeclient.informer import InformerFactory
 from kubeclient.resources import NAMESPACES, NETWORKPOLICIES, PODS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubeproxy import policy
+from kubeproxy.config import SYNC_PERIOD
+from kubeproxy.metrics import policy_enforced
 from kubeproxy.nftables import Nft
 from kubeproxy.reconcile import Reconciler
 
@@ -22,7 +24,7 @@ log = logging.getLogger(__name__)
 
 _sync_seconds = metrics.histogram("hardway_policy_sync_duration_seconds", "Seconds to program policies.")
 _isolated = metrics.gauge("hardway_policy_isolated_pods", "Pods of this node that a policy isolates.")
-MIN_SYNC_PERIOD, SYNC_PERIOD = 0.25, 30.0
+MIN_SYNC_PERIOD = 0.25
 _RESOURCES = (PODS, NAMESPACES, NETWORKPOLICIES)
 
 
@@ -39,22 +41,35 @@ class PolicyAgent:
         node: str,
         *,
         ipvs: bool = False,
+        sync_period: float = SYNC_PERIOD,
         nft: Nft | None = None,
         clock: Clock | None = None,
     ) -> None:
         self._client = client
         self._node, self._ipvs = node, ipvs
-        self._nft = nft or Nft(policy.TABLE, policy.FORWARD)
+        self._nft = nft or Nft(policy.TABLE)
         self._clock = clock or RealClock()
         self._factory = InformerFactory(client)
         self._reconciler = Reconciler(
             "policies",
             self._sync,
-            self._nft.present,
+            self._nft.differences,
             self._clock,
             min_sync_period=MIN_SYNC_PERIOD,
-            sync_period=SYNC_PERIOD,
+            sync_period=sync_period,
         )
+        self._has_synced = False
+        policy_enforced.set_function(lambda: self.enforced)
+
+    @property
+    def enforced(self) -> bool:
+        """True if the last sync has succeeded, and no comparison has found its rules changed."""
+        return self._reconciler.programmed is not None
+
+    @property
+    def healthy(self) -> bool:
+        """False if policies were enforced, and are no longer. A node that never could still serves."""
+        return self.enforced or not self._has_synced
 
     async def run(self) -> None:
         """Enforce policies until cancelled. Rules stay in place when the process exits."""
@@ -115,6 +130,7 @@ class PolicyAgent:
         wanted = policy.compile_policies(policies, pods, namespaces, self._node, ipvs=self._ipvs)
         changed = await self._nft.program(self._reconciler.programmed, wanted)
         self._reconciler.programmed = wanted
+        self._has_synced = True
         seconds = self._clock.monotonic() - started
         _sync_seconds.observe(seconds)
         isolated = len(wanted.maps[policy.FROM_PODS].keys() | wanted.maps[policy.TO_PODS].keys())

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import dataclasses
 import logging
 import time
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable
 from typing import Any, Protocol
 
-from apimachinery.api import EndpointSlice, Node, Service
+from apimachinery.api import EndpointSlice, Node, Service, ServiceCIDR
+from apimachinery.nodenetwork import internal_ip
 from apimachinery.objects import key
 from componentbase.clock import RealClock
 from componentbase.failures import Contained
@@ -27,13 +29,14 @@ from kubeproxy.model import (
     Location,
     ServicePort,
     health_checks,
+    ipv4_ranges,
     service_ports,
 )
 from kubeproxy.reconcile import Reconciler
 
 log = logging.getLogger(__name__)
 
-Signature = tuple[str, Service, list[EndpointSlice]]  # what rules are made from, with the zone first
+Signature = tuple[Location, Service, list[EndpointSlice]]  # what rules are made from
 ZONE_LABEL = "topology.kubernetes.io/zone"
 UNSYNCED_IS_SICK = 60.0
 """Seconds a change may wait for its rules before the proxy reports unhealthy (twice the sync period)."""
@@ -65,7 +68,9 @@ class Backend(Protocol):
         """
         ...
 
-    async def present(self) -> bool: ...
+    async def differences(self, programmed: Program) -> list[str]:
+        """Names what another program has changed. Raises NftError, OSError, TimeoutError."""
+        ...
 
 
 class Proxy:
@@ -121,6 +126,16 @@ class Proxy:
         )
         self._nodes.add_handler(lambda _: self._touch(), self._on_node_update, lambda _: self._touch())
 
+    def follow_service_cidrs(self, informer: Informer[ServiceCIDR]) -> None:
+        """Drop packets to the unallocated addresses of these ranges."""
+
+        def update(*_: ServiceCIDR) -> None:
+            cidrs = [cidr for each in informer.store.list() for cidr in each["spec"].get("cidrs") or ()]
+            self._settings = dataclasses.replace(self._settings, service_cidrs=ipv4_ranges(cidrs))
+            self._touch()
+
+        informer.add_handler(update, update, update)
+
     def _on_service(self, service: Service) -> None:
         self._service_changes.add(key(service))
         self._touch()
@@ -132,8 +147,8 @@ class Proxy:
         self._touch()
 
     def _on_node_update(self, old: Node, new: Node) -> None:
-        """Rules depend only on the node's zone, so the reports of its kubelet need no sync."""
-        if _zone(old) != _zone(new):
+        """Rules depend only on the node's zone and address, so the reports of its kubelet need no sync."""
+        if _location(old) != _location(new):
             self._touch()
 
     def _touch(self) -> None:
@@ -148,12 +163,17 @@ class Proxy:
         return 0.0 if self._dirty_since is None else self._clock.monotonic() - self._dirty_since
 
     @property
+    def drifted(self) -> list[str]:
+        """What another program has changed in the rules, until it is repaired."""
+        return self._reconciler.drifted
+
+    @property
     def healthy(self) -> bool:
         """True if rules are in force and no change has been waiting for long.
 
         It is False before the first sync.
         """
-        return self.last_synced > 0 and self.lag < UNSYNCED_IS_SICK
+        return self.last_synced > 0 and self.lag < UNSYNCED_IS_SICK and not self.drifted
 
     @property
     def node_eligible(self) -> bool:
@@ -202,11 +222,11 @@ class Proxy:
             notify(checks)
         self._report(self._clock.monotonic() - started, triggers, is_full=is_full, changed=changed)
 
-    async def _check_periodically(self) -> bool:
-        """Repeat a failed deletion of stale flows. Returns True if the rules still exist."""
+    async def _check_periodically(self, programmed: Program) -> list[str]:
+        """Repeat a failed deletion of stale flows, and compare the kernel's rules with ours."""
         if self._flows:
             await self._flows.clean_if_due()
-        return await self._backend.present()
+        return await self._backend.differences(programmed)
 
     def _report(self, seconds: float, triggers: int, *, is_full: bool, changed: bool) -> None:
         """`triggers` is the number of trigger times that this sync has covered."""
@@ -228,8 +248,8 @@ class Proxy:
             metadata = each["metadata"]
             if name := (metadata.get("labels") or {}).get(SERVICE_NAME_LABEL):
                 slices[f"{metadata['namespace']}/{name}"].append(each)
-        node = self._nodes.store.get(self._node) or {"metadata": {}}
-        here = Location(self._node, _zone(node))
+        node = self._nodes.store.get(self._node)
+        here = _location(node) if node else Location(self._node)
         cache: dict[str, tuple[Signature, list[tuple[ServicePort, Fragment]]]] = {}
         # If two services claim one address, the older one gets it.
         services = sorted(self._services.store.list(), key=_age)
@@ -239,7 +259,7 @@ class Proxy:
             if len(mine) > 1:
                 mine.sort(key=key)
             # An unchanged object is the very same dict, so the comparison is quick.
-            signature = (here.zone, service, mine)
+            signature = (here, service, mine)
             known = self._cache.get(name)
             if known is None or known[0] != signature:
                 known = (signature, self._compile_service(service, mine, here))
@@ -279,8 +299,9 @@ def _informers(
     )
 
 
-def _zone(node: Node) -> str:
-    return str((node["metadata"].get("labels") or {}).get(ZONE_LABEL, ""))
+def _location(node: Node) -> Location:
+    zone = (node["metadata"].get("labels") or {}).get(ZONE_LABEL, "")
+    return Location(node["metadata"]["name"], zone, internal_ip(node, 4) or "")
 
 
 def _age(service: Service) -> tuple[str, str]:

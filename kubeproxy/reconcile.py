@@ -1,11 +1,13 @@
 """The loop that programs a table.
 
-It runs soon after a change, again after a refusal, and from scratch if another program removed the table.
+It runs soon after a change, and again after a refusal. In each sync period it compares the kernel's rules
+with its own, however many changes come. After a difference or a refusal, it writes all rules again.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -14,6 +16,7 @@ from componentbase.backoff import Backoff
 from componentbase.clock import Clock
 from componentbase.failures import is_unforeseen
 from kubeclient.informer import InformerFactory
+from kubeproxy import metrics
 
 log = logging.getLogger(__name__)
 
@@ -22,14 +25,15 @@ class Reconciler:
     """Calls `sync` whenever the table may be out of date.
 
     `programmed` is the program in force; only the back end knows its type. None means that the present state
-    is unknown, so everything is programmed again.
+    is unknown, so everything is programmed again. `drifted` names what another program has changed, until it
+    is repaired.
     """
 
     def __init__(
         self,
         what: str,
         sync: Callable[[], Awaitable[None]],
-        present: Callable[[], Awaitable[bool]],
+        differences: Callable[[Any], Awaitable[list[str]]],
         clock: Clock,
         *,
         min_sync_period: float,
@@ -39,13 +43,17 @@ class Reconciler:
         """`what` names the rules in the log.
 
         `sync` programs the present state, and raises when the old one stays in force.
-        `present` returns True if the table still exists.
+        `differences` names the places where the kernel differs from a program.
         """
-        self._what, self._sync, self._present, self._clock = what, sync, present, clock
+        self._what, self._sync, self._differences, self._clock = what, sync, differences, clock
         self._min_sync_period, self._sync_period = min_sync_period, sync_period
         self._on_failure = on_failure
         self._dirty = asyncio.Event()
+        self._next_comparison = 0.0
+        self._drifts = metrics.drifts(what)
         self.programmed: Any = None
+        self.drifted: list[str] = []
+        metrics.drifted(what).set_function(lambda: len(self.drifted))
 
     def touch(self) -> None:
         """Record that an input of the rules has changed."""
@@ -68,6 +76,7 @@ class Reconciler:
                 log.warning("still waiting: %s", error)
         log.info("Caches are synced", extra={"controller": self._what})
         self.touch()
+        self._next_comparison = self._clock.monotonic() + self._sync_period
         backoff = Backoff(1.0, 30.0)
         while True:
             try:
@@ -75,6 +84,7 @@ class Reconciler:
                 self.taken_up()
                 before, started = self.programmed, self._clock.monotonic()
                 await self._sync()
+                self.drifted = []
                 backoff.reset()
                 await self._clock.sleep(self._delay(before, self._clock.monotonic() - started))
             except Exception as error:
@@ -97,17 +107,26 @@ class Reconciler:
         return min(self._min_sync_period, 20 * seconds)
 
     async def _wait(self) -> None:
-        """Wait for a change. At every sync period, check that our table still exists."""
-        while not self._dirty.is_set():
-            try:
-                async with asyncio.timeout(self._sync_period):
+        """Wait until a sync is needed. A comparison that is due comes first."""
+        while True:
+            if self._clock.monotonic() >= self._next_comparison:
+                await self._compare()
+            if self._dirty.is_set():
+                return
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(self._next_comparison - self._clock.monotonic()):
                     await self._dirty.wait()
-            except TimeoutError:
-                if not await self._present():
-                    log.warning(
-                        "the table of %s was removed by somebody else: programming it anew", self._what
-                    )
-                    self._anew()
+
+    async def _compare(self) -> None:
+        self._next_comparison = self._clock.monotonic() + self._sync_period
+        if self.programmed is None:
+            return  # the next sync writes all rules anyway
+        self.drifted = await self._differences(self.programmed)
+        if self.drifted:
+            self._drifts.inc()
+            fields = {"rules": self._what, "count": len(self.drifted), "first": self.drifted[0]}
+            log.warning("another program has changed the rules: programming them anew", extra=fields)
+            self._anew()
 
     def _anew(self) -> None:
         self.programmed = None

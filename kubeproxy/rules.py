@@ -60,6 +60,11 @@ class OpenConnection:
 
 
 @dataclass(frozen=True, slots=True)
+class InvalidState:
+    """Connection tracking cannot place the packet, as when it is outside the TCP window."""
+
+
+@dataclass(frozen=True, slots=True)
 class PortsIn:
     """The packet's protocol, and a destination port from `first` to `last`, both included."""
 
@@ -131,6 +136,7 @@ Match = (
     | DestinationIsHost
     | NewConnection
     | OpenConnection
+    | InvalidState
     | PortsIn
     | DestinationPortInSet
     | Marked

@@ -9,21 +9,25 @@ Everything happens in a network namespace of its own. Needs root.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import subprocess
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
+from componentbase import linux
 from kubeproxy import compiler, iptables, iptables_compiler, nftables
 from kubeproxy.compiler import Fragment, Settings
 from kubeproxy.model import service_ports
-from kubeproxy.proxy import Compiler
+from kubeproxy.proxy import Backend, Compiler
 from kubeproxy.rules import RuleSet
 
 SIZES = (10, 1000, 5000)
+COMPARISONS = 5
 SETTINGS = Settings(cluster_cidrs=("10.200.0.0/14",))
 _NAMESPACE = ("unshare", "--net", "sleep", "3600")
 _BARE = (
@@ -99,10 +103,13 @@ class BackEnd:
     update: Callable[[RuleSet, RuleSet], str]
     bare: Callable[[int], str]
     program: tuple[str, ...]
+    kernel: Callable[[], Backend]
 
 
 BACK_ENDS = (
-    BackEnd("nftables", compiler, nftables.full, nftables.update, bare_elements, ("nft", "-f", "-")),
+    BackEnd(
+        "nftables", compiler, nftables.full, nftables.update, bare_elements, ("nft", "-f", "-"), nftables.Nft
+    ),
     BackEnd(
         "iptables",
         iptables_compiler,
@@ -110,6 +117,7 @@ BACK_ENDS = (
         lambda old, new: iptables.restore(old.chains, new.chains),
         bare_chains,
         ("iptables-restore", "--noflush"),
+        iptables.Iptables,
     ),
 )
 
@@ -138,6 +146,28 @@ def measure(back_end: BackEnd, count: int, pid: int, bare_pid: int) -> tuple[flo
     return compiling, first, _seconds(change), limit
 
 
+async def comparison(back_end: BackEnd, count: int) -> float:
+    """The CPU seconds of one periodic comparison, with those of the program that lists the rules."""
+    ports = [service_ports(service(number), [endpoint_slice(number)], "n")[0] for number in range(count)]
+    rules = back_end.rules.assemble([back_end.rules.compile_port(port, SETTINGS) for port in ports], SETTINGS)
+    kernel = back_end.kernel()
+    await kernel.program(None, rules)
+    before = sum(os.times()[:4])
+    for _ in range(COMPARISONS):
+        if differences := await kernel.differences(rules):
+            raise RuntimeError(f"unchanged rules differ: {differences[0]}")
+    return (sum(os.times()[:4]) - before) / COMPARISONS
+
+
+def print_comparisons() -> None:
+    for back_end in BACK_ENDS:
+        with namespace() as pid:
+            network = f"/proc/{pid}/ns/net"
+            with ThreadPoolExecutor(1, initializer=linux.join, initargs=(network,)) as thread:
+                seconds = thread.submit(asyncio.run, comparison(back_end, 1000)).result()
+        print(f"{back_end.name}: a comparison of 1,000 services takes {seconds:.2f} CPU seconds")
+
+
 @contextlib.contextmanager
 def namespace() -> Iterator[int]:
     """The pid of a process in a network namespace of its own."""
@@ -163,6 +193,7 @@ def main() -> None:
                 compiling, first, change, limit = measure(back_end, count, pid, bare_pid)
             cells = " | ".join(f"{each * 1000:.0f} ms" for each in (compiling, first, change, limit))
             print(f"| {back_end.name} | {count:,} | {cells} | {limit / first:.2f} |", flush=True)
+    print_comparisons()
 
 
 def _wait_for_namespace(pid: int) -> None:

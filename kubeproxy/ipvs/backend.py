@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import socket
 from collections.abc import Sequence
 from pathlib import Path
@@ -15,8 +14,6 @@ from kubeproxy.ipvs import compiler, servers
 from kubeproxy.ipvs.compiler import TABLE, Plan
 from kubeproxy.nftables import Nft, NftError, capture
 from kubeproxy.rules import RuleSet, ServiceKey
-
-log = logging.getLogger(__name__)
 
 SETTINGS = Path("/proc/sys/net/ipv4")
 NEEDED = {
@@ -42,6 +39,7 @@ class Ipvs:
         self._settings, self._options = settings, options
         self._nft, self._device = Nft(TABLE), addresses.Device(addresses.DUMMY)
         self._plan: Plan = {}
+        self._servers: Plan = {}  # the plan, with node ports on each address of the node
         self._rules: RuleSet | None = None
         self._ours: set[ServiceKey] = set()
 
@@ -54,19 +52,18 @@ class Ipvs:
         self._plan = new
         return await self._converge()
 
-    async def present(self) -> bool:
-        """True if our rules and our device still exist.
+    async def differences(self, programmed: Plan) -> list[str]:
+        """What another program has changed in our device, rules and virtual servers.
 
-        It also serves new addresses of the node, and deletes endpoints that have drained.
+        Without a difference, it serves new addresses of the node, and deletes endpoints that have drained.
         """
-        try:
-            if not (_has_device() and await self._nft.present()):
-                return False
+        if self._rules is None or not _has_device():
+            return [f"device {addresses.DUMMY}"]
+        found = await self._nft.differences(self._rules)
+        found += servers.differences(await _listed(), self._servers, self._options.scheduler)
+        if not found:
             await self._converge()
-        except (NftError, OSError) as error:
-            log.warning("virtual servers not checked: %s", error)
-            return False
-        return True
+        return found
 
     async def _prepare(self) -> None:
         # This also loads the module, which has the settings. 0 keeps a timeout as it is.
@@ -87,6 +84,7 @@ class Ipvs:
         self._rules = wanted.rules
         fresh = servers.changes(present, wanted.servers, self._options.scheduler)
         await _restore(fresh)
+        self._servers = wanted.servers
         await self._device.change(wanted.bound - held.ours, held.ours - wanted.bound)
         return changed or bool(stale or fresh)
 

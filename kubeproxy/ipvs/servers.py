@@ -72,6 +72,18 @@ def changes(present: Mapping[ServiceKey, Virtual], wanted: Plan, scheduler: str)
     ]
 
 
+def differences(present: Mapping[ServiceKey, Virtual], wanted: Plan, scheduler: str) -> list[str]:
+    """The wanted servers that are missing or changed. Endpoints that drain do not count."""
+    found: list[str] = []
+    for key, frontend in wanted.items():
+        server = present.get(key, Virtual(""))
+        targets = {target for target, real in server.reals.items() if real.weight}
+        has_same_options = (server.scheduler, server.persistence) == (scheduler, frontend.persistence)
+        if not has_same_options or targets != set(frontend.targets):
+            found.append(f"virtual server {key.ip}:{key.port}/{key.protocol}")
+    return found
+
+
 def _change(key: ServiceKey, has: Virtual | None, frontend: Frontend, scheduler: str) -> Iterator[str]:
     name, reals = _named(key), has.reals if has else {}
     if has is None or (has.scheduler, has.persistence) != (scheduler, frontend.persistence):

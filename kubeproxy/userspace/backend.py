@@ -75,16 +75,16 @@ class Userspace:
         await self._converge(await self._addresses.held())
         return changed
 
-    async def present(self) -> bool:
-        """True if our addresses still exist.
+    async def differences(self, programmed: Plan) -> list[str]:
+        """Our addresses that another program has removed.
 
         It also starts to serve new addresses of the node, and tries again to open ports that failed.
         """
         held = await self._addresses.held()
-        if not self._plan.addresses - self._foreign <= held.ours | held.own:
-            return False
-        await self._converge(held)
-        return True
+        missing = programmed.addresses - self._foreign - held.ours - held.own
+        if not missing:
+            await self._converge(held)
+        return [f"address {address}" for address in sorted(missing)]
 
     async def _converge(self, held: Assigned) -> None:
         foreign = compiler.foreign(self._plan, held.own, held.networks, self._settings)

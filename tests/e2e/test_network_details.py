@@ -221,6 +221,25 @@ def test_policies_of_addresses_and_of_what_goes_out(net: Net) -> None:
     net.kubectl("delete", "networkpolicy", "in")
 
 
+def test_flushed_rules_of_services_and_policies_come_back(net: Net) -> None:
+    denied = f"{net.address('web-1')}:8080"
+    others = {"cidr": "10.200.0.0/16", "except": [f"{net.address('web-1')}/32"]}
+    spec = {"podSelector": {"matchLabels": {"app": "client"}}, "egress": [{"to": [{"ipBlock": others}]}]}
+    net.apply(manifest("networking.k8s.io/v1", "NetworkPolicy", "out", spec=spec))
+    eventually("it is denied", lambda: net.get_from(denied) == ["-"], 60)
+
+    def repairs() -> list[str]:
+        lines = net.cluster.on_host(NODE, "curl", "-s", "http://127.0.0.1:10249/metrics").splitlines()
+        return [line.split()[1] for line in lines if line.startswith("hardway_proxy_rules_drifts_total")]
+
+    assert repairs() == ["0.0", "0.0"]
+    net.cluster.on_host(NODE, "nft", "flush table ip kube-proxy; flush table ip hardway-policy")
+    eventually("both are noticed", lambda: repairs() == ["1.0", "1.0"], 60)
+    eventually("it is denied again", lambda: net.get_from(denied) == ["-"], 10)
+    net.kubectl("delete", "networkpolicy", "out")
+    eventually("the Service responds", lambda: "-" not in net.get_from(net.cluster_ip("web"), 4), 30)
+
+
 def test_what_dns_says_besides_names(net: Net) -> None:
     a, aaaa, suffix = 1, 28, f"{net.name}.svc.cluster.local"
     assert net.asked(f"web.{suffix}", a) == (0, 0, 1, 0)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kubeproxy.nftables import Inventory, Nft, NftError
+from kubeproxy.rules import RuleSet
 
 
 class FakeNft(Nft):
@@ -21,8 +22,8 @@ class FakeNft(Nft):
         self.transactions.append(transaction)
         self.table = True
 
-    async def present(self) -> bool:
-        return self.table
+    async def differences(self, programmed: RuleSet) -> list[str]:
+        return [] if self.table else ["table"]
 
     async def inventory(self) -> Inventory | None:
         return None

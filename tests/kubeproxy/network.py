@@ -85,6 +85,11 @@ class Network:
     def inside(self, name: str, *argv: str, stdin: str | None = None) -> str:
         return run(*self._enter(name), *argv, stdin=stdin)
 
+    def on_node(self, work: Coroutine[Any, Any, Any]) -> Any:
+        node = f"/proc/{self._holders['node']}/ns/net"
+        with ThreadPoolExecutor(1, initializer=linux.join, initargs=(node,)) as thread:
+            return thread.submit(asyncio.run, work).result()
+
     def wire(self, name: str, address: str, gateway: str, bridge: str) -> None:
         """Connect a namespace to a bridge of the node."""
         port = f"to-{name}"
@@ -163,11 +168,6 @@ class IpvsNetwork(Network):
     """A network whose node runs the back end itself, in a thread."""
 
     options = IpvsOptions()
-
-    def on_node(self, work: Coroutine[Any, Any, Any]) -> Any:
-        node = f"/proc/{self._holders['node']}/ns/net"
-        with ThreadPoolExecutor(1, initializer=linux.join, initargs=(node,)) as thread:
-            return thread.submit(asyncio.run, work).result()
 
     def plan(self, ports: list[ServicePort]) -> ipvs_compiler.Plan:
         return ipvs_compiler.assemble(

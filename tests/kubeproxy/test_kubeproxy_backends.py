@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from componentbase import metrics
 from kubeproxy import backends, compiler, iptables_compiler
 from kubeproxy.backends import LIMITS
 from kubeproxy.compiler import Settings
@@ -38,8 +37,6 @@ def test_every_mode_has_its_back_end(mode: str, expected: object, caplog: pytest
         assert asyncio.run(summary(mode)) == expected
     logged = [each for each in LIMITS if each in caplog.text]
     assert logged == (list(LIMITS) if mode == "userspace" else []), "what it cannot do is logged at its start"
-    enforced = b"hardway_policy_enforced 0.0" if mode == "userspace" else b"hardway_policy_enforced 1.0"
-    assert enforced in metrics.render()
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ import pytest
 from kubeproxy import iptables, rules
 from kubeproxy.compiler import Settings
 from kubeproxy.iptables_compiler import assemble, chain_name, compile_port
-from kubeproxy.model import Endpoint, ServicePort, service_ports
+from kubeproxy.model import Endpoint, Location, ServicePort, service_ports
 from kubeproxy.rules import Chain, RuleSet
 from kubeproxy.trace import Packet, Tracer
 from tests.kubeproxy.objects import endpoint, service, slice_of
@@ -124,3 +124,24 @@ def test_rules_as_text(rule: rules.Rule, text: str) -> None:
 def test_what_iptables_cannot_do_is_refused_by_name() -> None:
     with pytest.raises(NotImplementedError, match="Lookup"):
         iptables.restore({}, {"nat/X": Chain((rules.Rule((), rules.Lookup("m")),))})
+
+
+@pytest.mark.parametrize("liberal", [False, True])
+def test_invalid_packets_are_dropped_unless_conntrack_is_liberal(liberal: bool) -> None:
+    text = iptables.restore({}, assemble([], Settings(tcp_be_liberal=liberal)).chains)
+    assert ("-A KUBE-FORWARD -m conntrack --ctstate INVALID -j DROP" in text) != liberal
+
+
+def test_a_health_check_node_port_is_accepted_without_endpoints() -> None:
+    balanced = service(type="LoadBalancer", externalTrafficPolicy="Local", healthCheckNodePort=31000)
+    (rule,) = compiled((balanced, slice_of("web"))).chains["filter/KUBE-NODEPORTS"].rules
+    assert (rule.matches, rule.action) == ((rules.DestinationPort("tcp", 31000),), rules.Accept())
+
+
+@pytest.mark.parametrize(("node_address", "verdict"), [("10.240.0.20", "accept"), ("10.9.0.20", "drop")])
+def test_an_allowed_node_may_send_from_the_load_balancers_address(node_address: str, verdict: str) -> None:
+    balanced = service(type="LoadBalancer", loadBalancerSourceRanges=["10.240.0.0/24"])
+    balanced["status"] = {"loadBalancer": {"ingress": [{"ip": "203.0.113.1"}]}}
+    (port,) = service_ports(balanced, [slice_of("web", A)], Location("node-a", address=node_address))
+    tracer = Tracer(assemble([compile_port(port, SETTINGS)], SETTINGS))
+    assert tracer.send(Packet("203.0.113.1", "203.0.113.1", 80, from_host=True)).verdict == verdict

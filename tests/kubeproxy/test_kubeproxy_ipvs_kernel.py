@@ -66,7 +66,7 @@ def test_a_host_port_does_not_take_a_service_with_its_number(net: IpvsNetwork) -
 def test_a_new_address_of_the_node_gets_the_node_ports(net: IpvsNetwork) -> None:
     net.program(compiled(TWO))
     net.inside("node", "ip", "address", "add", "10.240.0.21/24", "dev", "lan")
-    assert net.on_node(net.backend.present())
+    assert not net.on_node(net.backend.differences({}))
     assert net.request("client", "10.240.0.21", 30080) == ["two 10.200.0.1"]
 
 
@@ -80,4 +80,4 @@ def test_only_our_servers_are_removed(net: IpvsNetwork) -> None:
     net.on_node(backend.remove())
     assert net.inside("node", "ipvsadm", "--save", "-n").strip() == foreign
     assert "kube-ipvs" not in net.inside("node", "ip", "link") + net.inside("node", "nft", "list", "tables")
-    assert not net.on_node(net.backend.present())
+    assert net.on_node(net.backend.differences({}))

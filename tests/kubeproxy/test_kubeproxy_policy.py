@@ -8,6 +8,7 @@ import re
 from typing import Any
 
 import pytest
+from prometheus_client import REGISTRY
 
 from kubeproxy import nftables
 from kubeproxy.policy import TABLE, Pod, compile_policies, pod_of
@@ -275,6 +276,26 @@ def test_policies_are_programmed_as_they_come(monkeypatch: pytest.MonkeyPatch) -
                 await eventually(lambda: len(nft.transactions) == 3)
                 assert "delete element ip hardway-policy to-pods { 10.200.0.2 }" in nft.transactions[2]
                 task.cancel()
+
+    on_loop(test)
+
+
+def test_policies_count_as_enforced_only_while_their_rules_are_in_force() -> None:
+    def enforced() -> float | None:
+        return REGISTRY.get_sample_value("hardway_policy_enforced")
+
+    async def test() -> None:
+        async with running() as (_, client), asyncio.TaskGroup() as group:
+            nft = FakeNft()
+            agent = PolicyAgent(client, HERE, nft=nft, sync_period=0.05)
+            assert (enforced(), agent.healthy) == (0, True)
+            task = group.create_task(agent.run())
+            await eventually(lambda: enforced() == 1)
+            nft.table, nft.refuse = False, 1
+            await eventually(lambda: nft.refuse == 0)
+            assert (enforced(), agent.healthy) == (0, False)
+            await eventually(lambda: enforced() == 1 and agent.healthy)
+            task.cancel()
 
     on_loop(test)
 

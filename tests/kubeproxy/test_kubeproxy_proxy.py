@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import time
 from collections.abc import AsyncIterator
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -14,6 +15,7 @@ from prometheus_client import REGISTRY
 from apimachinery.objects import format_time
 from componentbase.log import V2, V3
 from kubeclient.informer import InformerFactory
+from kubeclient.resources import SERVICECIDRS
 from kubeclient.triggertime import ANNOTATION
 from kubeproxy import conntrack
 from kubeproxy.app import Healthz, Metrics
@@ -24,6 +26,7 @@ from tests.kubeclient.loops import eventually, on_loop
 from tests.kubeproxy.fakenft import FakeNft
 from tests.kubeproxy.objects import endpoint, entry, service, slice_of
 
+POLICIES: Any = SimpleNamespace(healthy=True)
 SERVICES = "/api/v1/namespaces/default/services"
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 
@@ -114,6 +117,34 @@ def test_a_table_removed_by_somebody_else_comes_back() -> None:
     on_loop(test)
 
 
+def test_the_proxy_is_unhealthy_until_it_has_repaired_its_rules() -> None:
+    def drifted() -> float | None:
+        return REGISTRY.get_sample_value("hardway_proxy_rules_drifted", {"rules": "nftables"})
+
+    async def test() -> None:
+        async with proxying(sync_period=0.05) as (_, nft, proxy):
+            await eventually(lambda: proxy.healthy)
+            nft.table, nft.refuse = False, 1
+            await eventually(lambda: nft.refuse == 0)
+            assert (proxy.healthy, drifted()) == (False, 1)
+            await eventually(lambda: nft.table)
+            await eventually(lambda: proxy.healthy and drifted() == 0)
+
+    on_loop(test)
+
+
+def test_packets_to_unallocated_cluster_ips_are_dropped() -> None:
+    async def test() -> None:
+        async with proxying() as (api, nft, proxy):
+            await eventually(lambda: proxy.healthy)
+            proxy.follow_service_cidrs(proxy._factory.informer(SERVICECIDRS))
+            ranges = {"metadata": {"name": "kubernetes"}, "spec": {"cidrs": ["10.32.0.0/24", "fd00::/112"]}}
+            api.put("/apis/networking.k8s.io/v1/servicecidrs", ranges)
+            await eventually(lambda: "endpoints-check ip daddr 10.32.0.0/24 drop" in nft.transactions[-1])
+
+    on_loop(test)
+
+
 def test_a_burst_of_changes_is_one_transaction() -> None:
     async def test() -> None:
         async with proxying(min_sync_period=0.3) as (api, nft, _):
@@ -161,7 +192,7 @@ def test_health(path: str, healthy: bool, eligible: bool, status: int) -> None:
     async def send(message: Any) -> None:
         sent.append(message)
 
-    asyncio.run(Healthz(proxy)({"path": path}, None, send))
+    asyncio.run(Healthz(proxy, POLICIES)({"path": path}, None, send))
     assert sent[0]["status"] == status
 
 
@@ -221,14 +252,14 @@ def test_named_checks(path: str, last_synced: float, lag: float, status: int) ->
         pass
 
     proxy: Any = Standing()
-    proxy.last_synced, proxy.lag = last_synced, lag
+    proxy.last_synced, proxy.lag, proxy.drifted = last_synced, lag, []
     sent: list[Any] = []
 
     async def send(message: Any) -> None:
         sent.append(message)
 
     scope = {"type": "http", "path": path, "query_string": b"", "method": "GET"}
-    asyncio.run(Metrics("iptables", proxy)(scope, None, send))
+    asyncio.run(Metrics("iptables", proxy, POLICIES)(scope, None, send))
     assert sent[0]["status"] == status
     if path == "/proxyMode":
         assert sent[1]["body"] == b"iptables"

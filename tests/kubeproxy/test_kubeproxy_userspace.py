@@ -212,7 +212,7 @@ def test_an_open_connection_survives_its_endpoints_and_its_service() -> None:
             assert net.addresses.ours == {SERVED}, "an address in use"
             writer.close()
             await eventually(lambda: not net.backend._relays.addresses)
-            assert await net.backend.present()
+            assert not await net.backend.differences(net.backend._plan)
             assert not net.addresses.ours
 
     on_loop(test)
@@ -271,9 +271,9 @@ def test_a_port_that_cannot_be_had_keeps_no_other_and_is_tried_again(
                     None, Plan({frontend: route, net.frontend: route}, frozenset({SERVED}))
                 )
                 assert await net.request() == "good"
-                assert await net.backend.present()
+                assert not await net.backend.differences(net.backend._plan)
                 assert caplog.text.count(f"cannot listen on {SERVED}:{frontend.port}/tcp") == 1
-            assert await net.backend.present()
+            assert not await net.backend.differences(net.backend._plan)
             net.frontend = frontend
             assert await net.request() == "good"
 
@@ -288,7 +288,7 @@ def test_addresses_that_somebody_took_away_are_missed_and_a_refusal_is_raised() 
             assert net.addresses.ours == {SERVED}, "what an earlier life left is gone"
             assert not await net.lead(end)
             net.addresses.ours = set()
-            assert not await net.backend.present()
+            assert await net.backend.differences(net.backend._plan)
             net.addresses.refuse = True
             with pytest.raises(AddressError):
                 await net.lead(end)
@@ -302,7 +302,7 @@ def test_an_address_that_others_have_is_named_and_left_alone(caplog: pytest.LogC
             net.addresses.networks = ("127.77.0.0/24",)
             await net.lead(end)
             assert not net.addresses.ours
-            assert await net.backend.present()
+            assert not await net.backend.differences(net.backend._plan)
             with pytest.raises(ConnectionRefusedError):
                 await net.request()
             assert caplog.text.count("not served: other machines or pods") == 1

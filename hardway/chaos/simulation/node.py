@@ -173,8 +173,8 @@ class PacketFilter:
         self.rules = new
         return old != new
 
-    async def present(self) -> bool:
-        return self.rules is not None
+    async def differences(self, programmed: RuleSet) -> list[str]:
+        return [] if self.rules == programmed else ["table"]
 
 
 def proxy_main(argv: Sequence[str], packet_filter: PacketFilter) -> int:
