@@ -110,10 +110,22 @@ async def _apply_patch(name: str, call: Call, seen: Call, patch: list[Object]) -
         problem = "attempted to modify the object, which is not supported for this operation"
         raise errors.internal_error(f'admission webhook "{name}" {problem}')
     try:
-        await take(call, seen, json_patch.apply(seen.obj, patch))
+        patched = json_patch.apply(seen.obj, patch)
+        _check_same_type(seen, patched)
+        await take(call, seen, patched)
     except StatusError as error:
         problem = f"its patch cannot be applied: {error}"
         raise errors.internal_error(f'failed calling webhook "{name}": {problem}') from error
+
+
+def _check_same_type(seen: Call, patched: object) -> None:
+    """A patch may remove the fields that name the object's type, but must not name another type."""
+    if not isinstance(patched, dict):
+        return  # the decoder refuses it
+    kind = seen.object_kind
+    for field, expected in (("apiVersion", kind.api_version), ("kind", kind.kind)):
+        if patched.get(field) not in (None, "", expected, (seen.obj or {}).get(field)):
+            raise errors.bad_request(f"it changes {field}, which must be {expected}")
 
 
 class ValidatingAdmissionWebhook(Webhooks):

@@ -63,7 +63,7 @@ class WebhookClient:
         body = await self._connections.post(
             target, orjson.dumps(review), seconds=seconds, limit=self._max_response, endpoint=endpoint
         )
-        return decode_review(body, schema, review)
+        return await decode_review(body, schema, review)
 
 
 @lru_cache(CONTEXTS)
@@ -89,7 +89,7 @@ def poster(
 
     async def attempt(review: Object) -> Object:
         body = await connections.post(target, orjson.dumps(review), seconds=seconds)
-        return decode_review(body, schema, review)
+        return await decode_review(body, schema, review)
 
     async def post(review: Object) -> Object:
         growth = Backoff(1, float("inf"), factor=1.5)

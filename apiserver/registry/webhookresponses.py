@@ -6,19 +6,23 @@ limited, to protect this server's memory.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
+import gzip
+import io
+import zlib
 from collections.abc import AsyncIterable, Mapping
 
 from apimachinery.field import quote
 from apimachinery.objects import Object
 from apimachinery.schema import responses
 from apimachinery.schema.responses import META, Malformed, Schema
+from apiserver.registry import webhookformats
 from kubeclient.http1.message import Response
 
 MAX_RESPONSE = 16 << 20  # bytes; a review may bring back two objects and a patch
 MAX_ERROR_PAGE = 2048  # bytes that a message quotes
 MAX_REASON = 4096  # characters
-# The limit counts received bytes. Without compression, a small body cannot expand to a large one.
 UNCOMPRESSED = {"accept-encoding": "identity"}
 
 # People search the web for these messages.
@@ -52,14 +56,26 @@ class TimedOut(Unusable):
 
 async def read(headers: Mapping[str, str], chunks: AsyncIterable[bytes], limit: int) -> bytes:
     """Read the body. It stops at the limit and does not receive the rest."""
-    if (encoding := headers.get("content-encoding", "identity")) != "identity":
-        raise Unusable(f"the response is encoded as {encoding}, which was not requested")
     body = bytearray()
     async for chunk in chunks:
         if len(body) + len(chunk) > limit:
             raise Unusable(f"the response is larger than {limit} bytes")
         body += chunk
+    # Some servers compress whatever was requested. Go's client ignores the names of other encodings.
+    if body and headers.get("content-encoding", "").lower() == "gzip":
+        return await asyncio.to_thread(_decompress, bytes(body), limit)
     return bytes(body)
+
+
+def _decompress(body: bytes, limit: int) -> bytes:
+    try:
+        with gzip.GzipFile(fileobj=io.BytesIO(body)) as file:
+            content = file.read(limit + 1)
+    except (OSError, EOFError, zlib.error) as error:
+        raise Unusable(f"the response is not valid gzip: {error}") from error
+    if len(content) > limit:
+        raise Unusable(f"the response is larger than {limit} bytes")
+    return content
 
 
 def decode(body: bytes, schema: Schema, *, ignore_case: bool = False) -> Object:
@@ -71,8 +87,13 @@ def decode(body: bytes, schema: Schema, *, ignore_case: bool = False) -> Object:
     return document
 
 
-def decode_review(body: bytes, schema: Schema, sent: Object) -> Object:
+async def decode_review(body: bytes, schema: Schema, sent: Object) -> Object:
     """The review that a webhook has returned. It may leave out its type, but must not name another one."""
+    if not webhookformats.is_json(body):
+        try:
+            body = await asyncio.to_thread(webhookformats.to_json, body)
+        except ValueError as error:
+            raise Unusable(f"the response cannot be decoded: {error}") from error
     review = decode(body, schema)
     if any(review.get(name, "") not in ("", sent[name]) for name in ("apiVersion", "kind")):
         check_type(review, sent)

@@ -194,6 +194,23 @@ SCALER: Object = {
 }
 
 
+@pytest.mark.parametrize(
+    ("path", "value", "code"), [("/kind", "Secret", 500), ("/apiVersion", "apps/v1", 500), ("/kind", "", 201)]
+)
+def test_a_patch_cannot_name_another_type(tmp_path: Path, path: str, value: str, code: int) -> None:
+    def rename(request: Object) -> Object:
+        patch = [{"op": "replace", "path": path, "value": value}]
+        return {"patchType": "JSONPatch", "patch": base64.b64encode(orjson.dumps(patch)).decode()}
+
+    async def body() -> None:
+        async with harness() as api, webhook(tmp_path, rename) as (url, bundle, _):
+            await register(api, "MutatingWebhookConfiguration", url, bundle, failurePolicy="Ignore")
+            sent = {"metadata": {"name": "a"}}
+            assert (await api.call("POST", "/api/v1/namespaces/default/configmaps", sent)).status_code == code
+
+    run_on_virtual_time(body())
+
+
 @pytest.mark.parametrize("policy", ["Equivalent", "Exact"])
 def test_a_rule_for_another_version_sees_that_version(tmp_path: Path, policy: str) -> None:
     def lower(request: Object) -> Object:

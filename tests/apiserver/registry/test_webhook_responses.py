@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import gzip
+import random
 import ssl
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -10,6 +13,8 @@ from typing import Any
 
 import pytest
 
+from apimachinery.protobuf.wire import delimited, integer
+from apiserver.admission.webhookreview import SCHEMA
 from apiserver.kinds import SCHEME
 from apiserver.registry import webhookresponses
 from apiserver.registry.backends import Backends
@@ -55,12 +60,52 @@ def test_reading_stops_at_the_bound() -> None:
     [
         (b"{", {}, "unexpected end"),
         (b"[]", {}, "must be an object"),
-        (b"\x1f\x8b", {"content-encoding": "gzip"}, "encoded as gzip"),
+        (b"\x1f\x8b", {"content-encoding": "gzip"}, "not valid gzip"),
+        (gzip.compress(bytes(101), mtime=0), {"content-encoding": "gzip"}, "larger than 100 bytes"),
     ],
 )
 def test_what_is_no_document(body: bytes, headers: dict[str, str], why: str) -> None:
     with pytest.raises(webhookresponses.Unusable, match=why):
         read(Chunks(body), 100, **headers)
+
+
+@pytest.mark.parametrize(
+    ("encoding", "body"), [("GZip", gzip.compress(b'{"a":1}', mtime=0)), ("utf-8", b'{"a":1}')]
+)
+def test_only_gzip_is_an_encoding(encoding: str, body: bytes) -> None:
+    assert read(Chunks(body[:3], body[3:]), 100, **{"content-encoding": encoding}) == {"a": 1}
+
+
+REVIEW = {"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview"}
+TYPE = delimited(1, b"admission.k8s.io/v1") + delimited(2, b"AdmissionReview")
+RESPONSE = delimited(1, b"u") + integer(2, 0) + delimited(3, delimited(3, b"never"))
+REFUSAL = '{"response": {"uid": "u", "allowed": false, "status": {"message": "never"}}}'
+REFUSALS = {
+    "byte order mark": REFUSAL.encode("utf-8-sig"),
+    "UTF-16": REFUSAL.encode("utf-16"),
+    "YAML": b"response:\n  uid: u\n  allowed: no\n  status: {message: never}\n",
+    "protobuf": b"k8s\0" + delimited(1, TYPE) + delimited(2, delimited(2, RESPONSE)),
+}
+
+
+@pytest.mark.parametrize("form", REFUSALS)
+def test_a_refusal_is_read_in_each_format_of_kube_apiserver(form: str) -> None:
+    response = asyncio.run(webhookresponses.decode_review(REFUSALS[form], SCHEMA, REVIEW))["response"]
+    assert (response["uid"], response["allowed"], response["status"]["message"]) == ("u", False, "never")
+
+
+@pytest.mark.parametrize("form", REFUSALS)
+def test_a_damaged_review_is_read_or_unusable(form: str) -> None:
+    rng = random.Random(1)
+
+    async def test() -> None:
+        for _ in range(200):
+            body = bytearray(REFUSALS[form])
+            body[rng.randrange(len(body))] = rng.randrange(256)
+            with contextlib.suppress(Unusable):
+                assert isinstance(await webhookresponses.decode_review(bytes(body), SCHEMA, REVIEW), dict)
+
+    asyncio.run(test())
 
 
 def test_a_webhook_that_never_stops_sending_is_cut_off(tmp_path: Path) -> None:
