@@ -32,6 +32,17 @@ def age(obj: Object) -> tuple[str, str]:
     return o.meta(obj).get("creationTimestamp") or "", o.key(obj)
 
 
+def _policy_targets(policy: Object) -> list[tuple[str, str]]:
+    """The Services of a policy, each with the name of a port, or "" for all. v1alpha2 has one `targetRef`."""
+    spec = o.spec(policy)
+    targets = []
+    for reference in spec.get("targetRefs") or [spec.get("targetRef") or {}]:
+        if reference.get("kind") == "Service" and reference.get("group") in (None, "", "core"):
+            service = f"{o.namespace(policy)}/{reference.get('name')}"
+            targets.append((service, reference.get("sectionName") or ""))
+    return targets
+
+
 class Cache:
     """Objects by kind and key. `referenced` has all names that were looked up, also of absent objects.
 
@@ -41,11 +52,14 @@ class Cache:
     def __init__(self, objects: Iterable[Object], error_of: Callable[[bytes], str] = lambda _: "") -> None:
         self._kinds: dict[str, dict[str, Object]] = {}
         self._slices: dict[str, list[Object]] = {}
+        self._tls_policies: dict[tuple[str, str], str] = {}  # by Service and name of the port
         self._error_of = error_of
         self.referenced: set[Ref] = set()
         for obj in objects:
             if obj["kind"] == "EndpointSlice":
                 self._slices.setdefault(ref_of(obj).key, []).append(obj)
+            elif obj["kind"] == "BackendTLSPolicy":
+                self._tls_policies |= dict.fromkeys(_policy_targets(obj), o.key(obj))
             else:
                 self._kinds.setdefault(obj["kind"], {})[o.key(obj)] = obj
 
@@ -72,6 +86,11 @@ class Cache:
         protocol = (found.get("appProtocol") or "").lower()
         name = found.get("name") or ""
         return Upstream(key, int(found["port"]), name, protocol in WITH_HTTP2, protocol in WITH_TLS)
+
+    def tls_policy(self, upstream: Upstream) -> str | None:
+        """The key of a BackendTLSPolicy that applies to the port."""
+        for_port = self._tls_policies.get((upstream.service, upstream.port_name))
+        return for_port or self._tls_policies.get((upstream.service, ""))
 
     def endpoints(self, upstream: Upstream) -> tuple[str, ...]:
         """The ready pods as `address:port`. If there are none, the terminating ones that serve (KEP-1669)."""

@@ -32,6 +32,7 @@ WATCHED = {
     **dict.fromkeys((r.INGRESSCLASSES, r.INGRESSES, r.SERVICES, r.ENDPOINTSLICES, r.NAMESPACES)),
     **dict.fromkeys((informers.GATEWAYCLASSES, informers.GATEWAYS, informers.REFERENCEGRANTS)),
     **dict.fromkeys((informers.HTTPROUTES, informers.GRPCROUTES, informers.MIDDLEWARES)),
+    informers.BACKENDTLSPOLICIES: None,
     r.PODS: f"metadata.namespace={NAMESPACE}",  # those of the proxy may have host ports
     r.SECRETS: "type!=helm.sh/release.v1",  # these are large
 }

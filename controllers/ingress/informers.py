@@ -22,9 +22,12 @@ GATEWAYS = GVR(GROUP, "v1", "gateways", True, "Gateway")
 HTTPROUTES = GVR(GROUP, "v1", "httproutes", True, "HTTPRoute")
 GRPCROUTES = GVR(GROUP, "v1", "grpcroutes", True, "GRPCRoute")
 REFERENCEGRANTS = GVR(GROUP, "v1", "referencegrants", True, "ReferenceGrant")
+BACKENDTLSPOLICIES = GVR(GROUP, "v1", "backendtlspolicies", True, "BackendTLSPolicy")
 MIDDLEWARES = GVR("traefik.io", "v1alpha1", "middlewares", True, "Middleware")
 # The groups of CRDs, each with its versions that have the same fields.
 VERSIONS = {GROUP: ("v1", "v1beta1"), MIDDLEWARES.group: (MIDDLEWARES.version,)}
+# A policy that we miss would send requests in plain text, so its experimental versions are read too.
+POLICY_VERSIONS = ("v1", "v1alpha3", "v1alpha2")
 
 Changed = Callable[[Object | None, Object | None], None]
 """Gets the old and the new object. Both are None if a kind has come, has gone, or was listed."""
@@ -120,7 +123,9 @@ def served_version(crd: CustomResourceDefinition | None) -> str:
     if o.condition_status(crd, "Established") != "True":
         return ""
     served = {each["name"] for each in o.spec(crd)["versions"] if each.get("served")}
-    return next((version for version in VERSIONS[o.spec(crd)["group"]] if version in served), "")
+    is_policy = o.name(crd) == BACKENDTLSPOLICIES.qualified
+    readable = POLICY_VERSIONS if is_policy else VERSIONS[o.spec(crd)["group"]]
+    return next((version for version in readable if version in served), "")
 
 
 async def on_change(name: str, changed: asyncio.Event, step: Callable[[], Awaitable[None]]) -> None:

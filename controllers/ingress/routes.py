@@ -23,6 +23,7 @@ from controllers.ingress.model import (
     Ref,
     Rule,
     Unsupported,
+    Upstream,
 )
 
 RULE_FIELDS = frozenset({"name", "matches", "filters", "backendRefs", "timeouts"})
@@ -72,9 +73,7 @@ class Route:
             try:
                 key = grants.target(self.cache, self.obj, reference, "Service", "InvalidKind")
                 upstream = self.cache.upstream(key, reference.get("port", 0))
-                if upstream.tls:  # a route needs a BackendTLSPolicy, which checks the pod's certificate
-                    message = f"port {upstream.port} of Service {key} has an appProtocol with TLS"
-                    raise Broken("UnsupportedProtocol", f"{message}, but routes do not support TLS to pods")
+                self._refuse_tls(upstream)
                 upstream = upstream._replace(http2=upstream.http2 or self._grpc)
                 backend = Backend(redirect or upstream, changes._replace(timeout=timeout))
             except Broken as error:
@@ -83,6 +82,17 @@ class Route:
             if (weight := reference.get("weight", 1)) > 0:
                 choices.append(Choice(backend, weight))
         return tuple(choices) or (Choice(self._error("the rule has no backend with a weight")),)
+
+    def _refuse_tls(self, upstream: Upstream) -> None:
+        """Raises Broken if the pods expect TLS. Their requests must never travel in plain text."""
+        if policy := self.cache.tls_policy(upstream):
+            cause = f"the BackendTLSPolicy {policy}"
+        elif upstream.tls:
+            cause = "an appProtocol with TLS"
+        else:
+            return
+        message = f"port {upstream.port} of Service {upstream.service} has {cause}"
+        raise Broken("UnsupportedProtocol", f"{message}, but routes do not support TLS to pods")
 
     def _error(self, why: str) -> Backend:
         return Backend(DirectResponse(503 if self._grpc else 500, why))

@@ -40,7 +40,7 @@ rules:
     resources: [ingresses/status]
     verbs: [update]
   - apiGroups: [gateway.networking.k8s.io]
-    resources: [gatewayclasses, gateways, grpcroutes, httproutes, referencegrants]
+    resources: [backendtlspolicies, gatewayclasses, gateways, grpcroutes, httproutes, referencegrants]
     verbs: [list, watch]
   - apiGroups: [gateway.networking.k8s.io]
     resources: [gateways/status, grpcroutes/status, httproutes/status]

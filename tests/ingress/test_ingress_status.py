@@ -11,6 +11,7 @@ from apimachinery.objects import Object
 from controllers.ingress import classes, conditions, loadbalancers
 from controllers.ingress.cache import Cache
 from controllers.ingress.model import CONTROLLER, Ref, Upstream
+from controllers.ingress.routes import Route
 from tests.ingress import make
 from tests.ingress.make import (
     filter_of,
@@ -425,3 +426,26 @@ def test_a_malformed_object_harms_only_itself() -> None:
     plan = planned([gateway(), gateway({"name": "l"}, key="bad"), to(), route("bad", {"filters": [{}]})])
     assert [(each.about.key, each.reason) for each in plan.notices] == [("default/bad", "Malformed")] * 2
     assert [each.origin.key for each in plan.frontends[0].rules] == ["default/r", "default/gate"]
+
+
+SERVICE_A = {"group": "", "kind": "Service", "name": "a"}
+
+
+@pytest.mark.parametrize(
+    ("spec", "is_refused"),
+    [
+        ({"targetRefs": [SERVICE_A]}, True),
+        ({"targetRef": SERVICE_A}, True),
+        ({"targetRefs": [SERVICE_A | {"sectionName": "http"}]}, True),
+        ({"targetRefs": [SERVICE_A | {"sectionName": "metrics"}]}, False),
+        ({"targetRefs": [SERVICE_A | {"name": "b"}, SERVICE_A | {"kind": "ServiceImport"}]}, False),
+    ],
+)
+def test_a_backend_with_a_tls_policy_gets_no_plain_text(spec: Object, is_refused: bool) -> None:
+    cache = Cache([make.service("a"), make.obj("BackendTLSPolicy", "strict", spec=spec)])
+    to_a = {"backendRefs": [{"name": "a", "port": 80}]}
+    compiled = Route(cache, make.obj("HTTPRoute", "web", spec={"rules": [to_a]}))
+    _, resolved = compiled.conditions(None)
+    assert (resolved["status"] == "False") == is_refused
+    assert ("BackendTLSPolicy default/strict" in resolved["message"]) == is_refused
+    assert ("Upstream(" in repr(compiled.rules)) != is_refused
