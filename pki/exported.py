@@ -11,10 +11,13 @@ entry ours: the user may have merged another cluster's `admin` into the file.
 from __future__ import annotations
 
 import base64
+import contextlib
 import copy
+import errno
 import itertools
 import os
-from collections.abc import Collection, Mapping
+import time
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +29,7 @@ from pki.kubeconfig import Kubeconfig, KubeconfigError
 Document = dict[str, Any]
 KINDS = ("cluster", "user", "context")
 RELEASED_USER = "admin"
+LOCK_RETRIES = (0.05, 0.1, 0.2, 0.4, 0.8)  # seconds; kubectl holds its lock only while it writes
 AUTHORITY = "certificate-authority-data"
 # kubectl refuses a cluster that has one of these beside the data of its authority.
 OTHER_TRUST = ("certificate-authority", "insecure-skip-tls-verify")
@@ -138,8 +142,34 @@ def without_cluster(document: Mapping[str, Any], name: str, admin: Kubeconfig) -
 # -- files -------------------------------------------------------------------------------------------------
 
 
+def _refuse_special_file(file: Path) -> None:
+    """A read of a pipe may never end, and a write would replace a device such as /dev/null with our keys."""
+    if file.exists() and not (file.is_file() or file.is_dir()):
+        raise OSError(errno.EINVAL, "Not a regular file", str(file))
+
+
+@contextlib.contextmanager
+def locked(file: Path) -> Iterator[None]:
+    """Hold the lock file that client-go creates while it changes a kubeconfig. Raises OSError."""
+    _refuse_special_file(file)
+    file.parent.mkdir(parents=True, exist_ok=True)
+    lock = Path(f"{file}.lock")
+    for delay in (0.0, *LOCK_RETRIES):
+        time.sleep(delay)
+        with contextlib.suppress(FileExistsError):
+            lock.touch(atomicfile.PRIVATE, exist_ok=False)
+            break
+    else:
+        raise OSError(errno.EBUSY, f"Another program has locked it. If none runs, remove {lock}", str(file))
+    try:
+        yield
+    finally:
+        lock.unlink(missing_ok=True)
+
+
 def read(file: Path) -> Document:
     """Parse a kubeconfig. A missing file is empty. Raises KubeconfigError, OSError."""
+    _refuse_special_file(file)
     try:
         return kubeconfig.read_all(file)
     except FileNotFoundError:
@@ -148,6 +178,7 @@ def read(file: Path) -> Document:
 
 def write(file: Path, document: Document) -> None:
     """Replace a kubeconfig, which only its owner can read. A symbolic link stays. Raises OSError."""
+    _refuse_special_file(file)
     content = yamldoc.write(document)  # it quotes text that kubectl would read as a number
     atomicfile.write_for_owner(file.resolve(), content, atomicfile.PRIVATE)
 
@@ -165,12 +196,13 @@ def update(file: Path, name: str, admin: Kubeconfig) -> tuple[bool, str]:
     is not written, so it keeps its comments.
     """
     try:
-        before, warning = _read_or_move_aside(file)
-        after = merged(before, name, admin)
-        if after == before:
-            file.chmod(atomicfile.PRIVATE)
-        else:
-            write(file, after)
+        with locked(file):
+            before, warning = _read_or_move_aside(file)
+            after = merged(before, name, admin)
+            if after == before:
+                file.chmod(atomicfile.PRIVATE)
+            else:
+                write(file, after)
     except OSError as error:
         return False, f"{file} was not updated: {error.strerror}"
     return after != before, warning

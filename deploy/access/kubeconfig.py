@@ -1,15 +1,16 @@
 """The cluster's entries in the user's kubeconfigs: `kubeconfig --merge` adds a context, `clean` removes it.
 
 The credentials always come from the commands' own kubeconfig, never from a file that the user edits.
+With several files in $KUBECONFIG, the rules are those of client-go's `ModifyConfig`: the first file that has
+an entry or a current context wins, and an entry is changed in the file where it is.
 """
 
 from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 from deploy.plan.state import State
 from deploy.system import invoker
@@ -20,14 +21,22 @@ from pki.kubeconfig import Kubeconfig
 RESCUED = "yours.kubeconfig"  # in the state folder: what `clean` keeps of the exported file
 
 
-def path(state: State) -> Path:
-    """The file that kubectl writes: the first existing file of $KUBECONFIG, else the last; or ~/.kube/config.
+def _named_files() -> list[Path]:
+    return [Path(each) for each in os.environ.get("KUBECONFIG", "").split(os.pathsep) if each]
 
-    The files that our clusters export are skipped, since each goes with its cluster.
-    """
-    named = [Path(each) for each in os.environ.get("KUBECONFIG", "").split(os.pathsep) if each]
-    files = [each for each in named if not _is_exported(each, state)] or [invoker.home() / ".kube/config"]
-    return next((each for each in files if each.exists()), files[-1])
+
+def _files(state: State) -> list[Path]:
+    """The user's kubeconfigs. Those that our clusters export are skipped: each goes with its cluster."""
+    files = [each for each in _named_files() if not _is_exported(each, state)]
+    return files or [invoker.home() / ".kube/config"]
+
+
+def _file_for(files: list[Path], kind: str, name: str) -> Path:
+    """The file with our entry of this kind. A new one goes into the first file that exists, else the last."""
+    for file in filter(Path.is_file, files):
+        if name in entries(exported.read(file), kind):
+            return file
+    return next(filter(Path.exists, files), files[-1])
 
 
 def _is_exported(file: Path, state: State) -> bool:
@@ -36,25 +45,38 @@ def _is_exported(file: Path, state: State) -> bool:
     return has_its_name and os.path.lexists(target.with_name(state.kubeconfig.name))
 
 
-def merged(document: Mapping[str, Any], admin: Kubeconfig, name: str) -> Document:
-    """Add a cluster, a user and a context with this name. Pure.
-
-    The current context stays, if there is one. So does the namespace of the context.
-    """
-    cluster, user = exported.cluster_and_user(admin)
-    context = {**entries(document, "context").get(name, {}), "cluster": name, "user": name}
-    for kind, content in (("cluster", cluster), ("user", user), ("context", context)):
-        document = exported.with_entry(document, kind, name, content)
-    return {**document, "current-context": document.get("current-context") or name}
+def _has_current_context(file: Path) -> bool:
+    """True if this file sets one, or another that kubectl reads with it."""
+    named = _named_files()
+    read_together = named if file in named else [file]
+    return any(exported.read(each).get("current-context") for each in read_together if each.is_file())
 
 
 def merge(state: State) -> tuple[Path, str]:
-    """Add the context of a cluster. Returns the file and the context's name. Raises ValueError, OSError."""
-    file, name = path(state), exported.prefixed(state.name)
-    admin = kubeconfig.load(state.kubeconfig)
-    with invoker.acting():
-        exported.write(file, merged(exported.read(file), admin, name))
-    return file, name
+    """Add the context of a cluster. Returns its file and its name. Raises ValueError, OSError.
+
+    The current context stays, if there is one. So does the namespace of our context.
+    """
+    files, name = _files(state), exported.prefixed(state.name)
+    cluster, user = exported.cluster_and_user(kubeconfig.load(state.kubeconfig))
+    with invoker.acting(), contextlib.ExitStack() as locks:
+        targets = {kind: _file_for(files, kind, name) for kind in exported.KINDS}
+        documents: dict[Path, Document] = {}
+        for file in sorted(set(targets.values())):
+            locks.enter_context(exported.locked(file))
+            documents[file] = exported.read(file)
+
+        context_file = targets["context"]
+        context = entries(documents[context_file], "context").get(name, {}) | {"cluster": name, "user": name}
+        contents = {"cluster": cluster, "user": user, "context": context}
+        for kind, file in targets.items():
+            documents[file] = exported.with_entry(documents[file], kind, name, contents[kind])
+        if not _has_current_context(context_file):
+            documents[context_file]["current-context"] = name
+
+        for file, document in documents.items():
+            exported.write(file, document)
+    return context_file, name
 
 
 def advice(state: State) -> Iterator[str]:
@@ -69,7 +91,8 @@ def advice(state: State) -> Iterator[str]:
 
 
 def _outdated_context(state: State, admin: Kubeconfig) -> str:
-    file, name = path(state), exported.prefixed(state.name)
+    name = exported.prefixed(state.name)
+    file = _file_for(_files(state), "user", name)
     found = exported.read(file)
     _, user = exported.cluster_and_user(admin)
     is_ours = entries(found, "cluster").get(name, {}).get("server") == admin.server
@@ -93,13 +116,24 @@ def forget(state: State) -> None:
     """Remove the context of `merge` if it belongs to this cluster. Raises ValueError, OSError."""
     if not state.kubeconfig.exists():
         return
-    file, name = path(state), exported.prefixed(state.name)
-    found, admin = exported.read(file), kubeconfig.load(state.kubeconfig)
-    if exported.has_key_of(entries(found, "user").get(name, {}), admin):
-        for kind in exported.KINDS:
-            found = exported.without_entries(found, kind, [name])
-        with invoker.acting():
-            exported.write(file, found)
+    name, admin = exported.prefixed(state.name), kubeconfig.load(state.kubeconfig)
+    files = _files(state)
+    with invoker.acting():
+        documents = {file: exported.read(file) for file in files if file.is_file()}
+        users = {file: entries(document, "user").get(name) for file, document in documents.items()}
+        effective_user = next(filter(None, users.values()), {})
+        for file, document in documents.items():
+            # A file with a user of this name may describe another cluster of the same name.
+            is_ours = exported.has_key_of(users[file] or effective_user, admin)
+            if is_ours and _without_context(document, name) != document:
+                with exported.locked(file):
+                    exported.write(file, _without_context(exported.read(file), name))
+
+
+def _without_context(document: Document, name: str) -> Document:
+    for kind in exported.KINDS:
+        document = exported.without_entries(document, kind, [name])
+    return document
 
 
 def rescue(state: State) -> None:

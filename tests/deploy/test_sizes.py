@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import stat
 from ipaddress import IPv4Network
 from pathlib import Path
@@ -186,6 +187,42 @@ def test_the_first_context_is_the_current_one(tmp_path: Path, monkeypatch: pytes
     file, name = kubeconfig.merge(cluster)
     assert file == tmp_path / ".kube" / "config"
     assert yaml.safe_load(file.read_text())["current-context"] == name
+
+
+def test_several_kubeconfigs_count_as_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster, first, second = cluster_in(tmp_path / "state"), tmp_path / "first", tmp_path / "second"
+    first.touch()
+    second.write_text(untouched := "# mine\n" + yaml.safe_dump(admin("work")))
+    monkeypatch.setenv("KUBECONFIG", f"{tmp_path / 'missing'}:{first}:{second}")
+    assert kubeconfig.merge(cluster)[0] == first
+    assert "current-context" not in exported.read(first)
+
+    monkeypatch.setenv("KUBECONFIG", f"{second}:{first}")
+    assert kubeconfig.merge(cluster)[0] == first, "an entry is renewed where it is"
+    kubeconfig.forget(cluster)
+    assert "hardway-lab" not in first.read_text()
+    assert second.read_text() == untouched
+    assert sorted(each.name for each in tmp_path.iterdir()) == ["first", "second", "state"]
+
+
+def test_a_locked_kubeconfig_is_left_alone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(exported, "LOCK_RETRIES", ())
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+    (tmp_path / "config.lock").touch()
+    with pytest.raises(OSError, match=r"If none runs, remove .*config\.lock"):
+        kubeconfig.merge(cluster_in(tmp_path))
+    assert [each.name for each in tmp_path.glob("config*")] == ["config.lock"]
+
+
+def test_a_special_file_is_neither_read_nor_replaced(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster, pipe = cluster_in(tmp_path), tmp_path / "pipe"
+    os.mkfifo(pipe)
+    monkeypatch.setenv("KUBECONFIG", str(pipe))
+    with pytest.raises(OSError, match="Not a regular file"):
+        kubeconfig.merge(cluster)
+    kubeconfig.forget(cluster)
+    assert list(kubeconfig.advice(cluster)) == []
+    assert pipe.is_fifo()
 
 
 def test_a_kept_topology_may_be_spelt_like_any_other(tmp_path: Path) -> None:
