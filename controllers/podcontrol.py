@@ -165,3 +165,14 @@ def enqueue_owner(
             on_orphan(dependent)
 
     return handle
+
+
+def enqueue_when_available(controller: Controller, owner: AnyObject, owned: Sequence[AnyPod]) -> None:
+    """Sync the owner again when the next of its pods has been ready for `minReadySeconds`.
+
+    No event says so. Call this before any write of a sync: the back-off after a failure may be too long.
+    """
+    min_ready_seconds = int(objects.spec(owner).get("minReadySeconds") or 0)
+    wait = pods.available_in(owned, min_ready_seconds, controller.clock.now())
+    if wait is not None:
+        controller.queue.add_after(objects.key(owner), wait)

@@ -30,7 +30,7 @@ from componentbase import features
 from componentbase.log import V2, kobj
 from controllers import pods
 from controllers.claims import Claimer
-from controllers.podcontrol import PodControl, enqueue_owner, owner_key
+from controllers.podcontrol import PodControl, enqueue_owner, enqueue_when_available, owner_key
 from controllers.runtime import (
     SETTLE_RETRY,
     Context,
@@ -243,10 +243,7 @@ class ReplicaSetController(Controller):
             return SETTLE_RETRY
 
         owned = await self._claim_pods(replica_set)
-        # No event says that a ready pod has become available. The back-off of a failed sync may be too long.
-        wait = pods.available_in(owned, _min_ready_seconds(replica_set), self.clock.now())
-        if wait is not None:
-            self.queue.add_after(key, wait)
+        enqueue_when_available(self, replica_set, owned)
 
         may_scale_down = len(owned) > objects.replicas(replica_set)
         related = self._list_related_pods(replica_set) if may_scale_down else []

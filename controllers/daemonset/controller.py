@@ -14,7 +14,7 @@ from componentbase.log import V2, kobj
 from controllers import history, pods
 from controllers.claims import Claimer
 from controllers.daemonset import plan as dp
-from controllers.podcontrol import PodControl, enqueue_owner, run_for_all
+from controllers.podcontrol import PodControl, enqueue_owner, enqueue_when_available, run_for_all
 from controllers.runtime import (
     SETTLE_RETRY,
     Context,
@@ -90,10 +90,7 @@ class DaemonSetController(Controller):
     async def _place(self, ds: DaemonSet, mine: Sequence[Pod], current: str) -> float | None:
         """Create and delete pods until every suitable node has one; only then continue the rolling update."""
         now = self.clock.now()
-        # No event says that a ready pod has become available. The back-off of a failed sync may be too long.
-        soon = pods.available_in(mine, int(o.spec(ds).get("minReadySeconds") or 0), now)
-        if soon is not None:
-            self.queue.add_after(o.key(ds), soon)
+        enqueue_when_available(self, ds, mine)
         nodes, placed = sorted(self.nodes.store.list(), key=o.name), dp.by_node(mine)
         plan = dp.compute_placement(ds, nodes, placed, current, now)
         plan, wait = self._back_off_failed(ds, plan)

@@ -30,9 +30,14 @@ from apimachinery.api import (
     StatefulSetStatus,
 )
 from componentbase.log import V2, kobj
-from controllers import history, pods
+from controllers import history
 from controllers.claims import Claimer
-from controllers.podcontrol import enqueue_owner, namespace_terminating, run_with_slow_start
+from controllers.podcontrol import (
+    enqueue_owner,
+    enqueue_when_available,
+    namespace_terminating,
+    run_with_slow_start,
+)
 from controllers.runtime import (
     SETTLE_RETRY,
     Context,
@@ -110,10 +115,7 @@ class StatefulSetController(Controller):
         view = View(
             stateful_set, owned, revisions.current, revisions.update, claims_by_name, self.clock.now()
         )
-        # No event says that a ready pod has become available. The back-off of a failed sync may be too long.
-        wait = pods.available_in(owned, view.min_ready_seconds, view.now)
-        if wait is not None:
-            self.queue.add_after(key, wait)
+        enqueue_when_available(self, stateful_set, owned)
 
         failure = await self._try_plan(view, compute_plan(view), revisions)
         status = compute_status(view, objects.status(stateful_set).get("collisionCount"))
