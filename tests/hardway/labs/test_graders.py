@@ -26,6 +26,10 @@ FUNCTIONS = {
     for file, names in exercise.functions.items()
     for name in names
 }
+IN_FLOATS = (
+    "(lambda value, total, round_up: value if isinstance(value, int)"
+    " else int(-(-({0}) // 1) if round_up else {0}))"
+)
 # The function, a part of it, what a learner writes instead, and the rule that this breaks.
 MISTAKES = [
     ("Log.is_up_to_date", "last_term != self.last_term", "False", "election-restriction"),
@@ -68,6 +72,9 @@ MISTAKES = [
     ("_external_chain", "if port.node:", "if True:", "loadable"),
     ("_refusal", "if port.cluster", "if False", "no-endpoint"),
     ("_add_cluster_ip", "if not port.affinity_seconds", "if True", "affinity"),
+    # These need an input for which floats are inexact.
+    ("bounds", "objects.scaled_value", IN_FLOATS.format("int(value[:-1]) / 100 * total"), "bounds"),
+    ("bounds", "objects.scaled_value", IN_FLOATS.format("total / 100 * int(value[:-1])"), "bounds"),
     # These need an input in which two similar values differ.
     ("Log.is_up_to_date", ">= self.last", ">= self.stable", "election-restriction"),
     ("_become_candidate", "raft.log.last,", "raft.log.stable,", "campaign"),

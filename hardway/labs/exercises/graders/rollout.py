@@ -141,6 +141,9 @@ def plain_cases() -> Iterator[Case]:
 def edge_cases() -> Iterator[Case]:
     limits = [0, 2, "0%", "10%", "100%"]
     yield from combinations(check_bounds, replicas=[0, 1, 15], surge=limits, unavailable=limits)
+    # In floats, 0.28 * 25 is above 7, and 0.58 * 50 is below 29. With 28 and 58 replicas, the factors swap.
+    inexact = ["25%", "28%", "50%", "58%", "70%"]
+    yield from combinations(check_bounds, replicas=[10, 25, 28, 50, 58], surge=inexact, unavailable=inexact)
     yield case(check_recreate, replicas=4)
     yield from combinations(
         check_first_size, replicas=range(3), surge=range(3), old_sizes=sequences([1, 2], 2)

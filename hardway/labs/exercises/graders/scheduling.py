@@ -99,4 +99,6 @@ def edge_cases() -> Iterator[Case]:
     for count, highest_count in multisets(range(8), 2, shortest=2):
         yield case(check_score, count=count, highest_count=highest_count)
     yield case(check_score, count=29, highest_count=50)  # in floats, 29 / 50 * 100 is below 58
+    yield case(check_score, count=97, highest_count=97)  # and 100 / 97 * 97 is below 100
+    yield case(check_score, count=18, highest_count=25)  # and 7 / 25 * 100 is above 28
     yield from combinations(check_infeasible_score, count=[2], highest_count=[0, 1])
