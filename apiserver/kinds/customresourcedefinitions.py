@@ -11,6 +11,7 @@ from apimachinery.errors import Cause
 from apimachinery.kinds import common
 from apimachinery.kinds.common import spec_of
 from apimachinery.objects import Object
+from apimachinery.schema import table
 from apimachinery.scheme import Kind, Strategy
 from apimachinery.table import CREATED_AT
 from apiserver.extensions import approval, conditions, schemas, structural
@@ -337,9 +338,16 @@ def _bundle(new: Object, old: Object) -> Iterator[Cause]:
 
 
 def _warnings(crd: Object, old: Object | None) -> Iterable[str]:
-    """Warn about new formats that the server does not know."""
+    """Warn about new formats that the server does not know, and about versions that only we serve."""
     before = set() if old is None else set(_odd_formats(old))
-    return [f'unrecognized format "{name}"' for name in _odd_formats(crd) if name not in before]
+    yield from (f'unrecognized format "{name}"' for name in _odd_formats(crd) if name not in before)
+    group = spec_of(crd).get("group")
+    built_in_versions = {version for its_group, version, _ in table.load().by_kind if its_group == group}
+    for version in spec_of(crd).get("versions") or ():
+        # Kubernetes serves its alpha and beta versions only on request.
+        name = version["name"]
+        if version.get("served") and name in built_in_versions and name[1:].isdecimal():
+            yield f"{group}/{name} is built in: Hardway serves custom resources there, Kubernetes does not"
 
 
 def _odd_formats(crd: Object) -> list[str]:

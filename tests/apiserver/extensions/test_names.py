@@ -89,3 +89,19 @@ def test_the_response_to_a_deletion_has_the_condition_terminating() -> None:
         assert conditions.is_true(deleted, conditions.TERMINATING)
 
     run(body)
+
+
+@pytest.mark.parametrize(("version", "is_built_in"), [("v1", True), ("v1alpha9", False)])
+def test_a_crd_in_a_built_in_version_gets_a_warning(version: str, is_built_in: bool) -> None:
+    async def test(api: Harness) -> None:
+        crd = new_crd(name=version)
+        crd["spec"]["group"] = "networking.k8s.io"
+        crd["metadata"] = {
+            "name": "widgets.networking.k8s.io",
+            "annotations": {approval.ANNOTATION: "unapproved"},
+        }
+        response = await api.call("POST", CRDS, crd)
+        assert response.status_code == 201
+        assert ("networking.k8s.io/v1 is built in" in response.headers.get("warning", "")) == is_built_in
+
+    run(test)
