@@ -169,6 +169,7 @@ class Kind:
     stored_version: str = ""  # the apiVersion of stored objects; by default its own
     to_storage: Callable[[Object], Object] | None = None
     from_storage: Callable[[Object], Object] | None = None
+    conversion_changes_spec: bool = False  # True if the way there and back does not give the same spec
     is_custom: ClassVar[bool] = False  # True if a CustomResourceDefinition defines it
     row_conditions: Callable[[Object], list[Object] | None] | None = (
         None  # conditions of a table row, e.g. Completed for a pod

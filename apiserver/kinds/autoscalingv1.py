@@ -113,5 +113,6 @@ KINDS = (
         ),
         to_storage=to_v2,
         from_storage=from_v2,
+        conversion_changes_spec=True,
     ),
 )

@@ -195,14 +195,20 @@ class Storage:
         return await _as_read(call.kind, new, stored.value, stored.revision)
 
     async def _compare_and_swap(self, call: Call, new: Object, old: Object | None) -> Stored:
-        value = await encode_converted(call.kind, new)
+        value = await self._encode(call, new, old)
         ttl = self._event_ttl if call.kind.resource == "events" else 0  # etcd deletes Events by itself
         if old is None:
             return await _note_outcome(call, self._store.create(_key_of(call), value, ttl=ttl))
-        if call.subresource == "status" and call.kind.to_storage and not call.kind.is_custom:
-            # The way through another version may change the spec: autoscaling/v1 reorders the metrics.
-            value = with_spec_of(call.kind, await self.check_unchanged(call, old), value)
         return await _note_outcome(call, self._store.update(_key_of(call), value, _revision_of(old), ttl=ttl))
+
+    async def _encode(self, call: Call, new: Object, old: Object | None) -> bytes:
+        """The value to store. A write that may not change the spec must not do so by its conversion."""
+        value = await encode_converted(call.kind, new)
+        if old is None or not call.kind.conversion_changes_spec:
+            return value
+        if call.subresource or call.verb in ("delete", "deletecollection"):
+            return with_spec_of(call.kind, await self.check_unchanged(call, old), value)
+        return value
 
     async def _set_version_and_await_cache(self, call: Call, obj: Object, revision: int) -> None:
         """Give a written object its resourceVersion. If it decides about other requests, let them see it."""

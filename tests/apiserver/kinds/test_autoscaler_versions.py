@@ -76,7 +76,7 @@ def test_malformed_fields_of_an_earlier_release_are_left_out() -> None:
     run(test)
 
 
-def test_a_status_write_in_v1_keeps_the_metrics_and_their_order() -> None:
+def test_a_status_write_or_a_deletion_in_v1_keeps_the_metrics_and_their_order() -> None:
     async def test(api: Harness) -> None:
         url_v1, url_v2 = (f"/apis/{kind.api_version}/namespaces/default/{kind.resource}" for kind in (V1, V2))
         (external,) = to_v2(annotated("metrics", EXTERNAL))["spec"]["metrics"]
@@ -87,5 +87,7 @@ def test_a_status_write_in_v1_keeps_the_metrics_and_their_order() -> None:
         await api.ok("PUT", f"{url_v1}/x/status", scaler)
         after = await api.ok("GET", f"{url_v2}/x")
         assert (after["spec"], after["status"]["desiredReplicas"]) == (before["spec"], 2)
+        await api.ok("DELETE", f"{url_v1}/x?propagationPolicy=Orphan")
+        assert (await api.ok("GET", f"{url_v2}/x"))["spec"] == before["spec"]
 
     run(test)
