@@ -12,6 +12,7 @@ Invariants:
 
 * Reserve runs before the first wait, so the next decision sees the reservations.
 * If the cycle fails or is cancelled, all reservations are undone.
+* Until Bind begins, a preemption can cancel the cycle. The pod is then never bound by it.
 * A pod that waits never holds up another one.
 
 Upstream: `bindingCycle` in schedule_one.go, and framework/runtime.
@@ -138,6 +139,8 @@ class PluginHandle:
         self._next_change = asyncio.Event()
         self.slots = Slots()
         self.waiting_pods = WaitingPods()
+        # The cycles that have not reached Bind, by their pod's uid: why each is cancelled, or "".
+        self._cancellations: dict[str, str] = {}
 
     @property
     def columns(self) -> Columns:
@@ -149,11 +152,35 @@ class PluginHandle:
         self._next_change.set()
         self._next_change = asyncio.Event()
 
+    @contextlib.contextmanager
+    def cancellable(self, uid: str) -> Iterator[None]:
+        """Let `cancel_binding` take effect during the block. Raises BindingFailed at its end if it has."""
+        self._cancellations[uid] = ""
+        try:
+            yield
+            self._raise_if_cancelled(uid)
+        finally:
+            self._cancellations.pop(uid, None)
+
+    def cancel_binding(self, uid: str, reason: str) -> bool:
+        """Make an assumed pod give up its node. False if it is too late for that."""
+        if uid not in self._cancellations:
+            return False
+        self._cancellations[uid] = reason
+        self.waiting_pods.reject(uid, reason)
+        self.announce_change()
+        return True
+
+    def _raise_if_cancelled(self, uid: str) -> None:
+        if reason := self._cancellations.get(uid):
+            raise BindingFailed(FailureCause.REJECTED, reason)
+
     async def changed(self, pod: PodInfo, ready: Callable[[], bool], seconds: float) -> None:
         """Wait until changes of the cluster make `ready()` true. Raises TimeoutError, BindingFailed."""
         self.slots.release(pod.uid)  # the wait puts no load on the apiserver
         async with asyncio.timeout(seconds):
             while self._cluster.is_assumed(pod):
+                self._raise_if_cancelled(pod.uid)
                 if ready():
                     return
                 await self._next_change.wait()
@@ -199,11 +226,12 @@ class BindingCycle:
         try:
             self._run_reserve_plugins()
             seconds_to_wait = self._run_permit_plugins()
-            if seconds_to_wait > 0:
-                await self._wait_for_permission(seconds_to_wait)
-            if self._pre_bind_has_work():
-                await self._publish_nominated_node()
-            await self._run_pre_bind_plugins()
+            with self._handle.cancellable(self._pod.uid):
+                if seconds_to_wait > 0:
+                    await self._wait_for_permission(seconds_to_wait)
+                if self._pre_bind_has_work():
+                    await self._publish_nominated_node()
+                await self._run_pre_bind_plugins()
             await self._run_bind_plugins()
         except BaseException:
             self._undo_reservations()

@@ -1,7 +1,7 @@
 """The scheduler's main loop: take the next pod from the queue, choose a node, and act on the result.
 
     a node fits      assume the pod there, and bind it (`binding`)
-    no node fits     look for pods to preempt, park the pod, and tell its owner why
+    no node fits     tell the pod's owner why, preempt other pods if that helps (`evictions`), and park it
     binding fails    forget the assumption, and put the pod back into the queue
 
 A decision takes far less time than a write to the API. So the scheduler does not wait for the write. It
@@ -14,6 +14,7 @@ Invariants:
 
 * Nothing waits between a decision and its assumption. So each decision sees all earlier ones, and two pods
   never get the same free capacity.
+* A pod stays in flight during its preemption, so it cannot begin a second one.
 * Every attempt takes its pod out of flight, also after an unexpected error.
 
 Upstream: schedule_one.go.
@@ -39,6 +40,7 @@ from scheduler import metrics
 from scheduler.binding import BindingCycle, BindingFailed, FailureCause, PluginHandle
 from scheduler.cluster import Cluster
 from scheduler.core import decide
+from scheduler.evictions import Evictor
 from scheduler.explain import Archive
 from scheduler.framework import (
     ANY_EVENT,
@@ -84,6 +86,7 @@ class SchedulingLoop:
         self._archive = archive or Archive()  # the latest decisions with their reasons, for `hardway why`
         self._reporter = Reporter(client, recorder)
         self._handle = PluginHandle(client, cluster)
+        self._evictor = Evictor(self._handle, self._reporter)
         # The pods that a Permit plugin holds back. Code outside the loop allows or rejects them here.
         self.waiting = self._handle.waiting_pods
         self._queue_changed = asyncio.Event()
@@ -119,7 +122,8 @@ class SchedulingLoop:
                 await self._queue_changed.wait()
 
     def _on_cluster_change(self, event: ClusterEvent) -> None:
-        """Wake the loop, and the plugins that wait in a binding cycle."""
+        """Wake the loop, the running preemptions, and the plugins that wait in a binding cycle."""
+        self._evictor.announce_change()
         self._queue_changed.set()
         # NOTHING means that only the queue has changed, by a new or updated pending pod. That and a placed
         # pod are by far the most frequent changes, and no plugin waits for them.
@@ -245,16 +249,17 @@ class SchedulingLoop:
         # the nomination stays. If it has sought and found none, the nomination ends.
         nominated_node = pod.nominated_node if plan.waits else plan.node
         self._cluster.set_nominated_node(pod, nominated_node)
-        self._queue.park(queued, events_that_may_help(profile, decision))
-        # The nomination is written before any eviction, so that the next leader would keep the room free too.
+        wakes_on = events_that_may_help(profile, decision)
+        if plan.node:
+            await self._preempt(queued, plan, message, wakes_on)
+            return
+        self._queue.park(queued, wakes_on)
         nomination = _nomination_to_write(pod.nominated_node, nominated_node)
         is_reported = await self._reporter.unschedulable(pod, message, nominated=nomination)
         if not is_reported:
             # An autoscaler adds a node only for a pod that has the condition.
             self._retry_parked_pod(queued)
-        if plan.node:
-            await self._evict_victims(profile, queued, plan)
-        elif plan.changed_claim is not None:
+        if plan.changed_claim is not None:
             await self._release_claim(queued, plan.changed_claim)
 
     def _run_post_filter_plugins(self, profile: Profile, pod: PodInfo, decision: Decision) -> Outcome:
@@ -282,14 +287,16 @@ class SchedulingLoop:
         stopwatch.finish("PostFilter", Status.UNSCHEDULABLE)
         return Outcome(", ".join(messages), waits=keeps_nomination, changed_claim=changed_claim)
 
-    async def _evict_victims(self, profile: Profile, queued: QueuedPod, plan: Outcome) -> None:
-        """Delete the victims of a preemption."""
-        fields = {"node": plan.node, "pod": queued.info.key}
-        log.log(V2, "the target node for the preemption is determined", extra=fields)
-        metrics.VICTIMS.observe(len(plan.victims))
-        all_evicted = await self._reporter.evict(profile, queued.info, plan)
-        if not all_evicted:
-            self._retry_parked_pod(queued)
+    async def _preempt(self, queued: QueuedPod, plan: Outcome, message: str, wakes_on: ClusterEvent) -> None:
+        """Evict the victims, and only then park the pod. The queue keeps the events that come meanwhile."""
+        # The nomination is written before any eviction, so that the next leader would keep the room free too.
+        is_reported = await self._reporter.unschedulable(queued.info, message, nominated=plan.node)
+        all_evicted = await self._evictor.evict_victims(queued.info, plan)
+        if is_reported and all_evicted:
+            self._queue.park(queued, wakes_on)
+        else:
+            self._queue.retry_after_backoff(queued)
+        self._queue_changed.set()
 
     async def _release_claim(self, queued: QueuedPod, claim: ResourceClaim) -> None:
         """Write a claim that has given something up. That wakes its pods, which may get other devices."""

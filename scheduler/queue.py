@@ -28,7 +28,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Generic, TypeVar
 
-from scheduler.framework import NOTHING, ClusterEvent
+from scheduler.framework import ANY_EVENT, NOTHING, ClusterEvent
 from scheduler.plugins.priority_sort import PrioritySort
 from scheduler.plugins.scheduling_gates import SchedulingGates
 from scheduler.podinfo import PodInfo
@@ -184,6 +184,8 @@ class SchedulingQueue:
             self._move_to_active(queued, _GATES_REMOVED)
         elif queued.place is Place.UNSCHEDULABLE and has_changed:
             self._unpark(queued, _POD_UPDATED)
+        elif queued.place is Place.IN_FLIGHT and has_changed:
+            queued.events_in_flight = ANY_EVENT
 
     def delete(self, key: str) -> None:
         """Forget a pod, if it is here."""

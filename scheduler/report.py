@@ -14,7 +14,6 @@ from componentbase.log import V2
 from kubeclient.eventseries import SeriesRecorder
 from kubeclient.resources import PODS, RESOURCECLAIMS
 from kubeclient.rest import STRATEGIC, ConnectionFailed, RestClient
-from scheduler.framework import Outcome, Profile
 from scheduler.podinfo import PREEMPTED, PodInfo
 
 log = logging.getLogger(__name__)
@@ -48,8 +47,8 @@ class Reporter:
         )
 
     async def nominated(self, info: PodInfo, node: str) -> None:
-        """Publish the node of a pod whose binding takes a while."""
-        await self._patch_status(info, {"nominatedNodeName": node})
+        """Publish the node of a pod whose binding takes a while. "" removes the nomination."""
+        await self._patch_status(info, {"nominatedNodeName": node or None})
 
     async def unschedulable(
         self, info: PodInfo, message: str, *, nominated: str | None, reason: str = "Unschedulable"
@@ -72,26 +71,25 @@ class Reporter:
         # The version keeps an error from being written on a pod that was bound after all.
         return await self._patch_status(info, status, only_unchanged=reason != "Unschedulable")
 
-    async def evict(self, profile: Profile, info: PodInfo, outcome: Outcome) -> bool:
-        """Execute a preemption; False if a victim could not be deleted.
-
-        The nominated node has been written before, so the capacity is visibly reserved.
-        """
-        text = f"{profile.scheduler_name}: preempting to accommodate a higher priority pod"
-        done = True
-        for victim in outcome.victims:
-            if victim.preempted:
-                continue
-            condition = _condition(victim, "DisruptionTarget", "True", PREEMPTED, text)
-            # Without the condition, a Job could not tell this deletion from a failure.
-            is_marked = await self._patch_status(victim, {"conditions": [condition]})
-            if is_marked and await self._delete(victim):
-                self._preempted(victim, info, outcome.node)
-            else:
-                done = False
-        for other in outcome.lowered:
-            await self._patch_status(other, {"nominatedNodeName": None})
-        return done
+    async def evict(self, victim: PodInfo, by: PodInfo, node: str) -> bool:
+        """Mark and delete the victim of a preemption. False if it may still be running."""
+        text = f"{by.scheduler_name}: preempting to accommodate a higher priority pod"
+        condition = _condition(victim, "DisruptionTarget", "True", PREEMPTED, text)
+        # Without the condition, a Job could not tell this deletion from a failure.
+        if not await self._patch_status(victim, {"conditions": [condition]}):
+            return False
+        try:
+            async with asyncio.timeout(WRITE_TIMEOUT):
+                await self._client.delete(
+                    PODS, victim.name, victim.namespace, options={"preconditions": {"uid": victim.uid}}
+                )
+        except _FAILURES as error:
+            if errors.is_not_found(error):
+                return True
+            log.warning("victim not deleted", extra={"pod": victim.key, "error": str(error)})
+            return False
+        self.preempted(victim, by, node)
+        return True
 
     async def write_claim_status(self, claim: ResourceClaim) -> bool:
         """False if the write fails, as it does when the claim has a new consumer."""
@@ -103,7 +101,9 @@ class Reporter:
             return False
         return True
 
-    def _preempted(self, victim: PodInfo, by: PodInfo, node: str) -> None:
+    def preempted(self, victim: PodInfo, by: PodInfo, node: str, *, in_memory: bool = False) -> None:
+        """Record the event. `in_memory` says that the victim has only lost a node that it was assumed on."""
+        suffix = " (in kube-scheduler memory)." if in_memory else ""
         fields = {
             "preemptor": by.key,
             "victim": victim.key,
@@ -116,22 +116,11 @@ class Reporter:
             reference(victim),
             "Normal",
             "Preempted",
-            f"Preempted by pod {by.uid} on node {node}",
+            f"Preempted by pod {by.uid} on node {node}{suffix}",
             action="Preempting",
             controller=by.scheduler_name,
             related=reference(by),
         )
-
-    async def _delete(self, victim: PodInfo) -> bool:
-        try:
-            async with asyncio.timeout(WRITE_TIMEOUT):
-                await self._client.delete(
-                    PODS, victim.name, victim.namespace, options={"preconditions": {"uid": victim.uid}}
-                )
-        except _FAILURES as error:
-            log.warning("victim not deleted", extra={"pod": victim.key, "error": str(error)})
-            return False
-        return True
 
     async def _patch_status(self, info: PodInfo, status: Object, *, only_unchanged: bool = False) -> bool:
         """False after a transient failure. A repetition would not help if the server refuses the patch."""

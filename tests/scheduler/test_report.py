@@ -11,8 +11,6 @@ from kubeclient.eventseries import SeriesRecorder
 from kubeclient.http1.message import Request, Response
 from kubeclient.rest import RestClient
 from kubeclient.transport import Target
-from scheduler.config import default_profile
-from scheduler.framework import Outcome
 from scheduler.podinfo import compile_pod
 from scheduler.report import Reporter
 from tests.kubeclient.scripted import Scripted, json
@@ -37,7 +35,7 @@ def test_events_have_action_controller_and_related_pod() -> None:
             reporter = Reporter(client, recorder)
             reporter.scheduled(one, "n1")
             await reporter.unschedulable(one, "no node", nominated=None)
-            await reporter.evict(default_profile(), one, Outcome("", "n1", (other,)))
+            await reporter.evict(other, one, "n1")
             async with asyncio.timeout(60), asyncio.TaskGroup() as group:
                 task = group.create_task(recorder.run())
                 await complete.wait()
