@@ -34,11 +34,14 @@ _NO_EFFECT = {
     "percentageOfNodesToScore": "all nodes are scored",
 }
 _PLUGIN_LIST = [{"name": str, "weight": int}]
+# The extension points for groups of pods. kube-scheduler writes them into every profile, even if empty.
+_GROUP_POINTS = ("placementGenerate", "placementScore")
 _PROFILE = {
     "schedulerName": str,
     "percentageOfNodesToScore": int,
     "plugins": {
-        point: {"enabled": _PLUGIN_LIST, "disabled": _PLUGIN_LIST} for point in ("multiPoint", *POINTS)
+        point: {"enabled": _PLUGIN_LIST, "disabled": _PLUGIN_LIST}
+        for point in ("multiPoint", *POINTS, *_GROUP_POINTS)
     },
     "pluginConfig": [{"name": str, "args": dict}],
 }
@@ -75,8 +78,6 @@ _IDLE_POINTS: Mapping[str, Collection[str]] = {
     "PodTopologySpread": ("preFilter",),
     "TaintToleration": ("preScore",),
     "VolumeBinding": ("preScore", "score"),
-    "VolumeRestrictions": ("preFilter",),
-    "VolumeZone": ("preFilter",),
 }
 
 
@@ -139,14 +140,8 @@ def parse(document: Mapping[str, Any]) -> Configuration:
     initial = _integer(document, "podInitialBackoffSeconds", int(INITIAL_BACKOFF), 1)
     longest = _integer(document, "podMaxBackoffSeconds", int(MAXIMUM_BACKOFF), initial)
     connection = _connection(document.get("clientConnection") or {})
-    profiles = tuple(
-        _profile(entry, f"profiles[{i}]") for i, entry in enumerate(document.get("profiles") or [{}])
-    )
-    names = [profile.scheduler_name for profile in profiles]
-    if len(set(names)) != len(names):
-        raise ConfigError("profiles: schedulerName must be unique")
     return Configuration(
-        profiles,
+        _profiles(document.get("profiles") or [{}]),
         kubeconfig=connection.get("kubeconfig") or "",
         qps=float(connection.get("qps") or 0),
         burst=int(connection.get("burst") or 0),
@@ -175,29 +170,57 @@ def _connection(entry: Mapping[str, Any]) -> Mapping[str, Any]:
     """The `clientConnection`. The client sends JSON, whichever encoding of the API the file names."""
     if (entry.get("contentType") or "") not in _MEDIA_TYPES:
         raise ConfigError(f"clientConnection.contentType: unknown media type {entry['contentType']!r}")
+    _integer(entry, "burst", 0, 0, where="clientConnection.")
     return entry
 
 
 def _leader_election(entry: Mapping[str, Any]) -> LeaderElection:
-    if entry.get("resourceLock", "leases") != "leases":
+    """As in Go, an empty text and a duration of zero stand for the default."""
+    usual = LeaderElection()
+    election = LeaderElection(
+        leader_elect=bool(entry.get("leaderElect", True)),
+        lease_duration=_election_seconds(entry, "leaseDuration") or usual.lease_duration,
+        renew_deadline=_election_seconds(entry, "renewDeadline") or usual.renew_deadline,
+        retry_period=_election_seconds(entry, "retryPeriod") or usual.retry_period,
+        resource_name=entry.get("resourceName") or usual.resource_name,
+        resource_namespace=entry.get("resourceNamespace") or usual.resource_namespace,
+    )
+    if election.leader_elect and (entry.get("resourceLock") or "leases") != "leases":
         raise ConfigError('leaderElection.resourceLock: only "leases" is supported')
-    base = LeaderElection()
+    return election
+
+
+def _election_seconds(entry: Mapping[str, Any], name: str) -> float:
     try:
-        return LeaderElection(
-            leader_elect=bool(entry.get("leaderElect", True)),
-            lease_duration=parse_duration(str(entry.get("leaseDuration", f"{base.lease_duration}s"))),
-            renew_deadline=parse_duration(str(entry.get("renewDeadline", f"{base.renew_deadline}s"))),
-            retry_period=parse_duration(str(entry.get("retryPeriod", f"{base.retry_period}s"))),
-            resource_name=entry.get("resourceName", base.resource_name),
-            resource_namespace=entry.get("resourceNamespace", base.resource_namespace),
-        )
+        seconds = parse_duration(str(entry.get(name, "0s")))
     except ValueError as error:
-        raise ConfigError(f"leaderElection: {error}") from None
+        raise ConfigError(f"leaderElection.{name}: {error}") from None
+    if seconds < 0 and entry.get("leaderElect", True):
+        raise ConfigError(f"leaderElection.{name}: must be greater than zero")
+    return seconds
+
+
+def _profiles(entries: Sequence[Mapping[str, Any]]) -> tuple[Profile, ...]:
+    profiles: list[Profile] = []
+    for index, entry in enumerate(entries):
+        where = f"profiles[{index}]"
+        profile = _profile(entry, where)
+        if not profile.scheduler_name:
+            raise ConfigError(f"{where}.schedulerName: required")
+        if any(profile.scheduler_name == other.scheduler_name for other in profiles):
+            raise ConfigError(f"{where}.schedulerName must be unique")
+        if any(profile.queue_sort.name != other.queue_sort.name for other in profiles):
+            raise ConfigError(f"{where}.plugins.queueSort: must be the same for all profiles")
+        profiles.append(profile)
+    return tuple(profiles)
 
 
 def _profile(entry: Mapping[str, Any], where: str) -> Profile:
     _integer(entry, "percentageOfNodesToScore", 0, 0, 100, f"{where}.")
     sets = entry.get("plugins") or {}
+    for point in _GROUP_POINTS:
+        if (sets.get(point) or {}).get("enabled"):
+            raise ConfigError(f"{where}.plugins.{point}: groups of pods are not supported by this scheduler")
     everywhere = _chosen(sets.get("multiPoint") or {}, f"{where}.plugins.multiPoint", _default_weights())
     made = _instances(entry.get("pluginConfig") or (), f"{where}.pluginConfig")
     chosen = {
@@ -227,6 +250,8 @@ def _instances(items: Sequence[Mapping[str, Any]], where: str) -> dict[str, Plug
         name = item.get("name")
         if name not in made:
             raise ConfigError(f"{here}.name: unknown plugin {name!r}")
+        if any(earlier.get("name") == name for earlier in items[:index]):
+            raise ConfigError(f"{here}.name: repeated config for plugin {name!r}")
         try:
             made[name] = pluginargs.make(name, item.get("args") or {})
         except pluginargs.ArgsError as error:

@@ -1,6 +1,6 @@
 """Arguments of plugins in `pluginConfig` (kubescheduler.config.k8s.io/v1 `<Plugin>Args`).
 
-Unknown arguments are refused by name.
+Unknown arguments are refused by name. Upstream: apis/config/validation/validation_pluginargs.go.
 """
 
 from __future__ import annotations
@@ -9,7 +9,9 @@ from collections.abc import Callable, Mapping
 from itertools import pairwise
 from typing import Any, cast
 
+from apimachinery import meta, selectors
 from apimachinery.api import TopologySpreadConstraint
+from apimachinery.kinds.pod.placement import validate_node_term
 from componentbase.flags import parse_duration
 from scheduler.constraints import Spread, compile_node_selector, compile_preferences, compile_spread
 from scheduler.framework import Plugin
@@ -49,6 +51,30 @@ def integer(args: Args, name: str, default: int, low: int, high: int, where: str
     return value
 
 
+def _texts(args: Args, name: str, where: str = "") -> list[str]:
+    value = args.get(name) or []
+    if not isinstance(value, list) or not all(isinstance(item, str) for item in value):
+        raise ArgsError(f"{where}{name}: must be a list of texts")
+    return value
+
+
+def _check_label_name(value: str, where: str) -> None:
+    for problem in meta.qualified_name(value):
+        raise ArgsError(f"{where}: {problem}")
+
+
+def _seconds(args: Args, name: str, least: float) -> float | None:
+    if args.get(name) is None:
+        return None
+    try:
+        seconds = parse_duration(str(args[name]))
+    except ValueError as error:
+        raise ArgsError(f"{name}: {error}") from None
+    if seconds < least:
+        raise ArgsError(f"{name}: must be at least {least:g}s")
+    return seconds
+
+
 def _resources(items: Any, where: str) -> tuple[tuple[str, int], ...]:
     out = []
     for index, item in enumerate(items):
@@ -56,20 +82,19 @@ def _resources(items: Any, where: str) -> tuple[tuple[str, int], ...]:
         _only(item, here, "name", "weight")
         if not item.get("name"):
             raise ArgsError(f"{here}name: required")
-        out.append((item["name"], integer(item, "weight", 1, 1, 100, here)))
+        out.append((item["name"], integer(item, "weight", 0, 0, 100, here) or 1))
     return tuple(out)
 
 
 def _shape(args: Args) -> RequestedToCapacityRatio:
     where = "scoringStrategy.requestedToCapacityRatio."
     _only(args, where, "shape")
-    points = [
-        (
-            integer(point, "utilization", -1, 0, 100, f"{where}shape[{i}]."),
-            integer(point, "score", 0, 0, 10, f"{where}shape[{i}]."),
-        )
-        for i, point in enumerate(args.get("shape") or ())
-    ]
+    points = []
+    for index, point in enumerate(args.get("shape") or ()):
+        here = f"{where}shape[{index}]."
+        _only(point, here, "utilization", "score")
+        utilization = integer(point, "utilization", 0, 0, 100, here)
+        points.append((utilization, integer(point, "score", 0, 0, 10, here)))
     if not points or any(a[0] >= b[0] for a, b in pairwise(points)):
         raise ArgsError(f"{where}shape: needs points of rising utilization")
     return RequestedToCapacityRatio(tuple(points))
@@ -87,6 +112,13 @@ def _fit(args: Args) -> Plugin:
     }
     if kind not in strategies:
         raise ArgsError(f"scoringStrategy.type: unknown strategy {kind!r}")
+    if kind != "RequestedToCapacityRatio" and wanted.get("requestedToCapacityRatio") is not None:
+        raise ArgsError(f"scoringStrategy.requestedToCapacityRatio: cannot be set with the type {kind}")
+    for field in ("ignoredResources", "ignoredResourceGroups"):
+        for index, name in enumerate(_texts(args, field)):
+            _check_label_name(name, f"{field}[{index}]")
+            if field == "ignoredResourceGroups" and "/" in name:
+                raise ArgsError(f"{field}[{index}]: a group is only the part of a name before the '/'")
     default = [{"name": "cpu"}, {"name": "memory"}]
     return ResourcesFit(
         strategies[kind](),
@@ -99,7 +131,14 @@ def _fit(args: Args) -> Plugin:
 def _balanced(args: Args) -> Plugin:
     _only(args, "", "resources")
     items = args.get("resources") or [{"name": "cpu"}, {"name": "memory"}]
-    return BalancedAllocation(tuple(name for name, _ in _resources(items, "resources")))
+    names: list[str] = []
+    for index, (name, weight) in enumerate(_resources(items, "resources")):
+        if name in names:
+            raise ArgsError(f"resources[{index}].name: {name!r} is repeated")
+        if weight != 1:
+            raise ArgsError(f"resources[{index}].weight: must be 1")
+        names.append(name)
+    return BalancedAllocation(tuple(names))
 
 
 def _node_affinity(args: Args) -> Plugin:
@@ -110,11 +149,37 @@ def _node_affinity(args: Args) -> Plugin:
     )
     added = args.get("addedAffinity") or {}
     _only(added, "addedAffinity.", hard, soft)
+    required = added.get(hard) or {}
+    _only(required, f"addedAffinity.{hard}.", "nodeSelectorTerms")
+    for index, term in enumerate(required.get("nodeSelectorTerms") or ()):
+        _check_node_term(term, f"addedAffinity.{hard}.nodeSelectorTerms[{index}]")
+    for index, weighted in enumerate(added.get(soft) or ()):
+        where = f"addedAffinity.{soft}[{index}]."
+        _only(weighted, where, "weight", "preference")
+        integer(weighted, "weight", 0, -(2**31), 2**31 - 1, where)
+        _check_node_term(weighted.get("preference") or {}, f"{where}preference")
     return NodeAffinity(compile_node_selector(added.get(hard)), compile_preferences(added.get(soft)))
+
+
+def _check_node_term(term: Args, where: str) -> None:
+    """A malformed term matches no node, so every pod of the profile would stay pending."""
+    _only(term, f"{where}.", "matchExpressions", "matchFields")
+    for kind, requirements in term.items():
+        for index, requirement in enumerate(requirements or ()):
+            here = f"{where}.{kind}[{index}]."
+            _only(requirement, here, "key", "operator", "values")
+            values = _texts(requirement, "values", here)
+            compares = requirement.get("operator") in ("Gt", "Lt")
+            if compares and any(selectors.parse_integer(value) is None for value in values):
+                raise ArgsError(f"{here}values: the operators Gt and Lt need an integer")
+    for cause in validate_node_term(term, where, strict=True):
+        raise ArgsError(f"{cause.field}: {cause.message}")
 
 
 def _inter_pod_affinity(args: Args) -> Plugin:
     _only(args, "", "hardPodAffinityWeight", "ignorePreferredTermsOfExistingPods")
+    if not isinstance(args.get("ignorePreferredTermsOfExistingPods"), bool | None):
+        raise ArgsError("ignorePreferredTermsOfExistingPods: must be true or false")
     return InterPodAffinity(
         integer(args, "hardPodAffinityWeight", 1, 0, 100),
         ignore_preferred=bool(args.get("ignorePreferredTermsOfExistingPods")),
@@ -123,7 +188,7 @@ def _inter_pod_affinity(args: Args) -> Plugin:
 
 def _topology_spread(args: Args) -> Plugin:
     _only(args, "", "defaultConstraints", "defaultingType")
-    kind = args.get("defaultingType", "System")
+    kind = args.get("defaultingType") or "System"
     given = args.get("defaultConstraints") or ()
     if kind == "System" and given:
         raise ArgsError("defaultConstraints: cannot be set with defaultingType System")
@@ -131,6 +196,10 @@ def _topology_spread(args: Args) -> Plugin:
         raise ArgsError(f"defaultingType: unknown type {kind!r}")
     if kind == "System":
         return TopologySpread(SYSTEM_DEFAULTS)
+    pairs = [(item.get("topologyKey"), item.get("whenUnsatisfiable")) for item in given]
+    for index, pair in enumerate(pairs):
+        if pair in pairs[:index]:
+            raise ArgsError(f"defaultConstraints[{index}]: topologyKey and whenUnsatisfiable are repeated")
     return TopologySpread(tuple(_default(item, i) for i, item in enumerate(given)), system=False)
 
 
@@ -140,6 +209,7 @@ def _default(item: Args, index: int) -> Spread:
     _only(item, where, "maxSkew", "topologyKey", "whenUnsatisfiable", "minDomains", *policies)
     if not item.get("topologyKey"):
         raise ArgsError(f"{where}topologyKey: required")
+    _check_label_name(item["topologyKey"], f"{where}topologyKey")
     mode = item.get("whenUnsatisfiable")
     if mode not in ("DoNotSchedule", "ScheduleAnyway"):
         raise ArgsError(f"{where}whenUnsatisfiable: unknown value {mode!r}")
@@ -151,10 +221,11 @@ def _default(item: Args, index: int) -> Spread:
 def _preemption(args: Args) -> Plugin:
     _only(args, "", "minCandidateNodesPercentage", "minCandidateNodesAbsolute")
     usual = DefaultPreemption()
-    return DefaultPreemption(
-        integer(args, "minCandidateNodesPercentage", usual.percentage, 0, 100),
-        integer(args, "minCandidateNodesAbsolute", usual.absolute, 0, 2**31 - 1),
-    )
+    percentage = integer(args, "minCandidateNodesPercentage", usual.percentage, 0, 100)
+    absolute = integer(args, "minCandidateNodesAbsolute", usual.absolute, 0, 2**31 - 1)
+    if percentage == absolute == 0:
+        raise ArgsError("minCandidateNodesPercentage: cannot be 0 if minCandidateNodesAbsolute is 0 too")
+    return DefaultPreemption(percentage, absolute)
 
 
 def _volume_binding(args: Args) -> Plugin:
@@ -165,15 +236,9 @@ def _volume_binding(args: Args) -> Plugin:
 def _dynamic_resources(args: Args) -> Plugin:
     # The second is for devices with `bindingConditions`, which are refused by name.
     _only(args, "", "filterTimeout", "bindingTimeout")
-    if args.get("filterTimeout") is None:
-        return DynamicResources()
-    try:
-        seconds = parse_duration(str(args["filterTimeout"]))
-    except ValueError as error:
-        raise ArgsError(f"filterTimeout: {error}") from None
-    if seconds < 0:
-        raise ArgsError("filterTimeout: must be zero or positive")
-    return DynamicResources(seconds)
+    _seconds(args, "bindingTimeout", least=1)
+    seconds = _seconds(args, "filterTimeout", least=0)
+    return DynamicResources() if seconds is None else DynamicResources(seconds)
 
 
 MAKERS: Mapping[str, Callable[[Args], Plugin]] = {

@@ -27,6 +27,7 @@ from apimachinery.api import Container, Pod, PodCondition, PodSpec, Volume
 from apimachinery.quantity import Quantity
 from scheduler import constraints
 from scheduler.constraints import NodeTerm, PodTerm, Requirement, Spread, Toleration
+from scheduler.intree import Disk, migrated_disk
 
 CPU = "cpu"
 MEMORY = "memory"
@@ -75,6 +76,7 @@ class PodInfo:
     claims: tuple[str, ...]  # the names of its PersistentVolumeClaims
     ephemeral: tuple[str, ...]  # those of the claims that are made for this pod
     disks: tuple[InlineDisk, ...]
+    migrated_disks: tuple[Disk, ...]  # its in-tree volumes that count for a CSI driver
     devices: tuple[resourceclaims.Reference, ...]  # its ResourceClaims
     owner: tuple[str, str] | None  # kind and name of its controller
     terminating: bool
@@ -129,7 +131,7 @@ def compile_pod(pod: Pod) -> PodInfo:
     status = pod.get("status") or {}
     node_name = spec.get("nodeName", "")
     terminating = bool(metadata.get("deletionTimestamp"))
-    claims, ephemeral, disks = _compile_volumes(spec, metadata["name"])
+    claims, ephemeral, disks, migrated_disks = _compile_volumes(spec, metadata["name"])
     return PodInfo(
         key=pod_key(pod),
         uid=metadata.get("uid", ""),
@@ -139,6 +141,7 @@ def compile_pod(pod: Pod) -> PodInfo:
         claims=claims,
         ephemeral=ephemeral,
         disks=disks,
+        migrated_disks=migrated_disks,
         devices=resourceclaims.references(pod) if "resourceClaims" in spec else (),
         owner=_controller_of(pod),
         terminating=terminating,
@@ -193,14 +196,15 @@ def _reported_refusal(pod: Pod) -> PodCondition | None:
 
 def _compile_volumes(
     spec: PodSpec, pod_name: str
-) -> tuple[tuple[str, ...], tuple[str, ...], tuple[InlineDisk, ...]]:
-    """All claims of a pod, the ephemeral ones among them, and its inline disks.
+) -> tuple[tuple[str, ...], tuple[str, ...], tuple[InlineDisk, ...], tuple[Disk, ...]]:
+    """All claims of a pod, the ephemeral ones among them, its inline disks, and its migrated ones.
 
     These are not in the signature, because each pod of a StatefulSet has claims of its own.
     """
     claims: list[str] = []
     ephemeral: list[str] = []
     disks: list[InlineDisk] = []
+    migrated_disks: list[Disk] = []
     for volume in spec.get("volumes") or ():
         if "projected" in volume:
             continue  # nearly every pod has one, for its token
@@ -212,8 +216,10 @@ def _compile_volumes(
             ephemeral.append(claim)
         else:
             disks += _inline_disks(volume)
+            if disk := migrated_disk(volume):
+                migrated_disks.append(disk)
     distinct_claims = tuple(dict.fromkeys(claims))
-    return distinct_claims, tuple(ephemeral), tuple(disks)
+    return distinct_claims, tuple(ephemeral), tuple(disks), tuple(migrated_disks)
 
 
 def _inline_disks(volume: Volume) -> Iterator[InlineDisk]:

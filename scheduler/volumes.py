@@ -37,6 +37,10 @@ def size_of(text: Any) -> int:
     return quantity.parse(str(text)).value()
 
 
+def claim_not_found(name: str) -> str:
+    return f'persistentvolumeclaim "{name}" not found'
+
+
 def is_bound(claim: PersistentVolumeClaim) -> bool:
     """True if claim and volume are bound to each other, as the volume controller marks it."""
     annotations = claim["metadata"].get("annotations") or {}
@@ -116,6 +120,14 @@ class Volumes:
         """The pod's claims by key; None for a missing one."""
         keys = [f"{pod.namespace}/{name}" for name in pod.claims]
         return [(key, self.claims.get(key)) for key in keys]
+
+    def missing_claim(self, pod: PodInfo, *, with_ephemeral: bool = False) -> str:
+        """The name of the pod's first claim that does not exist; "" if all do."""
+        for name in pod.claims:
+            counts = with_ephemeral or name not in pod.ephemeral
+            if counts and f"{pod.namespace}/{name}" not in self.claims:
+                return name
+        return ""
 
     def waits_for_consumer(self, claim: PersistentVolumeClaim) -> bool:
         """True for binding mode WaitForFirstConsumer, unless the claim names a volume."""

@@ -11,16 +11,18 @@ from apimachinery import objects as o
 from apimachinery.api import CSINode, PersistentVolume
 from scheduler.columns import Columns, Rows
 from scheduler.framework import ClusterEvent, FilterResult
+from scheduler.intree import Disk, driver_of, migrated_disk
 from scheduler.podinfo import PodInfo
-from scheduler.volumes import Volumes, class_of
+from scheduler.volumes import Volumes, claim_not_found, class_of
 
 _REASON = ("node(s) exceed max volume count",)
 
 
-def _handles(pods: Iterable[PodInfo], volumes: Volumes) -> set[tuple[str, str]]:
+def _handles(pods: Iterable[PodInfo], volumes: Volumes) -> set[Disk]:
     """The distinct volumes of the pods, each with its driver. An unbound claim counts for its provisioner."""
-    out: set[tuple[str, str]] = set()
+    out: set[Disk] = set()
     for pod in pods:
+        out.update(pod.migrated_disks)
         for key, claim in volumes.claims_of(pod) if pod.claims else ():
             if claim is None:
                 continue
@@ -28,18 +30,19 @@ def _handles(pods: Iterable[PodInfo], volumes: Volumes) -> set[tuple[str, str]]:
             if volume is not None:
                 out |= _handle(volume)
             elif storage_class := volumes.classes.get(class_of(claim)):
-                out.add((storage_class["provisioner"], key))
+                out.add((driver_of(storage_class["provisioner"]), key))
     return out
 
 
-def _handle(volume: PersistentVolume) -> set[tuple[str, str]]:
+def _handle(volume: PersistentVolume) -> set[Disk]:
     csi = volume["spec"].get("csi")
-    return {(csi["driver"], csi["volumeHandle"])} if csi else set()
+    disk = (csi["driver"], csi["volumeHandle"]) if csi else migrated_disk(volume["spec"])
+    return {disk} if disk else set()
 
 
-def _attached(volumes: Volumes) -> dict[str, set[tuple[str, str]]]:
+def _attached(volumes: Volumes) -> dict[str, set[Disk]]:
     """The volumes of each node's VolumeAttachments, which stay for a while after their pods."""
-    out: dict[str, set[tuple[str, str]]] = {}
+    out: dict[str, set[Disk]] = {}
     for attachment in volumes.attachments.values():
         spec = attachment["spec"]
         if volume := volumes.volumes.get(spec["source"].get("persistentVolumeName", "")):
@@ -53,7 +56,12 @@ class NodeVolumeLimits:
     local_filter = False
 
     def filter(self, pod: PodInfo, nodes: Columns, rows: Rows) -> FilterResult | None:
-        wanted = _handles([pod], nodes.volumes) if pod.claims else None
+        if not pod.claims and not pod.migrated_disks:
+            return None
+        if missing := nodes.volumes.missing_claim(pod, with_ephemeral=True):
+            reason = f"looking up PVC {pod.namespace}/{missing}: {claim_not_found(missing)}"
+            return FilterResult(np.zeros_like(nodes.live[rows]), lambda _: (reason,), final=True)
+        wanted = _handles([pod], nodes.volumes)
         if not wanted:
             return None
         attached = _attached(nodes.volumes)

@@ -23,7 +23,15 @@ from scheduler.framework import ClusterEvent, FilterResult, Handle, PluginError,
 from scheduler.labelcolumn import Mask
 from scheduler.plugins import matching
 from scheduler.podinfo import PodInfo
-from scheduler.volumes import NO_PROVISIONER, SELECTED_NODE, Plan, class_of, is_bound, refers_to
+from scheduler.volumes import (
+    NO_PROVISIONER,
+    SELECTED_NODE,
+    Plan,
+    claim_not_found,
+    class_of,
+    is_bound,
+    refers_to,
+)
 
 _MISSING = "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)"
 _CONFLICT = "node(s) didn't match PersistentVolume's node affinity"
@@ -118,7 +126,7 @@ def _unusable(pod: PodInfo, name: str, claim: PersistentVolumeClaim | None) -> s
     if claim is None and name in pod.ephemeral:
         return f'waiting for ephemeral volume controller to create the persistentvolumeclaim "{name}"'
     if claim is None:
-        return f'persistentvolumeclaim "{name}" not found'
+        return claim_not_found(name)
     if o.status(claim).get("phase") == "Lost":
         volume = claim["spec"].get("volumeName", "")
         return f'persistentvolumeclaim "{name}" bound to non-existent persistentvolume "{volume}"'

@@ -11,8 +11,9 @@ from collections.abc import Iterable
 import numpy as np
 
 from scheduler.columns import Columns, Rows
-from scheduler.framework import ClusterEvent, FilterResult
+from scheduler.framework import ClusterEvent, FilterResult, Refusal
 from scheduler.podinfo import PodInfo
+from scheduler.volumes import claim_not_found
 
 _REASON = (
     "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode "
@@ -25,6 +26,11 @@ class VolumeRestrictions:
     name = "VolumeRestrictions"
     events = ClusterEvent.POD_REMOVED | ClusterEvent.VOLUMES | ClusterEvent.NODE_ADDED
     local_filter = False
+
+    def pre_filter(self, pod: PodInfo, nodes: Columns) -> Refusal | None:
+        if name := nodes.volumes.missing_claim(pod):
+            return Refusal(self.name, claim_not_found(name))
+        return None
 
     def filter(self, pod: PodInfo, nodes: Columns, rows: Rows) -> FilterResult | None:
         for key, claim in nodes.volumes.claims_of(pod):

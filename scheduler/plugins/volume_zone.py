@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import numpy as np
 
+from apimachinery.api import PersistentVolumeClaim
 from scheduler.columns import Columns, Rows
-from scheduler.framework import ClusterEvent, FilterResult
+from scheduler.framework import ClusterEvent, FilterResult, Refusal
 from scheduler.labelcolumn import ABSENT, Mask
 from scheduler.podinfo import PodInfo
+from scheduler.volumes import Volumes, claim_not_found, class_of
 
 _REASON = ("node(s) had no available volume zone",)
 # Label -> its stable name; a node may have either.
@@ -23,6 +25,16 @@ class VolumeZone:
     name = "VolumeZone"
     events = ClusterEvent.VOLUMES | ClusterEvent.NODE_ADDED | ClusterEvent.NODE_LABELS
     local_filter = False
+
+    def pre_filter(self, pod: PodInfo, nodes: Columns) -> Refusal | None:
+        if not pod.claims:
+            return None
+        if name := nodes.volumes.missing_claim(pod):
+            return Refusal(self.name, claim_not_found(name))
+        for _, claim in nodes.volumes.claims_of(pod):
+            if claim is not None and (reason := _why_zone_is_unknown(claim, nodes.volumes)):
+                return Refusal(self.name, reason)
+        return None
 
     def filter(self, pod: PodInfo, nodes: Columns, rows: Rows) -> FilterResult | None:
         wanted = self._wanted(pod, nodes)
@@ -45,6 +57,18 @@ class VolumeZone:
             labels = nodes.volumes.volumes.get(name or "", {}).get("metadata", {}).get("labels") or {}
             out += [(key, labels[key].split("__")) for key in _TOPOLOGY if key in labels]
         return out
+
+
+def _why_zone_is_unknown(claim: PersistentVolumeClaim, volumes: Volumes) -> str:
+    """There is no reason if the claim's volume exists, or will be chosen for the pod's node."""
+    if volume := claim["spec"].get("volumeName"):
+        return "" if volume in volumes.volumes else f'persistentvolume "{volume}" not found'
+    storage_class = class_of(claim)
+    if not storage_class:
+        return "PersistentVolumeClaim had no pv name and storageClass name"
+    if storage_class not in volumes.classes:
+        return f'storageclass.storage.k8s.io "{storage_class}" not found'
+    return "" if volumes.waits_for_consumer(claim) else "PersistentVolume had no name"
 
 
 def _among(key: str, values: list[str], nodes: Columns, rows: Rows) -> Mask:

@@ -96,6 +96,21 @@ def test_hard_pod_affinity_weighs_as_told() -> None:
         assert {columns.names[row]: score for row, score in found.items()} == expected
 
 
+def test_a_weight_of_zero_is_the_default() -> None:
+    made = strategy("MostAllocated", resources=[{"name": "cpu", "weight": 0}])
+    assert scores(made, "NodeResourcesFit", cpu="2") == {"full": 100, "empty": 50}
+
+
+def added(**requirement: Any) -> dict[str, Any]:
+    selector = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "pool", **requirement}]}]}
+    return {"addedAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": selector}}
+
+
+def spread_over(*keys: str) -> dict[str, Any]:
+    rules = [{"maxSkew": 1, "topologyKey": key, "whenUnsatisfiable": "DoNotSchedule"} for key in keys]
+    return {"defaultingType": "List", "defaultConstraints": rules}
+
+
 def owned(name: str, node_name: str = "") -> dict[str, Any]:
     made = pod(name, node_name=node_name, labels={"app": "web"})
     made["metadata"]["ownerReferences"] = [{"kind": "ReplicaSet", "name": "web", "controller": True}]
@@ -141,7 +156,7 @@ def test_default_constraints_may_be_hard_or_absent() -> None:
         ("NodeResourcesFit", {"scoringStrategy": {"type": "Best"}}, "scoringStrategy.type"),
         (
             "NodeResourcesFit",
-            {"scoringStrategy": {"resources": [{"name": "cpu", "weight": 0}]}},
+            {"scoringStrategy": {"resources": [{"name": "cpu", "weight": 101}]}},
             "scoringStrategy.resources[0].weight",
         ),
         ("NodeResourcesFit", {"scoringStrategy": {"type": "RequestedToCapacityRatio"}}, "shape"),
@@ -150,6 +165,21 @@ def test_default_constraints_may_be_hard_or_absent() -> None:
         ("PodTopologySpread", {"defaultingType": "None"}, "defaultingType"),
         ("DefaultPreemption", {"minCandidateNodesPercentage": -1}, "minCandidateNodesPercentage"),
         ("NodeAffinity", {"addedAffinity": {"required": 1}}, "addedAffinity.required"),
+        ("NodeAffinity", added(operator="in", values=["a"]), "matchExpressions[0].operator"),
+        ("NodeAffinity", added(operator="In", values="a"), "matchExpressions[0].values"),
+        ("NodeAffinity", added(operator="Gt", values=["a"]), "need an integer"),
+        ("NodeAffinity", added(operator="Exists", value="a"), "matchExpressions[0].value: not"),
+        ("DefaultPreemption", {"minCandidateNodesPercentage": 0, "minCandidateNodesAbsolute": 0}, "0 too"),
+        ("NodeResourcesFit", {"ignoredResources": "a"}, "ignoredResources: must be a list"),
+        ("NodeResourcesFit", {"ignoredResources": ["a b"]}, "ignoredResources[0]"),
+        ("NodeResourcesFit", {"ignoredResourceGroups": ["a.io/b"]}, "ignoredResourceGroups[0]"),
+        ("NodeResourcesFit", {"scoringStrategy": {"requestedToCapacityRatio": {}}}, "cannot be set"),
+        ("NodeResourcesBalancedAllocation", {"resources": [{"name": "cpu"}] * 2}, "resources[1].name"),
+        ("NodeResourcesBalancedAllocation", {"resources": [{"name": "cpu", "weight": 2}]}, "must be 1"),
+        ("PodTopologySpread", spread_over("zone", "zone"), "defaultConstraints[1]"),
+        ("PodTopologySpread", spread_over("a zone"), "defaultConstraints[0].topologyKey"),
+        ("InterPodAffinity", {"ignorePreferredTermsOfExistingPods": "false"}, "true or false"),
+        ("DynamicResources", {"bindingTimeout": "10ms"}, "bindingTimeout"),
         ("VolumeBinding", {"shape": []}, "shape: not supported"),
         ("DefaultPreemption", {"kind": "OtherArgs"}, "kind"),
     ],

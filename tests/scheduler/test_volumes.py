@@ -12,7 +12,7 @@ import pytest
 from apimachinery import errors
 from apimachinery.objects import Object
 from scheduler.columns import Columns
-from scheduler.config import default_profile
+from scheduler.config import API_VERSION, default_profile, parse
 from scheduler.core import decide
 from scheduler.framework import Decision, PluginError
 from scheduler.plugins.volume_binding import VolumeBinding
@@ -85,7 +85,7 @@ def place(columns: Columns, info: PodInfo) -> Decision:
 def test_claims_that_rule_out_every_node(claims: tuple[Object, ...], message: str) -> None:
     decision = place(cluster(*claims), wants("data"))
     assert decision.message == f"0/3 nodes are available: {message}."
-    assert decision.rejected_by == {"VolumeBinding"}
+    assert decision.rejected_by == {"VolumeBinding" if claims else "VolumeRestrictions"}
     assert not decision.failures.curable
 
 
@@ -360,7 +360,8 @@ def test_every_claim_of_a_pod_must_be_usable(claims: list[Object], refusal: str)
 
 def test_one_missing_volume_rules_out_every_node() -> None:
     columns = cluster(claim("a", volume="gone"), claim("b", volume="v"), volumes=(volume("v"),))
-    assert place(columns, wants("a", "b")).failures.counts == {
+    assert place(columns, wants("a", "b")).failures.refusal == 'persistentvolume "gone" not found'
+    assert place_with_only("VolumeBinding", columns, "a", "b").failures.counts == {
         "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)": 3
     }
 
@@ -440,3 +441,39 @@ def test_a_refused_write_of_a_volume(code: int, stored: Object, cached: Object, 
     plugin.reserve(wants("data"), "n0", columns)
     with pytest.raises(PluginError, match=error):
         asyncio.run(plugin.pre_bind(Refusing(columns), wants("data"), "n0"))
+
+
+def place_with_only(plugin: str, columns: Columns, *claims: str) -> Decision:
+    enabled = [{"name": name} for name in ("PrioritySort", "DefaultBinder", plugin)]
+    profiles = [{"plugins": {"multiPoint": {"enabled": enabled, "disabled": [{"name": "*"}]}}}]
+    config = parse({"apiVersion": API_VERSION, "kind": "KubeSchedulerConfiguration", "profiles": profiles})
+    return decide(config.profiles[0], wants(*claims), columns, random.Random(1))
+
+
+@pytest.mark.parametrize(
+    ("plugin", "claims", "missing"),
+    [
+        ("VolumeRestrictions", [], 'persistentvolumeclaim "data"'),
+        ("NodeVolumeLimits", [], 'persistentvolumeclaim "data"'),
+        ("VolumeZone", [], 'persistentvolumeclaim "data"'),
+        ("VolumeZone", [claim(volume="gone")], 'persistentvolume "gone"'),
+        ("VolumeZone", [claim(cls="gone")], 'storageclass.storage.k8s.io "gone"'),
+    ],
+)
+def test_each_filter_alone_refuses_what_it_cannot_judge(
+    plugin: str, claims: list[Object], missing: str
+) -> None:
+    assert f"{missing} not found" in place_with_only(plugin, cluster(*claims), "data").message
+
+
+@pytest.mark.parametrize(
+    ("bound_to", "inline", "feasible"), [("v", "aws://z/a", 3), ("v", "b", 2), ("", "a", 2)]
+)
+def test_in_tree_disks_count_for_their_csi_driver(bound_to: str, inline: str, feasible: int) -> None:
+    disk = volume("v", awsElasticBlockStore={"volumeID": "a"})
+    columns = cluster(claim(volume=bound_to), volumes=(disk,), cls=storage_class("kubernetes.io/aws-ebs"))
+    driver = {"name": "ebs.csi.aws.com", "allocatable": {"count": 1}}
+    columns.volumes.csi_nodes["n0"] = {"spec": {"drivers": [driver]}}
+    neighbour = pod("other", volumes=[{"name": "v", "awsElasticBlockStore": {"volumeID": inline}}])
+    columns.add_pod(compile_pod(neighbour), "n0")
+    assert place(columns, wants("data")).feasible == feasible

@@ -70,10 +70,10 @@ def validate_node_selector(selector: Spec, path: str) -> Iterator[Cause]:
     if not terms:
         yield field.required(f"{path}.nodeSelectorTerms", "must have at least one node selector term")
     for at, term in enumerate(terms):
-        yield from _node_term(term, f"{path}.nodeSelectorTerms[{at}]", strict=True)
+        yield from validate_node_term(term, f"{path}.nodeSelectorTerms[{at}]", strict=True)
 
 
-def _node_term(term: Spec, path: str, *, strict: bool) -> Iterator[Cause]:
+def validate_node_term(term: Spec, path: str, *, strict: bool) -> Iterator[Cause]:
     """Validate a term of a node selector.
     Preferred terms may have values that no label can have; they never match.
     """
@@ -121,7 +121,7 @@ def validate_affinity(affinity: Spec, path: str) -> Iterator[Cause]:
     for at, term in enumerate(node.get(PREFERRED) or ()):
         here = f"{path}.nodeAffinity.{PREFERRED}[{at}]"
         yield from _weight(term, here)
-        yield from _node_term(term.get("preference") or {}, f"{here}.preference", strict=False)
+        yield from validate_node_term(term.get("preference") or {}, f"{here}.preference", strict=False)
     for kind in ("podAffinity", "podAntiAffinity"):
         terms = affinity.get(kind) or {}
         for at, term in enumerate(terms.get(REQUIRED) or ()):
