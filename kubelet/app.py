@@ -239,9 +239,10 @@ async def serve(settings: Settings, target: Target) -> None:
         async with (
             RestClient(target, user_agent=agent, qps=api[0], burst=api[1]) as client,
             RestClient(target, user_agent=agent, qps=events[0], burst=events[1]) as event_client,
+            RestClient(target, user_agent=agent) as heartbeat_client,
             Background("kubelet") as tasks,
         ):
-            kubelet = Kubelet(settings, client, runtime, RealClock(), tasks, event_client)
+            kubelet = Kubelet(settings, client, runtime, RealClock(), tasks, event_client, heartbeat_client)
             kubelet.record_node_event("Normal", "Starting", "Starting kubelet.")
             report_missing_isolation(settings, kubelet)
             sdnotify.ready()

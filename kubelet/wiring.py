@@ -123,8 +123,13 @@ class Parts(ABC):
         clock: TimerClock,
         tasks: Background,
         event_client: RestClient | None = None,
+        heartbeat_client: RestClient | None = None,
     ) -> None:
-        """Events can have a client with its own rate limit, so that a flood of them delays no status."""
+        """Events can have a client with its own rate limit, so that a flood of them delays no status.
+
+        The Node and its Lease can have one without a limit, so that a busy node does not look dead.
+        """
+        self._heartbeat_client = heartbeat_client or client
         self.settings = settings
         self.client = client
         self.runtime = runtime
@@ -206,7 +211,7 @@ class Parts(ABC):
     def _make_node_agent(self) -> NodeAgent:
         config = self.settings.config
         return NodeAgent(
-            self.client,
+            self._heartbeat_client,
             self.runtime,
             self.cache,
             self.clock,

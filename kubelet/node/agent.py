@@ -37,6 +37,7 @@ from kubelet.node.status import (
     node_status,
     platform_labels,
     runtime_problems,
+    without_stale_entries,
 )
 from kubelet.objects.owners import with_present_owner
 from kubelet.runtime.cache import RuntimeCache
@@ -74,6 +75,7 @@ class NodeAgent:
         self._registers = registers
         self._verifies_ips = verifies_ips
         self.restored_labels = platform_labels(machine)
+        self.removes_stale_entries = True
         self._count_devices = count_devices
         self._client, self._runtime, self._cache, self._clock = client, runtime, cache, clock
         self._spec, self._machine, self._pressures, self._problems = spec, machine, pressures, problems
@@ -249,9 +251,10 @@ class NodeAgent:
         now = self._clock.monotonic()
         if self._stands(status) and now - self._reported_at < self._report_every:
             return
+        patch = without_stale_entries(status, held) if self.removes_stale_entries else status
         async with asyncio.timeout(self._heartbeat_timeout):
             self._node = await self._client.patch(
-                NODES, self._spec.name, {"status": status}, content_type=STRATEGIC, subresource="status"
+                NODES, self._spec.name, {"status": patch}, content_type=STRATEGIC, subresource="status"
             )
         self._log_if_not_ready(status)
         self._reported, self._reported_at = status, now

@@ -94,6 +94,17 @@ def adoption_patch(existing: AnyObject, wanted: AnyObject) -> Object | None:
     return {"metadata": {"labels": labels, "annotations": annotations}}
 
 
+def without_stale_entries(status: Object, held: AnyObject) -> Object:
+    """The patch that writes `status` over `held`. Without its additions, the API would merge the two."""
+    patch = dict(status)
+    if "addresses" in status:
+        patch["addresses"] = [*status["addresses"], {"$patch": "replace"}]
+    for part in ("capacity", "allocatable"):
+        page_sizes = [name for name in held.get(part) or () if name.startswith("hugepages-")]
+        patch[part] = {**dict.fromkeys(page_sizes), **status[part]}
+    return patch
+
+
 def capacity(spec: NodeSpec, machine: Machine) -> dict[str, str]:
     """The total resources of the node."""
     return {

@@ -43,6 +43,7 @@ class AdoptedKubelet(DirectedKubelet):
             self.allocatable[name] = self._given_allocatable[name]
 
         self.node.restored_labels = {}  # the test may give its Node any platform
+        self.node.removes_stale_entries = False  # and further addresses
         usual_labels = o.labels(node_object(self.spec, self.machine))
         missing = {key: value for key, value in usual_labels.items() if key not in o.labels(node)}
         await ignore_not_found(self.client.patch(NODES, o.name(node), {"metadata": {"labels": missing}}))

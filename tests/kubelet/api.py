@@ -28,7 +28,8 @@ COLLECTIONS = {
     *("runtimeclasses", "persistentvolumeclaims", "persistentvolumes", "certificatesigningrequests"),
     *("csinodes", "csidrivers", "volumeattachments"),
 }
-SCHEMA, POD = load(), "io.k8s.api.core.v1.Pod"
+SCHEMA = load()
+STRATEGIC_KINDS = {"/pods/": "io.k8s.api.core.v1.Pod", "/nodes/": "io.k8s.api.core.v1.Node"}
 KINDS = {"pods": "Pod", "nodes": "Node", "services": "Service", "events": "Event", "leases": "Lease"}
 
 
@@ -136,7 +137,8 @@ class MemoryApi:
         if method == "PATCH":
             if body.get("metadata", {}).get("uid", held["metadata"]["uid"]) != held["metadata"]["uid"]:
                 return 409, _status(409, "Conflict")
-            new = strategic.apply(held, body, POD, SCHEMA) if "/pods/" in path else merge.apply(held, body)
+            kind = next((kind for part, kind in STRATEGIC_KINDS.items() if part in path), None)
+            new = strategic.apply(held, body, kind, SCHEMA) if kind else merge.apply(held, body)
             return 200, await self.write(path, new)
         if method == "PUT":
             return 200, await self.write(path, body)

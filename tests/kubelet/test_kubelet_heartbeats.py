@@ -16,6 +16,9 @@ from componentbase.tasks import Background
 from componentbase.virtualtime import VirtualClock
 from kubeclient.resources import LEASES, NODES
 from kubeclient.rest import RestClient
+from kubeclient.transport import Target
+from kubelet import app
+from kubelet.agent import Kubelet
 from kubelet.node.agent import NodeAgent
 from tests.kubelet.world import World
 
@@ -60,3 +63,28 @@ def test_in_a_long_outage_the_lease_is_tried_at_least_once_a_period() -> None:
 
     virtualtime.run(scenario(), clock)
     assert max(later - earlier for earlier, later in pairwise(attempts)) <= 10
+
+
+def test_the_rate_limit_delays_requests_but_no_heartbeat(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def flood(kubelet: Kubelet) -> None:
+        before = len(world.api.history)
+        async with Background("test") as tasks:
+            requests = [tasks.spawn("get", kubelet.client.get(NODES, "worker-0")) for _ in range(20)]
+            tasks.spawn("node", kubelet.node.run())
+            await asyncio.sleep(3.5)
+            assert sum(request.done() for request in requests) == 4
+            assert sum("/leases/" in path for _, path, _ in world.api.history[before:]) >= 3
+
+    async def scenario(_: World) -> None:
+        await world.api.until(lambda: "/api/v1/nodes/worker-0" in world.api.objects)
+        await world.kill()
+        assert world.kubelet is not None
+        await app.serve(world.kubelet.settings, Target(f"http://127.0.0.1:{world.port}"))
+
+    world = World(tmp_path)
+    world.config = replace(world.config, api_qps=1, api_burst=1, node_lease_seconds=4)
+    monkeypatch.setattr(app, "open_runtime", lambda settings: (world.runtime, settings))
+    monkeypatch.setattr(app, "_run_with_servers", flood)
+    virtualtime.run(world.play(scenario))

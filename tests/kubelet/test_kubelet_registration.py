@@ -84,3 +84,20 @@ def test_an_address_is_reported_once_the_machine_has_it(
 def test_an_existing_node_gets_only_the_well_known_labels(existing: Any, wanted: Any, labels: Any) -> None:
     patch = adoption_patch({"metadata": existing}, {"metadata": wanted})
     assert (patch and patch["metadata"]["labels"]) == labels
+
+
+def test_an_adopted_node_loses_what_is_no_longer_true(tmp_path: Path) -> None:
+    async def scenario(world: World) -> None:
+        await world.kill()
+        status = world.api.objects[NODE]["status"]
+        status["addresses"].append({"type": "ExternalIP", "address": "192.0.2.1"})
+        for part in ("capacity", "allocatable"):
+            status[part] |= {"hugepages-1Gi": "1Gi", "example.com/dongle": "1"}
+        await world.start()
+        await asyncio.sleep(2)
+        status = world.api.objects[NODE]["status"]
+        assert [each["type"] for each in status["addresses"]] == ["InternalIP", "Hostname"]
+        for part in ("capacity", "allocatable"):
+            assert "hugepages-1Gi" not in status[part] and "example.com/dongle" in status[part]
+
+    once_registered(tmp_path, scenario)
