@@ -220,6 +220,7 @@ def _annotations(
     """The annotations from which a restarted kubelet learns about a running container."""
     annotations = {
         observed.HASH: observed.hash_container(container),
+        observed.IMAGE: container["image"],
         observed.RESTART_COUNT: str(attempt),
         observed.MESSAGE_PATH: container.get("terminationMessagePath", MESSAGE_PATH),
         observed.MESSAGE_POLICY: container.get("terminationMessagePolicy", "File"),

@@ -37,7 +37,16 @@ from apimachinery.api import (
 from apimachinery.podresources import is_sidecar
 from kubelet.pods.facts import Facts, Waiting
 from kubelet.pods.lifecycle import WorkerState
-from kubelet.pods.observed import CREATED, EXITED, RUNNING, ContainerView, PodView, User
+from kubelet.pods.observed import (
+    CREATED,
+    EXITED,
+    IMAGE,
+    RUNNING,
+    ContainerView,
+    PodView,
+    User,
+    hash_container,
+)
 from kubelet.pods.restarts import init_policy, should_restart
 
 KILLED = 128 + 9  # the exit code after SIGKILL; it also stands for an exit that nobody saw
@@ -136,6 +145,7 @@ def _add_runtime_details(
 ) -> None:
     """Add the fields that every created container has, whatever its state."""
     status["containerID"] = _api_container_id(current, facts)
+    status["image"] = _image_name(container, current)
     status["imageID"] = current.image_ref
     status["restartCount"] = current.attempt
     if current.user is not None:
@@ -147,6 +157,16 @@ def _add_runtime_details(
         status["allocatedResources"] = requests
     actuated = facts.actuated.containers.get(current.id, allocated)
     status["resources"] = cast(ResourceRequirements, dict(actuated))
+
+
+def _image_name(container: Container, current: ContainerView) -> str:
+    """The image from which `current` was made. Clients wait for it to change after they update the spec."""
+    if IMAGE in current.annotations:
+        return current.annotations[IMAGE]
+    # Another kubelet has created it, or it is known only from the status.
+    if current.image and current.hash != hash_container(container):
+        return current.image
+    return container.get("image", "")
 
 
 def _set_running(

@@ -65,5 +65,6 @@ def _recalled(reported: Mapping[str, Any], attempt: int, termination: Mapping[st
         exit_code=int(termination.get("exitCode") or 0),
         reason=termination.get("reason") or "",
         message=termination.get("message") or "",
+        image=reported.get("image") or "",
         image_ref=reported.get("imageID") or "",
     )

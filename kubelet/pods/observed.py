@@ -38,6 +38,7 @@ MESSAGE_POLICY = "io.kubernetes.container.terminationMessagePolicy"
 POD_GRACE = "io.kubernetes.pod.terminationGracePeriod"
 PRE_STOP = "io.kubernetes.container.preStopHandler"
 RESOURCES = "io.kubernetes.container.resources"
+IMAGE = "hardway.dev/image"  # as the spec named it; a runtime may report any of the image's names
 POD_LIMITS = "hardway.dev/pod-limits"
 ROUND = "hardway.dev/round"  # how often the pod had restarted all its containers before this one
 
@@ -124,6 +125,14 @@ class PodView:
     def latest(self, name: str) -> ContainerView | None:
         """The newest container of that name, in any state."""
         return next((container for container in self.containers if container.name == name), None)
+
+    def current(self, name: str) -> ContainerView | None:
+        """The newest container of that name, unless the pod has begun again since it was created."""
+        last = self.latest(name)
+        sandbox = self.sandbox
+        if last is None or sandbox is None or last.sandbox_id != sandbox.id or last.outdated:
+            return None
+        return last
 
     def previous(self, name: str) -> ContainerView | None:
         """The container that the newest one of that name has replaced."""

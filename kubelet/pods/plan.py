@@ -5,7 +5,8 @@ A *sandbox* holds what the containers of a pod share, above all the network. The
 1. Without a ready sandbox, a new one is created, and the pod begins again with its first init container.
    What is left of the old one is stopped first.
 2. Init containers run one after another, each until it succeeds. A *sidecar* is an init container that keeps
-   running (KEP-753). The next one waits only until it has started.
+   running (KEP-753). The next one waits only until it has started. In one sandbox there is no way back:
+   a container proves that all before it had their turn, even if they have crashed or been removed since.
 3. Then all regular containers run at once. The restart policy says whether one that exits runs again.
 4. A container that keeps crashing waits for its back-off first.
 5. When no regular container will run again, the sidecars and the sandbox are stopped.
@@ -211,7 +212,7 @@ class _Planner:
         return not self._unfinished_containers()
 
     def _init_has_failed_for_good(self, container: Container) -> bool:
-        current = self._current_container(container["name"])
+        current = self._view.current(container["name"])
         if is_sidecar(container) or current is None or current.state != EXITED:
             return False
         return current.exit_code != 0 and not should_restart(container, init_policy(self._policy), current)
@@ -238,12 +239,10 @@ class _Planner:
 
     def _plan_init_containers(self) -> bool:
         """Plan up to the first init container that others must wait for. True if there is none."""
-        if self._a_regular_container_has_started():
-            # That proves the initialization, even if its containers have been removed since.
-            for sidecar in filter(is_sidecar, self._init_containers):
-                self._plan_container(sidecar, "Always", init=True)
-            return True
-        for container in self._init_containers:
+        passed = self._count_passed_init_containers()
+        for sidecar in filter(is_sidecar, self._init_containers[:passed]):
+            self._plan_container(sidecar, "Always", init=True)
+        for container in self._init_containers[passed:]:
             if is_sidecar(container):
                 self._plan_container(container, "Always", init=True)
                 if not self._sidecar_has_started(container):
@@ -259,21 +258,23 @@ class _Planner:
             if self._view.latest(container["name"]) is None:
                 self._starts.append(StartContainer(container["name"], attempt=0))
 
-    def _a_regular_container_has_started(self) -> bool:
-        for container in self._regular_containers:
-            current = self._current_container(container["name"])
-            if current is not None and current.state != CREATED:
-                return True
-        return False
+    def _count_passed_init_containers(self) -> int:
+        """The number of init containers before the furthest container that this sandbox has."""
+        if any(self._view.current(container["name"]) for container in self._regular_containers):
+            return len(self._init_containers)
+        for index, container in reversed(list(enumerate(self._init_containers))):
+            if self._view.current(container["name"]) is not None:
+                return index
+        return 0
 
     def _sidecar_has_started(self, container: Container) -> bool:
-        current = self._current_container(container["name"])
+        current = self._view.current(container["name"])
         if current is None or current.state != RUNNING:
             return False
         return "startupProbe" not in container or self._probe_results(current).startup is True
 
     def _init_has_succeeded(self, container: Container) -> bool:
-        current = self._current_container(container["name"])
+        current = self._view.current(container["name"])
         return current is not None and current.state == EXITED and current.exit_code == 0
 
     # -- one container ---------------------------------------------------------------------------------------
@@ -282,7 +283,7 @@ class _Planner:
         """Start, restart or replace a container whose turn has come. A healthy one needs nothing."""
         name = container["name"]
         kind = "Init container" if init else "Container"
-        current = self._current_container(name)
+        current = self._view.current(name)
         if current is None:
             self._plan_start(name, init=init)
         elif current.state == EXITED:
@@ -295,6 +296,9 @@ class _Planner:
         elif current.state == CREATED:
             # The kubelet was interrupted between the calls that create and start it.
             self._plan_replacement(current, f"{kind} {name} was created but never started", init=init)
+        elif init and not is_sidecar(container):
+            # It has no probes. Not even a new image interrupts it, because its work would be half done.
+            return
         elif current.hash and current.hash != hash_container(container):
             # The user has changed the image. That restarts a container under any policy.
             suffix = "" if init else ", will be restarted"
@@ -341,14 +345,6 @@ class _Planner:
             return 0.0
         exited_at = last.finished_at or last.created_at
         return exited_at + self._backoffs[last.name].seconds
-
-    def _current_container(self, name: str) -> ContainerView | None:
-        """The newest container of that name, unless the pod has begun again since it was created."""
-        last = self._view.latest(name)
-        sandbox = self._view.sandbox
-        if last is None or sandbox is None or last.sandbox_id != sandbox.id or last.outdated:
-            return None
-        return last
 
     def _probe_results(self, container: ContainerView) -> ProbeResults:
         return self._probed.get(container.id, ProbeResults())

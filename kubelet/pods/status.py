@@ -3,7 +3,8 @@
 The status is computed anew each time, from the bottom up: first each container (`containerstatus.py`), from
 those the phase, and from both the conditions (`conditions.py`).
 
-    Pending     until the init containers are done and every container has run once
+    Pending     until the init containers are done and every container has run once, and again while init
+                containers run anew, as after a reboot
     Running     while a container runs or will be restarted, so also during a crash loop
     Succeeded   no container will run again, and all have exited with 0
     Failed      no container will run again, and one has failed; or the kubelet has ended the pod
@@ -162,7 +163,19 @@ def _compute_phase(pod: Pod, view: PodView, status: PodStatus, facts: Facts) -> 
     if facts.state is WorkerState.TERMINATED and phase not in TERMINAL_PHASES:
         # It was stopped before all its containers had run.
         return "Failed"
+    if phase == "Running" and _is_initializing_again(pod["spec"], view, status):
+        return "Pending"
     return phase
+
+
+def _is_initializing_again(spec: PodSpec, view: PodView, status: PodStatus) -> bool:
+    """True if regular containers that have run before wait for an init container that is running."""
+    statuses = status.get("initContainerStatuses", [])
+    for container, container_status in zip(spec.get("initContainers", []), statuses, strict=True):
+        has_had_its_turn = is_sidecar(container) and container_status["started"]
+        if "running" in container_status["state"] and not has_had_its_turn:
+            return not any(view.current(regular["name"]) for regular in spec["containers"])
+    return False
 
 
 def _initialization_has_failed(spec: PodSpec, view: PodView, status: PodStatus, facts: Facts) -> bool:

@@ -2,7 +2,8 @@
 
 A result changes only after `successThreshold` or `failureThreshold` equal outcomes in a row. Liveness and
 readiness probes wait for the startup probe. Each change of a result wakes the pod's worker.
-A restarted kubelet takes the first results from the pod's status.
+A restarted kubelet takes the first results from the pod's status. The failure of a startup or liveness probe
+is final, and ends the probe.
 
 Every failure counts, also on a node that is short of CPU. There is one exception, for a machine that was
 suspended: a timeout during which the kubelet itself stood still. It is made only once between two successes.
@@ -89,6 +90,13 @@ def _earlier_result(pod: Mapping[str, Any], container_id: str, kind: str) -> boo
     # The node controller sets only Ready to false, when it has lost the node. Then the status is too old.
     lost = conditions.get("Ready") != conditions.get("ContainersReady")
     return True if kind == READINESS and own.get("ready") and not lost else None
+
+
+def _is_final(kind: str, result: bool | None) -> bool:
+    """True if the container has started, or is going to be killed."""
+    if kind == STARTUP:
+        return result is not None
+    return kind == LIVENESS and result is False
 
 
 def _expanded(probe: Mapping[str, Any], container: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -193,6 +201,19 @@ class Probes:
         for key in [key for key, (owner, _) in self._tasks.items() if owner == uid and key not in wanted]:
             self._end(key)
 
+    def recover_results(self, uid: str, mirror: Mapping[str, Any]) -> bool:
+        """Give a static pod's probes the results of an earlier kubelet. True if there were any.
+
+        Only the mirror pod has them, and the API may deliver that after the probes have begun.
+        """
+        has_recovered = False
+        for key, (owner, _) in self._tasks.items():
+            counter = self._counters[key]
+            if owner == uid and counter.result is None and _earlier_result(mirror, *key):
+                counter.result = True
+                has_recovered = True
+        return has_recovered
+
     def stop_liveness_and_startup(self, uid: str) -> None:
         """Stop the startup and liveness probes of a terminating pod. Its readiness probes continue."""
         for (_, kind), (owner, task) in self._tasks.items():
@@ -227,8 +248,6 @@ class Probes:
     ) -> None:
         container_id, kind = key
         probe, counter = _expanded(container[kind], container), self._counters[key]
-        if kind == STARTUP and counter.result:
-            return
         delay = float(probe.get("initialDelaySeconds") or 0)
         period, timeout = float(probe.get("periodSeconds") or 10), float(probe.get("timeoutSeconds") or 1)
         await self._clock.sleep(max(0.0, current.started_at + delay - self._clock.now()))
@@ -247,13 +266,11 @@ class Probes:
         while kind != STARTUP and STARTUP in container and not self._result(container_id, STARTUP):
             await self._clock.sleep(min(period, 1.0))
         began = self._clock.monotonic()
-        while True:
+        while not _is_final(kind, counter.result):
             probed_at = self._clock.monotonic()
             outcome = await attempt()
             self.metrics.count(key, outcome.ok, self._clock.monotonic() - probed_at)
             self._count(counter, outcome, pod, container, kind)
-            if kind == STARTUP and counter.result:
-                return
             due = probed_at + period
             if eager and outcome.refused and await self._begins_to_listen(attempt, began, due):
                 self._count(counter, Outcome(True), pod, container, kind)

@@ -8,6 +8,7 @@ Stopping and removing are separate. A stopped container keeps its exit code and 
 
 Invariants:
 - Every container has at least `MINIMUM_GRACE` between the two signals, however long its hook took.
+- A hook that outlasts the grace period no longer delays SIGTERM. It goes on until its container has exited.
 - The sandbox stops last, so containers have their network to the end.
 
 Upstream: `killContainer` in kuberuntime/kuberuntime_container.go, and kuberuntime_termination_order.go.
@@ -19,7 +20,8 @@ import asyncio
 import contextlib
 import logging
 from collections import Counter
-from collections.abc import Awaitable, Iterable, Sequence
+from collections.abc import Awaitable, Iterable, Mapping, Sequence
+from typing import Any
 
 import orjson
 
@@ -27,6 +29,7 @@ from apimachinery.api import Pod, PodSpec
 from apimachinery.podresources import is_sidecar
 from componentbase.clock import Clock
 from componentbase.log import V2, V3
+from componentbase.tasks import Background
 from kubelet.cri.interface import Runtime
 from kubelet.pods.observed import CREATED, PRE_STOP, ContainerView, PodView
 from kubelet.pods.spec import about_container, known_containers
@@ -88,8 +91,26 @@ class Stopper:
         log.log(V2, "Killing container with a grace period", extra=fields)
         self._recorder.event(about_container(pod, container.name), "Normal", "Killing", message)
         deadline = self._clock.monotonic() + grace
-        if grace > 0 and container.alive and PRE_STOP in container.annotations:
-            await self._run_pre_stop_hook(pod, container, pod_ip, grace)
+        if grace <= 0 or not container.alive or PRE_STOP not in container.annotations:
+            await self._signal_in_turn(container, deadline, after)
+            return
+
+        # The hook is stored on the container, because an orphaned pod has no spec any more.
+        hook = as_hook(orjson.loads(container.annotations[PRE_STOP]))
+        try:
+            async with Background("preStop") as tasks:
+                call = self._run_pre_stop_hook(pod, container, pod_ip, hook, grace + MINIMUM_GRACE)
+                running_hook = tasks.spawn(container.name, call)
+                await asyncio.wait([running_hook], timeout=grace)
+                await self._signal_in_turn(container, deadline, after)
+                if not running_hook.done() and "sleep" not in hook:
+                    self._report_failed_hook(pod, container, "the container has exited before its hook")
+        except ExceptionGroup as group:
+            raise group.exceptions[0] from None  # the runtime's failure, which the task group has wrapped
+
+    async def _signal_in_turn(
+        self, container: ContainerView, deadline: float, after: Sequence[asyncio.Event]
+    ) -> None:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(deadline - self._clock.monotonic()):
                 for stopped in after:
@@ -98,11 +119,9 @@ class Stopper:
         await self._runtime.stop_container(container.id, max(MINIMUM_GRACE, seconds_left))
 
     async def _run_pre_stop_hook(
-        self, pod: Pod, container: ContainerView, pod_ip: str, seconds: float
+        self, pod: Pod, container: ContainerView, pod_ip: str, hook: Mapping[str, Any], seconds: float
     ) -> None:
         """A hook that fails is reported, but cannot prevent the stop."""
-        # The hook is stored on the container, because an orphaned pod has no spec any more.
-        hook = as_hook(orjson.loads(container.annotations[PRE_STOP]))
         # The spec only resolves the name of a port.
         specs = {spec["name"]: spec for spec in known_containers(pod["spec"])}
         spec = specs.get(container.name, {"name": container.name})
@@ -110,9 +129,12 @@ class Stopper:
         log.log(V3, "Running preStop hook", extra=fields)
         outcome = await self._run_action(self._runtime, spec, container.id, pod_ip, hook, seconds)
         if not outcome.ok:
-            log.error("PreStop hook failed", extra={**fields, "err": outcome.detail})
-            subject = about_container(pod, container.name)
-            self._recorder.event(subject, "Warning", "FailedPreStopHook", "PreStopHook failed")
+            self._report_failed_hook(pod, container, outcome.detail)
+
+    def _report_failed_hook(self, pod: Pod, container: ContainerView, cause: str) -> None:
+        log.error("PreStop hook failed", extra=log_fields(pod, containerName=container.name, err=cause))
+        subject = about_container(pod, container.name)
+        self._recorder.event(subject, "Warning", "FailedPreStopHook", "PreStopHook failed")
 
     async def remove_pod(self, pod: Pod, view: PodView) -> None:
         """Remove the containers, sandboxes and logs of a stopped pod. What is gone already is no error."""

@@ -256,7 +256,7 @@ TWO = container(), container("d")
         (pod(init=INIT, **NEVER), [UP, seen("i", UNKNOWN, code=1)], "-i i1"),
         (pod(init=INIT, **NEVER), [DOWN, sandbox(1), seen("i", EXITED, code=1)], "i1"),
         (pod(*TWO, init=INIT), [UP, seen()], "d0"),  # the init container's record is gone
-        (pod(init=INIT), [UP, seen(state=CREATED)], "i0"),
+        (pod(init=INIT), [UP, seen(state=CREATED)], "-c c1"),  # its creation proves the initialization
         (pod(init=(SIDECAR,)), [UP], "side0"),
         (pod(init=(SIDECAR,)), [UP, seen("side", EXITED)], "side1"),
         (pod(init=(SIDECAR,)), [UP, seen("side", EXITED), RESTED], "side1 c1"),

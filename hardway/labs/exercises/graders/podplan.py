@@ -191,6 +191,9 @@ def _order_cases() -> Iterator[Case]:
     yield from _row("init-order", ["start init"], RESTARTING, init="failed", app="absent")
     yield from _row("init-order", [], init="running", sidecar="absent", app="absent")
     yield from _row("initialized", [], init="absent", app="running")
+    yield from _row("initialized", [], init="absent", init2="running", app="absent")
+    yield from _row("initialized", ["start app"], sidecar="startup pending", init="succeeded", app="absent")
+    yield from _row("initialized", ["start sidecar"], sidecar="failed", init="running", app="absent")
     yield from _row("initialized", ["start app"], RESTARTING, init="absent", app="failed")
     yield from _row(
         "initialized", ["start sidecar", "start db"], sidecar="failed", app="running", db="absent"
@@ -222,7 +225,10 @@ def _container_cases() -> Iterator[Case]:
     yield from _row("back-off", ["start app"], RESTARTING, backoff=5, app="failed")
     for state in ("created", "unknown", "old image"):
         yield from _row("replace", ["kill app (Replaced)", "start app"], backoff=10, app=state)
+        yield from _row("replace", ["kill sidecar (Replaced)", "start sidecar"], sidecar=state, app="running")
+    for state in ("created", "unknown"):
         yield from _row("replace", ["kill init (Replaced)", "start init"], init=state, app="absent")
+    yield from _row("replace", [], init="old image", app="absent")
     for state in ("no hash", "startup pending", "probes passed"):
         yield from _row("leave-alone", [], app=state)
     for state, reason in (("liveness failed", "LivenessProbe"), ("startup failed", "StartupProbe")):
