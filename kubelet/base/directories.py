@@ -25,3 +25,8 @@ def tree_size(root: Path) -> int:
             except OSError:
                 continue
     return total
+
+
+def count_inodes(root: Path) -> int:
+    """The number of files and directories at and below `root`. Blocking."""
+    return sum(1 + len(names) for _, _, names in os.walk(root))

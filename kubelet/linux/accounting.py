@@ -7,6 +7,7 @@ does not have is left out.
 from __future__ import annotations
 
 import os
+import socket
 from collections import Counter
 from collections.abc import Mapping
 from pathlib import Path
@@ -32,6 +33,8 @@ _VERSION_1 = {
     "cache": ("memory", "memory.stat", "total_cache", 1),
     "swap": ("memory", "memory.stat", "total_swap", 1),
     "inactive": ("memory", "memory.stat", "total_inactive_file", 1),
+    "page_faults": ("memory", "memory.stat", "total_pgfault", 1),
+    "major_page_faults": ("memory", "memory.stat", "total_pgmajfault", 1),
     "oom_kills": ("memory", "memory.oom_control", "oom_kill", 1),
     "threads": ("pids", "pids.current", "", 1),
 }
@@ -47,6 +50,8 @@ _VERSION_2 = {
     "cache": ("", "memory.stat", "file", 1),
     "swap": ("", "memory.swap.current", "", 1),
     "inactive": ("", "memory.stat", "inactive_file", 1),
+    "page_faults": ("", "memory.stat", "pgfault", 1),
+    "major_page_faults": ("", "memory.stat", "pgmajfault", 1),
     "oom_kills": ("", "memory.events", "oom_kill", 1),
     "threads": ("", "pids.current", "", 1),
 }
@@ -120,9 +125,34 @@ def network(process: str = "self") -> dict[str, dict[str, int]]:
 
 def network_of_pod(path: str) -> dict[str, dict[str, int]]:
     """The counters of the network namespace in which the processes below a pod's cgroup are."""
+    return next(filter(None, map(network, processes_of_pod(path))), {})
+
+
+def processes_of_pod(path: str) -> list[str]:
+    """The ids of the processes below a pod's cgroup."""
     directory = cgroups.MOUNT / ("" if cgroups.version() == 2 else "memory") / path.strip("/")
-    processes = (pid for file in directory.glob("*/cgroup.procs") for pid in _text(file).split())
-    return next(filter(None, map(network, processes)), {})
+    return [pid for file in directory.glob("*/cgroup.procs") for pid in _text(file).split()]
+
+
+def group_of_process(process: str) -> str:
+    """The cgroup that counts the memory of a process; "" if the process is not visible."""
+    paths = {}
+    for line in _text(PROC / process / "cgroup").splitlines():
+        _, controllers, path = line.split(":", 2)
+        paths[controllers] = path
+    return paths.get("memory") or paths.get("", "")  # version 2 names no controllers
+
+
+def group_of_server(socket_path: str) -> str:
+    """The cgroup of the process that listens on a Unix socket; "" if there is none."""
+    try:
+        with socket.socket(socket.AF_UNIX) as connection:
+            connection.settimeout(1.0)
+            connection.connect(socket_path)
+            # The credentials begin with the process id, so their first integer is enough.
+            return group_of_process(str(connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED)))
+    except OSError:
+        return ""
 
 
 def of_node(root: str, mount: Path = cgroups.MOUNT) -> Account:
@@ -142,7 +172,11 @@ def of_node(root: str, mount: Path = cgroups.MOUNT) -> Account:
         return of_group("/", mount)
     ticks = [int(word) for word in _text(PROC / "stat").split("\n", 1)[0].split()[1:9]]
     memory = _kibibytes(PROC / "meminfo")
+    events = _numbers(_text(PROC / "vmstat"))
     return {
+        "rss": memory.get("AnonPages", 0),
+        "page_faults": events.get("pgfault", 0),
+        "major_page_faults": events.get("pgmajfault", 0),
         "cpu": (sum(ticks) - ticks[3] - ticks[4]) / os.sysconf("SC_CLK_TCK"),  # without idle and iowait
         "usage": memory["MemTotal"] - memory["MemFree"],
         "working_set": memory["MemTotal"] - memory["MemAvailable"],

@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from apimachinery.qos import qos_class
-from kubelet.base.directories import tree_size
+from kubelet.base.directories import count_inodes, tree_size
+from kubelet.cri.client import CriRuntime
 from kubelet.cri.interface import Filesystems, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.linux import accounting, pressure
@@ -29,6 +30,13 @@ if TYPE_CHECKING:
 
 _CPU = "Cumulative cpu time consumed by the {} in core-seconds"
 _MEMORY = "Current working set of the {} in bytes"
+_MEMORY_FIELDS = {
+    "usage": "usageBytes",
+    "working_set": "workingSetBytes",
+    "rss": "rssBytes",
+    "page_faults": "pageFaults",
+    "major_page_faults": "majorPageFaults",
+}
 RESOURCE_METRICS = {
     "node_cpu_usage_seconds_total": ("counter", _CPU.format("node")),
     "node_memory_working_set_bytes": ("gauge", _MEMORY.format("node")),
@@ -64,18 +72,46 @@ async def summary(kubelet: Kubelet, *, whole: bool = False) -> Object:
 def _node(kubelet: Kubelet) -> Object:
     """The CPU and memory of the node. Blocking."""
     now, account = kubelet.clock.now(), accounting.of_node(kubelet.node_facts.cgroup_root)
-    names = {"usage": "usageBytes", "working_set": "workingSetBytes", "rss": "rssBytes"}
-    memory = {field: int(account[name]) for name, field in names.items() if name in account}
     return {
         "nodeName": kubelet.settings.node_name,
         "startTime": o.format_time(kubelet.rates.since),
         "cpu": _cpu(kubelet, "", now, int(account["cpu"] * 1e9)),
-        "memory": {
-            "time": o.format_time(now),
-            "availableBytes": free(kubelet.settings.root).memory,
-            **memory,
-        },
+        "memory": {**_memory(account, now), "availableBytes": free(kubelet.settings.root).memory},
     }
+
+
+def _memory(account: accounting.Account, now: float) -> Object:
+    figures = {field: int(account[name]) for name, field in _MEMORY_FIELDS.items() if name in account}
+    return {"time": o.format_time(now), **figures, **_available_memory(account)}
+
+
+def _available_memory(account: accounting.Account) -> Object:
+    """Only a cgroup with a limit has this figure."""
+    if "limit" not in account or "working_set" not in account:
+        return {}
+    return {"availableBytes": int(max(0, account["limit"] - account["working_set"]))}
+
+
+def _system_containers(kubelet: Kubelet) -> Iterator[Object]:
+    """The usage of the cgroups of the kubelet, the runtime and all pods, as far as they exist. Blocking."""
+    paths = {
+        "kubelet": accounting.group_of_process("self"),
+        "pods": kubelet.cgroup_driver.path(f"{kubelet.node_facts.cgroup_root.rstrip('/')}/kubepods"),
+    }
+    if isinstance(kubelet.runtime, CriRuntime):  # any other is part of the kubelet
+        paths["runtime"] = accounting.group_of_server(kubelet.runtime.endpoint.removeprefix("unix://"))
+    now = kubelet.clock.now()
+    for name, path in paths.items():
+        account = accounting.of_group(path) if path else {}
+        if "cpu" not in account:
+            continue
+        usage = {
+            "name": name,
+            "startTime": o.format_time(kubelet.rates.since),
+            "cpu": _cpu(kubelet, name, now, int(account["cpu"] * 1e9)),
+            "memory": _memory(account, now),
+        }
+        yield with_pressure(usage, pressure.read(path))
 
 
 def _cpu(kubelet: Kubelet, key: str, now: float, used: int, started: float = 0.0) -> Object:
@@ -95,6 +131,7 @@ def _node_details(kubelet: Kubelet, disks: Filesystems, now: str) -> Object:
         return {"time": now, **host.usage(Path(directory or kubelet.settings.root))}
 
     return {
+        "systemContainers": list(_system_containers(kubelet)),
         "network": _network(accounting.network(), now),
         "fs": usage(""),
         "runtime": {"imageFs": usage(disks.images), "containerFs": usage(disks.containers)},
@@ -116,26 +153,38 @@ async def _add_details(
     paths: Mapping[str, str],
     node: Object,
 ) -> None:
-    """Add the network, the volumes and the use of disks to the entry of a pod."""
+    """Add the network, the processes, the volumes and the use of disks to the entry of a pod."""
     reference, now = summary["podRef"], node["cpu"]["time"]
     if (pod := kubelet.workers.find_pod(uid := reference["uid"])) is None or uid not in paths:
         return
     if interfaces := await asyncio.to_thread(accounting.network_of_pod, paths[uid]):
         summary["network"] = _network(interfaces, now)
+    summary["memory"] |= _available_memory(await asyncio.to_thread(accounting.of_group, paths[uid]))
+    if processes := await asyncio.to_thread(accounting.processes_of_pod, paths[uid]):
+        summary["process_stats"] = {"process_count": len(processes)}
     volumes = await kubelet.volumes.usage(pod)
     if volumes:
         summary["volume"] = [_volume(each, reference["namespace"], now) for each in volumes]
-    used = sum(each.stats["usedBytes"] for each in volumes if each.on_disk)
+    on_disk = [each.stats for each in volumes if each.on_disk]
     for container, stats in zip(summary["containers"], pods[uid], strict=True):
         logs = Path(log_directory(pod, kubelet.node_facts.log_root), container["name"])
-        container["rootfs"] = _part_of(node["runtime"]["imageFs"], stats.writable_layer.used_bytes.value)
-        container["logs"] = _part_of(node["fs"], await asyncio.to_thread(tree_size, logs))
-        used += container["rootfs"]["usedBytes"] + container["logs"]["usedBytes"]
-    summary["ephemeral-storage"] = _part_of(node["fs"], used)
+        layer = stats.writable_layer
+        container["rootfs"] = _part_of(
+            node["runtime"]["imageFs"], layer.used_bytes.value, layer.inodes_used.value
+        )
+        container["logs"] = await asyncio.to_thread(_directory_in, node["fs"], logs)
+        on_disk += [container["rootfs"], container["logs"]]
+    used_bytes = sum(each["usedBytes"] for each in on_disk)
+    used_inodes = sum(each["inodesUsed"] for each in on_disk)
+    summary["ephemeral-storage"] = _part_of(node["fs"], used_bytes, used_inodes)
 
 
-def _part_of(file_system: Object, used: int) -> Object:
-    return {**{k: v for k, v in file_system.items() if k != "inodesUsed"}, "usedBytes": used}
+def _directory_in(file_system: Object, directory: Path) -> Object:
+    return _part_of(file_system, tree_size(directory), count_inodes(directory))
+
+
+def _part_of(file_system: Object, used_bytes: int, used_inodes: int) -> Object:
+    return {**file_system, "usedBytes": used_bytes, "inodesUsed": used_inodes}
 
 
 def group_paths(kubelet: Kubelet, pods: Mapping[str, Iterable[pb.ContainerStats]]) -> dict[str, str]:

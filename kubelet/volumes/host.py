@@ -13,7 +13,7 @@ from typing import Any
 
 from componentbase import linux
 from componentbase.mountinfo import mounted_below, unmount
-from kubelet.base.directories import tree_size
+from kubelet.base.directories import count_inodes, tree_size
 from kubelet.base.safepaths import opened
 from kubelet.linux.atomicwriter import give
 from kubelet.objects.payload import VolumeError
@@ -139,5 +139,5 @@ def usage(path: Path, *, walk: bool = False) -> dict[str, int]:
         "usedBytes": tree_size(path) if walk else (found.f_blocks - found.f_bfree) * found.f_frsize,
         "inodes": found.f_files,
         "inodesFree": found.f_ffree,
-        **({} if walk else {"inodesUsed": found.f_files - found.f_ffree}),
+        "inodesUsed": count_inodes(path) if walk else found.f_files - found.f_ffree,
     }

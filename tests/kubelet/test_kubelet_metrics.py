@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import socket
 import subprocess
 import sys
 from collections.abc import Callable
@@ -171,3 +172,34 @@ print(metrics.render().decode())
 """
     text = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout
     assert "kubelet_started_pods_total" in text and "scheduler_" not in text
+
+
+def test_the_summary_has_the_figures_of_cgroups(
+    play: Callable[..., None], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    account = {"cpu": 1.0, "working_set": 30, "limit": 100, "page_faults": 7}
+    monkeypatch.setattr(accounting, "of_group", lambda *_: account)
+    monkeypatch.setattr(accounting, "processes_of_pod", lambda _: ["self", "self"])
+
+    async def scenario(world: World) -> None:
+        await world.pod("p", volumes=[{"name": "v", "emptyDir": {}}])
+        await world.until_ready("p")
+        (next(world.root.glob("pods/*/volumes/*/v")) / "file").touch()
+        assert world.kubelet is not None
+        found = await summary(world.kubelet, whole=True)
+        faults = {each["name"]: each["memory"]["pageFaults"] for each in found["node"]["systemContainers"]}
+        assert faults == {"kubelet": 7, "pods": 7} and "pageFaults" in found["node"]["memory"]
+        (pod,) = found["pods"]
+        assert (pod["memory"]["availableBytes"], pod["process_stats"]["process_count"]) == (70, 2)
+        assert pod["ephemeral-storage"]["inodesUsed"] == 2 + pod["containers"][0]["logs"]["inodesUsed"]
+
+    play(scenario)
+
+
+def test_the_cgroup_of_a_runtime_is_found_by_its_socket(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    with socket.create_server("cri.sock", family=socket.AF_UNIX):
+        assert accounting.group_of_server("cri.sock") == accounting.group_of_process("self") != ""
+    assert accounting.group_of_server("cri.sock") == ""
