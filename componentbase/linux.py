@@ -73,6 +73,16 @@ def _bytes(value: str | os.PathLike[str]) -> bytes | None:
     return os.fsencode(value) if value else None
 
 
+def inotify_init() -> int:
+    """inotify_init1(2). Reading from the descriptor never waits."""
+    return _check(_libc.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC), "inotify_init")
+
+
+def inotify_add_watch(descriptor: int, path: str | os.PathLike[str], mask: int) -> None:
+    """inotify_add_watch(2)."""
+    _check(_libc.inotify_add_watch(descriptor, _bytes(path), mask), f"watch {path}")
+
+
 def mount(
     source: str | os.PathLike[str],
     target: str | os.PathLike[str],

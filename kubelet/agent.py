@@ -96,10 +96,7 @@ class Kubelet(Parts):
             eviction = forever("eviction", self._relieve_pressure, EVICTION_PERIOD, clock=self.clock)
             group.create_task(eviction, name="eviction")
             # Static pods cannot wait for the API, because the API server may be one of them.
-            period = min(MANIFESTS, self.settings.config.file_check)
-            group.create_task(
-                forever("manifests", self._read_manifests, period, on_beat=True), name="manifests"
-            )
+            group.create_task(self._follow_manifests(), name="manifests")
 
             # A container gets variables for the Services when it starts, and never later.
             while not self.service_informer.synced:
@@ -130,6 +127,11 @@ class Kubelet(Parts):
 
     async def _relieve_pressure(self) -> None:
         await self.eviction_manager.once()
+
+    async def _follow_manifests(self) -> None:
+        period = min(MANIFESTS, self.settings.config.file_check)
+        with contextlib.closing(self.manifests):
+            await forever("manifests", self._read_manifests, period, on_beat=True)
 
     async def _read_manifests(self) -> None:
         # Before the informer's first list, every mirror pod would seem to be missing.
@@ -165,8 +167,7 @@ class Kubelet(Parts):
         """Pass a new or changed pod to its worker. `kubectl delete` arrives here too, as a timestamp."""
         if is_mirror(pod):
             # A mirror pod only shows a static pod in the API. Running it would start that pod twice.
-            self.manifests.mirror_changed(pod)
-            self.workers.wake_pod(pod["metadata"]["annotations"][CONFIG_MIRROR])
+            self._handle_mirror_update(pod)
             return
         # From now on, a change of the pod's ConfigMaps and Secrets wakes its worker.
         known = self.workers.find_pod(pod["metadata"]["uid"])
@@ -175,6 +176,14 @@ class Kubelet(Parts):
         metadata = with_origin(pod["metadata"], seen or o.format_micro_time(self.clock.now()))
         # The items of a list have no kind, but events about the pod must name it.
         self.workers.update_pod({"apiVersion": "v1", "kind": "Pod", **pod, "metadata": metadata})
+
+    def _handle_mirror_update(self, mirror: Pod) -> None:
+        uid = mirror["metadata"]["annotations"][CONFIG_MIRROR]
+        self.manifests.mirror_changed(mirror)
+        if self.probes.recover_results(uid, mirror):
+            # The queued status lacks these results, and would be written before the worker's next sync.
+            self.workers.report_status(uid)
+        self.workers.wake_pod(uid)
 
     # -- a pod leaves ----------------------------------------------------------------------------------------
 

@@ -54,7 +54,7 @@ class Deletion(Enum):
     REQUESTED = auto()
     """The object has a `deletionTimestamp`. It stays until the kubelet confirms that nothing runs."""
     DONE = auto()
-    """The object is gone, or the file of a static pod. There is nowhere to write a status."""
+    """The object is gone, or the file of a static pod. Only a mirror pod can still show a status."""
 
 
 class Refusal(NamedTuple):

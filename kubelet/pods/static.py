@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any, cast
 
 from apimachinery import errors, meta
-from apimachinery.api import ObjectMeta, OwnerReference, Pod
+from apimachinery.api import ObjectMeta, OwnerReference, Pod, PodStatus
 from apimachinery.kinds.pod.defaults import default_pod
 from apimachinery.kinds.pod.spec import validate_pod
 from apimachinery.kinds.pods import KINDS
@@ -105,6 +105,19 @@ def mirror_of(pod: Pod, node: Mapping[str, Any]) -> Pod:
     }
     metadata["ownerReferences"] = [owner]
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod["spec"]}
+
+
+def with_earlier_runs(pod: Pod, mirror: Pod) -> Pod:
+    """A pod that starts again, with the containers that its mirror shows. Their restart counts go on."""
+    policies = {container.get("restartPolicy", "Always") for container in pod["spec"]["containers"]}
+    if policies | {pod["spec"]["restartPolicy"]} != {"Always"}:
+        return pod  # an earlier exit would count as the container's result
+    shown = mirror.get("status") or {}
+    status: PodStatus = {
+        "initContainerStatuses": shown.get("initContainerStatuses", []),
+        "containerStatuses": shown.get("containerStatuses", []),
+    }
+    return {**pod, "status": status}
 
 
 def with_origin(metadata: ObjectMeta, seen: str) -> ObjectMeta:

@@ -9,11 +9,14 @@ from typing import TYPE_CHECKING
 
 from prometheus_client import CollectorRegistry, Gauge
 
+from apimachinery import objects as o
+from apimachinery.api import Pod
 from componentbase import metrics, version
 from kubelet.base.metrics import UNSUFFIXED_COUNTERS
 from kubelet.config.certificates import CLIENT, CertificateStore, serving
+from kubelet.pods.lifecycle import Deletion, WorkerState
 from kubelet.pods.spec import used_volumes
-from kubelet.pods.static import is_static
+from kubelet.pods.static import CONFIG_SOURCE, is_static
 
 if TYPE_CHECKING:
     from kubelet.agent import Kubelet
@@ -21,6 +24,19 @@ if TYPE_CHECKING:
 Sample = tuple[str, str, Mapping[str, str], float]
 """A name, its help text, labels and a value."""
 
+LIFECYCLES = {
+    WorkerState.SYNCING: "sync",
+    WorkerState.TERMINATING: "terminating",
+    WorkerState.TERMINATED: "terminated",
+}
+# The labels `config` and `static` of a worker.
+ORIGINS = (
+    ("desired", ""),
+    ("desired", "true"),
+    ("orphan", ""),
+    ("orphan", "true"),
+    ("runtime_only", "unknown"),
+)
 VOLUME_GAUGES = {
     "available_bytes": "availableBytes",
     "capacity_bytes": "capacityBytes",
@@ -53,6 +69,26 @@ def _of_pods(kubelet: Kubelet) -> Iterator[Sample]:
         for plugin, count in counts.items():
             labels = {"plugin_name": plugin, "state": f"{state}_state_of_world"}
             yield "volume_manager_total_volumes", "Volumes that are set up, and wanted.", labels, count
+
+
+def _of_workers(kubelet: Kubelet) -> Iterator[Sample]:
+    states = kubelet.workers.states()
+    working = Counter((state, _origin(pod, deletion)) for pod, state, deletion in states)
+    for state, lifecycle in LIFECYCLES.items():
+        for config, static in ORIGINS:
+            labels = {"config": config, "lifecycle": lifecycle, "static": static}
+            yield "kubelet_working_pods", "Pods that have a worker.", labels, working[state, (config, static)]
+    from_api = sum(working[state, ("desired", "")] for state in WorkerState)
+    for static, count in (("", from_api), ("true", len(kubelet.manifests.wanted_pods()))):
+        yield "kubelet_desired_pods", "Pods that the kubelet is told to run.", {"static": static}, count
+    yield "kubelet_mirror_pods", "Mirror pods of this node.", {}, kubelet.manifests.count_mirrors()
+
+
+def _origin(pod: Pod, deletion: Deletion) -> tuple[str, str]:
+    if CONFIG_SOURCE not in o.annotations_of(pod):
+        return "runtime_only", "unknown"  # housekeeping has found its containers
+    config = "orphan" if deletion is Deletion.DONE else "desired"
+    return config, "true" if is_static(pod) else ""
 
 
 async def _of_claims(kubelet: Kubelet) -> list[Sample]:
@@ -92,7 +128,8 @@ async def kubelet_metrics(kubelet: Kubelet) -> bytes:
     """All metrics in the Prometheus format."""
     registry, gauges = CollectorRegistry(), dict[str, Gauge]()
     certificates = await asyncio.to_thread(_of_certificates, kubelet)
-    for name, text, labels, value in [*certificates, *await _of_claims(kubelet), *_of_pods(kubelet)]:
+    samples = [*certificates, *await _of_claims(kubelet), *_of_pods(kubelet), *_of_workers(kubelet)]
+    for name, text, labels, value in samples:
         if name not in gauges:
             gauges[name] = Gauge(name, text, tuple(labels), registry=registry)
         (gauges[name].labels(**labels) if labels else gauges[name]).set(value)

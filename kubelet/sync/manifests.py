@@ -1,7 +1,9 @@
 """Static pods: reads the manifest directory, runs its pods, and keeps a mirror pod in the API for each.
 
 The directory decides; mirror pods only show the state. A mirror that someone deletes or changes is created
-again, and one without a manifest is deleted. Static pods run without an apiserver as well.
+again. One without a manifest is deleted when its pod has stopped. Static pods run without an apiserver too.
+
+A manifest that leaves the directory stops its pod, however soon it is back. People restart static pods so.
 """
 
 from __future__ import annotations
@@ -12,6 +14,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
+from apimachinery import objects as o
 from apimachinery.api import Pod
 from apimachinery.errors import StatusError
 from componentbase.log import kobj
@@ -19,7 +22,16 @@ from kubeclient.resources import PODS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubelet.base.directories import holds_nothing
 from kubelet.base.supervisor import reason
-from kubelet.pods.static import CONFIG_MIRROR, ManifestError, is_static, mirror_of, mirrors, static_pod
+from kubelet.linux.removals import Removals
+from kubelet.pods.static import (
+    CONFIG_MIRROR,
+    ManifestError,
+    is_static,
+    mirror_of,
+    mirrors,
+    static_pod,
+    with_earlier_runs,
+)
 
 log = logging.getLogger(__name__)
 
@@ -47,6 +59,9 @@ class Manifests:
         self._on_pod, self._on_gone, self._on_mirror = on_pod, on_gone, on_mirror
         self._terminating = terminating
         self._started: set[str] = set()
+        self._stopping: dict[str, Pod] = {}  # by uid: those that we have ended, until they have left the node
+        self._removals = Removals()
+        self._watch_error = ""
         self._pods: dict[Name, Pod] = {}
         self._mirrors: dict[Name, Pod] = {}
         self._files: dict[Path, tuple[bytes | str, Pod | None]] = {}  # as last read
@@ -60,6 +75,15 @@ class Manifests:
             return pod
         mirror = self._mirrors.get(_name(pod))
         return mirror if mirror is not None and mirrors(mirror, pod) else None
+
+    def wanted_pods(self) -> list[Pod]:
+        return list(self._pods.values())
+
+    def count_mirrors(self) -> int:
+        return len(self._mirrors)
+
+    def close(self) -> None:
+        self._removals.close()
 
     def mirror_changed(self, mirror: Pod) -> None:
         before = self._mirrors.get(_name(mirror))
@@ -75,11 +99,30 @@ class Manifests:
     async def once(self) -> None:
         """Read the directory once and correct the mirror pods."""
         if self._directory:
+            self._stop_removed_pods()
             unused = not self._files and holds_nothing(self._directory)
             self._take({} if unused else await asyncio.to_thread(self._read))
+            self._watch_removals()
             self.scanned = True
         if self.mirrors_known and self._node_object():
             await self._reconcile()
+
+    def _watch_removals(self) -> None:
+        if not self._files:
+            self._removals.close()
+            return
+        try:
+            self._removals.watch(next(iter(self._files)).parent)
+        except OSError as error:
+            if str(error) != self._watch_error:
+                log.warning("Unable to watch the manifests, so they are only polled", extra={"err": error})
+            self._watch_error = str(error)
+
+    def _stop_removed_pods(self) -> None:
+        removed = self._removals.take_names()
+        for path, (_, pod) in self._files.items():
+            if pod is not None and path.name in removed:
+                self._stop(pod)
 
     def _read(self) -> dict[Name, Pod]:
         """The pods of all manifests. Invalid files are skipped and logged once. Blocking."""
@@ -124,23 +167,33 @@ class Manifests:
         uids = {pod["metadata"]["uid"] for pod in found.values()}
         self._refused = {uid: passes for uid, passes in self._refused.items() if uid in uids}
         for pod in before.values():
-            uid = pod["metadata"]["uid"]
-            if uid in self._started and uid not in uids:
-                self._started.remove(uid)
-                self._on_gone(pod)
+            if o.uid(pod) not in uids:
+                self._stop(pod)
+        still_stopping = {uid: pod for uid, pod in self._stopping.items() if self._terminating(pod)}
         for pod in found.values():
-            uid = pod["metadata"]["uid"]
-            if uid not in self._started and not self._terminating(pod):
-                self._started.add(uid)
-                self._on_pod(pod)
+            if o.uid(pod) not in self._started and not self._terminating(pod):
+                self._start(pod)
+        self._stopping = still_stopping
+
+    def _start(self, pod: Pod) -> None:
+        self._started.add(o.uid(pod))
+        if o.uid(pod) in self._stopping and (mirror := self.address(pod)):
+            pod = with_earlier_runs(pod, mirror)
+        self._on_pod(pod)
+
+    def _stop(self, pod: Pod) -> None:
+        if o.uid(pod) in self._started:
+            self._started.remove(o.uid(pod))
+            self._stopping[o.uid(pod)] = pod
+            self._on_gone(pod)
 
     async def _reconcile(self) -> None:
+        on_node = {_name(pod): pod for pod in (*self._pods.values(), *self._stopping.values())}
         for name, mirror in list(self._mirrors.items()):
-            pod = self._pods.get(name)
-            if pod is None or not mirrors(mirror, pod):
+            if name not in on_node or not mirrors(mirror, on_node[name]):
                 await self._delete(mirror)
         for name, pod in self._pods.items():
-            if name not in self._mirrors:
+            if name not in self._mirrors and o.uid(pod) in self._started:
                 await self._create(pod)
 
     async def _delete(self, mirror: Pod) -> None:

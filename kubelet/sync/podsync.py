@@ -43,6 +43,7 @@ from kubelet.pods.lifecycle import (
 )
 from kubelet.pods.observed import EXITED, PodView
 from kubelet.pods.plan import PodActions
+from kubelet.pods.static import is_static
 from kubelet.pods.status import primary_pod_ip
 from kubelet.runtime.cache import RuntimeCache
 from kubelet.sync.actions import ActionRunner
@@ -165,6 +166,8 @@ class PodSyncer:
         """Bring probes and status in line with `view`. A terminal phase begins the pod's termination."""
         if work.state is not WorkerState.TERMINATED:
             self.probes.sync(work.pod, view, primary_pod_ip(work.pod["spec"], view, self.host_ips))
+            if is_static(work.pod) and (mirror := self.statuses.find_api_object(work.pod)):
+                self.probes.recover_results(work.uid, mirror)
         status = self.reporter.report_status(work, view)
         if status["phase"] in TERMINAL_PHASES:
             work.become_terminating()

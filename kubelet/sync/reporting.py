@@ -23,6 +23,7 @@ from kubelet.pods.lost import with_lost
 from kubelet.pods.observed import EXITED, PodView
 from kubelet.pods.restarts import mark_for_restart
 from kubelet.pods.spec import container_type
+from kubelet.pods.static import is_static
 from kubelet.pods.status import compute_pod_status, delay_terminal_phase
 from kubelet.sync.probeworkers import Probes
 from kubelet.sync.resizing import Resizer
@@ -58,6 +59,9 @@ class StatusReporter:
         status = compute_pod_status(pod, self.complete_view(work, view), self._collect_facts(work, view))
         if work.deletion is not Deletion.DONE:
             self.statuses.set_status(work.pod, _status_for_api(work, status, previous, view))
+        elif is_static(work.pod):
+            # Its mirror stays while it stops. No phase is final, because the manifest may come back.
+            self.statuses.set_status(work.pod, delay_terminal_phase(status, previous))
         self._record_startup(work, status)
         self._record_exits(work, view)
         return status

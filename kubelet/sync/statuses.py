@@ -83,7 +83,7 @@ class StatusManager:
     ) -> None:
         self._client = client
         self._clock = clock
-        self._find_api_object = find_api_object
+        self.find_api_object = find_api_object
         # All of these hold uids, or are keyed by them.
         self._queued: dict[str, _Queued] = {}
         self._written: dict[str, _Written] = {}
@@ -150,7 +150,7 @@ class StatusManager:
         """
         uid = pod["metadata"]["uid"]
         written = self._written.get(uid)
-        shown = self._find_api_object(pod)
+        shown = self.find_api_object(pod)
         if written is None or shown is None or uid in self._queued:
             return False
         is_overdue = self._clock.monotonic() - written.at >= LONGEST_ECHO
@@ -183,7 +183,7 @@ class StatusManager:
         """Write one pod's status, and any newer one that is queued meanwhile."""
         backoff = Backoff(0.2, 10.0)
         while (queued := self._queued.get(uid)) is not None:
-            api_object = self._find_api_object(queued.pod)
+            api_object = self.find_api_object(queued.pod)
             if api_object is None:
                 # The status stays queued until `resend`.
                 return
@@ -202,7 +202,7 @@ class StatusManager:
 
     def _has_changed(self, pod: Pod, before: AnyObject, revision: int) -> bool:
         """True if the watch has brought a later write than ours, while we waited for the response."""
-        present = self._find_api_object(pod)
+        present = self.find_api_object(pod)
         return present is not None and present is not before and o.revision_of(present) > revision
 
     async def _patch_status(self, api_object: AnyObject, queued: _Queued) -> int | None:

@@ -144,10 +144,15 @@ class PodWorkers:
         if work.state is WorkerState.TERMINATING:
             # The sync may be waiting for the whole grace period. Meanwhile Services must learn that
             # a container is no longer ready.
-            try:
-                self._syncer.report_status(work)
-            except Exception as error:  # the caller may have other pods to wake
-                log.error("Failed to update status for pod", extra=log_fields(work.pod, err=error))
+            self.report_status(uid)
+
+    def report_status(self, uid: str) -> None:
+        """Queue the status of a known pod now, without waiting for its sync."""
+        work = self._work[uid]
+        try:
+            self._syncer.report_status(work)
+        except Exception as error:  # the caller may have other pods to serve
+            log.error("Failed to update status for pod", extra=log_fields(work.pod, err=error))
 
     def retry_failed_starts(self, uid: str) -> None:
         """End the delays after failed starts. A ConfigMap or Secret that the pod may need has changed."""
@@ -215,6 +220,9 @@ class PodWorkers:
 
     def known_pods(self) -> list[Pod]:
         return [work.pod for work in self._work.values()]
+
+    def states(self) -> list[tuple[Pod, WorkerState, Deletion]]:
+        return [(work.pod, work.state, work.deletion) for work in self._work.values()]
 
     def find_pod(self, uid: str) -> Pod | None:
         work = self._work.get(uid)

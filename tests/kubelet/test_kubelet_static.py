@@ -13,6 +13,7 @@ from apimachinery.objects import Object
 from componentbase.http.server import serve
 from kubeclient.rest import RestClient
 from kubelet.pods.static import CONFIG_MIRROR, ManifestError, static_pod
+from kubelet.server.gauges import kubelet_metrics
 from kubelet.sync.manifests import Manifests
 from tests.kubelet.staticpods import MANIFEST, PATH, ready, write
 from tests.kubelet.world import NODE, World
@@ -186,3 +187,64 @@ def test_a_new_pod_waits_for_the_end_of_the_one_before(tmp_path: Path) -> None:
     assert look("c") == []
     terminating.clear()
     assert look("c") == ["start c"]
+    manifests.close()
+
+
+@pytest.mark.parametrize("successor", ["", MANIFEST], ids=["none", "changed"])
+def test_a_mirror_stays_until_its_pod_has_stopped(play: Callable[..., None], successor: str) -> None:
+    async def scenario(world: World) -> None:
+        write(world, MANIFEST.replace("name: c", "name: c, lifecycle: {preStop: {sleep: {seconds: 1}}}"))
+        await world.api.until(lambda: ready(world))
+        uid, first = mirror(world)["metadata"]["uid"], world.running("c")
+        write(world, successor)
+        await asyncio.sleep(0.5)
+        assert world.kubelet is not None
+        text = (await kubelet_metrics(world.kubelet)).decode()
+        await world.api.until(lambda: mirror(world)["metadata"].get("uid") != uid)
+        assert first not in world.living()
+        assert 'kubelet_working_pods{config="orphan",lifecycle="terminating",static="true"} 1' in text
+        assert f'kubelet_desired_pods{{static="true"}} {int(bool(successor))}' in text
+        assert "kubelet_mirror_pods 1" in text
+
+    play(scenario)
+
+
+@pytest.mark.parametrize(("policy", "restarts"), [("Always", 1), ("Never", 0)])
+def test_a_manifest_that_is_put_back_at_once_restarts_its_pod(
+    play: Callable[..., None], policy: str, restarts: int
+) -> None:
+    async def scenario(world: World) -> None:
+        content = MANIFEST.replace("containers:", f"restartPolicy: {policy}, containers:")
+        write(world, content)
+        await world.api.until(lambda: ready(world))
+        first = world.living()
+        write(world, content)
+        await asyncio.sleep(0.2)
+        assert world.living() == first, "the file was only overwritten"
+        path = world.root / "manifests" / "web.yaml"
+        path.rename(world.root / "away").rename(path)
+        await asyncio.sleep(0.5)
+        (second,) = world.living()
+        (shown,) = mirror(world)["status"]["containerStatuses"]
+        assert [second] != first and shown["containerID"].endswith(second)
+        assert ready(world) and shown["restartCount"] == restarts
+
+    play(scenario)
+
+
+def test_a_static_pod_stays_ready_through_a_restart_of_the_kubelet(
+    play: Callable[..., None], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def scenario(world: World) -> None:
+        probe = "{exec: {command: [check]}}"
+        write(world, MANIFEST.replace("name: c", f"name: c, startupProbe: {probe}, readinessProbe: {probe}"))
+        await world.api.until(lambda: ready(world))
+        before = len(world.statuses("web-worker-0"))
+        monkeypatch.setattr(world.runtime, "exec_sync", lambda *_: asyncio.Event().wait())
+        await world.restart()
+        await asyncio.sleep(0.5)
+        assert all(
+            each["containerStatuses"][0]["ready"] for each in world.statuses("web-worker-0")[before - 1 :]
+        )
+
+    play(scenario)

@@ -127,7 +127,7 @@ class World:
 
     def statuses(self, name: str) -> list[dict[str, Any]]:
         """Every status that the pod has had."""
-        return [obj["status"] for _, path, obj in self.api.history if path.endswith(f"/pods/{name}")]
+        return [obj.get("status", {}) for _, path, obj in self.api.history if path.endswith(f"/pods/{name}")]
 
     def running(self, container: str) -> str:
         """The id of the running container of this name; "" if there is none."""
