@@ -34,7 +34,9 @@ from kubelet.simulated.model import ModelKubelet
 from kubelet.sync.admitting import Admitter
 from kubelet.sync.resizing import Resizer
 from kubelet.volumes import claims
+from kubelet.volumes.csi.volumes import CsiVolumes
 from kubelet.volumes.manager import VolumeManager
+from kubelet.volumes.mounter import Mounter
 from kubeproxy import compiler
 from kubeproxy import options as proxy_options
 from kubeproxy.proxy import Proxy
@@ -70,8 +72,8 @@ class _Volumes(VolumeManager):
     async def _persistent(
         self, pod: Any, volume: Mapping[str, Any], backing: claims.Backing, in_use: bool
     ) -> tuple[Path, str]:
-        if found.kind == "csi" and found.source["driver"] == DRIVER:
-            return await super()._persistent(pod, volume, persistent, found)
+        if backing.kind == "csi" and backing.source["driver"] == DRIVER:
+            return await super()._persistent(pod, volume, backing, in_use)
         return self._path(pod, volume), "simulated"
 
     async def _write(self, pod: Any, volume: Mapping[str, Any], held: Any) -> None:
@@ -82,7 +84,8 @@ class _Volumes(VolumeManager):
 
     async def tear_down(self, uid: str) -> None:
         self._held.pop(uid, None)
-        await self._unmount(uid)
+        assert self._reconciler is not None
+        await self._reconciler.unmount(uid)
 
     async def remove(self, uid: str) -> None:
         await (super().remove(uid) if self.pod_dir(uid).exists() else self.tear_down(uid))
@@ -114,18 +117,20 @@ class _Kubelet(ModelKubelet):
     def _inspect_machine(self) -> Machine:
         return self._simulated_machine
 
-    def _make_plugin_manager(self, csi: Any) -> PluginManager:
+    def _make_mounters(self, csi: CsiVolumes) -> list[Mounter]:
+        return [csi]
+
+    def _make_plugin_manager(self, csi: CsiVolumes) -> PluginManager:
         handlers = {"CSIPlugin": csi.drivers}
         return _Plugins(self.settings.root, handlers, lambda: bool(self.node.object), self.clock)
 
     def _make_volumes(self) -> VolumeManager:
-        assert self.csi is not None
         return _Volumes(
             self.settings.root,
             self.objects,
             self.downward_sources,
             lambda: o.labels(self.node.object),
-            self.csi.volumes,
+            self.volume_reconciler,
         )
 
     def _make_log_files(self) -> LogFiles:
@@ -151,9 +156,13 @@ def kubelet_main(argv: Sequence[str], runtime: SimulatedRuntime, boot_id: str, h
         async with (
             RestClient(target, user_agent=agent, qps=config.api_qps, burst=config.api_burst) as client,
             RestClient(target, user_agent=agent, qps=config.event_qps, burst=config.event_burst) as events,
+            RestClient(target, user_agent=agent) as heartbeats,
             tasks.Background("kubelet") as background,
         ):
-            await _Kubelet(machine, settings, client, runtime, RealClock(), background, events).run()
+            kubelet = _Kubelet(
+                machine, settings, client, runtime, RealClock(), background, events, heartbeats
+            )
+            await kubelet.run()
 
     with features.configured(config.feature_gates):
         return tasks.run(serve)
