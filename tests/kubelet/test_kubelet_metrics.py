@@ -127,7 +127,11 @@ def test_a_kubelet_reports_its_pods_probes_and_volumes(play: Callable[..., None]
         await world.api.write(
             "/api/v1/persistentvolumes/pv", {"metadata": {"name": "pv"}, "spec": volume, **bound}
         )
-        claim = {"metadata": {"name": "data", "uid": "u"}, "spec": {"volumeName": "pv"}, **bound}
+        claim = {
+            "metadata": {"name": "data", "namespace": "default", "uid": "u"},
+            "spec": {"volumeName": "pv"},
+            **bound,
+        }
         await world.api.write("/api/v1/namespaces/default/persistentvolumeclaims/data", claim)
         main = container(
             readinessProbe={"exec": {"command": ["true"]}}, volumeMounts=[{"name": "v", "mountPath": "/v"}]
