@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import hashlib
 import os
 import posixpath
 import shutil
@@ -19,7 +20,7 @@ from typing import IO, Any, Self
 
 from ociimage import streams
 from ociimage.errors import BadImage
-from ociimage.layout import LAYERS
+from ociimage.layout import LAYERS, digest_of_file
 
 WHITEOUT = ".wh."
 OPAQUE = ".wh..wh..opq"
@@ -40,11 +41,36 @@ def check_kind(kind: str) -> None:
         streams.need_zstd("a layer")
 
 
-def unpack(kind: str, raw: IO[bytes], target: Path) -> None:
-    """Unpack a layer of this media type over the earlier ones. Raises BadImage, OSError."""
+def check_digest(raw: IO[bytes], digest: str) -> None:
+    """Raises BadImage unless the file has this digest. It is at its start afterwards."""
+    with streams.reading(f"layer {digest[:19]}"):
+        if digest_of_file(raw) != digest:
+            raise BadImage(f"layer {digest[:19]} is damaged: its content has another digest")
+    raw.seek(0)
+
+
+def check_diff_id(digest: str, found: str, expected: str) -> None:
+    """Raises BadImage unless the layer `digest` has the diff ID that its image's configuration expects."""
+    if found != expected:
+        raise BadImage(
+            f"layer {digest[:19]} does not belong to this image: its diff ID is {found[:19]}, "
+            f"and the configuration names {expected[:19]}"
+        )
+
+
+def diff_id_of(raw: IO[bytes]) -> str:
+    """The digest of a layer's uncompressed content. Raises BadImage, OSError."""
+    with streams.uncompressed(raw, "a layer") as content:
+        return digest_of_file(content)
+
+
+def unpack(kind: str, raw: IO[bytes], target: Path) -> str:
+    """Unpack a layer of this media type over earlier ones. Returns its diff ID. Raises BadImage, OSError."""
     check_kind(kind)
     with streams.uncompressed(raw, "a layer") as content:
-        extract(content, target, whiteouts=True)
+        hashed: Any = _Hashed(content)
+        extract(hashed, target, whiteouts=True)
+    return f"sha256:{hashed.hash.hexdigest()}"
 
 
 def extract(content: IO[bytes], target: Path, *, whiteouts: bool) -> None:
@@ -72,6 +98,19 @@ def extract(content: IO[bytes], target: Path, *, whiteouts: bool) -> None:
 def _clean(name: str) -> str:
     """A name from the root, without `.` and `..`."""
     return posixpath.normpath("/" + name.lstrip("/"))
+
+
+class _Hashed:
+    """A file with the hash of all that was read from it."""
+
+    def __init__(self, content: IO[bytes]) -> None:
+        self._content = content
+        self.hash = hashlib.sha256()
+
+    def read(self, size: int) -> bytes:
+        data = self._content.read(size)
+        self.hash.update(data)
+        return data
 
 
 class _Padded:

@@ -1,7 +1,7 @@
 """Reads the images of an OCI layout or a Docker archive (image-spec v1, "Image Layout"). It blocks.
 
 The result always has the same form: a manifest for this machine, and the blobs that it names. Documents are
-compared with their digests here, layers by whoever copies them.
+compared with their digests here, layers by whoever copies or unpacks them.
 """
 
 from __future__ import annotations
@@ -35,7 +35,15 @@ REF_NAME = "org.opencontainers.image.ref.name"
 ABOUT_ANOTHER = ("io.containerd.manifest.subject", "vnd.docker.reference.type")
 LARGEST_DOCUMENT = 32 << 20
 MOST_DOCUMENTS = 256  # that are read to find one image
-SETTINGS = {"Entrypoint": list, "Cmd": list, "Env": list, "User": str, "WorkingDir": str, "StopSignal": str}
+SETTINGS = {
+    "Entrypoint": list,
+    "Cmd": list,
+    "Env": list,
+    "User": str,
+    "WorkingDir": str,
+    "StopSignal": str,
+    "Volumes": dict,
+}
 Descriptor = Mapping[str, Any]
 
 
@@ -102,6 +110,17 @@ def blob_path(digest: object) -> str:
     if not isinstance(digest, str) or not re.fullmatch("sha256:[0-9a-f]{64}", digest):
         raise BadImage(f"invalid digest {digest!r}: only sha256 is supported")
     return "blobs/" + digest.replace(":", "/")
+
+
+def diff_ids(config: Mapping[str, Any], layer_count: int) -> list[str]:
+    """The digests of the uncompressed layers. They tie the image's id to its files. Raises BadImage."""
+    with _well_formed():
+        found = list((config.get("rootfs") or {}).get("diff_ids") or ())
+    if len(found) != layer_count:
+        raise BadImage("the configuration names other layers than the image has")
+    for diff_id in found:
+        blob_path(diff_id)  # raises if it is no digest
+    return found
 
 
 def encoded(document: Mapping[str, Any]) -> bytes:
@@ -295,11 +314,9 @@ def _of_docker(files: Files, entry: Mapping[str, Any], machine: Platform) -> Ima
     """
     raw = _bytes(files, entry["Config"])
     config = _checked(_parse(raw, "a configuration"), machine)
-    diff_ids, layers = config.get("rootfs", {}).get("diff_ids") or [], entry["Layers"] or []
-    if len(diff_ids) != len(layers):
-        raise BadImage("the configuration names other layers than the archive has")
+    layers = entry["Layers"] or []
     blobs = [Blob.of(CONFIG, raw)]
-    for name, diff_id in zip(layers, diff_ids, strict=True):
+    for name, diff_id in zip(layers, diff_ids(config, len(layers)), strict=True):
         blobs.append(Blob(_layer(files, name, diff_id), functools.partial(files.open, name)))
     first, *others = (blob.descriptor for blob in blobs)
     manifest = {"schemaVersion": 2, "mediaType": MANIFEST, "config": first, "layers": others}
@@ -309,7 +326,6 @@ def _of_docker(files: Files, entry: Mapping[str, Any], machine: Platform) -> Ima
 
 def _layer(files: Files, name: str, diff_id: str) -> Descriptor:
     """The descriptor of a layer. For an uncompressed layer, the configuration already has the digest."""
-    blob_path(diff_id)  # raises if it is no digest
     with files.open(name) as file:
         size = file.seek(0, io.SEEK_END)
         file.seek(0)
@@ -318,14 +334,15 @@ def _layer(files: Files, name: str, diff_id: str) -> Descriptor:
             return descriptor(LAYER, diff_id, size)
         if kind not in ("gzip", "zstd"):
             raise BadImage(f"layer {name!r} is compressed with {kind}, which runtimes do not read")
-        digest = _digest_of_file(file)
+        digest = digest_of_file(file)
         file.seek(0)
         with streams.uncompressed(file, f"layer {name!r}") as content:
-            inner = _digest_of_file(content)
+            inner = digest_of_file(content)
     if inner != diff_id:
         raise BadImage(f"layer {name!r} is damaged: its content has another digest")
     return descriptor(f"{LAYER}+{kind}", digest, size)
 
 
-def _digest_of_file(file: Any) -> str:
+def digest_of_file(file: Any) -> str:
+    """The digest of a file that is at its start."""
     return "sha256:" + hashlib.file_digest(file, "sha256").hexdigest()

@@ -27,9 +27,10 @@ from typing import IO, Any
 
 from apimachinery import atomicfile
 from deploy.images.errors import LoadError
-from ociimage import files
+from ociimage import files, streams
 from ociimage.errors import BadImage
-from ociimage.layout import NAME, REF_NAME, Blob, Image, blob_path, descriptor, read_images
+from ociimage.layers import check_diff_id, check_digest, diff_id_of
+from ociimage.layout import NAME, REF_NAME, Blob, Image, blob_path, descriptor, diff_ids, read_images
 from ociimage.reference import parse
 
 PATTERN = "loaded-*.tar"
@@ -99,7 +100,7 @@ def alone(directory: Path, on_wait: Callable[[], None]) -> Iterator[None]:
 
 
 def keep(image: Image, directory: Path, on_bytes: Callable[[int], None], modified_ns: int = 0) -> Stored:
-    """Write the archive of an image, whole or not at all. Raises LoadError, OSError.
+    """Write the archive of an image, whole or not at all. Raises LoadError, BadImage, OSError.
 
     It is the newest one, unless `modified_ns` gives it another place in their order.
     """
@@ -112,6 +113,8 @@ def keep(image: Image, directory: Path, on_bytes: Callable[[int], None], modifie
     try:
         for layer in image.layers:
             _share(layer, directory, on_bytes)
+        if not modified_ns:  # what a release has stored is taken as it is
+            _check_diff_ids(image, directory)
         with (
             atomicfile.replacing(
                 path, modified_ns=modified_ns or _time_after_all_archives(directory)
@@ -155,11 +158,13 @@ def _write(image: Image, tar: tarfile.TarFile, on_bytes: Callable[[int], None]) 
 
 
 def _share(layer: Blob, directory: Path, on_bytes: Callable[[int], None]) -> None:
-    """Write a layer, unless another image has brought it already."""
+    """Write a layer, unless another image has brought it already. A damaged copy is replaced."""
     name = blob_path(layer.descriptor["digest"])
     path = files.shared_layer(directory, name)
     with contextlib.suppress(FileNotFoundError, BadImage), path.open("rb") as present:
-        if files.Tar(present).open(name).seek(0, os.SEEK_END) == layer.descriptor["size"]:
+        content = files.Tar(present).open(name)
+        check_digest(content, layer.descriptor["digest"])
+        if content.seek(0, os.SEEK_END) == layer.descriptor["size"]:
             return
     path.parent.mkdir(exist_ok=True)
     with atomicfile.replacing(path) as file:
@@ -167,6 +172,31 @@ def _share(layer: Blob, directory: Path, on_bytes: Callable[[int], None]) -> Non
             _copy(tar, layer, on_bytes)
             end_of_member = file.tell()
         file.truncate(end_of_member)  # the end mark of a tar would hide the members that follow
+
+
+def _check_diff_ids(image: Image, directory: Path) -> None:
+    """Raises BadImage unless the image's shared layers are those that its configuration names.
+
+    Runtimes check that too, but only when they unpack. By then the image has replaced the last of its name.
+    """
+    unchecked = _digests_and_diff_ids(image)
+    for path in directory.glob(PATTERN):  # a base image is not decompressed again at each load
+        with contextlib.suppress(BadImage):
+            other = _images(path)[0]
+            if other.digest != image.digest:
+                unchecked -= _digests_and_diff_ids(other)
+    for digest, diff_id in sorted(unchecked):
+        with files.shared_layer(directory, blob_path(digest)).open("rb") as file:
+            raw = files.Tar(file).open(blob_path(digest))
+            compression = streams.compression(raw)
+            if compression == "zstd" and shutil.which("zstd") is None:
+                continue  # containerd reads it without that program
+            check_diff_id(digest, diff_id_of(raw) if compression else digest, diff_id)
+
+
+def _digests_and_diff_ids(image: Image) -> set[tuple[str, str]]:
+    digests = [layer.descriptor["digest"] for layer in image.layers]
+    return set(zip(digests, diff_ids(image.config, len(digests)), strict=True))
 
 
 def _add(tar: tarfile.TarFile, name: str, content: bytes) -> None:
@@ -291,5 +321,5 @@ def tidy(state: Path) -> None:
     except (BadImage, OSError):  # or deleted meanwhile; the next `up` tidies again
         return
     for tree in state.glob(f"hosts/*/{TREES}/sha256-*"):
-        if tree.name not in there:
+        if tree.name.partition("_")[0] not in there:
             shutil.rmtree(tree, ignore_errors=True)
