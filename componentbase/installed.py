@@ -1,4 +1,4 @@
-"""Finds the files that each distribution keeps in another place: a static busybox, CNI plugins, CAs."""
+"""Finds the files whose place depends on the distribution: a static busybox, runc, CNI plugins, CAs."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from pathlib import Path
 
 BUSYBOX_NAMES = ("busybox", "busybox.static", "busybox-static")
 NO_BUSYBOX = "this machine has no static busybox: `hardway install-packages` provides one"
+NO_RUNC = "this machine has no runc: `hardway install-packages` provides it"
 CNI_FOLDERS = (
     "/usr/lib/cni",
     "/usr/libexec/cni",
@@ -51,6 +52,12 @@ def busybox() -> Path | None:
     """The first busybox that is linked statically."""
     found = (folder / name for folder in _program_folders() for name in BUSYBOX_NAMES)
     return next((each.resolve() for each in found if is_static(each)), None)
+
+
+def runc() -> Path | None:
+    """The first program of that name."""
+    found = (folder / "runc" for folder in _program_folders())
+    return next((each for each in found if os.access(each, os.X_OK)), None)
 
 
 def cni_folder() -> Path:

@@ -1,15 +1,15 @@
 """System calls that Python 3.11 lacks (namespaces, mounts, prctl), or that some builds lack (memfd, pidfd).
 
 All of them raise OSError with the target's name. This module uses only the standard library, because the
-embedded runtime starts small programs with it for each container. The numbers are those of <linux/sched.h>,
-<sys/mount.h>, <sys/prctl.h>, <linux/memfd.h> and <linux/fcntl.h>.
+embedded runtime starts a shim with it for each container. The numbers are those of <linux/sched.h>,
+<sys/mount.h>, <sys/prctl.h>, <linux/memfd.h> and <linux/mount.h>.
 """
 
 from __future__ import annotations
 
 import ctypes
 import os
-import platform
+import struct
 
 CLONE_NEWNS = 0x00020000
 CLONE_NEWCGROUP = 0x02000000
@@ -36,25 +36,28 @@ MNT_DETACH = 2
 ST_NOSUID = 2
 ST_NODEV = 4
 ST_NOEXEC = 8
-ST_NOATIME = 1024
-ST_NODIRATIME = 2048
-ST_RELATIME = 4096
 
 PR_SET_PDEATHSIG = 1
 PR_SET_DUMPABLE = 4
 PR_SET_NAME = 15
 PR_CAPBSET_DROP = 24
-PR_SET_NO_NEW_PRIVS = 38
+PR_SET_CHILD_SUBREAPER = 36
 
 MFD_CLOEXEC = 1
-MFD_ALLOW_SEALING = 2
-MFD_EXEC = 16  # kernels before 6.3 reject it
-_F_ADD_SEALS = 1033
-_ALL_SEALS = 15  # no more seals, no shrinking, no growing, no writing
+
+_AT_FDCWD = -100
+_AT_EMPTY_PATH = 0x1000
+_AT_RECURSIVE = 0x8000
+_OPEN_TREE_CLONE = 1
+_MOVE_MOUNT_F_EMPTY_PATH = 4
+_MOUNT_ATTR_IDMAP = 0x100000
 
 # These have the same number on all architectures, and no wrapper before glibc 2.36.
 _PIDFD_SEND_SIGNAL = 424
+_OPEN_TREE = 428
+_MOVE_MOUNT = 429
 _PIDFD_OPEN = 434
+_MOUNT_SETATTR = 442
 
 # pivot_root has no wrapper in libc (pivot_root(2)).
 _PIVOT_ROOT = {"x86_64": 155, "aarch64": 41, "armv7l": 218, "ppc64le": 203, "s390x": 217, "riscv64": 41}
@@ -100,6 +103,21 @@ def bind(source: str | os.PathLike[str], target: str | os.PathLike[str]) -> None
     mount(source, target, flags=MS_BIND | MS_REC)
 
 
+def bind_idmapped(source: str, target: str, user_namespace: int) -> None:
+    """Like `bind`, with the owners of files translated for an open user namespace (mount_setattr(2))."""
+    what = f"ID-mapped mount of {source}"
+    flags = _OPEN_TREE_CLONE | _AT_RECURSIVE | os.O_CLOEXEC
+    tree = _check(_libc.syscall(_OPEN_TREE, _AT_FDCWD, os.fsencode(source), flags), what)
+    try:
+        request = struct.pack("QQQQ", _MOUNT_ATTR_IDMAP, 0, 0, user_namespace)
+        size = ctypes.c_size_t(len(request))
+        _check(_libc.syscall(_MOUNT_SETATTR, tree, b"", _AT_EMPTY_PATH | _AT_RECURSIVE, request, size), what)
+        place = os.fsencode(target)
+        _check(_libc.syscall(_MOVE_MOUNT, tree, b"", _AT_FDCWD, place, _MOVE_MOUNT_F_EMPTY_PATH), what)
+    finally:
+        os.close(tree)
+
+
 def unmount(target: str | os.PathLike[str], flags: int = 0) -> None:
     """umount2(2)."""
     _check(_libc.umount2(_bytes(target), flags), f"unmount {target}")
@@ -128,9 +146,9 @@ def set_process_name(name: str) -> None:
 
 def pivot_root(new: str, old: str) -> None:
     """pivot_root(2): make `new` the root of this mount namespace. The old root appears at `old`."""
-    number = _PIVOT_ROOT.get(platform.machine())
+    number = _PIVOT_ROOT.get(os.uname().machine)
     if number is None:
-        raise OSError(f"pivot_root: its number on {platform.machine()} is not known here")
+        raise OSError(f"pivot_root: its number on {os.uname().machine} is not known here")
     _check(_libc.syscall(number, os.fsencode(new), os.fsencode(old)), f"pivot_root {new}")
 
 
@@ -150,14 +168,9 @@ def control(option: int, value: int, second: int = 0) -> None:
     _check(_libc.prctl(option, ctypes.c_ulong(value), ctypes.c_ulong(second), 0, 0), f"prctl {option}")
 
 
-def memory_file(name: str, flags: int = 0) -> int:
+def memory_file(name: str) -> int:
     """memfd_create(2): the descriptor of a new file in memory. Programs that we start do not inherit it."""
-    return _check(_libc.memfd_create(name.encode(), MFD_CLOEXEC | flags), f"memfd_create {name}")
-
-
-def seal(descriptor: int) -> None:
-    """Forbid every further change of a file in memory. It must have been made with MFD_ALLOW_SEALING."""
-    _check(_libc.fcntl(descriptor, _F_ADD_SEALS, _ALL_SEALS), "seal")
+    return _check(_libc.memfd_create(name.encode(), MFD_CLOEXEC), f"memfd_create {name}")
 
 
 def open_process(pid: int) -> int:

@@ -38,8 +38,8 @@ def choose(asked: str, *, root: bool, absent: tuple[str, ...]) -> Choice:
 
 
 def absent_for_containerd() -> tuple[str, ...]:
-    """The missing packages that containerd needs. Optional ones are not counted."""
-    wanted = ("containerd", "runc", "containernetworking-plugins")
+    """The missing packages that only containerd needs. Optional ones are not counted."""
+    wanted = ("containerd", "containernetworking-plugins")
     return tuple(package.name for package in packages.missing() if package.name in wanted)
 
 

@@ -137,10 +137,9 @@ def _packages(absent: Iterable[packages.Package], name: str, *, fatal: bool) -> 
     return CheckResult(name, False, f"absent: {detail}", "hardway install-packages", fatal=fatal)
 
 
-def _programs(topology: Topology) -> CheckResult:
+def _programs() -> CheckResult:
     """Run the programs that hosts start. One may be there and lack a library, or be for another processor."""
-    commands = [(str(installed.busybox()), "true"), ("haproxy", "-v")]
-    commands += [("runc", "--version")] if topology.runtime == "containerd" else []
+    commands = [(str(installed.busybox()), "true"), ("haproxy", "-v"), ("runc", "--version")]
     try:
         for command in commands:
             packages.says(*command)
@@ -352,7 +351,7 @@ def examine(topology: Topology, state: Path, *, cluster_up: bool) -> Iterator[Ch
     tools = (each for each in absent if each.optional and each not in separate)
     yield _packages(tools, "tools", fatal=False)
     if present.ok:
-        yield _programs(topology)
+        yield _programs()
         if topology.runtime == "containerd":
             yield _containerd(topology)
     yield from extras.runtimes(topology)

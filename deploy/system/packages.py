@@ -81,7 +81,7 @@ KUBECTL = Package(
 PACKAGES = (
     Package("iproute2", "ip", "lays the cluster's network"),
     CONTAINERD,
-    Package("runc", "runc", "starts containers", "containerd"),
+    Package("runc", "runc", "starts containers"),
     Package("crun", "crun", "starts containers of pods with that RuntimeClass", "containerd", optional=True),
     Package(
         "containernetworking-plugins",

@@ -23,7 +23,7 @@ network:
 # Ports of nodes that open on this machine, such as the hostPort of an Ingress controller:
 # hostPorts: [{port: 80, listenPort: 8080}]
 
-runtime: auto                   # containerd, or embedded: plain processes, without containerd or without root
+runtime: auto                   # containerd, or embedded: only runc, without containerd or without root
 
 # What runs etcd and the daemons of the controllers: units, processes started by the host, or pods, static pods of a
 # kubelet, as kubeadm has them. Then controllers are nodes too.

@@ -108,8 +108,6 @@ class Features:
     """True if the runtime applies AppArmor and SELinux profiles on machines that have them."""
     default_seccomp: bool = True
     """True if the runtime has a default seccomp profile (type RuntimeDefault)."""
-    local_seccomp: bool = True
-    """True if the runtime applies seccomp profiles from the node's files (type Localhost)."""
     cdi: bool = False
     """True if the runtime resolves the names of CDI devices."""
     systemd_cgroups: bool = False

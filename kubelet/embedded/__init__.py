@@ -1,1 +1,1 @@
-"""A container runtime without containerd, runc or root: containers are plain processes. See docs/adr/006."""
+"""A container runtime inside the kubelet. It calls runc, and needs no containerd or root (docs/adr/006)."""

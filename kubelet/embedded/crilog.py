@@ -26,16 +26,16 @@ class Lines:
         """The log lines that `data` completes. `now` is in nanoseconds since the epoch."""
         *whole, self._rest = (self._rest + data).split(b"\n")
         for line in whole:
-            yield from self._line(line, now)
+            yield from self._line(line.removesuffix(b"\r"), now)  # a terminal ends its lines with CR LF
         while len(self._rest) >= LINE_LIMIT:
             part, self._rest = self._rest[:LINE_LIMIT], self._rest[LINE_LIMIT:]
             yield stamp(now) + self._prefix + b"P " + part + b"\n"
 
     def finish(self, now: int) -> Iterator[bytes]:
-        """The last line, if it has no newline at its end."""
+        """The last line, if it has no newline at its end. It is partial, so that readers add none."""
         if self._rest:
             rest, self._rest = self._rest, b""
-            yield from self._line(rest, now)
+            yield stamp(now) + self._prefix + b"P " + rest + b"\n"
 
     def _line(self, line: bytes, now: int) -> Iterator[bytes]:
         while len(line) > LINE_LIMIT:

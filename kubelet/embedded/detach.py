@@ -1,6 +1,6 @@
-"""Starts a container's first process so that it outlives the kubelet.
+"""Detaches a shim, so that it outlives the kubelet.
 
-The kubelet starts a small program and reads its report from a pipe. The program continues in a child process
+The kubelet starts the shim and reads its report from a pipe. The shim continues in a child process
 whose parent is the host's pid 1. As long as it lives, it holds a file lock in its directory. A later kubelet
 checks these locks, because process ids can be reused. Standard library only.
 """
@@ -12,12 +12,11 @@ import fcntl
 import json
 import os
 import sys
-import traceback
 from collections.abc import Callable
 from typing import Any, NoReturn
 
 LOCK = "lock"
-SPEC = "spec.json"
+SETTINGS = "shim.json"
 STARTED = "started.json"
 EXITED = "exited.json"
 BUFFER = 4096
@@ -28,6 +27,10 @@ def reserve(path: str) -> None:
     """Reserve disk space for a later `write_whole` of a small document. The disk may be full by then."""
     with open(f"{path}.new", "wb") as file:
         file.write(bytes(BUFFER))
+
+
+def is_reserved(path: str) -> bool:
+    return os.path.exists(f"{path}.new")
 
 
 def write_whole(path: str, document: dict[str, Any]) -> None:
@@ -42,7 +45,8 @@ def write_whole(path: str, document: dict[str, Any]) -> None:
 def held(directory: str) -> bool:
     """True if the process of this directory's container or sandbox is alive."""
     try:
-        with open(f"{directory}/{LOCK}", "rb") as file:
+        # A holder's lock is a FIFO, and a plain `open` would wait for a writer.
+        with os.fdopen(os.open(f"{directory}/{LOCK}", os.O_RDONLY | os.O_NONBLOCK), "rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
         return True
@@ -60,52 +64,39 @@ def forget_descriptors(keep: set[int]) -> None:
                 os.close(number)
 
 
-def detached(directory: str, live: Callable[[dict[str, Any], int, int], int]) -> NoReturn:
-    """Continue in a child process as `live(spec, lock, report)`. The result of `live` is the exit status.
+def detached(live: Callable[[dict[str, Any], int, int], None]) -> NoReturn:
+    """Continue in a child process as `live(settings, lock, report)`. The working directory is the bundle.
 
-    `report` is a pipe to the kubelet. It gets `STARTED_LINE` when the program runs, otherwise one
-    line with the error.
+    `report` is a pipe to the kubelet, for `send_report`.
     """
     # The event loop may leave copies of the pipes open in its child processes (uvloop does).
     forget_descriptors(set())
     report = os.dup(1)
-    with open(f"{directory}/{SPEC}") as file:
-        spec = json.load(file)
-    lock = os.open(f"{directory}/{LOCK}", os.O_RDWR | os.O_CREAT, 0o600)
+    with open(SETTINGS) as file:
+        settings = json.load(file)
+    lock = os.open(LOCK, os.O_RDWR | os.O_CREAT, 0o600)
     fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     if os.fork():
         os._exit(0)
-    code = 1
+    os.setsid()
+    os.dup2(2, 1)
+    exit_after(lambda: live(settings, lock, report))
+
+
+def send_report(report: int, line: bytes) -> None:
+    """Tell the kubelet `STARTED_LINE`, or the error."""
+    with contextlib.suppress(BrokenPipeError):  # the kubelet has exited, and the next one reads our files
+        os.write(report, line)
+    os.close(report)
+
+
+def exit_after(work: Callable[[], None]) -> NoReturn:
+    """Do the work of a forked process. It never returns into the code of its parent."""
     try:
-        os.setsid()
-        null = os.open("/dev/null", os.O_RDWR)
-        for number in (0, 1):
-            os.dup2(null, number)
-        code = live(spec, lock, report)
+        work()
+        os._exit(0)
     except BaseException as error:
-        traceback.print_exc()
-        with contextlib.suppress(OSError):
-            os.write(report, f"{type(error).__name__}: {error}\n".encode())
-    finally:
+        sys.excepthook(type(error), error, error.__traceback__)
         sys.stderr.flush()
-        os._exit(code)
-
-
-def first_process(become: Callable[[set[int]], NoReturn], keep: set[int]) -> tuple[int, str]:
-    """Fork a process that becomes the program. Returns its id, and an error message or "".
-
-    `become` sets up the standard descriptors.
-    """
-    reading, writing = os.pipe2(os.O_CLOEXEC)
-    pid = os.fork()
-    if pid == 0:
-        try:
-            become(keep | {writing})
-        except BaseException as error:
-            os.write(writing, str(error).encode()[:4000] or b"failed")
-        finally:
-            os._exit(128)
-    os.close(writing)
-    with os.fdopen(reading, "rb") as pipe:
-        problem = pipe.read().decode(errors="replace")
-    return pid, problem
+    finally:
+        os._exit(1)

@@ -3,19 +3,23 @@
 They come from OCI archives in a directory and from registries (`pulled`). An archive in the directory is an
 image that is present. A name that several images have means the newest. The archives have the same format as
 for `ctr images import` (image-spec v1, "Image Layout").
-Everything here blocks.
+
+An unpacked tree never changes, because it is the lower layer of containers. If its image is removed or loaded
+again, it stays until the last of them has gone. Everything here blocks.
 """
 
 from __future__ import annotations
 
+import contextlib
+import hashlib
 import logging
 import os
 import shutil
 import threading
+from collections.abc import Callable
 from pathlib import Path
 
-from kubelet.cri.imagevolumes import part_of
-from kubelet.cri.interface import NotFound, RuntimeFailure
+from kubelet.cri.interface import RuntimeFailure
 from kubelet.embedded.local import LocalImage, read_archive, with_latest_names
 from kubelet.embedded.pulled import Pulled
 from ociimage import files, layers, layout
@@ -26,10 +30,14 @@ log = logging.getLogger(__name__)
 
 
 class ImageStore:
-    """The images in the archives of `archives`, and pulled ones. They are unpacked below `root`."""
+    """The images in the archives of `archives`, and pulled ones. They are unpacked below `root`.
 
-    def __init__(self, root: Path, archives: Path) -> None:
+    `in_use` gives the trees that containers need, or None if that is not known.
+    """
+
+    def __init__(self, root: Path, archives: Path, in_use: Callable[[], set[Path] | None] = set) -> None:
         self.root, self.archives = root, archives
+        self._in_use = in_use
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
         self.pulled = Pulled(root / "pulled")
         self._unpacking = threading.Lock()  # the methods run in several threads
@@ -52,7 +60,7 @@ class ImageStore:
         return image
 
     def remove(self, reference: str) -> None:
-        """Remove an image and its unpacked files. An archive stays, because other nodes may use it."""
+        """Remove an image. An archive stays, because other nodes may use it."""
         image = self.find(reference)
         if image is not None:
             self._removed(image).parent.mkdir(parents=True, exist_ok=True)
@@ -61,42 +69,69 @@ class ImageStore:
             stamp = max(each.written for each in (image, *self._archived()) if each.id == image.id)
             if stamp > self._removed(image).stat().st_mtime_ns:
                 os.utime(self._removed(image), ns=(stamp, stamp))
-            shutil.rmtree(self.root / _directory_name(image), ignore_errors=True)
             self.pulled.forget(image.id)
+            with self._unpacking:
+                self._sweep()
+
+    def sweep_unless_busy(self) -> None:
+        """Remove the trees that nothing needs any more. It does not wait for an unpacking."""
+        if self._unpacking.acquire(blocking=False):
+            try:
+                self._sweep()
+            finally:
+                self._unpacking.release()
+
+    def _sweep(self) -> None:
+        in_use = self._in_use()
+        if in_use is None:
+            return
+        needed = in_use | {self.directory(image) for image in self.present()}
+        for tree in (*self.root.glob("sha256-*"), *self.pulled.root.glob("sha256-*")):
+            if tree not in needed:
+                with contextlib.suppress(OSError):  # the next sweep tries again
+                    shutil.rmtree(tree.rename(_unfinished(tree)))  # half a tree must not look complete
+
+    def directory(self, image: LocalImage) -> Path:
+        """The place of an image's files.
+
+        The id alone would not do. Any image can claim the configuration of another, so each list of layers
+        is checked by itself. And an archive that is loaded again is unpacked again, which repairs its tree.
+        """
+        is_pulled = image.archive == self.pulled.root
+        origin = [layer["digest"] for layer in image.layers]
+        if not is_pulled:
+            origin.append(str(image.written))
+        mark = hashlib.sha256(" ".join(origin).encode()).hexdigest()[:32]
+        # `deploy` removes the trees in `root` that have no archive, while the node is down.
+        parent = self.pulled.root if is_pulled else self.root
+        return parent / f"{_directory_name(image)}_{mark}"
 
     def tree(self, image: LocalImage) -> Path:
-        """The image's unpacked files. They appear only when complete. Raises `RuntimeFailure`."""
+        """The image's files. They appear only when complete and checked. Raises `RuntimeFailure`."""
         with self._unpacking:
-            path = self._directory(image)
+            path = self.directory(image)
             if not path.exists():
                 self._unpack_all(image, path)
             return path
 
-    def part(self, reference: str, sub: str) -> str:
-        """The path of a directory or file in an image, for a volume. Raises `RuntimeFailure`, OSError."""
-        image = self.find(reference)
-        if image is None:
-            raise NotFound(f'image "{reference}": not found')
-        return part_of(self.tree(image), sub)
-
     def _unpack_all(self, image: LocalImage, path: Path) -> None:
-        unfinished = path.with_name(f"{path.name}.part")
+        unfinished = _unfinished(path)
         shutil.rmtree(unfinished, ignore_errors=True)
         unfinished.mkdir(parents=True)
         try:
+            diff_ids = layout.diff_ids(image.config, len(image.layers))
             with files.opened(image.archive) as opened:
-                for layer in image.layers:
+                for layer, diff_id in zip(image.layers, diff_ids, strict=True):
                     with opened.open(layout.blob_path(layer["digest"])) as raw:
-                        layers.unpack(str(layer["mediaType"]), raw, unfinished)
+                        layers.check_digest(raw, layer["digest"])
+                        found = layers.unpack(str(layer["mediaType"]), raw, unfinished)
+                    layers.check_diff_id(layer["digest"], found, diff_id)
             unfinished.rename(path)
         except (OSError, BadImage) as error:
             shutil.rmtree(unfinished, ignore_errors=True)
+            if isinstance(error, BadImage) and image.archive == self.pulled.root:
+                self.pulled.discard_damaged(layer["digest"] for layer in image.layers)
             raise RuntimeFailure(f"failed to unpack image {image.id}: {error}") from error
-
-    def _directory(self, image: LocalImage) -> Path:
-        """The directory of an image's files. Those of archives are removed by `deploy`."""
-        root = self.pulled.root if image.archive == self.pulled.root else self.root
-        return root / _directory_name(image)
 
     def _removed(self, image: LocalImage) -> Path:
         return self.root / "removed" / _directory_name(image)
@@ -135,3 +170,7 @@ class ImageStore:
 
 def _directory_name(image: LocalImage) -> str:
     return image.id.replace(":", "-")
+
+
+def _unfinished(tree: Path) -> Path:
+    return tree.with_suffix(".part")

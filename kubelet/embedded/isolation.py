@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
+from componentbase import linux
+from kubelet.embedded import rootfs, seccomp
 from kubelet.linux import cgroups
+from kubelet.linux.capabilities import CAPABILITIES, bounding_set, missing
 
-ALWAYS = (
-    "AppArmor and SELinux profiles are not applied, and of seccomp only the default one",
-    "devices are not filtered by a control group: only capabilities keep containers from them",
-    "shared memory (/dev/shm) is a container's own, not its pod's",
-)
+ALL_IDS = 4294967295  # of the machine's own user namespace
+IDMAPPED_TMPFS = (6, 3)  # the first kernel that can translate the owners of files on a tmpfs
+NO_SECURITY_MODULES = "AppArmor and SELinux profiles are not applied"
 NO_LIMITS = "CPU, memory and process limits are not enforced: no control group can be written"
 ONE_IDENTITY = (
     "users are not told apart: every container runs as the one user who started the cluster, whatever "
@@ -30,27 +33,89 @@ WANTS_USERS = re.compile(
 TAIL = 2048  # bytes of a log
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Privileges:
-    """This process can create cgroups (`limits`), and use several users (`identities`)."""
+    """What this process can give to containers. The defaults are those of root on a usual machine."""
 
-    limits: bool
-    identities: bool
+    ids: int = ALL_IDS  # the number of user ids and of group ids, whichever is smaller
+    capabilities: frozenset[str] = frozenset(CAPABILITIES)
+    lowest_oom_score: int = -1000
+    cgroup_version: int = 2  # 0 if no cgroup can be created
+    controllers: frozenset[str] = frozenset({"cpu", "memory"})
+    machine: str = "x86_64"
+    seccomp: bool = True  # the default profile works here
+    sysfs: bool = True  # a new one can be mounted
+    message_queues: bool = True
+    user_namespaces: bool = True  # for pods
+
+    @property
+    def limits(self) -> bool:
+        return self.cgroup_version != 0
+
+    @property
+    def identities(self) -> bool:
+        """True if containers can run as different users."""
+        return self.ids > 1
+
+    @property
+    def real_root(self) -> bool:
+        """False if this process is root only in a user namespace."""
+        return self.ids == ALL_IDS
+
+    @property
+    def filters_devices(self) -> bool:
+        return self.limits and self.real_root
 
 
-def several_identities(uid_map: str) -> bool:
-    """True if the text of /proc/self/uid_map has more than one user (user_namespaces(7))."""
-    return sum(int(line.split()[2]) for line in uid_map.splitlines() if line.strip()) > 1
+def count_ids(id_map: str) -> int:
+    """The number of ids in the text of /proc/self/uid_map or gid_map (user_namespaces(7))."""
+    return sum(int(line.split()[2]) for line in id_map.splitlines() if line.strip())
 
 
-def examine(mount: Path = cgroups.MOUNT) -> Privileges:
+def examine() -> Privileges:
     """Determine the privileges of this process."""
+    own, system = Path("/proc/self"), os.uname()
+    ids = min(count_ids((own / name).read_text()) for name in ("uid_map", "gid_map"))
+    absent = missing(CAPABILITIES, bounding_set())
+    may_lower_oom_score = ids == ALL_IDS and "SYS_RESOURCE" not in absent
+    kernel = tuple(int(number) for number in re.findall(r"\d+", system.release)[:2])
+    version, controllers = writable_cgroups(cgroups.MOUNT)
+    # The thread enters another namespace, so it must not return to a pool.
+    with ThreadPoolExecutor(1) as thread:
+        sysfs = thread.submit(_can_mount_sysfs).result()
+    return Privileges(
+        ids=ids,
+        capabilities=frozenset(CAPABILITIES).difference(absent),
+        lowest_oom_score=-1000 if may_lower_oom_score else int((own / "oom_score_adj").read_text()),
+        cgroup_version=version,
+        controllers=controllers,
+        machine=system.machine,
+        seccomp=seccomp.known() and b"\nSeccomp:" in (own / "status").read_bytes(),
+        sysfs=sysfs,
+        message_queues="mqueue" in Path("/proc/filesystems").read_text().split(),
+        user_namespaces=ids == ALL_IDS and kernel >= IDMAPPED_TMPFS,
+    )
+
+
+def writable_cgroups(mount: Path) -> tuple[int, frozenset[str]]:
+    """The version and the controllers of the cgroups. The version is 0 if runc can create none."""
+    with contextlib.suppress(OSError):
+        if all(os.access(hierarchy, os.W_OK) for hierarchy in cgroups.hierarchies(mount)):
+            if cgroups.version(mount) == 2:
+                return 2, frozenset((mount / "cgroup.controllers").read_text().split())
+            if (mount / "devices").is_dir():  # runc insists on this hierarchy
+                return 1, frozenset(entry.name for entry in mount.iterdir())
+    return 0, frozenset()
+
+
+def _can_mount_sysfs() -> bool:
+    """A user namespace cannot if a part of the machine's /sys is covered, as in some containers."""
     try:
-        writable = all(os.access(each, os.W_OK) for each in cgroups.hierarchies(mount))
+        rootfs.unshare_mounts()
+        linux.mount("sysfs", "/dev", "sysfs", linux.MS_RDONLY)  # any directory will do
     except OSError:
-        writable = False
-    identities = several_identities(Path("/proc/self/uid_map").read_text())
-    return Privileges(limits=writable, identities=identities)
+        return False
+    return True
 
 
 def cause_in(log: Path) -> str:
@@ -69,7 +134,7 @@ def cause_in(log: Path) -> str:
 
 def lacking(privileges: Privileges) -> Sequence[str]:
     """The missing isolation, one message for each kind."""
-    message = list(ALWAYS)
+    message = [NO_SECURITY_MODULES]
     if not privileges.limits:
         message.insert(0, NO_LIMITS)
     if not privileges.identities:

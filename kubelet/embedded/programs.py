@@ -1,73 +1,40 @@
-"""Starts the helper programs of this package in separate interpreters, and sends requests to shims."""
+"""The kubelet's side of the shim: starts it, and sends it requests."""
 
 from __future__ import annotations
 
 import asyncio
-import functools
 import json
 import os
-import shutil
 import sys
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import Any
 
-from componentbase import linux
+from componentbase import installed
 from kubelet.cri.interface import RuntimeFailure
 from kubelet.embedded import detach
-from kubelet.embedded.shim import SOCKET
+from kubelet.embedded.relay import HEAD, RESULT
+from kubelet.embedded.shim import OK, SOCKET
 
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT = 60.0
-LIBRARIES = str(Path(sys.executable).resolve().parent.parent / "lib")
-"""The directory where the copied interpreter finds its libraries. Their path is relative to the original."""
 
 
-@functools.cache
-def _interpreter() -> int:
-    """A read-only copy of the Python interpreter in memory.
-
-    The helper programs become containers. A script in a container can name `/proc/self/exe`
-    as its interpreter, and root in the container could then write to that file. So it must
-    not be a file of the host.
-    """
-    try:
-        copy = linux.memory_file("interpreter", linux.MFD_ALLOW_SEALING | linux.MFD_EXEC)
-    except OSError:
-        copy = linux.memory_file("interpreter", linux.MFD_ALLOW_SEALING)
-    with Path(sys.executable).open("rb") as original, os.fdopen(copy, "wb", closefd=False) as file:
-        shutil.copyfileobj(original, file)
-    linux.seal(copy)
-    return copy
+def find_runc() -> str:
+    """The path of runc. Raises `RuntimeFailure`."""
+    found = installed.runc()
+    if found is None:
+        raise RuntimeFailure(installed.NO_RUNC)
+    return str(found)
 
 
-async def run_program(
-    name: str, argument: str, *, descriptors: Sequence[int] = (), **standard: Any
-) -> asyncio.subprocess.Process:
-    """Start `kubelet.embedded.<name>`. The child gets `descriptors` under the same numbers.
-
-    It runs without site packages, so that it starts in some milliseconds.
-    """
-    code = f"import sys; sys.path.insert(0, {str(ROOT)!r}); from kubelet.embedded.{name} import main; main()"
-    interpreter = _interpreter()
-    return await asyncio.create_subprocess_exec(
-        *(sys.executable, "-I", "-S", "-B", "-c", code, argument),
-        executable=f"/proc/self/fd/{interpreter}",
-        pass_fds=(interpreter, *descriptors),
-        env={"PATH": os.environ.get("PATH", ""), "LD_LIBRARY_PATH": LIBRARIES},
-        **standard,
-    )
-
-
-async def start(name: str, directory: Path) -> None:
-    """Start a holder or a shim and wait for its report.
-
-    Raises `RuntimeFailure` with the reason if it fails.
-    """
-    with (directory / "errors").open("ab") as errors:
-        process = await run_program(
-            name,
-            str(directory),
+async def start_shim(bundle: Path) -> None:
+    """Start a shim and wait until its container runs. Raises `RuntimeFailure` with the reason."""
+    code = f"import sys; sys.path.insert(0, {str(ROOT)!r}); from kubelet.embedded.shim import main; main()"
+    command = [sys.executable, "-I", "-S", "-B", "-c", code, str(bundle)]  # -S: site packages take long
+    with (bundle / "errors").open("ab") as errors:
+        process = await asyncio.create_subprocess_exec(
+            *command,
+            env={name: os.environ[name] for name in ("PATH", "LD_LIBRARY_PATH") if name in os.environ},
             stdin=asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
             stderr=errors,
@@ -77,15 +44,15 @@ async def start(name: str, directory: Path) -> None:
         async with asyncio.timeout(TIMEOUT):
             report = await process.stdout.read()
     except TimeoutError as error:
-        raise RuntimeFailure(f"{name}: no report within {TIMEOUT:.0f}s") from error
+        raise RuntimeFailure(f"the shim sent no report within {TIMEOUT:.0f}s") from error
     finally:
         await process.wait()
     if report != detach.STARTED_LINE:
-        message = report.decode(errors="replace").strip()
-        raise RuntimeFailure(message or f"{name} died: {(directory / 'errors').read_text()[-500:]}")
+        last_error = (bundle / "errors").read_text().strip().rpartition("\n")[2]
+        raise RuntimeFailure(report.decode(errors="replace").strip() or f"the shim died: {last_error}")
 
 
-class ShimGone(Exception):
+class ShimGone(RuntimeFailure):
     """The container's shim does not respond, because the container has exited."""
 
 
@@ -115,7 +82,10 @@ async def connect_shim(
     except (ConnectionError, TimeoutError) as error:
         writer.close()
         raise ShimGone(str(error)) from error
-    if response != b"ok\n":
+    except asyncio.CancelledError:
+        writer.close()
+        raise
+    if response != OK:
         writer.close()
         raise ShimGone("the shim exited")
     return reader, writer
@@ -127,9 +97,17 @@ async def send_to_shim(directory: Path, request: dict[str, object]) -> None:
     writer.close()
 
 
-def specification(document: dict[str, object]) -> int:
-    """Write a specification to a file in memory. It may be long, and other processes must not read it."""
-    descriptor = linux.memory_file("specification")
-    os.write(descriptor, json.dumps(document).encode())
-    os.lseek(descriptor, 0, os.SEEK_SET)
-    return descriptor
+async def read_output(reader: asyncio.StreamReader, deliver: Callable[[int, bytes], Awaitable[None]]) -> int:
+    """Pass on each channel's data of an exec or attach. Returns the exit code. Raises `RuntimeFailure`."""
+    while True:
+        try:
+            channel, length = HEAD.unpack(await reader.readexactly(HEAD.size))
+            data = await reader.readexactly(length)
+        except (asyncio.IncompleteReadError, ConnectionError) as error:
+            raise ShimGone("the shim closed the connection before the end of the output") from error
+        if channel == RESULT:
+            result = json.loads(data)
+            if "error" in result:
+                raise RuntimeFailure(result["error"])
+            return int(result["code"])
+        await deliver(channel, data)

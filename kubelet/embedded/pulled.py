@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import logging
-import shutil
 import threading
 import time
 from collections.abc import Iterable, Iterator, Mapping
@@ -20,7 +19,7 @@ from typing import Any
 from apimachinery import atomicfile
 from kubelet.cri.interface import RuntimeFailure
 from kubelet.embedded.local import LocalImage
-from ociimage import layout
+from ociimage import layers, layout
 from ociimage.errors import BadImage
 from ociimage.files import Folder
 
@@ -126,6 +125,18 @@ class Pulled:
                 self._save(kept)
                 self._sweep()
 
+    def discard_damaged(self, digests: Iterable[str]) -> None:
+        """Remove those of the blobs that are damaged, and their images. The kubelet then pulls them again."""
+        for digest in digests:
+            path = self.blob(digest)
+            try:
+                with path.open("rb") as file:
+                    layers.check_digest(file, digest)
+            except (BadImage, FileNotFoundError):
+                with self._lock:
+                    path.unlink(missing_ok=True)
+                    self._save([each for each in self._images if path not in each.needs])
+
     def _saved(self) -> list[Mapping[str, Any]]:
         try:
             return list(json.loads((self.root / "index.json").read_text())["manifests"])
@@ -143,7 +154,7 @@ class Pulled:
         self._images = images
 
     def _sweep(self) -> None:
-        """Remove blobs and file trees that no image needs, unless a pull runs."""
+        """Remove blobs that no image needs, unless a pull runs."""
         if self._pulls:
             return
         self._spared = {path: until for path, until in self._spared.items() if until > time.monotonic()}
@@ -151,7 +162,3 @@ class Pulled:
         for path in self._blobs.iterdir():
             if path not in needed:
                 path.unlink(missing_ok=True)
-        trees = {each.image.id.replace(":", "-") for each in self._images}
-        for tree in self.root.glob("sha256-*"):
-            if tree.name not in trees:
-                shutil.rmtree(tree, ignore_errors=True)

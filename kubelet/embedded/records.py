@@ -1,8 +1,9 @@
 """The state of sandboxes and containers on disk. A restarted kubelet finds everything there.
 
-  <root>/sandboxes/<id>/    config.pb  about.json  network.json  started.json  lock  stopped
-  <root>/containers/<id>/   config.pb  about.json  spec.json  started.json  exited.json  lock  layer/
+  <root>/sandboxes/<id>/    config.pb  about.json  config.json  started.json  lock  network.json  stopped
+  <root>/containers/<id>/   config.pb  about.json  config.json  started.json  lock  shim.json  exited.json
 
+Each directory is an OCI bundle: `config.pb` is the kubelet's request, and `config.json` what runc gets.
 A lock shows that the process is alive (`detach.held`); process ids are not used for this. Functions
 here block only briefly.
 """
@@ -12,19 +13,22 @@ from __future__ import annotations
 import contextlib
 import functools
 import json
+import os
 import shutil
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.embedded import detach
+from kubelet.embedded import detach, runc
 
 CONFIG = "config.pb"
 ABOUT = "about.json"
 NETWORK = "network.json"
 STOPPED = "stopped"
-LAYER = "layer"
+FORMAT = 2
+"""Releases up to 0.5.0 wrote no number, and started containers without runc. Their records can be listed,
+stopped and removed. Their sandboxes are never ready, so the kubelet replaces them."""
 
 
 def _read(path: Path) -> dict[str, Any]:
@@ -43,6 +47,15 @@ class Record:
         self.id = directory.name
         self.about = about
         self._started: dict[str, Any] = {}
+
+    @property
+    def is_outdated(self) -> bool:
+        """True if an earlier release has made it."""
+        return self.about.get("format") != FORMAT
+
+    @property
+    def is_known_to_runc(self) -> bool:
+        return (self.directory / runc.STATE / self.id).exists()
 
     @property
     def alive(self) -> bool:
@@ -85,7 +98,11 @@ class Sandbox(Record):
 
     @property
     def ready(self) -> bool:
-        return not self._stopped and self.alive
+        return not self._stopped and not self.is_outdated and self.alive
+
+    @property
+    def hostname(self) -> str:
+        return self.config.hostname or os.uname().nodename
 
     def stop(self) -> None:
         """Mark the sandbox as stopped, also on disk.
@@ -125,14 +142,24 @@ class Container(Record):
     def log(self) -> str:
         return str(self.about["log"])
 
+    @property
+    def trees(self) -> dict[str, Path]:
+        """The unpacked images that the container uses, by the names in its request."""
+        return {name: Path(path) for name, path in self.about.get("trees", {}).items()}
+
+    @property
+    def tree(self) -> Path:
+        """The unpacked image of its root file system."""
+        return self.trees[self.config.image.image]
+
     @functools.cached_property
     def user(self) -> pb.ContainerUser | None:
         """The identity of the first process of a started container. None if the runtime could not set it."""
-        process = self.read(detach.SPEC).get("process", {})
-        if process.get("uid") is None:
+        user = self.read(runc.CONFIG).get("process", {}).get("user", {})
+        if "additionalGids" not in user:
             return None
         linux = pb.LinuxContainerUser(
-            uid=process["uid"], gid=process["gid"], supplemental_groups=process["groups"]
+            uid=user["uid"], gid=user["gid"], supplemental_groups=user["additionalGids"]
         )
         return pb.ContainerUser(linux=linux)
 
@@ -142,24 +169,28 @@ class Container(Record):
 
     @property
     def exited(self) -> Exit | None:
-        """The exit of the container; None while it runs.
-
-        If the shim died without writing a result, the container died with it (255, Unknown).
-        """
-        if self._exited is None:
-            # Before the file is read, because the shim writes it and then releases the lock.
-            alive = self.alive
-            found = self.read(detach.EXITED)
-            if found:
-                self._exited = Exit(found["code"], found["reason"], found["message"], found["at"])
-            elif self.started and not alive:
-                self._exited = Exit(255, "Unknown", "", self.started_at)
+        """The exit of the container; None while it may run."""
+        if self._exited is None and (found := self.read(detach.EXITED)):
+            self._exited = Exit(found["code"], found["reason"], found["message"], found["at"])
         return self._exited
+
+    def mark_lost(self) -> None:
+        """The container is gone, and no shim has seen its exit code."""
+        self._exited = Exit(255, "Unknown", "", self.started_at or self.created_at)
 
     @property
     def state(self) -> pb.ContainerState:
+        """It is unknown if the shim has died, because the container's processes may live on."""
+        if self._exited is not None:
+            return pb.CONTAINER_EXITED
+        # A shim takes the lock, reserves space for the exit, writes the exit, and releases the lock.
+        # It may do any of that meanwhile, so the order of these three looks matters.
+        has_begun = self.started or detach.is_reserved(str(self.directory / detach.EXITED))
+        has_no_shim = has_begun and not self.alive
         if self.exited is not None:
             return pb.CONTAINER_EXITED
+        if has_no_shim:
+            return pb.CONTAINER_UNKNOWN
         return pb.CONTAINER_RUNNING if self.started else pb.CONTAINER_CREATED
 
 
@@ -207,10 +238,16 @@ class Records:
     def _add(self, kind: str, name: str, config: bytes, about: dict[str, Any]) -> Path:
         directory = self.root / kind / name
         directory.mkdir(mode=0o700, parents=True)
-        (directory / LAYER).mkdir()
         (directory / CONFIG).write_bytes(config)
         detach.write_whole(str(directory / ABOUT), about)
         return directory
 
     def of_sandbox(self, sandbox: str) -> list[Container]:
         return [container for container in self.containers.values() if container.sandbox == sandbox]
+
+    def trees_in_use(self) -> set[Path] | None:
+        """The unpacked images that containers need. None if that is not known. Any thread may call it."""
+        living = [container for container in list(self.containers.values()) if container.exited is None]
+        if any(container.is_outdated for container in living):
+            return None
+        return {tree for container in living for tree in container.trees.values()}

@@ -1,19 +1,18 @@
-"""The embedded runtime: implements the kubelet's runtime interface with plain processes.
+"""The embedded runtime: implements the kubelet's runtime interface with runc.
 
-A sandbox is a process that keeps namespaces (`holder`). A container is a process below a shim (`shim`). An
-image is a directory. All processes outlive the kubelet.
+A sandbox is a container that keeps namespaces (`holder`). Any other container is a bundle (`bundle`, `spec`)
+that runs below a shim (`shim`). An image is a directory. All processes outlive the kubelet.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import os
-import shutil
 import signal
-import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -31,46 +30,46 @@ from kubelet.cri.interface import (
     instrumented,
 )
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.embedded import detach, isolation, seccomp, spec, users, views
+from kubelet.embedded import bundle, holder, isolation, runc, spec, views
 from kubelet.embedded.endpoint import NAME
 from kubelet.embedded.images import ImageStore
 from kubelet.embedded.local import LocalImage
 from kubelet.embedded.network import PodNetwork
-from kubelet.embedded.programs import ShimGone, connect_shim, run_program, send_to_shim, specification, start
+from kubelet.embedded.programs import ShimGone, connect_shim, find_runc, read_output, send_to_shim, start_shim
 from kubelet.embedded.pulling import Puller
-from kubelet.embedded.records import LAYER, NETWORK, Container, Record, Records, Sandbox
+from kubelet.embedded.records import FORMAT, NETWORK, Container, Record, Records, Sandbox
+from kubelet.embedded.relay import STDERR, STDOUT
 from kubelet.embedded.streaming import StreamServer
 from kubelet.embedded.usage import Group, Usage, by_processes
 
-# The holder's process keeps a pod's namespaces and the lock. It has no child that could keep the lock
-# longer. If the pod's containers share a PID namespace, it is pid 1: it reaps exited processes, and
-# all others die with it.
-WAIT = ("sleep", "2147483647")
-WAIT_AND_COLLECT = ("sh", "-c", "trap 'exit 0' TERM; while :; do sleep 2147483647 & wait $!; done")
+log = logging.getLogger(__name__)
+
+HANDLERS = ("", "runc")
 OUTPUT_LIMIT = 16 << 20
 KILL_TIMEOUT = 30.0
 
 
 @instrumented
 class EmbeddedRuntime:
-    """A `Runtime` that runs containers as plain processes.
+    """A `Runtime` inside the kubelet.
 
-    It needs busybox, and for the network either the CNI plugins or the programs `ip` and `nsenter`.
+    It needs runc, busybox, and for the network either the CNI plugins or `ip` and `nsenter`.
     """
 
     def __init__(self, root: Path, archives: Path, network: PodNetwork | None = None) -> None:
-        self.root = root
-        self.images = ImageStore(root / "images", archives)
+        self.root = root.resolve()  # runc refuses a root file system behind a link
+        self.root.mkdir(parents=True, exist_ok=True)
+        self.records = Records(self.root)
+        self.records.load()
+        self.images = ImageStore(self.root / "images", archives, self.records.trees_in_use)
         self._puller = Puller(self.images)
         self.network = network or PodNetwork()
         self.privileges = isolation.examine()
-        self.own_users = users.possible(Path("/proc/self/uid_map").read_text(), os.uname().release)
-        self.records = Records(root)
-        self.records.load()
         self._tasks = Background(NAME)
         self._streams: StreamServer | None = None
         self._names: set[str] = set()
-        self._making_pause = threading.Lock()  # pods are created in several threads
+        self._killing_orphans = asyncio.Lock()
+        self._unkillable: set[str] = set()
 
     # -- version and status
 
@@ -80,11 +79,10 @@ class EmbeddedRuntime:
 
     async def features(self) -> Features:
         return Features(
-            handlers={"": Handler(user_namespaces=self.own_users)},
+            handlers=dict.fromkeys(HANDLERS, Handler(user_namespaces=self.privileges.user_namespaces)),
             supplemental_groups_policy=True,
             security_modules=False,
-            local_seccomp=False,
-            default_seccomp=seccomp.known(),
+            default_seccomp=self.privileges.seccomp,
         )
 
     async def status(self) -> pb.RuntimeStatus:
@@ -96,7 +94,10 @@ class EmbeddedRuntime:
         if not configured:
             network.status, network.reason = False, "NetworkPluginNotReady"
             network.message = network.message or "cni plugin not initialized"
-        return pb.RuntimeStatus(conditions=[pb.RuntimeCondition(type="RuntimeReady", status=True), network])
+        ready = pb.RuntimeCondition(type="RuntimeReady", status=True)
+        if installed.runc() is None:
+            ready.status, ready.reason, ready.message = False, "RuncNotFound", installed.NO_RUNC
+        return pb.RuntimeStatus(conditions=[ready, network])
 
     def lacking(self) -> list[str]:
         """The missing isolation, one message for each kind."""
@@ -141,8 +142,10 @@ class EmbeddedRuntime:
         return pb.PodSandboxStatusResponse(status=status, info=views.info(sandbox) if verbose else {})
 
     async def run_sandbox(self, config: pb.PodSandboxConfig, handler: str = "") -> str:
-        if handler:
-            raise RuntimeFailure(f'no runtime for "{handler}" is configured: the embedded runtime has none')
+        if handler not in HANDLERS:
+            raise RuntimeFailure(
+                f'no runtime for "{handler}" is configured: the embedded runtime has only runc'
+            )
         about = config.metadata
         name = f"{about.name}_{about.namespace}_{about.uid}_{about.attempt}"
         taken = next((s for s in self.records.sandboxes.values() if s.config.metadata == about), None)
@@ -156,12 +159,12 @@ class EmbeddedRuntime:
             self._names.discard(name)
 
     async def _run_sandbox(self, config: pb.PodSandboxConfig) -> str:
-        delay = await asyncio.to_thread(self._pause_tree)
-        made: dict[str, Any] = {"created_at": time.time_ns()}
+        made: dict[str, Any] = {"format": FORMAT, "created_at": time.time_ns()}
         sandbox = self.records.add_sandbox(os.urandom(32).hex(), config, made)
         try:
-            sandbox.write(detach.SPEC, self._holder_spec(sandbox, delay))
-            await start("holder", sandbox.directory)
+            await _to_its_end(
+                holder.start, sandbox, self.root / "pause", self.privileges, self._runc(sandbox)
+            )
             addresses: list[str] = []
             held: dict[str, Any] = {}
             if not sandbox.host_network:
@@ -176,68 +179,20 @@ class EmbeddedRuntime:
         with contextlib.suppress(RuntimeFailure):
             await self.remove_sandbox(sandbox.id)
 
-    def _pause_tree(self) -> Path:
-        """The almost empty file tree for holder processes. It contains only busybox."""
-        path = self.root / "pause"
-        with self._making_pause:
-            if not path.exists():
-                if not (busybox := installed.busybox()):
-                    raise RuntimeFailure(installed.NO_BUSYBOX)
-                unfinished = path.with_name("pause.part")
-                (unfinished / "bin").mkdir(parents=True, exist_ok=True)
-                shutil.copy(busybox, unfinished / "bin" / "busybox")
-                unfinished.rename(path)
-        return path
+    def _runc(self, record: Record) -> runc.Runc:
+        return runc.Runc(find_runc(), str(record.directory), has_cgroups=self.privileges.limits)
 
-    def _holder_spec(self, sandbox: Sandbox, delay: Path) -> dict[str, Any]:
-        context = sandbox.config.linux.security_context
-        tree = spec.tree(delay, sandbox.directory / LAYER)
-        tree["own_processes"] = context.namespace_options.pid == pb.POD
-        about = self._confinement(spec.Identity(0, 0, (0,), "/"), [], no_new_privs=True)
-        wait = WAIT_AND_COLLECT if tree["own_processes"] else WAIT
-        path = {"argv": ["/bin/busybox", *wait], "env": ["PATH=/bin"], "cwd": "/"}
-        return {
-            "directory": str(sandbox.directory),
-            "users": spec.sandbox_users(context.namespace_options),
-            "spaces": spec.sandbox_spaces(context.namespace_options),
-            "hostname": sandbox.config.hostname,
-            "sysctls": dict(sandbox.config.linux.sysctls),
-            "cgroups": self._pod_group(sandbox),
-            "root": tree,
-            "process": {
-                **about,
-                **path,
-                "first_user": spec.first_user(context.namespace_options),
-                "watched": False,
-                "oom_score_adj": -998,
-            },
-        }
-
-    def _pod_group(self, sandbox: Sandbox) -> list[str]:
-        """Create a cgroup for the holder, beside those of the containers."""
-        if not self.privileges.limits:
-            return []
-        return self._group(sandbox, sandbox.id).make(pb.LinuxContainerResources())
-
-    def _group(self, sandbox: Sandbox, name: str) -> Group:
-        parent = sandbox.config.linux.cgroup_parent or "/kubepods"
-        return Group(f"{parent.rstrip('/')}/{name}")
-
-    def _confinement(
-        self, who: spec.Identity, capabilities: list[int] | None, *, no_new_privs: bool
-    ) -> dict[str, Any]:
-        """The user, groups and capabilities of a process.
-
-        Users are null if this process can use only its own.
-        """
-        several = self.privileges.identities
-        return {
-            "uid": who.uid if several else None,
-            "gid": who.gid if several else None,
-            "groups": list(who.groups) if several else None,
-            "capabilities": capabilities,
-            "no_new_privs": no_new_privs,
-        }
+    async def _delete(self, record: Record) -> None:
+        """Let runc kill and remove what is left of a container or holder. Raises OSError if it may run on."""
+        if not record.is_known_to_runc:
+            return
+        try:
+            await asyncio.to_thread(self._runc(record).delete)
+        except runc.RuncFailed as error:
+            if record.is_known_to_runc and _process_exists(record.pid):
+                raise
+            # A crash of the machine can damage runc's state. The kubelet removes the pod's cgroups anyway.
+            log.warning("runc could not clean up after %s: %s", record.id, error)
 
     async def stop_sandbox(self, sandbox_id: str) -> None:
         sandbox = self.records.sandboxes.get(sandbox_id)
@@ -253,12 +208,15 @@ class EmbeddedRuntime:
                 sandbox.write(NETWORK, {**held, "held": {}})
         sandbox.stop()
         await self._stop_holder(sandbox)
+        await asyncio.to_thread(holder.free_shared_memory, sandbox)
 
     async def _stop_holder(self, sandbox: Sandbox) -> None:
         if sandbox.alive and sandbox.pid:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(sandbox.pid, signal.SIGKILL)
-        if not await _gone(sandbox, KILL_TIMEOUT):
+        elif sandbox.alive:  # the last kubelet was killed while it started the holder
+            await self._delete(sandbox)
+        if not await _until(lambda: not sandbox.alive, KILL_TIMEOUT):
             raise RuntimeFailure(f"sandbox {sandbox.id}: its process survives SIGKILL")
 
     async def remove_sandbox(self, sandbox_id: str) -> None:
@@ -268,8 +226,7 @@ class EmbeddedRuntime:
         await self.stop_sandbox(sandbox_id)
         for container in self.records.of_sandbox(sandbox_id):
             await self.remove_container(container.id)
-        if self.privileges.limits:
-            self._group(sandbox, sandbox.id).remove()
+        await self._delete(sandbox)
         self.records.sandboxes.pop(sandbox_id, None)
         await asyncio.to_thread(sandbox.forget)
 
@@ -281,6 +238,8 @@ class EmbeddedRuntime:
     # -- containers
 
     async def list_containers(self) -> list[pb.Container]:
+        for container in list(self.records.containers.values()):
+            await self._check_shim(container)
         return [
             pb.Container(
                 id=container.id,
@@ -298,6 +257,7 @@ class EmbeddedRuntime:
 
     async def container_status(self, container_id: str) -> pb.ContainerStatus:
         container = self._container(container_id)
+        await self._check_shim(container)
         status = pb.ContainerStatus(
             id=container.id,
             metadata=container.config.metadata,
@@ -319,118 +279,133 @@ class EmbeddedRuntime:
                 status.message = await asyncio.to_thread(isolation.cause_in, Path(container.log))
         return status
 
+    async def _check_shim(self, container: Container) -> None:
+        """Kill a container whose shim has died. If that fails, it stays unknown until it is stopped."""
+        if container.state == pb.CONTAINER_UNKNOWN and container.id not in self._unkillable:
+            try:
+                await self._kill_orphan(container)
+            except (OSError, RuntimeFailure) as error:
+                self._unkillable.add(container.id)
+                log.warning("container %s has lost its shim, and cannot be killed: %s", container.id, error)
+
+    async def _kill_orphan(self, container: Container) -> None:
+        async with self._killing_orphans:
+            if container.state == pb.CONTAINER_UNKNOWN:
+                await self._delete(container)
+                container.mark_lost()
+
     async def create_container(
         self, sandbox_id: str, config: pb.ContainerConfig, sandbox_config: pb.PodSandboxConfig
     ) -> str:
         sandbox = self._sandbox(sandbox_id)
         if not sandbox.ready:
             raise RuntimeFailure(f"sandbox container {sandbox_id} is not running")
-        image = await asyncio.to_thread(self.images.find, config.image.image)
-        if image is None:
-            raise NotFound(f'image "{config.image.image}": not found')
-        tree = await asyncio.to_thread(self.images.tree, image)
-        log = f"{sandbox_config.log_directory}/{config.log_path}" if config.log_path else ""
-        identifier = os.urandom(32).hex()
-        about = {"sandbox": sandbox_id, "image": image.id, "log": log, "created_at": time.time_ns()}
-        container = self.records.add_container(identifier, config, about)
-        try:
-            document = await asyncio.to_thread(self._container_spec, container, sandbox, image, tree)
-            container.write(detach.SPEC, document)
-        except (RuntimeFailure, OSError) as error:
-            await self.remove_container(identifier)
-            raise RuntimeFailure(str(error)) from error
-        return identifier
-
-    def _container_spec(
-        self, container: Container, sandbox: Sandbox, image: LocalImage, tree: Path
-    ) -> dict[str, Any]:
-        config, settings = container.config, image.settings
-        context = config.linux.security_context
-        who = spec.identity(context, settings, spec.Accounts.of(tree))
-        hostname = sandbox.config.hostname or os.uname().nodename
-        root = spec.tree(tree, container.directory / LAYER, context)
-        root["mounts"] = spec.mounts(config, _own_files(sandbox, hostname), self.images.part)
-        _make_host_paths(config)
-        group = self._group(sandbox, container.id)
-        files = group.make(config.linux.resources) if self.privileges.limits else []
-        root["cgroups"] = group.view() if files else {}
-        target = self._container(context.namespace_options.target_id).pid if _targets(context) else 0
-        about = self._confinement(who, spec.capabilities(context), no_new_privs=context.no_new_privs)
-        about["oom_score_adj"] = config.linux.resources.oom_score_adj
-        about["seccomp"] = spec.confined(context)
-        about["first_user"] = spec.first_user(context.namespace_options)
-        return {
-            "directory": str(container.directory),
-            "users": spec.container_users(context.namespace_options, sandbox.pid),
-            "spaces": spec.spaces(context.namespace_options, sandbox.pid, target),
-            "hostname": "",
-            "sysctls": {},
-            "cgroups": files,
-            "memory_events": group.events() if files else "",
-            "root": root,
-            "tty": config.tty,
-            "stdin": config.stdin,
-            "stdin_once": config.stdin_once,
-            "log": container.log,
-            "process": {
-                **about,
-                "argv": spec.command(config, settings),
-                "env": spec.environment(config, settings, hostname, who.home),
-                "cwd": config.working_dir or settings.get("WorkingDir") or "/",
-                "watched": True,
-            },
+        target_pid = self._target_pid(config.linux.security_context.namespace_options)
+        images = await asyncio.to_thread(self._images_of, config)
+        image = images[config.image.image]
+        about = {
+            "format": FORMAT,
+            "created_at": time.time_ns(),
+            "sandbox": sandbox_id,
+            "log": f"{sandbox_config.log_directory}/{config.log_path}" if config.log_path else "",
+            "image": image.id,
+            # The image may be removed while the container runs. So the record has all that it needs of it.
+            "stop_signal": spec.stop_signal(image.settings),
+            "trees": {name: str(self.images.directory(each)) for name, each in images.items()},
         }
+        container = self.records.add_container(os.urandom(32).hex(), config, about)
+        try:
+            for each in images.values():
+                await asyncio.to_thread(self.images.tree, each)
+            await asyncio.to_thread(
+                bundle.write, container, sandbox, image.settings, self.privileges, target_pid
+            )
+        except (RuntimeFailure, OSError) as error:
+            await self.remove_container(container.id)
+            raise RuntimeFailure(str(error)) from error
+        return container.id
+
+    def _images_of(self, config: pb.ContainerConfig) -> dict[str, LocalImage]:
+        """A container's own image and those of its volumes, by the names in the request. Blocking."""
+        images = {}
+        volumes = [mount.image.image for mount in config.mounts if mount.HasField("image")]
+        for name in (config.image.image, *volumes):
+            image = self.images.find(name)
+            if image is None:
+                raise NotFound(f'image "{name}": not found')
+            images[name] = image
+        return images
+
+    def _target_pid(self, options: pb.NamespaceOption) -> int:
+        """The process of the container whose PID namespace a debug container joins; 0 for any other."""
+        return self._running(options.target_id).pid if options.pid == pb.TARGET else 0
 
     async def start_container(self, container_id: str) -> None:
         container = self._container(container_id)
         if container.state != pb.CONTAINER_CREATED:
             raise RuntimeFailure(f"container is in {pb.ContainerState.Name(container.state)} state")
+        # The bundle names namespaces by process ids. Those of exited processes may be in use again.
+        if not self._sandbox(container.sandbox).ready:
+            raise RuntimeFailure(f"sandbox container {container.sandbox} is not running")
+        self._target_pid(container.config.linux.security_context.namespace_options)
         try:
-            await start("shim", container.directory)
+            await start_shim(container.directory)
         except RuntimeFailure as error:
             raise RuntimeFailure(f"failed to start container: {error}") from error
 
     async def stop_container(self, container_id: str, grace: float) -> None:
         container = self.records.containers.get(container_id)
-        if container is None or container.state != pb.CONTAINER_RUNNING:
+        if container is None:
             return
-        image = self.images.find(container.about["image"])
-        requested = spec.stop_signal(image.settings if image else {})
-        if grace > 0 and await self._signal(container, requested, grace):
-            return
-        if not await self._signal(container, signal.SIGKILL, KILL_TIMEOUT):
+        # A shim goes on with a start whose caller was cancelled, or whose kubelet has exited.
+        if not await _until(
+            lambda: container.state != pb.CONTAINER_CREATED or not container.alive, KILL_TIMEOUT
+        ):
+            raise RuntimeFailure(f"container {container_id} is still being started")
+        if grace > 0 and container.state == pb.CONTAINER_RUNNING:
+            await self._signal(container, await self._stop_signal(container), grace)
+        if container.state == pb.CONTAINER_RUNNING:
+            await self._signal(container, signal.SIGKILL, KILL_TIMEOUT)
+        if container.state == pb.CONTAINER_RUNNING:
             raise RuntimeFailure(f"container {container_id}: its process survives SIGKILL")
+        if container.state == pb.CONTAINER_UNKNOWN:
+            await self._kill_orphan(container)
 
-    async def _signal(self, container: Container, number: int, wait: float) -> bool:
-        """Send a signal through the shim. True if the container exits within `wait` seconds.
+    async def _stop_signal(self, container: Container) -> int:
+        if not container.is_outdated:
+            return int(container.about["stop_signal"])
+        image = await asyncio.to_thread(self.images.find, container.about["image"])
+        return spec.stop_signal(image.settings if image else {})
+
+    async def _signal(self, container: Container, number: int, wait: float) -> None:
+        """Send a signal through the shim, and wait at most `wait` seconds for the container's exit.
 
         Only the shim can be sure that the process id still belongs to the container.
         """
         try:
             reader, writer = await connect_shim(container.directory, {"signal": number})
         except ShimGone:
-            return container.exited is not None
+            return
         try:
             async with asyncio.timeout(wait):
                 await reader.read()
-                # The shim closes the connection shortly before it releases its lock.
-                await _gone(container, wait)
+                # A shim that is killed may close the connection before it releases its lock.
+                await _until(lambda: not container.alive, wait)
         except (TimeoutError, ConnectionError):
             pass
         finally:
             writer.close()
-        return container.exited is not None
 
     async def remove_container(self, container_id: str) -> None:
         container = self.records.containers.get(container_id)
         if container is None:
             return
         await self.stop_container(container_id, 0)
-        sandbox = self.records.sandboxes.get(container.sandbox)
-        if self.privileges.limits and sandbox is not None:
-            self._group(sandbox, container.id).remove()
+        await self._delete(container)
         self.records.containers.pop(container_id, None)
+        self._unkillable.discard(container_id)
         await asyncio.to_thread(container.forget)
+        await asyncio.to_thread(self.images.sweep_unless_busy)
 
     async def update_container(self, container_id: str, resources: pb.LinuxContainerResources) -> None:
         container = self._container(container_id)
@@ -438,8 +413,14 @@ class EmbeddedRuntime:
             raise RuntimeFailure("cannot update a container that has exited")
         if not self.privileges.limits:
             raise RuntimeFailure(isolation.NO_LIMITS)
+        limits = spec.resources(resources, self.privileges)
         try:
-            self._group(self._sandbox(container.sandbox), container.id).limit(resources)
+            if container.started:
+                await asyncio.to_thread(self._runc(container).update, limits)
+            else:
+                config = container.read(runc.CONFIG)
+                config["linux"]["resources"] |= limits
+                container.write(runc.CONFIG, config)
         except OSError as error:
             raise RuntimeFailure(f"failed to update resources: {error}") from error
 
@@ -451,6 +432,14 @@ class EmbeddedRuntime:
         if container_id not in self.records.containers:
             raise NotFound(f'container "{container_id}": not found')
         return self.records.containers[container_id]
+
+    def _running(self, container_id: str) -> Container:
+        container = self._container(container_id)
+        if container.state != pb.CONTAINER_RUNNING:
+            raise RuntimeFailure(f"container is not running: {container_id}")
+        if container.is_outdated:
+            raise RuntimeFailure("an earlier release has started this container, and it is being replaced")
+        return container
 
     async def container_stats(self) -> list[pb.ContainerStats]:
         running = [each for each in self.records.containers.values() if each.state == pb.CONTAINER_RUNNING]
@@ -476,56 +465,31 @@ class EmbeddedRuntime:
     def _usage(self, container: Container, counted: Mapping[str, Usage]) -> Usage | None:
         try:
             if self.privileges.limits:
-                return self._group(self._sandbox(container.sandbox), container.id).usage()
+                return Group(spec.cgroup_path(self._sandbox(container.sandbox).config, container.id)).usage()
             return counted.get(str(Path(f"/proc/{container.pid}/ns/mnt").readlink()))
         except (OSError, NotFound):
             return None
 
     # -- commands and streams
 
-    def command_spec(self, container_id: str, argv: list[str], *, tty: bool = False) -> dict[str, object]:
-        """The specification for `enter` to run a command in a container. Raises `RuntimeFailure`."""
-        container = self._container(container_id)
-        if container.state != pb.CONTAINER_RUNNING:
-            raise RuntimeFailure("container is not running")
-        made = container.read(detach.SPEC)
-        kinds = ("ipc", "uts", "net", "pid", *(["cgroup"] if made["root"].get("cgroups") else []), "mnt")
-        return {
-            "enter": [f"/proc/{container.pid}/ns/{kind}" for kind in kinds],
-            "cgroups": made["cgroups"],
-            "users": made.get("users"),
-            "terminal": None,
-            "process": {
-                **made["process"],
-                "argv": argv,
-                "env": [*made["process"]["env"], *(["TERM=xterm"] if tty else [])],
-            },
-        }
-
     async def exec_sync(self, container_id: str, command: list[str], timeout: float) -> ExecResult:
-        descriptor = specification(self.command_spec(container_id, command))
-        pipe = asyncio.subprocess.PIPE
+        directory = self._running(container_id).directory
+        output = {STDOUT: bytearray(), STDERR: bytearray()}
+
+        async def collect(channel: int, data: bytes) -> None:
+            room = OUTPUT_LIMIT - len(output[channel])
+            output[channel] += data[:room]
+
         try:
-            process = await run_program(
-                "enter",
-                str(descriptor),
-                descriptors=(descriptor,),
-                stdin=asyncio.subprocess.DEVNULL,
-                stdout=pipe,
-                stderr=pipe,
-            )
-        finally:
-            os.close(descriptor)
-        try:
-            async with asyncio.timeout(timeout):
-                out, err = await process.communicate()
+            async with asyncio.timeout(timeout or None):  # in CRI, 0 means no limit
+                reader, writer = await connect_shim(
+                    directory, {"exec": command, "tty": False, "stdin": False}
+                )
+                with contextlib.closing(writer):  # the shim then kills a command that still runs
+                    code = await read_output(reader, collect)
         except TimeoutError as error:
             raise TimedOut(f"command {command!r} timed out after {timeout:g}s") from error
-        finally:
-            if process.returncode is None:
-                process.kill()
-                await process.wait()
-        return ExecResult(out[:OUTPUT_LIMIT], err[:OUTPUT_LIMIT], process.returncode or 0)
+        return ExecResult(bytes(output[STDOUT]), bytes(output[STDERR]), code)
 
     async def _stream_server(self) -> StreamServer:
         if self._streams is None:
@@ -535,13 +499,11 @@ class EmbeddedRuntime:
         return self._streams
 
     async def exec_url(self, request: pb.ExecRequest) -> str:
-        document = self.command_spec(request.container_id, list(request.cmd), tty=request.tty)
-        return (await self._stream_server()).register_command(request, document)
+        container = self._running(request.container_id)
+        return (await self._stream_server()).register_command(request, container.directory)
 
     async def attach_url(self, request: pb.AttachRequest) -> str:
-        container = self._container(request.container_id)
-        if container.state != pb.CONTAINER_RUNNING:
-            raise RuntimeFailure("container is not running")
+        container = self._running(request.container_id)
         return (await self._stream_server()).register_attach(request, container.directory)
 
     # -- images
@@ -565,33 +527,22 @@ class EmbeddedRuntime:
         await asyncio.to_thread(self.images.remove, reference)
 
 
-async def _gone(record: Record, wait: float) -> bool:
-    """True if the holder or shim exits within `wait` seconds."""
+async def _until(condition: Callable[[], bool], wait: float) -> bool:
+    """True if the condition holds within `wait` seconds."""
     deadline = time.monotonic() + wait
-    while record.alive and time.monotonic() < deadline:  # noqa: ASYNC110 - a lock has no event
+    while not condition() and time.monotonic() < deadline:  # noqa: ASYNC110 - a lock has no event
         await asyncio.sleep(0.005)
-    return not record.alive
+    return condition()
 
 
-def _make_host_paths(config: pb.ContainerConfig) -> None:
-    """The source of a mount becomes a directory if it is absent, as with containerd."""
-    for mount in config.mounts:
-        if mount.host_path and not Path(mount.host_path).exists():
-            Path(mount.host_path).mkdir(parents=True)
+async def _to_its_end(work: Callable[..., None], *arguments: object) -> None:
+    """Do work in a thread. A cancelled caller waits for it too, and so can undo all of it."""
+    running = asyncio.get_running_loop().run_in_executor(None, work, *arguments)
+    try:
+        await asyncio.shield(running)
+    finally:
+        await asyncio.gather(running, return_exceptions=True)
 
 
-def _own_files(sandbox: Sandbox, hostname: str) -> dict[str, Path]:
-    """Create the pod's resolv.conf and hostname, and return their paths."""
-    host = Path("/etc/resolv.conf")
-    texts = {
-        "resolv.conf": spec.resolver(sandbox.config.dns_config, host.read_text() if host.exists() else ""),
-        "hostname": f"{hostname}\n",
-    }
-    for name, text in texts.items():
-        (sandbox.directory / name).write_text(text)
-        (sandbox.directory / name).chmod(0o644)
-    return {f"/etc/{name}": sandbox.directory / name for name in texts}
-
-
-def _targets(context: pb.LinuxContainerSecurityContext) -> bool:
-    return bool(context.namespace_options.pid == pb.TARGET)
+def _process_exists(pid: int) -> bool:
+    return Path(f"/proc/{pid}").exists()

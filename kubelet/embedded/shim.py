@@ -1,347 +1,250 @@
-"""The program that runs one container: `shim <directory>`. Standard library only.
+"""The program that runs one container: `shim <bundle>`. Standard library only.
 
-It starts the container's first process, writes the output to the log, serves attached clients, and stores the
-exit status. It outlives the kubelet. If it is killed, the container dies as well.
+It mounts the root file system, lets runc start the container, writes the output to the log, and stores the
+exit status. It outlives the kubelet. Its settings are those of `bundle.shim_settings`.
 
-Its socket accepts one line of JSON: {"signal": n}, {"reopen": true} or {"attach": true}. The reply is one
-line. After `attach` both sides send frames: the channel (1 byte), the length (4 bytes) and the data. The
-channels are 0 standard input (an empty frame closes it), 1 standard output, 2 standard error, 4 the
-terminal's size as JSON.
+Its socket takes one line of JSON, and responds with the line "ok":
+
+  {"signal": n}                                   the connection closes when the container has exited
+  {"reopen": true}                                after a rotation of the log
+  {"attach": true}                                the frames of `relay` follow
+  {"exec": [...], "tty": false, "stdin": false}   the same, with a new process. It dies with the connection
 """
 
 from __future__ import annotations
 
 import contextlib
-import fcntl
+import functools
 import json
 import os
-import selectors
+import select
 import signal
 import socket
-import struct
 import sys
-import termios
 import time
 from typing import Any, NoReturn
 
 from componentbase import linux
-from kubelet.embedded import detach, process
+from kubelet.embedded import detach, rootfs, runc
+from kubelet.embedded.child import SCRATCH, Child, scratch_file
 from kubelet.embedded.crilog import Lines
+from kubelet.embedded.relay import CHUNK, STDERR, STDOUT, Client, Relay, handle_events
 
 SOCKET = "shim.sock"
-HEAD = struct.Struct("!BI")
-STDIN, STDOUT, STDERR, RESIZE = 0, 1, 2, 4
-CHUNK = 64 * 1024
-BACKLOG = 4 << 20
-"""The maximum of unsent bytes for a client. A client that reads too slowly is disconnected."""
-PR_SET_CHILD_SUBREAPER = 36
+OK = b"ok\n"
+START_ERROR = 128  # the exit code of a container that could not start, as in containerd
+KILL_ROUNDS = 100
 
 
-class Client:
-    """A connection to the socket."""
+class Log:
+    """The container's log file. A full disk must not stop the container, so errors of writes are ignored."""
 
-    def __init__(self, sock: socket.socket) -> None:
-        self.sock = sock
-        self.received = b""
-        self.pending = bytearray()
-        self.attached = False
+    def __init__(self, path: str) -> None:
+        self._path = path or os.devnull
+        self._lines = {STDOUT: Lines("stdout"), STDERR: Lines("stderr")}
+        self._descriptor = self._open()
+
+    def _open(self) -> int:
+        os.makedirs(os.path.dirname(self._path), exist_ok=True)
+        return os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o640)
+
+    def reopen(self) -> None:
+        """Go on in a new file. If that cannot be created, the old one stays in use."""
+        with contextlib.suppress(OSError):
+            fresh = self._open()
+            os.close(self._descriptor)
+            self._descriptor = fresh
+
+    def write(self, channel: int, data: bytes) -> None:
+        """Log the output of a channel. Empty data is its end."""
+        lines, now = self._lines[channel], time.time_ns()
+        text = b"".join(lines.feed(data, now) if data else lines.finish(now))
+        with contextlib.suppress(OSError):
+            while text:
+                text = text[os.write(self._descriptor, text) :]
 
 
 class Shim:
-    """Runs one container and its streams."""
+    """Runs the container of the bundle that is the working directory."""
 
-    def __init__(self, spec: dict[str, Any]) -> None:
-        self.spec = spec
-        self.directory = str(spec["directory"])
-        self.selector = selectors.DefaultSelector()
-        self.clients: set[Client] = set()
-        self.outputs: dict[int, tuple[int, Lines]] = {}
-        self.input = -1
-        self.unwritten = bytearray()
-        self.input_closed = False
-        self.ours: list[int] = []
-        self.pid = 0
-        self.log = -1
+    def __init__(self, settings: dict[str, Any]) -> None:
+        self.settings = settings
+        self.bundle = os.getcwd()
+        self.runc = runc.Runc(settings["runc"], self.bundle, has_cgroups=settings["has_cgroups"])
+        self.log = Log(settings["log"])
+        self.container = Child(Relay(stdin_once=settings["stdin_once"], on_output=self.log.write))
+        self.listener = socket.socket(socket.AF_UNIX)
+        self.requests: dict[socket.socket, bytes] = {}  # what each unattached connection has sent so far
 
-    # -- standard input and output
+    # -- the container's life
 
-    def standard(self) -> tuple[int, int, int]:
-        """Create the container's standard descriptors, and register this process's ends of them."""
-        if self.spec["tty"]:
-            null = os.open("/dev/null", os.O_RDWR)
-            self.ours = [null]
-            return null, null, null
-        out, out_theirs = os.pipe()
-        err, err_theirs = os.pipe()
-        self._output(out, STDOUT)
-        self._output(err, STDERR)
-        given = os.open("/dev/null", os.O_RDONLY)
-        if self.spec["stdin"]:
-            os.close(given)
-            given, self.input = os.pipe()
-            os.set_blocking(self.input, False)
-        self.ours = [given, out_theirs, err_theirs]
-        return given, out_theirs, err_theirs
+    def start(self) -> None:
+        """Start the container. Raises OSError."""
+        settings = self.settings
+        # Once the container runs, a full disk must not keep us from recording that.
+        detach.reserve(detach.EXITED)
+        detach.reserve(detach.STARTED)
+        self._mount()
+        self.listener.bind(SOCKET)
+        self.listener.listen(128)
+        self.listener.setblocking(False)
+        self.container.start(
+            self.runc.run, [], tty=settings["tty"], stdin=settings["stdin"], owner=settings["owner"]
+        )
+        detach.write_whole(detach.STARTED, {"pid": self.container.pid, "at": time.time_ns()})
 
-    def _output(self, descriptor: int, channel: int) -> None:
-        os.set_blocking(descriptor, False)
-        self.outputs[descriptor] = (channel, Lines("stdout" if channel == STDOUT else "stderr"))
-        self.selector.register(descriptor, selectors.EVENT_READ, "output")
+    def _mount(self) -> None:
+        users = self.settings["users"]
+        rootfs.prepare_for_runc(
+            self.bundle, has_cgroups=self.settings["has_cgroups"], has_user_namespace=users is not None
+        )
+        os.mkdir(SCRATCH)
+        linux.mount("tmpfs", SCRATCH, "tmpfs", data="mode=700")
+        rootfs.mount_image(self.bundle, self.settings["image"], users)
+        if users is not None:
+            for source, target in users["mounts"].items():
+                rootfs.mount_idmapped(source, target, users["namespace"])
 
-    # -- start and exit
+    def serve(self) -> int:
+        """Serve until the container has exited. Returns its exit code."""
+        while self.container.code is None:
+            watches = self.container.watches()
+            watches[self.listener.fileno()] = (select.POLLIN, self._accept)
+            for sock in self.requests:
+                watches[sock.fileno()] = (select.POLLIN, functools.partial(self._read_request, sock))
+            handle_events(watches)
+        return self.container.code
 
-    def start(self) -> str:
-        """Start the container. Returns an error message, or "" if it runs."""
-        process.enter_spaces({"pid": self.spec["spaces"]["pid"]})
-        standard = self.standard()
-        ours, theirs = socket.socketpair()
+    def clean_up(self) -> None:
+        """Kill the container's other processes, and remove its cgroups."""
+        if self.settings["shares_pids"] and not self.settings["has_cgroups"]:
+            _kill_processes_in(rootfs.ROOTFS)
+        with contextlib.suppress(OSError):  # the kubelet tries again when it removes the container
+            self.runc.delete()
 
-        def become(keep: set[int]) -> NoReturn:
-            os.setsid()
-            for number, descriptor in enumerate(standard):
-                os.dup2(descriptor, number)
-            process.become(self.spec, keep, theirs.fileno() if self.spec["tty"] else None)
+    def close(self) -> None:
+        """Take no more requests."""
+        for sock in (self.listener, *self.requests):
+            sock.close()
 
-        self.pid, problem = detach.first_process(become, set())
-        for descriptor in self.ours:
-            os.close(descriptor)
-        theirs.close()
-        with ours:
-            if self.spec["tty"] and not problem:
-                (self.input,) = socket.recv_fds(ours, 1, 1)[1]
-                self._output(self.input, STDOUT)
-        return problem
+    # -- requests
 
-    def open_log(self) -> None:
-        """Open the log. After a rotation, this opens the new file. On OSError the old one stays in use."""
-        path = self.spec["log"] or "/dev/null"
-        os.makedirs(os.path.dirname(path), exist_ok=True)
-        fresh = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o640)
-        if self.log >= 0:
-            os.close(self.log)
-        self.log = fresh
+    def _accept(self) -> None:
+        with contextlib.suppress(OSError):
+            sock, _ = self.listener.accept()
+            sock.setblocking(False)
+            self.requests[sock] = b""
 
-    def listen(self) -> None:
-        """Open the socket. The path uses a descriptor, because socket paths are limited to 108 bytes."""
-        directory = os.open(self.directory, os.O_PATH | os.O_DIRECTORY)
-        listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        listener.bind(f"/proc/self/fd/{directory}/{SOCKET}")
-        os.close(directory)
-        listener.listen(16)
-        listener.setblocking(False)
-        self.selector.register(listener, selectors.EVENT_READ, "listener")
-
-    def run(self) -> int:
-        """Serve until the container has exited and its output is written. Returns the wait status."""
-        wake, woken = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
-        signal.set_wakeup_fd(woken, warn_on_full_buffer=False)
-        signal.signal(signal.SIGCHLD, lambda number, frame: None)
-        self.selector.register(wake, selectors.EVENT_READ, "wake")
-        exited: int | None = None
-        while exited is None:
-            for key, events in self.selector.select():
-                self._event(key, events, wake)
-            exited = self._reap()
-        # All output of the container is in the pipes now. Do not wait for other processes that
-        # keep them open (exec).
-        for descriptor in list(self.outputs):
-            while descriptor in self.outputs and self._read_output(descriptor):
-                pass
-        return exited
-
-    def _event(self, key: selectors.SelectorKey, events: int, wake: int) -> None:
-        if key.data == "output":
-            self._read_output(key.fd)
-        elif key.data == "listener":
-            with contextlib.suppress(OSError):
-                self._accept(key.fileobj)  # type: ignore[arg-type]
-        elif key.data == "wake":
-            with contextlib.suppress(BlockingIOError):
-                os.read(wake, 4096)
-        elif key.data == "input":
-            self._write_input()
-        elif isinstance(key.data, Client):
-            self._client_event(key.data, events)
-
-    def _reap(self) -> int | None:
-        """Reap exited child processes. Returns the container's wait status if it is one of them."""
-        found = None
-        while True:
-            try:
-                pid, status = os.waitpid(-1, os.WNOHANG)
-            except ChildProcessError:
-                return found
-            if pid == 0:
-                return found
-            if pid == self.pid:
-                found = status
-
-    # -- copying output and input
-
-    def _read_output(self, descriptor: int) -> bool:
-        """Read once. False if there is no more data for now."""
-        channel, lines = self.outputs[descriptor]
-        try:
-            data = os.read(descriptor, CHUNK)
-        except BlockingIOError:
-            return False
-        except OSError:  # the last process has closed the terminal
-            data = b""
-        now = time.time_ns()
-        if not data:
-            self._log(b"".join(lines.finish(now)))
-            self.selector.unregister(descriptor)
-            del self.outputs[descriptor]
-            return False
-        for client in [client for client in self.clients if client.attached]:
-            self._send(client, HEAD.pack(channel, len(data)) + data)
-        self._log(b"".join(lines.feed(data, now)))
-        return True
-
-    def _log(self, lines: bytes) -> None:
-        with contextlib.suppress(OSError):  # a full disk must not stop the container
-            while lines:
-                lines = lines[os.write(self.log, lines) :]
-
-    def _write_input(self) -> None:
-        try:
-            while self.unwritten:
-                del self.unwritten[: os.write(self.input, self.unwritten)]
-        except BlockingIOError:
-            self._watch_input(wanted=True)
-            return
-        except OSError:
-            self.unwritten.clear()
-        self._watch_input(wanted=False)
-        if self.input_closed and self.input >= 0:
-            os.close(self.input)
-            self.input = -1
-
-    def _watch_input(self, *, wanted: bool) -> None:
-        if self.spec["tty"] or self.input < 0:
-            return
-        known = self.input in self.selector.get_map()
-        if wanted and not known:
-            self.selector.register(self.input, selectors.EVENT_WRITE, "input")
-        elif known and not wanted:
-            self.selector.unregister(self.input)
-
-    # -- attached clients
-
-    def _accept(self, listener: socket.socket) -> None:
-        sock, _ = listener.accept()
-        sock.setblocking(False)
-        client = Client(sock)
-        self.clients.add(client)
-        self.selector.register(sock, selectors.EVENT_READ, client)
-
-    def _client_event(self, client: Client, events: int) -> None:
-        if events & selectors.EVENT_WRITE:
-            self._send(client, b"")
-        if events & selectors.EVENT_READ and client in self.clients:
-            try:
-                data = client.sock.recv(CHUNK)
-            except BlockingIOError:
+    def _read_request(self, sock: socket.socket) -> None:
+        with contextlib.suppress(OSError):
+            if data := sock.recv(CHUNK):
+                self.requests[sock] += data
+                if data.endswith(b"\n"):
+                    self._respond(sock, json.loads(self.requests[sock]))
                 return
-            except OSError:
-                data = b""
-            if not data:
-                self._drop(client)
-                return
-            client.received += data
-            self._frames(client) if client.attached else self._command(client)
+        del self.requests[sock]
+        sock.close()
 
-    def _drop(self, client: Client) -> None:
-        self.clients.discard(client)
-        self.selector.unregister(client.sock)
-        client.sock.close()
-        if client.attached and self.spec["stdin_once"]:
-            self._close_input()
-
-    def _send(self, client: Client, data: bytes) -> None:
-        client.pending += data
-        try:
-            while client.pending:
-                del client.pending[: client.sock.send(client.pending)]
-        except BlockingIOError:
-            pass
-        except OSError:
-            client.pending.clear()
-            self._drop(client)
-            return
-        if len(client.pending) > BACKLOG:
-            self._drop(client)
-            return
-        events = selectors.EVENT_READ | (selectors.EVENT_WRITE if client.pending else 0)
-        self.selector.modify(client.sock, events, client)
-
-    def _command(self, client: Client) -> None:
-        line, separator, client.received = client.received.partition(b"\n")
-        if not separator:
-            client.received = line
-            return
-        request = json.loads(line)
+    def _respond(self, sock: socket.socket, request: dict[str, Any]) -> None:
         if "signal" in request:
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(self.pid, request["signal"])
+            self.container.signal(request["signal"])
         elif "reopen" in request:
-            with contextlib.suppress(OSError):  # a full disk must not stop the container
-                self.open_log()
-        client.attached = bool(request.get("attach"))
-        self._send(client, b"ok\n")
-        if client.attached and client in self.clients:
-            self._frames(client)
+            self.log.reopen()
+        sock.send(OK)
+        if "attach" in request:
+            del self.requests[sock]
+            self.container.relay.clients.append(Client(sock))
+        elif "exec" in request:
+            # A fork serves it, so that the container's output flows on while runc works.
+            if os.fork() == 0:
+                detach.exit_after(lambda: self._serve_exec(sock, request))
+            del self.requests[sock]
+            sock.close()
 
-    def _frames(self, client: Client) -> None:
-        while len(client.received) >= HEAD.size:
-            channel, length = HEAD.unpack_from(client.received)
-            if len(client.received) < HEAD.size + length:
-                return
-            payload = client.received[HEAD.size : HEAD.size + length]
-            client.received = client.received[HEAD.size + length :]
-            if channel == RESIZE and self.spec["tty"]:
-                size = json.loads(payload)
-                packed = struct.pack("HHHH", size["Height"], size["Width"], 0, 0)
-                fcntl.ioctl(self.input, termios.TIOCSWINSZ, packed)
-            elif channel == STDIN and self.input >= 0:
-                self.unwritten += payload
-                if not payload and self.spec["stdin_once"]:
-                    self._close_input()
-                self._write_input()
+    # -- exec, in a fork of the shim
 
-    def _close_input(self) -> None:
-        if self.input >= 0 and not self.spec["tty"]:
-            self.input_closed = True
-            self._write_input()
+    def _serve_exec(self, sock: socket.socket, request: dict[str, Any]) -> None:
+        signal.set_wakeup_fd(-1)
+        detach.forget_descriptors(keep={sock.fileno()})  # above all the lock and the container's input
+        relay = Relay(stdin_once=True)
+        command = Child(relay)
+        try:
+            self._start_exec(command, request)
+        except OSError as error:
+            relay.drain()  # runc has printed the error too
+            relay.clients.append(Client(sock))
+            relay.finish({"error": f"OCI runtime exec failed: {error}"})
+            return
+        relay.clients.append(Client(sock))
+        while relay.clients and (command.code is None or relay.outputs):
+            handle_events(command.watches())
+        command.signal(signal.SIGKILL)  # it still runs only if the client has gone
+        relay.finish({"code": command.code})
+
+    def _start_exec(self, command: Child, request: dict[str, Any]) -> None:
+        """The command gets the user, capabilities and environment of the container's first process."""
+        with open(runc.CONFIG) as file:
+            process = json.load(file)["process"]
+        process["args"] = request["exec"]
+        process["terminal"] = request["tty"]
+        if request["tty"]:
+            process["env"].append("TERM=xterm")
+        path = scratch_file("json")
+        with open(path, "w") as file:
+            json.dump(process, file)
+        try:
+            options, owner = [f"--process={path}"], self.settings["owner"]
+            command.start(self.runc.exec, options, tty=request["tty"], stdin=request["stdin"], owner=owner)
+        finally:
+            os.unlink(path)
 
 
-def _live(spec: dict[str, Any], lock: int, report: int) -> int:
-    shim = Shim(spec)
-    # If the container shares the host's PID namespace, the shim collects its orphaned processes.
-    linux.control(PR_SET_CHILD_SUBREAPER, 1)
+def _kill_processes_in(root: str) -> None:
+    """Kill the processes that have this root directory.
+
+    Usually the kernel kills a container's processes with their PID namespace, or runc finds them in the
+    cgroup. This is for a container that has neither of its own.
+    """
+    for _ in range(KILL_ROUNDS):  # a process may fork meanwhile
+        found = False
+        for name in filter(str.isdigit, os.listdir("/proc")):
+            # The handle comes first, so the signal cannot hit a later process with the same id.
+            with contextlib.suppress(OSError), os.fdopen(linux.open_process(int(name)), "rb") as handle:
+                if os.path.samefile(f"/proc/{name}/root", root):
+                    linux.signal_process(handle.fileno(), signal.SIGKILL)
+                    found = True
+        if not found:
+            return
+        time.sleep(0.01)
+
+
+def _live(settings: dict[str, Any], lock: int, report: int) -> None:
     linux.set_process_name("embedded-shim")
-    shim.open_log()
-    problem = shim.start()
-    directory = spec["directory"]
-    if problem:
-        _write_exit(directory, 128, "StartError", problem)
-        os.write(report, f"{problem}\n".encode())
-        return 1
-    shim.listen()
-    detach.reserve(f"{directory}/{detach.EXITED}")
-    detach.write_whole(f"{directory}/{detach.STARTED}", {"pid": shim.pid, "at": time.time_ns()})
-    os.write(report, detach.STARTED_LINE)
-    os.close(report)
-    status = os.waitstatus_to_exitcode(shim.run())
-    code = status if status >= 0 else 128 - status
-    oom = _out_of_memory(spec["memory_events"])
-    _write_exit(directory, code, "OOMKilled" if oom else "Completed" if code == 0 else "Error", "")
-    return 0
+    shim = Shim(settings)
+    try:
+        shim.start()
+    except OSError as error:
+        shim.clean_up()
+        _write_exit(START_ERROR, "StartError", str(error))
+        detach.send_report(report, f"{error}\n".encode())
+        return
+    detach.send_report(report, detach.STARTED_LINE)
+    code = shim.serve()
+    reason = "Completed" if code == 0 else "Error"
+    if _out_of_memory(settings["memory_events"]):
+        reason = "OOMKilled"
+    shim.clean_up()
+    shim.container.relay.drain()
+    _write_exit(code, reason, "")
+    # The kubelet need not wait for a slow client.
+    os.close(lock)
+    shim.close()
+    shim.container.relay.finish({"code": code})
 
 
-def _write_exit(directory: str, code: int, reason: str, message: str) -> None:
+def _write_exit(code: int, reason: str, message: str) -> None:
     exited = {"code": code, "reason": reason, "message": message, "at": time.time_ns()}
-    detach.write_whole(f"{directory}/{detach.EXITED}", exited)
+    detach.write_whole(detach.EXITED, exited)
 
 
 def _out_of_memory(file: str) -> bool:
@@ -355,5 +258,6 @@ def _out_of_memory(file: str) -> bool:
 
 
 def main() -> NoReturn:
-    """Run the shim. The argument is the container's directory."""
-    detach.detached(sys.argv[1], _live)
+    """Run the shim. The argument is the bundle."""
+    os.chdir(sys.argv[1])
+    detach.detached(_live)

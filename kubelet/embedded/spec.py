@@ -1,33 +1,36 @@
-"""Converts CRI messages into specifications for `process.become`.
+"""From a CRI request to the `config.json` that runc gets (OCI runtime specification 1.0). Pure.
 
-It covers the command, environment, user, namespaces and mounts. Pure except for `Accounts.of`, which reads
-the image's users and groups.
+Begin with `for_container`. containerd does this step in its CRI plugin, and the results here follow it.
 """
 
 from __future__ import annotations
 
-import os
 import signal
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
-from componentbase import linux
-from kubelet.base import safepaths
 from kubelet.cri.interface import RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
+from kubelet.embedded import mounts, seccomp
+from kubelet.embedded.accounts import Accounts, identity
+from kubelet.embedded.isolation import Privileges
+from kubelet.embedded.mounts import Bind, Device
+from kubelet.embedded.rootfs import ROOTFS
 from kubelet.linux.capabilities import CAPABILITIES
+from kubelet.pods.security import MASKED_PATHS, READONLY_PATHS
 
+Config = dict[str, Any]
+
+OCI_VERSION = "1.0.2"
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-# As in containerd, but without MKNOD: with it, a container could open the host's disks, because no cgroup
-# filters devices.
 DEFAULT_CAPABILITIES = frozenset(
     {
         "CHOWN",
         "DAC_OVERRIDE",
         "FSETID",
         "FOWNER",
+        "MKNOD",
         "NET_RAW",
         "SETGID",
         "SETUID",
@@ -39,128 +42,120 @@ DEFAULT_CAPABILITIES = frozenset(
         "AUDIT_WRITE",
     }
 )
-PROPAGATION = {
-    pb.PROPAGATION_PRIVATE: linux.MS_PRIVATE,
-    pb.PROPAGATION_HOST_TO_CONTAINER: linux.MS_SLAVE,
-}
+SIGRTMIN, SIGRTMAX = 34, 64
+HOLDER_USER = 65535  # as in the pause image
+HOLDER_OOM_SCORE = -998
+SLEEP = ["/bin/busybox", "sleep", "2147483647"]
+# If the containers share a PID namespace, the holder is their process 1. A waiting shell reaps their orphans.
+REAP = ["/bin/busybox", "sh", "-c", f"trap exit TERM; while :; do {' '.join(SLEEP)} & wait $!; done", "pause"]
 
 
-def _text(root: int, path: str) -> str:
-    """The content of a file in a container's tree; "" if there is none."""
-    try:
-        descriptor = safepaths.resolve(root, path, as_root=True)
-    except OSError:
-        return ""
-    try:
-        file = Path(safepaths.by_descriptor(descriptor))
-        return file.read_text(errors="replace") if file.is_file() else ""
-    finally:
-        os.close(descriptor)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Facts:
+    """What a request does not say, or says only by a name. `bundle` looks it up."""
+
+    image: Mapping[str, Any]  # the image's settings, such as Entrypoint
+    accounts: Accounts
+    hostname: str
+    cgroup: str
+    holder_pid: int
+    target_pid: int = 0  # of the container that `kubectl debug --target` names
+    binds: Sequence[Bind] = ()
+    devices: Sequence[Device] = ()
+    local_seccomp: Config | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Accounts:
-    """The image's users and groups, as text."""
-
-    passwd: str = ""
-    group: str = ""
-
-    @classmethod
-    def of(cls, tree: Path) -> Accounts:
-        """Read the files of an unpacked image. Links stay inside the image."""
-        with safepaths.opened(tree) as root:
-            return cls(*(_text(root, f"etc/{name}") for name in ("passwd", "group")))
-
-    def user(self, name: str) -> Sequence[str] | None:
-        """Find a user by name or number. Returns name, password, uid, gid, comment, home and shell."""
-        for line in self.passwd.splitlines():
-            fields = line.split(":")
-            if len(fields) >= 7 and name in (fields[0], fields[2]):
-                return fields
-        return None
-
-    def groups_of(self, name: str) -> list[int]:
-        """The ids of the groups that list the user as a member."""
-        rows = [line.split(":") for line in self.group.splitlines()]
-        return [int(row[2]) for row in rows if len(row) >= 4 and name in row[3].split(",")]
-
-    def gid(self, name: str) -> int:
-        """The id of a group. Raises `RuntimeFailure`."""
-        rows = [line.split(":") for line in self.group.splitlines()]
-        found = next((int(row[2]) for row in rows if len(row) >= 3 and row[0] == name), None)
-        if found is None:
-            raise RuntimeFailure(f"no group {name} in the image's /etc/group")
-        return found
+def for_container(request: pb.ContainerConfig, facts: Facts, privileges: Privileges) -> Config:
+    """The configuration of a container. Raises `RuntimeFailure` for what this node cannot provide."""
+    context = request.linux.security_context
+    _refuse_unsupported_devices(request, privileges)
+    granted = capabilities(context, privileges)
+    kernel_mounts = mounts.kernel_mounts(privileges, privileged=context.privileged)
+    in_user_namespace = has_user_namespace(context.namespace_options) or not privileges.real_root
+    device_nodes, device_binds = mounts.device_files(facts.devices, in_user_namespace=in_user_namespace)
+    linux: Config = {
+        "namespaces": _container_namespaces(context, facts, privileges),
+        **_id_mappings(context.namespace_options),
+        "devices": device_nodes,
+    }
+    if not context.privileged:
+        linux["maskedPaths"] = list(context.masked_paths)
+        linux["readonlyPaths"] = list(context.readonly_paths)
+        if profile := _seccomp(context, facts, granted, privileges):
+            linux["seccomp"] = profile
+    if privileges.limits:
+        linux["cgroupsPath"] = facts.cgroup
+        linux["resources"] = resources(request.linux.resources, privileges)
+        linux["resources"]["devices"] = mounts.device_rules(facts.devices, privileged=context.privileged)
+        kernel_mounts.append(mounts.cgroup_mount(privileged=context.privileged))
+    return {
+        "ociVersion": OCI_VERSION,
+        "root": {"path": ROOTFS, "readonly": context.readonly_rootfs},
+        "process": _process(request, facts, granted, privileges),
+        "mounts": mounts.combined(kernel_mounts, [*facts.binds, *device_binds]),
+        "linux": linux,
+    }
 
 
-@dataclass(frozen=True, slots=True)
-class Identity:
-    """The user, groups and home directory of a process."""
+def for_sandbox(sandbox_id: str, request: pb.PodSandboxConfig, tree: str, privileges: Privileges) -> Config:
+    """The configuration of the holder, which creates the pod's namespaces.
 
-    uid: int
-    gid: int
-    groups: tuple[int, ...]
-    home: str
-
-
-def identity(
-    context: pb.LinuxContainerSecurityContext, settings: Mapping[str, Any], accounts: Accounts
-) -> Identity:
-    """The user: from the pod's spec, otherwise from the image, otherwise root. Raises `RuntimeFailure`."""
-    of_image, _, image_group = str(settings.get("User") or "").partition(":")
-    name = of_image or "0"
-    if context.HasField("run_as_user"):
-        name, image_group = str(context.run_as_user.value), ""
-    elif context.run_as_username:
-        name = context.run_as_username
-    row = accounts.user(name)
-    if row is None and not name.isdigit():
-        raise RuntimeFailure(f"no user {name} in the image's /etc/passwd")
-    uid = int(row[2]) if row else int(name)
-    gid = int(row[3]) if row else 0
-    if image_group:
-        gid = int(image_group) if image_group.isdigit() else accounts.gid(image_group)
-    if context.HasField("run_as_group"):
-        gid = context.run_as_group.value
-    merged = context.supplemental_groups_policy == pb.Merge
-    listed = accounts.groups_of(row[0]) if row and merged else []
-    groups = tuple(dict.fromkeys([gid, *listed, *context.supplemental_groups]))
-    return Identity(uid, gid, groups, row[5] if row and row[5] else "/")
-
-
-def capabilities(context: pb.LinuxContainerSecurityContext) -> list[int] | None:
-    """The numbers of the capabilities to keep; None means all.
-
-    Raises `RuntimeFailure` for an unknown name.
+    A container that shares its PID namespace can reach its files below /proc/1/root. So the holder has no
+    privilege, and no mount that a container would be denied.
     """
-    if context.privileged:
-        return None
-    kept = set(DEFAULT_CAPABILITIES)
-    requested = context.capabilities
+    options = request.linux.security_context.namespace_options
+    linux: Config = {
+        "namespaces": [{"type": kind} for kind in ("mount", "pid", *_pod_namespaces(options))],
+        **_id_mappings(options),
+        "sysctl": dict(request.linux.sysctls),
+        "maskedPaths": list(MASKED_PATHS),
+        "readonlyPaths": list(READONLY_PATHS),
+    }
+    if privileges.limits:
+        linux["cgroupsPath"] = cgroup_path(request, sandbox_id)
+        linux["resources"] = resources(pb.LinuxContainerResources(cpu_shares=2), privileges)
+        linux["resources"]["devices"] = mounts.device_rules((), privileged=False)
+    if options.pid == pb.POD and privileges.seccomp:
+        linux["seccomp"] = seccomp.profile(privileges.machine, ())
+    user = min(HOLDER_USER, privileges.ids - 1)
+    return {
+        "ociVersion": OCI_VERSION,
+        "root": {"path": tree, "readonly": True},
+        "hostname": "" if options.network == pb.NODE else request.hostname,
+        "process": {
+            "args": REAP if options.pid == pb.POD else SLEEP,
+            "cwd": "/",
+            "user": {"uid": user, "gid": user},
+            "capabilities": _capability_sets(()),
+            "noNewPrivileges": True,
+            "oomScoreAdj": max(HOLDER_OOM_SCORE, privileges.lowest_oom_score),
+        },
+        "mounts": mounts.kernel_mounts(privileges, privileged=False),
+        "linux": linux,
+    }
 
-    def names(given: Sequence[str]) -> set[str]:
-        plain = {name.upper().removeprefix("CAP_") for name in given}
-        unknown = plain - set(CAPABILITIES) - {"ALL"}
-        if unknown:
-            raise RuntimeFailure(f'unknown capability "CAP_{min(unknown)}"')
-        return set(CAPABILITIES) if "ALL" in plain else plain
 
-    add, drop = names(requested.add_capabilities), names(requested.drop_capabilities)
-    if "ALL" in {name.upper() for name in requested.drop_capabilities}:
-        kept = add
-    else:
-        kept = (kept | add) - drop
-    return sorted(CAPABILITIES.index(name) for name in kept)
+# -- the process
 
 
-def confined(context: pb.LinuxContainerSecurityContext) -> bool:
-    """True if the container gets the default seccomp profile. Raises `RuntimeFailure` for type Localhost."""
-    if context.seccomp.profile_type == pb.SecurityProfile.Localhost:
-        raise RuntimeFailure("seccomp profiles of type Localhost are not supported by the embedded runtime")
-    requested = (
-        context.HasField("seccomp") and context.seccomp.profile_type == pb.SecurityProfile.RuntimeDefault
-    )
-    return requested and not context.privileged
+def _process(
+    request: pb.ContainerConfig, facts: Facts, granted: Sequence[str], privileges: Privileges
+) -> Config:
+    context = request.linux.security_context
+    who = identity(context, facts.image, facts.accounts)
+    user: Config = {"uid": 0, "gid": 0}
+    if privileges.identities:
+        user = {"uid": who.uid, "gid": who.gid, "additionalGids": list(who.groups)}
+    return {
+        "args": command(request, facts.image),
+        "env": environment(request, facts.image, facts.hostname, who.home),
+        "cwd": mounts.clean(request.working_dir or facts.image.get("WorkingDir") or "/"),
+        "terminal": request.tty,
+        "user": user,
+        "capabilities": _capability_sets(granted),
+        "noNewPrivileges": context.no_new_privs,
+        "oomScoreAdj": max(request.linux.resources.oom_score_adj, privileges.lowest_oom_score),
+    }
 
 
 def command(config: pb.ContainerConfig, settings: Mapping[str, Any]) -> list[str]:
@@ -191,112 +186,140 @@ def environment(
     return [f"{name}={value}" for name, value in held.items()]
 
 
-def spaces(option: pb.NamespaceOption, holder: int, target: int) -> dict[str, str | None]:
-    """The namespaces of a container: its pod's (those of process `holder`), its own, or the host's."""
-    network = None if option.network == pb.NODE else f"/proc/{holder}/ns/net"
-    processes = {
-        pb.CONTAINER: "",
-        pb.POD: f"/proc/{holder}/ns/pid",
-        pb.NODE: None,
-        pb.TARGET: f"/proc/{target}/ns/pid",
+def capabilities(context: pb.LinuxContainerSecurityContext, privileges: Privileges) -> list[str]:
+    """The names of a container's capabilities. Raises `RuntimeFailure`."""
+    if context.privileged:
+        return sorted(privileges.capabilities)
+    added = _capability_names(context.capabilities.add_capabilities)
+    dropped = _capability_names(context.capabilities.drop_capabilities)
+    base = DEFAULT_CAPABILITIES & privileges.capabilities
+    if "ALL" in added:
+        base = privileges.capabilities
+    if "ALL" in dropped:
+        base = frozenset()
+    granted = (base | added) - dropped - {"ALL"}
+    if privileges.real_root and not privileges.filters_devices:
+        # With MKNOD, the container could create a file for the host's disk, and open it.
+        if "MKNOD" in added & granted:
+            raise RuntimeFailure("capability MKNOD is not supported on this node: no cgroup filters devices")
+        granted -= {"MKNOD"}
+    return sorted(granted)
+
+
+def _capability_names(given: Sequence[str]) -> set[str]:
+    names = {name.upper().removeprefix("CAP_") for name in given}
+    if unknown := names - {*CAPABILITIES, "ALL"}:
+        raise RuntimeFailure(f'unknown capability "CAP_{min(unknown)}"')
+    return names
+
+
+def _capability_sets(granted: Sequence[str]) -> Config:
+    """None is ambient. So a user other than root keeps only those that its program's file has too."""
+    names = [f"CAP_{name}" for name in granted]
+    return {"bounding": names, "permitted": names, "effective": names}
+
+
+def _seccomp(
+    context: pb.LinuxContainerSecurityContext, facts: Facts, granted: Sequence[str], privileges: Privileges
+) -> Config | None:
+    if context.HasField("seccomp") and context.seccomp.profile_type == pb.SecurityProfile.RuntimeDefault:
+        if not privileges.seccomp:
+            raise RuntimeFailure("the default seccomp profile is not supported on this machine")
+        return seccomp.profile(privileges.machine, granted)
+    return facts.local_seccomp
+
+
+# -- namespaces
+
+
+def has_user_namespace(options: pb.NamespaceOption) -> bool:
+    """True for a pod with `hostUsers: false`."""
+    return options.userns_options.mode == pb.POD and bool(options.userns_options.uids)
+
+
+def _pod_namespaces(options: pb.NamespaceOption) -> dict[str, str]:
+    """The namespaces that all containers of a pod share: their names in OCI, and in /proc/<pid>/ns."""
+    shared = {}
+    if has_user_namespace(options):
+        shared["user"] = "user"
+    if options.network != pb.NODE:
+        shared |= {"network": "net", "uts": "uts"}
+    if options.ipc != pb.NODE:
+        shared["ipc"] = "ipc"
+    return shared
+
+
+def _container_namespaces(
+    context: pb.LinuxContainerSecurityContext, facts: Facts, privileges: Privileges
+) -> list[Config]:
+    """runc joins a namespace with a path, and creates one without. One that is not listed is the host's."""
+    options = context.namespace_options
+    namespaces = [{"type": "mount"}]
+    for kind, name in _pod_namespaces(options).items():
+        namespaces.append({"type": kind, "path": f"/proc/{facts.holder_pid}/ns/{name}"})
+    if options.pid == pb.CONTAINER:
+        namespaces.append({"type": "pid"})
+    elif options.pid != pb.NODE:
+        owner = facts.target_pid if options.pid == pb.TARGET else facts.holder_pid
+        namespaces.append({"type": "pid", "path": f"/proc/{owner}/ns/pid"})
+    # Version 2 has one tree. Only a namespace makes the container's own cgroup the root of it.
+    if privileges.cgroup_version == 2 and not context.privileged:
+        namespaces.append({"type": "cgroup"})
+    return namespaces
+
+
+def _id_mappings(options: pb.NamespaceOption) -> Config:
+    if not has_user_namespace(options):
+        return {}
+
+    def mappings(ranges: Sequence[pb.IDMapping]) -> list[Config]:
+        return [
+            {"containerID": one.container_id, "hostID": one.host_id, "size": one.length} for one in ranges
+        ]
+
+    users = options.userns_options
+    return {"uidMappings": mappings(users.uids), "gidMappings": mappings(users.gids)}
+
+
+# -- cgroups
+
+
+def cgroup_path(sandbox: pb.PodSandboxConfig, identifier: str) -> str:
+    """The cgroup of a container or holder, below the one that the kubelet has made for the pod."""
+    parent = sandbox.linux.cgroup_parent or "/kubepods"
+    return f"{parent.rstrip('/')}/{identifier}"
+
+
+def resources(wanted: pb.LinuxContainerResources, privileges: Privileges) -> Config:
+    """The limits. runc fails for a controller that the kernel lacks, so those are left out."""
+    by_controller = {
+        "cpu": {"shares": wanted.cpu_shares, "quota": wanted.cpu_quota, "period": wanted.cpu_period},
+        "memory": {"limit": wanted.memory_limit_in_bytes, "swap": wanted.memory_swap_limit_in_bytes},
     }
-    return {
-        "net": network,
-        "uts": network and f"/proc/{holder}/ns/uts",
-        "ipc": None if option.ipc == pb.NODE else f"/proc/{holder}/ns/ipc",
-        "pid": processes[option.pid],
-    }
+    limits: Config = {}
+    for controller, values in by_controller.items():
+        if controller in privileges.controllers:
+            limits[controller] = {name: value for name, value in values.items() if value}  # 0 means not set
+    for file, content in wanted.unified.items():
+        if file.partition(".")[0] in privileges.controllers:
+            limits.setdefault("unified", {})[file] = content
+    return limits
 
 
-def first_user(option: pb.NamespaceOption) -> int:
-    """The host's user id for root in the pod."""
-    own = option.userns_options
-    return own.uids[0].host_id if own.mode == pb.POD and own.uids else 0
-
-
-def sandbox_users(option: pb.NamespaceOption) -> dict[str, Any] | None:
-    """The user namespace that the holder creates for the pod."""
-    first = first_user(option)
-    return {"first": first, "length": option.userns_options.uids[0].length} if first else None
-
-
-def container_users(option: pb.NamespaceOption, holder: int) -> dict[str, Any] | None:
-    """The container's user namespace: the one of its pod's process `holder`."""
-    first = first_user(option)
-    return {"first": first, "path": f"/proc/{holder}/ns/user"} if first else None
-
-
-def sandbox_spaces(option: pb.NamespaceOption) -> dict[str, str | None]:
-    """The namespaces that the holder creates for the pod."""
-    network = None if option.network == pb.NODE else ""
-    return {
-        "net": network,
-        "uts": network,
-        "ipc": None if option.ipc == pb.NODE else "",
-        "pid": "" if option.pid == pb.POD else None,
-    }
-
-
-def mounts(
-    config: pb.ContainerConfig, own: Mapping[str, Path], image_part: Callable[[str, str], str]
-) -> list[dict[str, Any]]:
-    """The container's mounts, outermost first. Raises `RuntimeFailure` for unsupported ones.
-
-    `own` are the runtime's files, such as /etc/hostname; mounts of the pod take precedence. `image_part`
-    returns the path of a part of an image.
-    """
-    out = []
-    taken = {mount.container_path.rstrip("/") for mount in config.mounts}
-    for mount in config.mounts:
-        if mount.HasField("image"):
-            source = image_part(mount.image.image, mount.image_sub_path)
-            out.append(_mount(source, mount.container_path, True, linux.MS_PRIVATE))
-            continue
-        if mount.propagation not in PROPAGATION:
+def _refuse_unsupported_devices(request: pb.ContainerConfig, privileges: Privileges) -> None:
+    if request.CDI_devices:
+        name = request.CDI_devices[0].name
+        raise RuntimeFailure(f"device {name}: CDI is not supported by the embedded runtime")
+    for device in request.devices:
+        # A read-only mount does not protect a device.
+        if "w" not in device.permissions and not privileges.filters_devices:
             raise RuntimeFailure(
-                f"mount {mount.container_path}: Bidirectional propagation is not supported by the embedded "
-                "runtime"
+                f"device {device.container_path}: read-only devices are not supported on this node: "
+                "no cgroup filters devices"
             )
-        flags = PROPAGATION[mount.propagation]
-        out.append(_mount(mount.host_path, mount.container_path, mount.readonly, flags))
-    if config.CDI_devices:
-        raise RuntimeFailure(
-            f"device {config.CDI_devices[0].name}: CDI is not supported by the embedded runtime"
-        )
-    for device in config.devices:
-        if "w" not in device.permissions:  # a read-only mount does not protect a device
-            raise RuntimeFailure(
-                f"device {device.container_path}: read-only devices are not supported by the embedded runtime"
-            )
-        out.append(_mount(device.host_path, device.container_path, False, linux.MS_PRIVATE))
-    out += [
-        _mount(str(source), target, False, linux.MS_PRIVATE)
-        for target, source in own.items()
-        if target not in taken
-    ]
-    return sorted(out, key=lambda each: str(each["target"]).count("/"))
 
 
-def _mount(source: str, target: str, readonly: bool, propagation: int) -> dict[str, Any]:
-    return {"source": source, "target": target, "readonly": readonly, "propagation": propagation}
-
-
-def tree(image: Path, layer: Path, context: pb.LinuxContainerSecurityContext | None = None) -> dict[str, Any]:
-    """The part `root` of a process specification, without mounts."""
-    context = context or pb.LinuxContainerSecurityContext()
-    return {
-        "image": str(image),
-        "upper": str(layer / "upper"),
-        "work": str(layer / "work"),
-        "merged": str(layer / "merged"),
-        "mounts": [],
-        "cgroups": {},
-        "masked": list(context.masked_paths),
-        "readonly_paths": list(context.readonly_paths),
-        "readonly": context.readonly_rootfs,
-        "own_processes": context.namespace_options.pid != pb.NODE,
-        "all_devices": context.privileged,
-    }
+# -- what runc is not told
 
 
 def resolver(config: pb.DNSConfig, of_host: str) -> str:
@@ -311,8 +334,10 @@ def resolver(config: pb.DNSConfig, of_host: str) -> str:
 
 def stop_signal(settings: Mapping[str, Any]) -> int:
     """The signal that stops the container (image-spec, StopSignal)."""
-    text = str(settings.get("StopSignal") or "SIGTERM")
-    if text.isdigit():
-        return int(text)
-    name = text if text.startswith("SIG") else f"SIG{text}"
-    return int(signal.Signals[name]) if name in signal.Signals.__members__ else int(signal.SIGTERM)
+    name = str(settings.get("StopSignal") or "TERM").upper().removeprefix("SIG")
+    numbers = {known.removeprefix("SIG"): int(number) for known, number in signal.Signals.__members__.items()}
+    numbers |= {str(number): number for number in range(1, SIGRTMAX + 1)}
+    for offset in range(SIGRTMAX - SIGRTMIN + 1):  # images with systemd ask for RTMIN+3
+        numbers[f"RTMIN+{offset}"] = SIGRTMIN + offset
+        numbers[f"RTMAX-{offset}"] = SIGRTMAX - offset
+    return numbers.get(name, int(signal.SIGTERM))

@@ -7,13 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import fcntl
 import json
-import os
 import secrets
-import socket
-import struct
-import termios
 import time
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
@@ -24,15 +19,15 @@ from componentbase.http.server import serve
 from componentbase.http.stream import RawStream
 from componentbase.streams.session import Session
 from componentbase.tasks import Background
+from kubelet.cri.interface import RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.embedded.programs import ShimGone, connect_shim, run_program, specification
-from kubelet.embedded.shim import HEAD, RESIZE, STDERR, STDIN, STDOUT
+from kubelet.embedded.programs import connect_shim, read_output
+from kubelet.embedded.relay import LINGER, RESIZE, STDERR, STDIN, STDOUT, frame
 from kubelet.server.remotecommand import SPDY_PROTOCOL, SUCCESS, Pipe, StreamOptions, accept_streams
 
 VALID = 60.0  # seconds for which a URL is valid
 MAX_REQUESTS = 1000
-TERMINAL_WAIT = 30.0  # seconds to wait until a command has created its terminal
-CHUNK = 32 * 1024
+OUTPUTS = {STDOUT: "stdout", STDERR: "stderr"}
 HEADERS = (
     "HTTP/1.1 101 Switching Protocols\r\nUpgrade: SPDY/3.1\r\nConnection: Upgrade\r\n"
     f"X-Stream-Protocol-Version: {SPDY_PROTOCOL}\r\n\r\n"
@@ -85,11 +80,10 @@ class StreamServer:
         async with asyncio.timeout(10):
             self._port = await listening
 
-    def register_command(self, request: pb.ExecRequest, document: dict[str, object]) -> str:
+    def register_command(self, request: pb.ExecRequest, directory: Path) -> str:
         """Create a URL that runs a command."""
         wanted = StreamOptions(request.stdin, request.stdout, request.stderr, request.tty)
-        run = _run_in_terminal if request.tty else _run_with_pipes
-        return self.register(wanted, lambda pipes: run(document, pipes))
+        return self.register(wanted, lambda pipes: _exec(directory, request, pipes))
 
     def register_attach(self, request: pb.AttachRequest, directory: Path) -> str:
         """Create a URL that connects to the container's own input and output."""
@@ -130,7 +124,7 @@ async def _serve(session: Session, request: StreamRequest) -> None:
         pipes = await accept_streams(session, request.wanted.names())
         try:
             outcome = await request.work(pipes)
-        except (OSError, ShimGone) as error:
+        except (OSError, RuntimeFailure) as error:
             outcome = failure(str(error))
         for name in ("stdout", "stderr"):
             if name in pipes:
@@ -138,193 +132,62 @@ async def _serve(session: Session, request: StreamRequest) -> None:
         await pipes["error"].write(outcome)
         await pipes["error"].finish()
         # The client disconnects after it has read everything. Wait for that, but not without limit.
-        await asyncio.sleep(5)
+        await asyncio.sleep(LINGER)
 
 
-async def _spawn(document: dict[str, object], *more: int, **standard: Any) -> asyncio.subprocess.Process:
-    descriptor = specification(document)
-    try:
-        return await run_program("enter", str(descriptor), descriptors=(descriptor, *more), **standard)
-    finally:
-        os.close(descriptor)
-
-
-async def _run_with_pipes(document: dict[str, object], pipes: Pipes) -> bytes:
-    pipe, none = asyncio.subprocess.PIPE, asyncio.subprocess.DEVNULL
-    process = await _spawn(
-        document,
-        stdin=pipe if "stdin" in pipes else none,
-        stdout=pipe if "stdout" in pipes else none,
-        stderr=pipe if "stderr" in pipes else none,
-    )
-    try:
-        async with asyncio.TaskGroup() as group:
-            feeding = None
-            if process.stdin is not None:
-                feeding = group.create_task(_feed(pipes["stdin"], process.stdin))
-            for name, reader in (("stdout", process.stdout), ("stderr", process.stderr)):
-                if reader is not None:
-                    group.create_task(_drain(reader, pipes[name]))
-            code = await process.wait()
-            if feeding is not None:
-                feeding.cancel()
-    finally:
-        if process.returncode is None:
-            process.kill()
-            await process.wait()
-    return exit_status(code)
-
-
-async def _feed(source: Pipe, target: asyncio.StreamWriter) -> None:
-    with contextlib.suppress(ConnectionError):
-        while data := await source.read():
-            target.write(data)
-            await target.drain()
-    target.close()
-
-
-async def _drain(source: asyncio.StreamReader, target: Pipe) -> None:
-    """Copy until EOF. Without a client, discard the data: the command must not block on a full pipe."""
-    gone = False
-    while data := await source.read(CHUNK):
-        if not gone:
-            try:
-                await target.write(data)
-            except ConnectionError:
-                gone = True
-
-
-class Terminal:
-    """The master end of a terminal, with asynchronous reads and writes."""
-
-    def __init__(self, descriptor: int) -> None:
-        self.descriptor = descriptor
-        os.set_blocking(descriptor, False)
-
-    async def read(self) -> bytes:
-        """Read output; empty if no process has the terminal open any more."""
-        while True:
-            try:
-                return os.read(self.descriptor, CHUNK)
-            except BlockingIOError:
-                await self._ready(asyncio.get_running_loop().add_reader, "remove_reader")
-            except OSError:  # EIO
-                return b""
-
-    async def write(self, data: bytes) -> None:
-        while data:
-            try:
-                data = data[os.write(self.descriptor, data) :]
-            except BlockingIOError:
-                await self._ready(asyncio.get_running_loop().add_writer, "remove_writer")
-
-    async def _ready(self, add: Callable[..., None], remove: str) -> None:
-        loop = asyncio.get_running_loop()
-        waiting: asyncio.Future[None] = loop.create_future()
-
-        def ready() -> None:
-            if not waiting.done():
-                waiting.set_result(None)
-
-        add(self.descriptor, ready)
-        try:
-            await waiting
-        finally:
-            getattr(loop, remove)(self.descriptor)
-
-    def resize(self, message: bytes) -> None:
-        size = json.loads(message)
-        packed = struct.pack("HHHH", size["Height"], size["Width"], 0, 0)
-        fcntl.ioctl(self.descriptor, termios.TIOCSWINSZ, packed)
-
-
-async def _run_in_terminal(document: dict[str, object], pipes: Pipes) -> bytes:
-    none = asyncio.subprocess.DEVNULL
-    ours, theirs = socket.socketpair()
-    with ours:
-        with theirs:
-            given = {**document, "terminal": theirs.fileno()}
-            process = await _spawn(given, theirs.fileno(), stdin=none, stdout=none, stderr=none)
-        terminal = await _receive(ours)
-    if terminal is None:
-        return exit_status(await process.wait())
-    try:
-        async with asyncio.TaskGroup() as group:
-            inputs = [group.create_task(_resize(pipes["resize"], terminal.resize))]
-            if "stdin" in pipes:
-                inputs.append(group.create_task(_type(pipes["stdin"], terminal)))
-            with contextlib.suppress(ConnectionError):
-                while data := await terminal.read():
-                    if "stdout" in pipes:
-                        await pipes["stdout"].write(data)
-            code = await process.wait()
-            for task in inputs:
-                task.cancel()
-    finally:
-        if process.returncode is None:
-            process.kill()
-            await process.wait()
-        os.close(terminal.descriptor)
-    return exit_status(code)
-
-
-async def _receive(sock: socket.socket) -> Terminal | None:
-    """Receive the master end of the command's terminal; None if the command exited before."""
-    sock.settimeout(TERMINAL_WAIT)
-    try:
-        descriptors = (await asyncio.to_thread(socket.recv_fds, sock, 1, 1))[1]
-    except TimeoutError:
-        return None
-    return Terminal(descriptors[0]) if descriptors else None
-
-
-async def _type(source: Pipe, terminal: Terminal) -> None:
-    with contextlib.suppress(ConnectionError):
-        while data := await source.read():
-            await terminal.write(data)
-
-
-async def _resize(source: Pipe, resize: Callable[[bytes], None]) -> None:
-    """Apply terminal sizes. One message can contain several, one on each line."""
-    with contextlib.suppress(ConnectionError):
-        while data := await source.read():
-            for line in data.splitlines():
-                with contextlib.suppress(ValueError, KeyError, OSError):
-                    resize(line)
+async def _exec(directory: Path, request: pb.ExecRequest, pipes: Pipes) -> bytes:
+    command = {"exec": list(request.cmd), "tty": request.tty, "stdin": request.stdin}
+    return exit_status(await _copy_streams(directory, command, pipes))
 
 
 async def _attach(directory: Path, pipes: Pipes) -> bytes:
-    reader, writer = await connect_shim(directory, {"attach": True})
+    await _copy_streams(directory, {"attach": True}, pipes)
+    return SUCCESS  # kubectl takes the container's exit code from the pod's status
 
-    def frame(channel: int, data: bytes) -> None:
-        writer.write(HEAD.pack(channel, len(data)) + data)
 
-    async def feed() -> None:
-        with contextlib.suppress(ConnectionError):
-            while data := await pipes["stdin"].read():
-                frame(STDIN, data)
-                await writer.drain()
-            frame(STDIN, b"")
+async def _copy_streams(directory: Path, request: dict[str, object], pipes: Pipes) -> int:
+    """Connect the client's streams with a process of the shim. Returns its exit code."""
+    reader, writer = await connect_shim(directory, request)
+
+    async def deliver(channel: int, data: bytes) -> None:
+        if pipe := pipes.get(OUTPUTS[channel]):
+            with contextlib.suppress(ConnectionError):  # the client may close one stream and read on
+                await pipe.write(data)
 
     try:
         async with asyncio.TaskGroup() as group:
-            inputs = [group.create_task(feed())] if "stdin" in pipes else []
+            senders = []
+            if "stdin" in pipes:
+                senders.append(group.create_task(_send_input(pipes["stdin"], writer)))
             if "resize" in pipes:
-                sizes = _resize(pipes["resize"], lambda line: frame(RESIZE, line))
-                inputs.append(group.create_task(sizes))
-            await _deliver(reader, pipes)
-            for task in inputs:
+                senders.append(group.create_task(_send_sizes(pipes["resize"], writer)))
+            code = await read_output(reader, deliver)
+            for task in senders:
                 task.cancel()
+    except* RuntimeFailure as failures:
+        raise failures.exceptions[0] from None
     finally:
-        writer.close()
-    return SUCCESS
+        writer.transport.abort()  # `close` would wait for a process that does not read its input
+    return code
 
 
-async def _deliver(reader: asyncio.StreamReader, pipes: Pipes) -> None:
-    names = {STDOUT: "stdout", STDERR: "stderr"}
-    with contextlib.suppress(asyncio.IncompleteReadError, ConnectionError):
-        while True:
-            channel, length = HEAD.unpack(await reader.readexactly(HEAD.size))
-            data = await reader.readexactly(length)
-            if names[channel] in pipes:
-                await pipes[names[channel]].write(data)
+async def _send_input(source: Pipe, shim: asyncio.StreamWriter) -> None:
+    with contextlib.suppress(ConnectionError):
+        while data := await source.read():
+            await _send(shim, STDIN, data)
+    await _send(shim, STDIN, b"")
+
+
+async def _send_sizes(source: Pipe, shim: asyncio.StreamWriter) -> None:
+    """One message can contain several sizes of the terminal, one on each line."""
+    with contextlib.suppress(ConnectionError):
+        while data := await source.read():
+            for line in data.splitlines():
+                await _send(shim, RESIZE, line)
+
+
+async def _send(shim: asyncio.StreamWriter, channel: int, data: bytes) -> None:
+    if not shim.is_closing():
+        shim.write(frame(channel, data))
+        with contextlib.suppress(ConnectionError):  # `read_output` reports that the shim has gone
+            await shim.drain()

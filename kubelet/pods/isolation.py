@@ -44,12 +44,8 @@ def refusal(spec: Mapping[str, Any], features: Features, security_modules: Secur
         and any(c.get("seLinuxOptions") for c in contexts)
     ):
         return "SELinux", "Cannot enforce seLinuxOptions: the container runtime does not support them"
-    for kind, able in (
-        ("RuntimeDefault", features.default_seccomp),
-        ("Localhost", features.local_seccomp),
-    ):
-        if not able and _requests(contexts, "seccompProfile", kind):
-            return "Seccomp", f"Cannot enforce seccompProfile: the container runtime has none of type {kind}"
+    if not features.default_seccomp and _requests(contexts, "seccompProfile", "RuntimeDefault"):
+        return "Seccomp", "Cannot enforce seccompProfile: the container runtime has no default profile"
     return None
 
 

@@ -47,15 +47,6 @@ async def _pull_image(runtime: Runtime, request: pb.PullImageRequest) -> str:
     return await runtime.pull_image(request.image.image, auth, request.sandbox_config)
 
 
-async def _remove_image(runtime: Runtime, reference: str) -> None:
-    """Containers of the embedded runtime run on the image's own files, so those must stay while they do."""
-    image = await runtime.image_status(reference)
-    for container in await runtime.list_containers():
-        if image is not None and container.image_ref == image.id and container.state != pb.CONTAINER_EXITED:
-            raise RuntimeFailure(f"image is in use by container {container.id}")
-    await runtime.remove_image(reference)
-
-
 async def _image_filesystems(runtime: Runtime) -> list[pb.FilesystemUsage]:
     usage = pb.FilesystemUsage(timestamp=time.time_ns())
     usage.fs_id.mountpoint = (await runtime.filesystems()).images
@@ -88,7 +79,7 @@ def services(runtime: Runtime) -> list[grpc.GenericRpcHandler]:
         "ListImages": (lambda _: runtime.list_images(), "images"),
         "ImageStatus": (lambda request: runtime.image_status(request.image.image), "image"),
         "PullImage": (lambda request: _pull_image(runtime, request), "image_ref"),
-        "RemoveImage": (lambda request: _remove_image(runtime, request.image.image), ""),
+        "RemoveImage": (lambda request: runtime.remove_image(request.image.image), ""),
         "ImageFsInfo": (lambda _: _image_filesystems(runtime), "image_filesystems"),
     }
     methods = {name: _method(name, *entry) for name, entry in table.items()}

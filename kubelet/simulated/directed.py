@@ -104,7 +104,9 @@ class DirectedRuntime(ModelRuntime):
         continues = before is not None and text.startswith(before)
         now, lines = self._nanos(), Lines("stdout")
         added = text[len(before) :] if before is not None and continues else text
-        content = b"".join([*lines.feed(added.encode(), now), *lines.finish(now)])
+        if added and not added.endswith("\n"):
+            added += "\n"
+        content = b"".join(lines.feed(added.encode(), now))
         if continues:
             with path.open("ab") as file:
                 file.write(content)

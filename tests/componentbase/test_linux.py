@@ -32,15 +32,10 @@ def test_free_memory_between_used_pieces_is_given_back() -> None:
     assert resident() < before - 20 * MIB
 
 
-def test_a_sealed_file_in_memory_keeps_its_content() -> None:
-    with os.fdopen(linux.memory_file("some", linux.MFD_ALLOW_SEALING), "r+b", buffering=0) as file:
+def test_a_file_in_memory_keeps_its_content() -> None:
+    with os.fdopen(linux.memory_file("some"), "r+b", buffering=0) as file:
         assert not os.get_inheritable(file.fileno())
         file.write(b"text")
-        linux.seal(file.fileno())
-        with pytest.raises(PermissionError):
-            os.pwrite(file.fileno(), b"x", 0)
-        with pytest.raises(PermissionError):
-            file.truncate(0)
         assert os.pread(file.fileno(), 10, 0) == b"text"
 
 

@@ -26,9 +26,11 @@ import pytest
 from deploy.images import nodes, stored
 from deploy.images.errors import LoadError
 from deploy.images.load import Loader
+from kubelet.cri.interface import RuntimeFailure
 from kubelet.embedded.images import ImageStore
 from kubelet.embedded.local import read_archive
 from tests.deploy import archives
+from tests.ociimage import making
 from tests.ociimage.making import Entry, Layout, layer, named
 from tests.support import elsewhere
 
@@ -259,6 +261,42 @@ def test_what_was_replaced_goes_when_no_pod_can_need_it(images: Path, tmp_path: 
     stored.tidy(tmp_path)
     assert archives_in(images) == 1
     assert [tree.exists() for tree in trees] == [False, True]
+
+
+def test_an_image_cannot_pose_as_another(
+    images: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    sound, made = archives.layer("who", b"sound"), making.Layout()
+    claim = {"type": "layers", "diff_ids": [archives.digest(sound)]}
+    for name, content in (("sound", sound), ("posing", archives.layer("who", b"posing"))):
+        entry = making.named(made.image(content, rootfs=claim), f"{name}:1")
+        (tmp_path / f"{name}.tar").write_bytes(made.archive(entry))
+    assert load(images, tmp_path / "posing.tar") == 1
+    assert "does not belong to this image" in capsys.readouterr().out
+    assert archives_in(images) == 0
+    (tmp_path / "posing.tar").rename(images / "loaded-by-an-earlier-release.tar")
+    store = ImageStore(tmp_path / "trees", images)
+    with pytest.raises(RuntimeFailure, match="does not belong to this image"):
+        store.tree(store.present()[0])
+    assert load(images, tmp_path / "sound.tar") == 0
+    assert (store.tree(store.present()[0]) / "who").read_bytes() == b"sound"
+
+
+def test_a_new_load_repairs_a_damaged_layer_and_a_damaged_tree(images: Path, tmp_path: Path) -> None:
+    source, store = archives.oci(tmp_path / "web.tar"), ImageStore(tmp_path / "trees", images)
+    assert load(images, source) == 0
+    with stored.parts(stored.archives(images)[0])[0].open("r+b") as layer:
+        layer.seek(520)
+        layer.write(b"rot")
+    with pytest.raises(RuntimeFailure, match="is damaged: its content has another digest"):
+        store.tree(store.present()[0])
+    for _ in range(2):
+        assert load(images, source) == 0
+        page = store.tree(store.present()[0]) / "index.html"
+        assert page.read_bytes() == b"hello"
+        page.write_bytes(b"rot")
+    store.sweep_unless_busy()
+    assert list(store.root.glob("sha256-*")) == [page.parent]
 
 
 def test_a_damaged_archive_is_in_nobodys_way(images: Path, tmp_path: Path) -> None:

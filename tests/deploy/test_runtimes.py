@@ -29,12 +29,17 @@ DOCUMENT: dict[str, Any] = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
     ("asked", "root", "absent", "expected"),
     [
         ("auto", True, (), Choice("containerd")),
-        ("auto", True, ("runc",), Choice("embedded", "runc is not installed")),
-        ("auto", True, ("containerd", "runc"), Choice("embedded", "containerd, runc are not installed")),
+        ("auto", True, ("containerd",), Choice("embedded", "containerd is not installed")),
+        (
+            "auto",
+            True,
+            ("containerd", "plugins"),
+            Choice("embedded", "containerd, plugins are not installed"),
+        ),
         ("auto", False, (), Choice("embedded", "there is no root")),
         ("embedded", True, (), Choice("embedded")),
         ("embedded", False, (), Choice("embedded")),
-        ("containerd", True, ("runc",), Choice("containerd")),  # the doctor says what is absent
+        ("containerd", True, ("containerd",), Choice("containerd")),  # the doctor says what is absent
     ],
 )
 def test_choice(asked: str, root: bool, absent: tuple[str, ...], expected: Choice) -> None:
@@ -72,7 +77,8 @@ def test_a_worker_without_containerd() -> None:
 
 def test_what_containerd_alone_needs_is_not_asked_for() -> None:
     names = {package.name for package in packages.needed("embedded")}
-    assert not names & {"containerd", "runc", "crun", "containernetworking-plugins"}
+    assert not names & {"containerd", "crun", "containernetworking-plugins"}
+    assert "runc" in names
     assert names < {package.name for package in packages.needed("containerd")}
 
 
@@ -83,7 +89,7 @@ def test_a_proxy_in_user_space_asks_for_no_packet_filter() -> None:
 
 def test_a_cluster_that_is_up_keeps_its_runtime(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("deploy.plan.state.RUN", tmp_path)
-    monkeypatch.setattr(runtimes, "absent_for_containerd", lambda: ("runc",))
+    monkeypatch.setattr(runtimes, "absent_for_containerd", lambda: ("containerd",))
     state = State("s", tmp_path / "state")
     assert runtimes.settled(TOPOLOGY, state)[0].runtime == "embedded"
     state.run.mkdir()

@@ -12,7 +12,7 @@ from componentbase import installed
 from tests.e2e.cluster import Cluster, CommandFailed, small_topology
 from tests.support import elsewhere
 
-PROGRAMS = [Path(folder, name) for folder in os.get_exec_path() for name in ("containerd", "runc", "crun")]
+PROGRAMS = [Path(folder, name) for folder in os.get_exec_path() for name in ("containerd", "crun")]
 ABSENT = sorted({path.resolve() for path in (*PROGRAMS, installed.cni_folder())})
 
 

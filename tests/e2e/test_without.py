@@ -61,7 +61,7 @@ def test_without_containerd() -> None:
     """containerd and the CNI plugins are missing, so `auto` selects the embedded runtime."""
     with small_cluster("bare", rootless=False) as (cluster, said):
         assert "runtime: embedded, since" in said
-        assert "and of seccomp only the default one" in said
+        assert "AppArmor and SELinux profiles are not applied" in said
         assert "limits are not enforced" not in said
         assert ", 0 failed" in cluster.hardway("smoke", timeout=400)
         run_a_pod(cluster)

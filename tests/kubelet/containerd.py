@@ -47,7 +47,7 @@ state = "{root}/state"
 """
 
 
-def oci_image(name: str, command: list[str]) -> bytes:
+def oci_image(name: str, command: list[str], **more_settings: object) -> bytes:
     """An OCI layout as a tar: one image with one layer, which has busybox and its command names."""
     layer = io.BytesIO()
     with tarfile.open(fileobj=layer, mode="w") as tar:
@@ -67,7 +67,7 @@ def oci_image(name: str, command: list[str]) -> bytes:
         settings = {
             "architecture": "amd64",
             "os": "linux",
-            "config": {"Env": ["PATH=/bin"], "Cmd": command},
+            "config": {"Env": ["PATH=/bin"], "Cmd": command, **more_settings},
             "rootfs": {"type": "layers", "diff_ids": [base["digest"]]},
         }
         config = _blob(tar, json.dumps(settings).encode())

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import linux
+from deploy.hosts.tree import make_read_only
 from kubelet.embedded.network import PodNetwork
 from kubelet.embedded.runtime import EmbeddedRuntime
 from kubelet.linux.cgroups import hierarchies
@@ -23,7 +24,7 @@ from tests.kubelet import containerd
 from tests.support import elsewhere
 from tests.support.needs import require
 
-NEEDS = ("ip", "nsenter", "busybox")
+NEEDS = ("ip", "nsenter", "busybox", "runc")
 Scenario = Callable[[EmbeddedRuntime], Awaitable[None]]
 
 
@@ -54,13 +55,20 @@ class Ground:
         return EmbeddedRuntime(self.root / "state", self.root / "images", network)
 
 
-def _become_user(tmp: Path) -> None:
-    """Give up root, then become root of a user namespace that maps only this user."""
-    elsewhere.open_ways([*elsewhere.interpreter(), tmp])
+def _become_user(tmp: Path, *, subordinate_ids: bool) -> None:
+    """Give up root, then become root of a user namespace that maps this user, and maybe a range."""
     for directory, _, names in os.walk(tmp):
         for path in (directory, *(os.path.join(directory, name) for name in names)):  # noqa: PTH118
             os.chown(path, elsewhere.USER, elsewhere.USER, follow_symlinks=False)
     os.setgroups([])
+    if subordinate_ids:
+        with elsewhere.user_namespace(f"0 {elsewhere.USER} 1\n1 200000 65536") as namespace:
+            linux.setns(namespace)
+        os.setresgid(0, 0, 0)
+        os.setresuid(0, 0, 0)
+        _dumpable()
+        linux.unshare(linux.CLONE_NEWNS)
+        return
     os.setresgid(elsewhere.USER, elsewhere.USER, elsewhere.USER)
     os.setresuid(elsewhere.USER, elsewhere.USER, elsewhere.USER)
     _dumpable()
@@ -78,7 +86,32 @@ def _dumpable() -> None:
     linux.control(linux.PR_SET_DUMPABLE, 1)
 
 
-def in_child(work: Callable[[], None], tmp: Path, *, rootless: bool, group: str = "") -> None:
+def _restrict(machine: str) -> None:
+    """Take from this mount namespace what some containers and CI runners lack."""
+    if machine == "read-only cgroups":
+        for hierarchy in hierarchies():
+            make_read_only(hierarchy)
+    elif machine == "no cgroups":
+        linux.unmount("/sys/fs/cgroup", linux.MNT_DETACH)
+    elif machine == "covered sysfs":
+        linux.mount("tmpfs", "/sys/kernel", "tmpfs")
+
+
+def _as_init(work: Callable[[], None]) -> None:
+    """Run `work` in a child, and reap orphans meanwhile, as a host's process 1 does. Then exit."""
+    worker = os.fork()
+    if worker == 0:
+        work()
+        os._exit(0)
+    while True:
+        pid, status = os.wait()
+        if pid == worker:
+            os._exit(0 if status == 0 else 1)
+
+
+def in_child(
+    work: Callable[[], None], tmp: Path, *, rootless: bool, group: str = "", machine: str = ""
+) -> None:
     """Run `work` in a forked child with its own network. Its exceptions fail the test."""
     if rootless:
         require("user-namespaces")
@@ -88,15 +121,16 @@ def in_child(work: Callable[[], None], tmp: Path, *, rootless: bool, group: str 
         try:
             os.close(reading)
             linux.unshare(linux.CLONE_NEWNS)
+            elsewhere.open_ways([*elsewhere.interpreter(), tmp])
+            _restrict(machine)
             if rootless:
-                _become_user(tmp)
+                _become_user(tmp, subordinate_ids=machine == "subordinate ids")
             linux.unshare(linux.CLONE_NEWNET | linux.CLONE_NEWPID)
             inner = os.fork()  # pid 1: with it, whatever a scenario forgot is gone
             if inner == 0:
                 linux.mount("none", "/", flags=linux.MS_REC | linux.MS_PRIVATE)
                 linux.mount("proc", "/proc", "proc")
-                work()
-                os._exit(0)
+                _as_init(work)
             os._exit(0 if os.waitpid(inner, 0)[1] == 0 else 1)
         except BaseException:
             os.write(writing, traceback.format_exc().encode()[-8000:])
@@ -122,7 +156,7 @@ def remove_groups(name: str) -> None:
             (hierarchy / name).rmdir()
 
 
-def play(scenario: Scenario, tmp: Path, *, rootless: bool, group: str = "") -> None:
+def play(scenario: Scenario, tmp: Path, *, rootless: bool, group: str = "", machine: str = "") -> None:
     """Run a scenario with a new runtime.
 
     As root it uses the CNI plugins if they are installed. A normal user has neither root nor plugins.
@@ -140,4 +174,4 @@ def play(scenario: Scenario, tmp: Path, *, rootless: bool, group: str = "") -> N
                 await runtime.remove_sandbox(sandbox.id)
             await runtime.close()
 
-    in_child(lambda: asyncio.run(run()), tmp, rootless=rootless, group=group)
+    in_child(lambda: asyncio.run(run()), tmp, rootless=rootless, group=group, machine=machine)

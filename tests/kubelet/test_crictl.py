@@ -245,10 +245,10 @@ def session(tmp_path: Path) -> None:
                 == f"{image}\n"
             )
             assert "usedBytes" in await crictl("imagefsinfo")
-            assert "in use" in await crictl("rmi", image, code=1)
-            assert "Image is up to date" in await crictl(
-                "pull", (await runtime.image_status(image)).repo_tags[0]
-            )
+            name = (await runtime.image_status(image)).repo_tags[0]
+            await crictl("rmi", image)
+            assert await crictl("exec", short, "echo", "still") == "still\n"
+            assert "Image is up to date" in await crictl("pull", name)
             await crictl("stop", short)
             assert json.loads(await crictl("inspect", short))["status"]["state"] == "CONTAINER_EXITED"
             await crictl("rm", short)

@@ -14,6 +14,7 @@ import pytest
 from kubelet.cri.interface import RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.embedded import isolation, network, spec
+from kubelet.embedded.accounts import Accounts, Identity, identity
 from kubelet.embedded.crilog import LINE_LIMIT, Lines
 from kubelet.embedded.endpoint import parse_endpoint
 from kubelet.embedded.images import ImageStore
@@ -29,7 +30,7 @@ NOW = 1_700_000_000_123_456_789
 def test_lines_are_stamped_and_named_by_their_stream() -> None:
     lines = Lines("stderr")
     assert list(lines.feed(b"one\ntw", NOW)) == [b"2023-11-14T22:13:20.123456789Z stderr F one\n"]
-    assert list(lines.feed(b"o\n\n", NOW)) == [
+    assert list(lines.feed(b"o\r\n\n", NOW)) == [
         b"2023-11-14T22:13:20.123456789Z stderr F two\n",
         b"2023-11-14T22:13:20.123456789Z stderr F \n",
     ]
@@ -43,9 +44,9 @@ def test_a_long_line_is_logged_in_parts_and_nothing_is_lost() -> None:
     out += lines.feed(b"\nrest", NOW)
     out += lines.finish(NOW)
     tags = [line.split(b" ", 3)[2] for line in out]
-    assert tags == [b"P", b"P", b"P", b"F", b"F"]
+    assert tags == [b"P", b"P", b"P", b"F", b"P"]
     assert b"".join(line.split(b" ", 3)[3].rstrip(b"\n") for line in out[:4]) == text
-    assert out[4].endswith(b" F rest\n")
+    assert out[4].endswith(b" P rest\n")
 
 
 # -- images
@@ -72,7 +73,7 @@ def test_an_archive_is_an_image_that_is_present(tmp_path: Path) -> None:
 # -- what a container is
 
 
-ACCOUNTS = spec.Accounts(
+ACCOUNTS = Accounts(
     passwd="root:x:0:0:root:/root:/bin/sh\nweb:x:33:44::/srv:/bin/false\n",
     group="root:x:0:\nweb:x:44:\nlog:x:7:web,other\n",
 )
@@ -93,42 +94,21 @@ def context(**fields: object) -> pb.LinuxContainerSecurityContext:
 @pytest.mark.parametrize(
     ("given", "user", "expected"),
     [
-        (context(), "", spec.Identity(0, 0, (0,), "/root")),
-        (context(), "web", spec.Identity(33, 44, (44, 7), "/srv")),
-        (context(), "33:log", spec.Identity(33, 7, (7,), "/srv")),
-        (context(), "1000:1000", spec.Identity(1000, 1000, (1000,), "/")),
-        (context(run_as_user=5, supplemental_groups=[9]), "web", spec.Identity(5, 0, (0, 9), "/")),
-        (context(run_as_username="web", run_as_group=8), "", spec.Identity(33, 8, (8, 7), "/srv")),
+        (context(), "", Identity(0, 0, (0,), "/root")),
+        (context(), "web", Identity(33, 44, (44, 7), "/srv")),
+        (context(), "33:log", Identity(33, 7, (7,), "/srv")),
+        (context(), "1000:1000", Identity(1000, 1000, (1000,), "/")),
+        (context(run_as_user=5, supplemental_groups=[9]), "web", Identity(5, 0, (0, 9), "/")),
+        (context(run_as_username="web", run_as_group=8), "", Identity(33, 8, (8, 7), "/srv")),
     ],
 )
-def test_identity(given: pb.LinuxContainerSecurityContext, user: str, expected: spec.Identity) -> None:
-    assert spec.identity(given, {"User": user}, ACCOUNTS) == expected
+def test_identity(given: pb.LinuxContainerSecurityContext, user: str, expected: Identity) -> None:
+    assert identity(given, {"User": user}, ACCOUNTS) == expected
 
 
 def test_a_user_that_the_image_does_not_know_is_refused() -> None:
     with pytest.raises(RuntimeFailure, match="no user nobody"):
-        spec.identity(context(run_as_username="nobody"), {}, ACCOUNTS)
-
-
-def names(numbers: list[int] | None) -> set[str]:
-    assert numbers is not None
-    return {spec.CAPABILITIES[number] for number in numbers}
-
-
-def test_capabilities() -> None:
-    assert names(spec.capabilities(context())) == spec.DEFAULT_CAPABILITIES
-    assert spec.capabilities(context(privileged=True)) is None
-    some = context()
-    some.capabilities.add_capabilities.extend(["NET_ADMIN"])
-    some.capabilities.drop_capabilities.extend(["CAP_CHOWN"])
-    assert names(spec.capabilities(some)) == spec.DEFAULT_CAPABILITIES - {"CHOWN"} | {"NET_ADMIN"}
-    some.capabilities.drop_capabilities.extend(["ALL"])
-    assert names(spec.capabilities(some)) == {"NET_ADMIN"}
-    some.capabilities.add_capabilities.extend(["FLY"])
-    with pytest.raises(RuntimeFailure, match="CAP_FLY"):
-        spec.capabilities(some)
-    assert spec.CAPABILITIES[21] == "SYS_ADMIN"
-    assert spec.CAPABILITIES[40] == "CHECKPOINT_RESTORE"
+        identity(context(run_as_username="nobody"), {}, ACCOUNTS)
 
 
 @pytest.mark.parametrize(
@@ -144,32 +124,10 @@ def test_the_pods_command_goes_over_the_images(config: pb.ContainerConfig, argv:
     assert spec.command(config, {"Entrypoint": ["/entry"], "Cmd": ["-x"]}) == argv
 
 
-def no_images(reference: str, sub: str) -> str:
-    raise AssertionError("no image was requested")
-
-
-def test_what_is_not_supported_is_refused_by_name(tmp_path: Path) -> None:
-    shared = pb.ContainerConfig(
-        mounts=[pb.Mount(container_path="/m", host_path="/", propagation=pb.PROPAGATION_BIDIRECTIONAL)]
-    )
-    with pytest.raises(RuntimeFailure, match="mount /m: Bidirectional propagation is not supported"):
-        spec.mounts(shared, {}, no_images)
+def test_a_wrong_endpoint_is_refused() -> None:
     for endpoint in ("embedded:///x", "embedded://x/y?images=/i", "embedded:///x?images=/i&colour=red"):
         with pytest.raises(ValueError, match="must be embedded:///"):
             parse_endpoint(endpoint)
-
-
-def test_outer_mounts_come_first_and_the_pods_own_files_win() -> None:
-    config = pb.ContainerConfig(
-        mounts=[
-            pb.Mount(container_path="/a/b", host_path="/2"),
-            pb.Mount(container_path="/a", host_path="/1", readonly=True),
-            pb.Mount(container_path="/etc/hostname", host_path="/mine"),
-        ]
-    )
-    own = {"/etc/hostname": Path("/theirs"), "/etc/resolv.conf": Path("/r")}
-    found = [(each["target"], each["source"]) for each in spec.mounts(config, own, no_images)]
-    assert found == [("/a", "/1"), ("/a/b", "/2"), ("/etc/hostname", "/mine"), ("/etc/resolv.conf", "/r")]
 
 
 def test_the_accounts_of_an_image_are_its_own(tmp_path: Path) -> None:
@@ -177,16 +135,16 @@ def test_the_accounts_of_an_image_are_its_own(tmp_path: Path) -> None:
     (tmp_path / "real" / "passwd").write_text("web:x:33:44::/srv:/bin/false\n")
     (tmp_path / "real" / "group").symlink_to("/etc/group")
     (tmp_path / "etc").symlink_to("/real")
-    assert spec.Accounts.of(tmp_path) == spec.Accounts("web:x:33:44::/srv:/bin/false\n", "")
+    assert Accounts.of(tmp_path) == Accounts("web:x:33:44::/srv:/bin/false\n", "")
 
 
 def test_what_is_not_isolated_is_reported() -> None:
-    assert isolation.several_identities("0 1000 1\n1 100000 65536\n")
-    assert not isolation.several_identities("         0       1000          1\n")
-    poor = isolation.lacking(isolation.Privileges(limits=False, identities=False))
-    rich = isolation.lacking(isolation.Privileges(limits=True, identities=True))
+    assert isolation.count_ids("0 1000 1\n1 100000 65536\n") == 65537
+    assert isolation.count_ids("         0       1000          1\n") == 1
+    poor = isolation.lacking(isolation.Privileges(cgroup_version=0, ids=1))
+    rich = isolation.lacking(isolation.Privileges())
     assert set(poor) - set(rich) == {isolation.NO_LIMITS, isolation.ONE_IDENTITY}
-    assert any("seccomp" in message for message in rich)
+    assert any("AppArmor" in message for message in rich)
 
 
 # -- the network without plugins

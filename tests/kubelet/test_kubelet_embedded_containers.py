@@ -6,21 +6,23 @@ They keep running if the kubelet exits.
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import glob
+import json
 import os
 import signal
-import subprocess
-import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
 
-from kubelet.cri.interface import RuntimeFailure
+from componentbase import linux
+from kubelet.cri.interface import RuntimeFailure, TimedOut
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.embedded.runtime import EmbeddedRuntime
 from kubelet.linux import cgroups
 from tests.kubelet import containerd, embedded
-from tests.kubelet.criconfigs import CGROUP, sandbox_config, until_exited
+from tests.kubelet.criconfigs import CGROUP, container_config, sandbox_config, until_exited
 from tests.kubelet.embeddedcontainers import alone, running
 from tests.support.needs import require
 
@@ -72,7 +74,7 @@ def test_a_kubelet_that_starts_anew_finds_everything(
     live(scenario)
 
 
-@pytest.mark.needs("root")
+@pytest.mark.needs("root", "seccomp-profile")
 def test_the_default_seccomp_profile_is_applied(live: Callable[[Scenario], None], tmp_path: Path) -> None:
     async def scenario(runtime: EmbeddedRuntime) -> None:
         config = alone("sleep", "1000")
@@ -81,7 +83,7 @@ def test_the_default_seccomp_profile_is_applied(live: Callable[[Scenario], None]
         _, container = await running(runtime, tmp_path, config)
         for path in ("1", "self"):  # its first process, and a command that came later
             assert "Seccomp:\t2" in await said(runtime, container, "cat", f"/proc/{path}/status")
-        assert "not permitted" in await said(runtime, container, "/bin/busybox", "unshare", "-m", "true")
+        assert "not permitted" in await said(runtime, container, "/bin/busybox", "unshare", "-U", "true")
 
     live(scenario)
 
@@ -97,13 +99,6 @@ def test_a_container_gets_a_terminal(live: Callable[[Scenario], None], tmp_path:
     live(scenario)
 
 
-def test_a_process_that_enters_a_container_imports_no_more_files(tmp_path: Path) -> None:
-    (tmp_path / "of_the_image.py").touch()
-    code = "from kubelet.embedded import process; process.forbid_imports(); import of_the_image"
-    ended = subprocess.run([sys.executable, "-c", code], cwd=tmp_path, capture_output=True, check=False)
-    assert b"No module named 'of_the_image'" in ended.stderr
-
-
 @pytest.mark.needs("root")
 @pytest.mark.needs("user-namespaces")
 def test_a_pod_with_users_of_its_own_owns_nothing_outside(
@@ -112,9 +107,12 @@ def test_a_pod_with_users_of_its_own_owns_nothing_outside(
     """Root in the pod has all privileges over the pod's files. Outside, it is an unprivileged user."""
 
     async def scenario(runtime: EmbeddedRuntime) -> None:
-        if not runtime.own_users:  # without root, or on an old kernel
+        if not runtime.privileges.user_namespaces:  # without root, or on an old kernel
             assert not (await runtime.features()).handlers[""].user_namespaces
             return
+        for folder in (tmp_path, runtime.root.parent, runtime.root):  # as /var/lib is
+            folder.chmod(0o755)
+        linux.bind("/dev/null", "/proc/sys/kernel/panic")  # a host covers such files
         ranges = [pb.IDMapping(host_id=131072, container_id=0, length=65536)]
         own = pb.UserNamespace(mode=pb.POD, uids=ranges, gids=ranges)
         made = sandbox_config(tmp_path)
@@ -171,25 +169,6 @@ def test_without_its_shim_a_container_is_over(live: Callable[[Scenario], None], 
         assert (exited.exit_code, exited.reason) == (255, "Unknown")
         while stat_of(pid)[0] not in ("", "Z"):  # noqa: ASYNC110
             await asyncio.sleep(0.02)
-
-    live(scenario)
-
-
-@pytest.mark.needs("root")
-def test_a_container_is_not_started_by_a_file_of_the_machine(
-    live: Callable[[Scenario], None], tmp_path: Path
-) -> None:
-    """The program may be a script with the interpreter /proc/self/exe.
-
-    Root in the container could write to that file.
-    """
-
-    async def scenario(runtime: EmbeddedRuntime) -> None:
-        _, container = await running(runtime, tmp_path, alone("sh", "-c", "sleep 1000"))
-        program = f"/proc/{stat_of(runtime.records.containers[container].pid)[1]}/exe"
-        assert os.readlink(program).startswith("/memfd:")  # noqa: PTH115
-        with pytest.raises(OSError, match=r"busy|permitted"):
-            os.open(program, os.O_RDWR)
 
     live(scenario)
 
@@ -340,7 +319,10 @@ def test_a_container_reads_its_own_limits_and_cannot_change_them(tmp_path: Path)
         assert await said(runtime, container, "cat", f"/sys/fs/cgroup/{name}") == str(64 << 20)
         assert "Read-only" in await said(runtime, container, "sh", "-c", f"echo 1G > /sys/fs/cgroup/{name}")
         lines = await said(runtime, container, "cat", "/proc/1/cgroup", "/proc/self/cgroup")
-        assert {line.rpartition(":")[2] for line in lines.splitlines()} == {"/"}
+        # As with containerd, only version 2 has a cgroup namespace.
+        version = cgroups.version(cgroups.MOUNT)
+        mark, own = ("0::", "/") if version == 2 else (":memory:", f"/{CGROUP}/kubepods/poduid-p/{container}")
+        assert [line.partition(mark)[2] for line in lines.splitlines() if mark in line] == [own, own]
 
     embedded.play(scenario, tmp_path, rootless=False, group=CGROUP)
 
@@ -359,5 +341,157 @@ def test_the_reported_user_is_that_of_the_process(live: Callable[[Scenario], Non
             seen = await said(runtime, container, "cat", "/proc/1/status")
             assert (user.uid, user.gid, user.supplemental_groups) == (1234, 0, [0, 77])
             assert all(line in seen for line in ("Uid:\t1234\t", "Gid:\t0\t", "Groups:\t0 77"))
+
+    live(scenario)
+
+
+async def until_gone(*command: str) -> None:
+    """Wait until no process has this command line."""
+
+    def runs() -> bool:
+        for process in Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(OSError):
+                if (process / "cmdline").read_text().split("\0")[:-1] == list(command):
+                    return True
+        return False
+
+    while runs():  # noqa: ASYNC110
+        await asyncio.sleep(0.02)
+
+
+@pytest.mark.slow
+@pytest.mark.needs("root", "seccomp-profile", *embedded.NEEDS)
+@pytest.mark.parametrize(
+    ("rootless", "machine"),
+    [
+        (False, "usual"),
+        (False, "read-only cgroups"),
+        (False, "no cgroups"),
+        (True, "usual"),
+        (True, "subordinate ids"),
+        (True, "no cgroups"),
+        (True, "covered sysfs"),
+    ],
+)
+def test_runc_runs_a_pod_on_each_kind_of_machine(tmp_path: Path, rootless: bool, machine: str) -> None:
+    """Its containers share their PID namespace, so the kernel does not clean up after them."""
+
+    async def scenario(runtime: EmbeddedRuntime) -> None:
+        pod = sandbox_config(tmp_path)
+        sandbox = await runtime.run_sandbox(pod)
+        plain, privileged = container_config("sh", "-c", "sleep 1001 & wait"), container_config("sleep", "99")
+        plain.linux.security_context.run_as_user.value = 1000
+        plain.mounts.append(pb.Mount(container_path="/v", host_path="/sys/class", readonly=True))
+        privileged.linux.security_context.privileged = True
+        first, second = [await runtime.create_container(sandbox, each, pod) for each in (plain, privileged)]
+        for container in (first, second):
+            await runtime.start_container(container)
+        has_users = not rootless or machine == "subordinate ids"
+        assert await said(runtime, first, "busybox", "id", "-u") == ("1000" if has_users else "0")
+        assert await said(runtime, first, "sh", "-c", "echo shared > /dev/shm/file") == ""
+        assert await said(runtime, second, "cat", "/dev/shm/file") == "shared"
+        assert " /proc/sys ro," in await said(runtime, first, "cat", "/proc/1/mountinfo")
+        assert "CapBnd:\t0000000000000000" in await said(runtime, first, "cat", "/proc/1/status")
+        await runtime.stop_container(first, 0)
+        await until_gone("sleep", "1001")
+        assert await said(runtime, second, "echo", "still") == "still"
+        os.kill(int(stat_of(runtime.records.containers[second].pid)[1]), signal.SIGKILL)
+        await until_exited(runtime, second)
+        await until_gone("sleep", "99")
+        await runtime.remove_sandbox(sandbox)
+        assert list(runtime.root.glob("[sc]*/*")) == []
+
+    embedded.play(scenario, tmp_path, rootless=rootless, group=CGROUP, machine=machine)
+
+
+@pytest.mark.needs("root")
+def test_a_running_container_needs_nothing_of_a_removed_image(
+    live: Callable[[Scenario], None], tmp_path: Path
+) -> None:
+    async def scenario(runtime: EmbeddedRuntime) -> None:
+        archive = runtime.images.archives / "busybox.tar"
+        settings = {"StopSignal": "sigrtmin+3", "Volumes": {"/bin/": {}, "/data": {}}}
+        archive.write_bytes(containerd.oci_image(containerd.IMAGE, ["sh"], **settings))
+        config = alone("sh", "-c", "trap 'exit 6' 37; echo > /data/up; sleep 1000 & wait")
+        config.linux.security_context.readonly_rootfs = True
+        _, container = await running(runtime, tmp_path, config)
+        await runtime.remove_image(containerd.IMAGE)
+        archive.unlink()
+        script = "until [ -e /data/up ]; do sleep 0.02; done; cd /tmp && echo kept > /bin/new; cat /bin/new"
+        assert await said(runtime, container, "sh", "-c", script) == "kept"
+        await runtime.stop_container(container, 20)
+        assert (await runtime.container_status(container)).exit_code == 6
+        await runtime.remove_container(container)
+        assert list(runtime.images.root.glob("sha256-*")) == []
+
+    live(scenario)
+
+
+@pytest.mark.slow
+@pytest.mark.needs("root")
+def test_commands_that_fail_or_hang(live: Callable[[Scenario], None], tmp_path: Path) -> None:
+    async def scenario(runtime: EmbeddedRuntime) -> None:
+        _, container = await running(runtime, tmp_path, alone("sleep", "1000"))
+        with pytest.raises(RuntimeFailure, match=r"OCI runtime exec failed: .*executable file not found"):
+            await said(runtime, container, "no-such")
+        with pytest.raises(TimedOut):
+            await runtime.exec_sync(container, ["sleep", "1002"], 1)
+        await until_gone("sleep", "1002")
+        flood = await runtime.exec_sync(container, ["busybox", "head", "-c", "20000000", "/dev/zero"], 60)
+        assert (len(flood.stdout), flood.exit_code) == (16 << 20, 0)
+
+    live(scenario)
+
+
+@pytest.mark.slow
+@pytest.mark.needs("root")
+def test_a_seccomp_profile_of_the_node(live: Callable[[Scenario], None], tmp_path: Path) -> None:
+    async def scenario(runtime: EmbeddedRuntime) -> None:
+        file, config = runtime.root / "profile.json", alone("sleep", "1000")
+        rule = {"names": ["mkdir", "mkdirat"], "action": "SCMP_ACT_ERRNO"}
+        file.write_text(json.dumps({"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [rule]}), "utf-8-sig")
+        config.linux.security_context.seccomp.profile_type = pb.SecurityProfile.Localhost
+        config.linux.security_context.seccomp.localhost_ref = str(file)
+        sandbox, container = await running(runtime, tmp_path, config)
+        assert "not permitted" in await said(runtime, container, "mkdir", "/new")
+        file.write_text("{}")
+        with pytest.raises(RuntimeFailure, match="it has no defaultAction"):
+            await runtime.create_container(sandbox, config, sandbox_config(tmp_path))
+
+    live(scenario)
+
+
+@pytest.mark.slow
+@pytest.mark.needs("root")
+def test_a_pod_of_an_earlier_release_is_replaced(live: Callable[[Scenario], None], tmp_path: Path) -> None:
+    async def scenario(runtime: EmbeddedRuntime) -> None:
+        sandbox, container = await running(runtime, tmp_path, alone("sleep", "1000"))
+        tree = runtime.records.containers[container].tree
+        for record in (runtime.records.sandboxes[sandbox], runtime.records.containers[container]):
+            for key in ("format", "trees", "stop_signal"):
+                record.about.pop(key, None)
+        assert (await runtime.sandbox_status(sandbox)).status.state == pb.SANDBOX_NOTREADY
+        await runtime.remove_image(containerd.IMAGE)
+        assert tree.exists()
+        await runtime.stop_container(container, 0.01)
+        assert (await runtime.container_status(container)).exit_code == 137
+
+    live(scenario)
+
+
+@pytest.mark.slow
+@pytest.mark.needs("root")
+def test_a_cancelled_start_leaves_no_process(live: Callable[[Scenario], None], tmp_path: Path) -> None:
+    async def scenario(runtime: EmbeddedRuntime) -> None:
+        for kind in ("sandboxes", "containers"):
+            async with asyncio.TaskGroup() as group:
+                starting = group.create_task(running(runtime, tmp_path, alone("sleep", "1003")))
+                while not any(runtime.root.glob(f"{kind}/*/lock")):  # noqa: ASYNC110
+                    await asyncio.sleep(0.001)
+                starting.cancel()
+            for sandbox in await runtime.list_sandboxes():
+                await runtime.remove_sandbox(sandbox.id)
+            while len(await asyncio.to_thread(glob.glob, "/proc/[0-9]*")) > 2:  # noqa: ASYNC110 - init and us
+                await asyncio.sleep(0.02)
 
     live(scenario)

@@ -5,22 +5,16 @@ If that is impossible, it does not run and reports the reason.
 
 from __future__ import annotations
 
-import os
-import subprocess
-import threading
-import traceback
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from componentbase import linux
 from kubelet.cri.client import systemd_in
 from kubelet.cri.fake import ABLE
 from kubelet.cri.interface import Features
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.embedded import seccomp
 from kubelet.linux.userns import UserRanges
 from kubelet.node.status import handler_list, runtime_problems
 from kubelet.pods import isolation, security
@@ -32,7 +26,7 @@ from tests.kubelet.builders import container, pod
 from tests.kubelet.world import World
 
 NODE = NodeFacts("worker-0", ("10.240.0.20",))
-NOTHING = Features(security_modules=False, local_seccomp=False)
+NOTHING = Features(security_modules=False, default_seccomp=False)
 LOCAL = {"type": "Localhost", "localhostProfile": "mine"}
 
 
@@ -59,8 +53,13 @@ def inside(**context: Any) -> dict[str, Any]:
         (inside(appArmorProfile=LOCAL), ABLE, SecurityModules(app_armor=True), ""),
         (inside(seLinuxOptions={"level": "s0"}), NOTHING, SecurityModules(), ""),
         (inside(seLinuxOptions={"level": "s0"}), NOTHING, SecurityModules(selinux=True), "SELinux"),
-        (pod(securityContext={"seccompProfile": LOCAL}), NOTHING, SecurityModules(), "Seccomp"),
-        (pod(securityContext={"seccompProfile": {"type": "RuntimeDefault"}}), NOTHING, SecurityModules(), ""),
+        (pod(securityContext={"seccompProfile": LOCAL}), NOTHING, SecurityModules(), ""),
+        (
+            pod(securityContext={"seccompProfile": {"type": "RuntimeDefault"}}),
+            NOTHING,
+            SecurityModules(),
+            "Seccomp",
+        ),
         (pod(os={"name": "windows"}), ABLE, SecurityModules(), "PodOSNotSupported"),
     ],
 )
@@ -195,65 +194,6 @@ def test_the_node_reports_what_its_runtime_can_do() -> None:
     ready = [pb.RuntimeCondition(type=kind, status=True) for kind in ("RuntimeReady", "NetworkReady")]
     status = pb.RuntimeStatus(conditions=ready)
     assert runtime_problems(status, True) == []
-
-
-def in_child(work: Callable[[], None]) -> None:
-    """Run `work` in a forked child, which may restrict itself. Its exceptions fail the test."""
-    pid = os.fork()
-    if pid == 0:
-        try:
-            linux.control(linux.PR_SET_NO_NEW_PRIVS, 1)
-            work()
-            os._exit(0)
-        except BaseException:
-            traceback.print_exc()
-        finally:
-            os._exit(1)
-    assert os.waitpid(pid, 0)[1] == 0, "see what the child printed"
-
-
-@pytest.mark.needs("seccomp-profile")
-def test_the_default_profile_prevents_escapes_and_nothing_else() -> None:
-    def confined() -> None:
-        seccomp.install(())
-        for trial in (
-            lambda: linux.unshare(linux.CLONE_NEWUSER),
-            lambda: linux.mount("none", "/", flags=linux.MS_REC | linux.MS_PRIVATE),
-            lambda: linux.setns(0),
-            lambda: linux.pivot_root(".", "."),
-        ):
-            with pytest.raises(PermissionError):
-                trial()
-        worker = threading.Thread(target=print)
-        worker.start()
-        worker.join()
-        assert subprocess.run(["/bin/sh", "-c", "exit 3"], check=False).returncode == 3
-        assert "Seccomp:\t2" in Path("/proc/self/status").read_text()
-
-    in_child(confined)
-
-
-@pytest.mark.needs("seccomp-profile", "user-namespaces")
-def test_the_default_profile_allows_what_a_capability_allows() -> None:
-    def able() -> None:
-        seccomp.install((seccomp.SYS_ADMIN,))
-        linux.unshare(linux.CLONE_NEWUSER)
-
-    in_child(able)
-
-
-@pytest.mark.parametrize("machine", seccomp.MACHINES)
-def test_a_profile_is_a_filter_that_the_kernel_takes(machine: str) -> None:
-    """Every jump stays inside the program, and every path ends with a result."""
-    made = seccomp.profile(machine, (seccomp.SYS_TIME,))
-    for path, (code, true, false, _) in enumerate(made):
-        jumps = code in (seccomp.EQUAL, seccomp.ANY_BIT, seccomp.AT_LEAST)
-        assert not jumps or path + 1 + max(true, false) < len(made)
-    assert made[-1][0] == seccomp.RETURN
-    refused = {value for code, _, _, value in made if code == seccomp.EQUAL}
-    column = list(seccomp.MACHINES).index(machine)
-    assert seccomp.CALLS["mount"][column] in refused
-    assert seccomp.CALLS["settimeofday"][column] not in refused
 
 
 @pytest.mark.parametrize(("message", "systemd"), [("true", True), ("false", False)])

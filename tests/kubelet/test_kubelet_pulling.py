@@ -6,6 +6,7 @@ import asyncio
 import datetime
 import json
 import os
+import shutil
 import ssl
 from collections.abc import Iterator
 from pathlib import Path
@@ -99,6 +100,20 @@ def test_a_pulled_image_is_like_any_other(registry: Content, node: Node) -> None
     assert set(node.left()) <= {"index.json", "oci-layout", ids[0].replace(":", "-")}
     assert node.pull(f"{name}:1@{top}") == ids[:1]
     assert node.read(f"{name}@{top}") == b"new"
+
+
+def test_a_layer_that_was_damaged_on_the_node_is_pulled_again(registry: Content, node: Node) -> None:
+    registry.add("1", layers=(tar({"page": b"sound"}),))
+    name = f"{registry.address}/web:1"
+    node.pull(name)
+    [image] = node.store.present()
+    node.store.pulled.blob(image.layers[0]["digest"]).write_bytes(tar({"page": b"other"}))
+    shutil.rmtree(node.store.tree(image))
+    with pytest.raises(RuntimeFailure, match="is damaged"):
+        node.read(name)
+    assert node.store.present() == []
+    node.pull(name)
+    assert node.read(name) == b"sound"
 
 
 @pytest.mark.parametrize("names_digests", [True, False])

@@ -15,7 +15,6 @@ from pathlib import Path
 
 from componentbase import linux
 from deploy.hosts.tree import make_read_only
-from kubelet.embedded import users
 from tests.support.needs import require
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -61,10 +60,23 @@ def lend_if_closed(folder: Path) -> None:
     """Let USER read a folder that was made with umask 077: a read-only mount shows USER as its owner."""
     if not is_closed(folder):
         return
-    shifted, _ = users.make(USER - folder.stat().st_uid, 1 << 16, [])
-    users.mount(str(folder), str(folder), shifted)
+    with user_namespace(f"0 {USER - folder.stat().st_uid} 65536") as shifted:
+        linux.bind_idmapped(str(folder), str(folder), shifted)
     make_read_only(folder)
-    os.close(shifted)
+
+
+@contextlib.contextmanager
+def user_namespace(id_map: str) -> Iterator[int]:
+    """A new user namespace with this map for users and groups, as an open descriptor."""
+    with subprocess.Popen(
+        ["cat"], stdin=subprocess.PIPE, preexec_fn=lambda: linux.unshare(linux.CLONE_NEWUSER)
+    ) as holder:
+        process = Path(f"/proc/{holder.pid}")
+        for name in ("uid_map", "gid_map"):
+            (process / name).write_text(id_map)
+        namespace = (process / "ns/user").open("rb")
+    with namespace:
+        yield namespace.fileno()
 
 
 @contextlib.contextmanager
