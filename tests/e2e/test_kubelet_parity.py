@@ -2,25 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 
 import pytest
 
+from tests.e2e import parity
 from tests.e2e.cluster import SMALL, Cluster
 from tests.real.parity import tables
-from tests.real.parity.play import play
 
 pytestmark = pytest.mark.own_cluster(hosts=SMALL)  # with one controller, whose units the outages stop
 
 SCENARIOS = tables.scenarios()
-NEEDS = {
-    "disks": pytest.mark.needs("root", "/dev/loop-control"),
-    "limits": pytest.mark.needs("freezer-v1"),  # its scripts read the files of cgroup version 1
-}
-TABLES = [
-    pytest.param(name, marks=NEEDS.get(name, ())) for name in sorted({each.table for each in SCENARIOS})
-]
 
 
 def _shims_given_up(cluster: Cluster) -> list[str]:
@@ -35,17 +27,8 @@ def _shims_given_up(cluster: Cluster) -> list[str]:
     return [line for line in log.splitlines() if any(each in line for each in ids)]
 
 
-@pytest.mark.parametrize("table", TABLES)
+@pytest.mark.parametrize("table", parity.tables_of(SCENARIOS))
 def test_table(cluster: Cluster, table: str) -> None:
-    chosen, real = [each for each in SCENARIOS if each.table == table], tables.recorded(table)
-    results = asyncio.run(
-        play(
-            str(cluster.kubeconfig),
-            "worker-0",
-            chosen,
-            lambda *words: asyncio.to_thread(cluster.hardway, *words),
-        )
-    )
-    found = {each.name: tables.differences(each, results[each.name], real[each.name]) for each in chosen}
+    found = parity.differences(cluster, SCENARIOS, table)
     print(*_shims_given_up(cluster), sep="\n")  # shown after a failure, when the host's logs are gone
-    assert not any(found.values()), "\n".join(f"{name}: {line}" for name in found for line in found[name])
+    assert not found, "\n".join(found)

@@ -47,7 +47,8 @@ def layer(*entries: Entry) -> bytes:
     out = io.BytesIO()
     with tarfile.open(fileobj=out, mode="w", format=tarfile.PAX_FORMAT) as tar:
         for entry in entries:
-            info, data = tarfile.TarInfo(entry.name), entry.text.encode() * (entry.kind == "file")
+            info = tarfile.TarInfo(entry.name)
+            data = entry.text.encode(errors="surrogateescape") * (entry.kind == "file")
             info.type, info.mode, info.size, info.mtime = TYPES[entry.kind], entry.mode, len(data), entry.time
             info.uid, info.gid = entry.owner, entry.owner * 2
             info.linkname = entry.text if entry.kind.endswith("link") else ""

@@ -63,6 +63,8 @@ async def main(arguments: argparse.Namespace) -> int:
     chosen = [each for each in tables.scenarios() if not names or names & {each.table, each.name}]
     records = {table: tables.recorded(table) for table in {each.table for each in chosen}}
     kubelet = await describe(kubeconfig, arguments.node)
+    if " on embedded:" in kubelet:
+        chosen = tables.on_embedded(chosen)
     if arguments.record:
         assert_real_kubelet(kubelet)
         chosen = [replace(each, given={**each.given, "differs": {}}) for each in chosen]

@@ -8,6 +8,7 @@ import asyncio
 import contextlib
 import json
 import secrets
+import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
@@ -16,7 +17,7 @@ from apimachinery.objects import Object
 from kubeclient.informer import Informer
 from kubeclient.resources import CONFIGMAPS, EVENTS, GVR, NAMESPACES, NODES, PODS, SECRETS
 from kubeclient.rest import STRATEGIC, ConnectionFailed, RestClient
-from tests.real.parity import observe
+from tests.real.parity import image, observe
 from tests.real.parity.tables import SHARED, Result, Scenario, container, recorded
 
 TIMEOUT = 300.0  # seconds for one step; the real kubelet refreshes volumes only every 90
@@ -173,6 +174,13 @@ class Player:
     async def begin(self, _: None) -> None:
         """Create the pod. Without this step, that comes first."""
         await self._stage.create(self._filled(self._scenario.pod("{node}")))
+
+    async def load(self, _: None) -> None:
+        """Give the cluster the image `parity:1`."""
+        with tempfile.NamedTemporaryFile(suffix=".tar") as file:
+            file.write(await asyncio.to_thread(image.archive))
+            file.flush()
+            await self._stage.hardway("load", file.name)
 
     async def until(self, condition: str) -> None:
         while not observe.holds(condition, pod := self._pod(), self._events()):

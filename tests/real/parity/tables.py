@@ -13,6 +13,8 @@ A table is a YAML file that maps names to scenarios. The name is also that of th
     differs  parts in which we differ on purpose. Each has our exact result (`ours`, null for none) and `why`
     varies   parts that depend on timing, each with a pattern that both results must match as a whole
     ignore   reasons of warnings that come or not, depending on timing
+    embedded the embedded runtime's result where it is not containerd's, and `why`: the parts in `result`,
+             and for the others the record of the scenario `like`. It may have `steps` and `varies` of its own
     quick    true if a simulated runtime can play it
 
 The scenarios of a table `*-down` share one outage, so each has the steps `stop` and `start`.
@@ -24,7 +26,7 @@ from __future__ import annotations
 import itertools
 import random
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -109,6 +111,26 @@ def scenarios() -> list[Scenario]:
         for name, given in yaml.load(file.read_text(), yaml.CSafeLoader).items()
     ]
     return [*declared, *combinations()]
+
+
+def on_embedded(chosen: Sequence[Scenario]) -> list[Scenario]:
+    """The scenarios for the embedded runtime. It is part of the kubelet, so it has no outage of its own."""
+    return [_on_embedded(each) for each in chosen if each.table != "runtime-down"]
+
+
+def _on_embedded(scenario: Scenario) -> Scenario:
+    own = scenario.given.get("embedded")
+    if own is None:
+        return scenario
+    records = recorded(scenario.table)
+    real = records[scenario.name]
+    ours = records[own.get("like", scenario.name)] | own.get("result", {})
+    differs = dict(scenario.given.get("differs", {}))
+    for part in real | ours:
+        if ours.get(part) != real.get(part):
+            differs[part] = {"ours": ours.get(part), "why": own["why"]}
+    replaced = {key: own[key] for key in ("steps", "varies") if key in own}
+    return Scenario(scenario.table, scenario.name, {**scenario.given, **replaced, "differs": differs})
 
 
 def combinations(count: int = 16, seed: int = 1) -> Iterator[Scenario]:

@@ -64,7 +64,10 @@ def test_every_scenario_has_a_record() -> None:
 
 @pytest.mark.parametrize(
     "scenario",
-    [s for s in SCENARIOS if s.given.keys() & {"differs", "varies", "ignore"}],
+    [
+        *(s for s in SCENARIOS if s.given.keys() & {"differs", "varies", "ignore"}),
+        *tables.on_embedded([s for s in SCENARIOS if "embedded" in s.given]),
+    ],
     ids=lambda s: s.name,
 )
 def test_an_excuse_is_needed_and_accepts_nothing_else(scenario: Scenario) -> None:

@@ -5,7 +5,12 @@ runs: {steps: [ready], quick: true}
 args-only: {sh: null, c: {args: [echo, from, args]}}
 command-and-args: {sh: null, c: {command: [echo, a], args: [b, "", c d]}}
 image-command: {sh: null}
-no-such-command: {sh: null, c: {command: [/nowhere]}}
+no-such-command:
+  sh: null
+  c: {command: [/nowhere]}
+  embedded:
+    why: the message lacks containerd's own words, and runc's depend on its version
+    varies: {c: 'terminated 128 StartError .*runc \w+ failed: unable to start container process: .*exec: "/nowhere": stat /nowhere: no such file or directory(: unknown)?; 0 restarts; imageID containerID'}
 expand-in-command:
   sh: null
   c: {command: [echo, $(A), $$(A), $(NONE), $$$(A), $(A, $(), $A], env: [{name: A, value: x}]}
@@ -118,6 +123,12 @@ image-no-registry:
     c: 'waiting (ErrImagePull|ImagePullBackOff Back-off pulling image "localhost:1/absent:1": ErrImagePull:)
       failed to pull and unpack image "localhost:1/absent:1": failed to resolve reference "localhost:1/absent:1":
       failed to do request: Head "https?://localhost:1/v2/absent/manifests/1": dial tcp \S+:1: connect: connection refused; 0 restarts; '
+  embedded:
+    why: the last words are those of another HTTP client
+    varies:
+      c: 'waiting (ErrImagePull|ImagePullBackOff Back-off pulling image "localhost:1/absent:1": ErrImagePull:)
+        failed to pull and unpack image "localhost:1/absent:1": failed to resolve reference "localhost:1/absent:1":
+        failed to do request: (Head|HEAD) "https?://localhost:1/v2/absent/manifests/1": (dial tcp \S+:1: connect: )?connection refused; 0 restarts; '
 image-empty-pull-secret: {sh: exit 0, pod: {imagePullSecrets: [{name: ""}]}}
 image-no-pull-secret: {sh: exit 0, pod: {imagePullSecrets: [{name: none}]}}
 hostname-default: {sh: hostname; cat /etc/hosts}

@@ -19,20 +19,32 @@ seccomp-of-container:
   sh: "grep Seccomp: /proc/self/status"
   pod: {securityContext: {seccompProfile: {type: Unconfined}}}
   c: {securityContext: {seccompProfile: {type: RuntimeDefault}}}
-seccomp-no-file: {c: {securityContext: {seccompProfile: {type: Localhost, localhostProfile: none.json}}}, steps: [container c CreateContainerError]}
+seccomp-no-file:
+  c: {securityContext: {seccompProfile: {type: Localhost, localhostProfile: none.json}}}
+  steps: [container c CreateContainerError]
+  embedded:
+    why: the message lacks containerd's own words
+    result: {c: 'waiting CreateContainerError cannot load seccomp profile "/var/lib/kubelet/seccomp/none.json": open /var/lib/kubelet/seccomp/none.json: no such file or directory; 0 restarts; '}
 selinux-without-selinux: {sh: exit 0, pod: {securityContext: {seLinuxOptions: {level: "s0:c1,c2"}, seLinuxChangePolicy: Recursive}}}
 apparmor-unconfined: {sh: exit 0, c: {securityContext: {appArmorProfile: {type: Unconfined}}}}
 sysctl-safe: {sh: cat /proc/sys/net/ipv4/ip_unprivileged_port_start /proc/sys/kernel/shm_rmid_forced, pod: {securityContext: {sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "80"}, {name: kernel/shm_rmid_forced, value: "1"}]}}}
 sysctl-unsafe: {pod: {securityContext: {sysctls: [{name: kernel.msgmax, value: "1000"}]}}, quick: true}
 own-processes: {sh: "echo $$$$"}
 shared-processes: {sh: "[ $$$$ != 1 ] && grep -c pause /proc/1/cmdline", pod: {shareProcessNamespace: true}}
-host-processes: {sh: "pidof containerd > /dev/null && echo sees", pod: {hostPID: true}}
+host-processes: {sh: "pidof kubelet > /dev/null && echo sees", pod: {hostPID: true}}
 host-ipc: {sh: "grep -c ' /dev/shm ' /proc/mounts", pod: {hostIPC: true}}
 host-port:
   sh: httpd -p 8080 -h /etc; nc -w 5 $NODE 18080 -e true && echo open
   c: {ports: [{containerPort: 8080, hostPort: 18080}], env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}]}
-own-users: {pod: {hostUsers: false}, steps: [event FailedCreatePodSandBox]}
-strict-groups: {pod: {securityContext: {supplementalGroupsPolicy: Strict}}}
+own-users:
+  sh: "awk '{print $1, ($2 > 0), $3}' /proc/self/uid_map; stat -c %u /bin/sh /etc/hosts"
+  pod: {hostUsers: false}
+  steps: [event FailedCreatePodSandBox]
+  embedded: {why: &newer "it has what containerd has from 2.0 on", steps: [ended], like: user-root, result: {c.log: "0 1 65536\n0\n0\n"}}
+strict-groups:
+  sh: id -G
+  pod: {securityContext: {supplementalGroupsPolicy: Strict}}
+  embedded: {why: *newer, like: user-root, result: {c.log: "0\n"}}
 other-os: {pod: {os: {name: windows}}, quick: true}
 own-os: {sh: exit 0, pod: {os: {name: linux}}, quick: true}
 wrong-selector: {pod: {nodeSelector: {disk: tape}}, quick: true}
@@ -52,7 +64,12 @@ no-such-handler:
   objects: [{apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: "{namespace}"}, handler: none}]
   pod: {runtimeClassName: "{namespace}"}
   steps: [event FailedCreatePodSandBox]
-unmasked-paths: {pod: {hostUsers: false}, c: {securityContext: {procMount: Unmasked}}, steps: [event FailedCreatePodSandBox]}
+unmasked-paths:
+  sh: "grep -c ' /proc/' /proc/mounts; true"
+  pod: {hostUsers: false}
+  c: {securityContext: {procMount: Unmasked}}
+  steps: [event FailedCreatePodSandBox]
+  embedded: {why: *newer, steps: [ended], like: user-root, result: {c.log: "0\n"}}
 privileged: {sh: "grep -c ' /proc/' /proc/mounts; grep ' /sys ' /proc/mounts | grep -o ' r[ow]'", c: {securityContext: {privileged: true}}}
 apparmor-of-pod: {sh: exit 0, pod: {securityContext: {appArmorProfile: {type: Localhost, localhostProfile: none}}}}
 selinux-of-container: {sh: exit 0, c: {securityContext: {seLinuxOptions: {user: system_u, role: system_r, type: spc_t}}}}
