@@ -13,7 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from apimachinery import meta, nodelabels
-from componentbase import commonflags, features, logconfig, sdnotify, tracing, wellknown
+from componentbase import commonflags, features, filelock, logconfig, sdnotify, tracing, wellknown
 from componentbase import log as logs
 from componentbase.clock import RealClock
 from componentbase.flags import Flags, Values
@@ -164,11 +164,14 @@ async def serve_hollow(hollow_nodes: HollowNodes, kubeconfig: str) -> None:
 
 async def serve_watched(settings: Settings, credentials: Credentials) -> None:
     """Run the kubelet, and notify systemd's watchdog if its unit has one."""
-    async with Background("watchdog") as tasks:
-        tasks.spawn("watchdog", watchdog.run(os.environ, RealClock()))
-        if settings.config.closes_loopback:
-            tasks.spawn("firewall", firewall.keep_loopback_closed(RealClock()))
-        await serve_for_ever(settings, credentials)
+    settings.root.mkdir(mode=0o750, parents=True, exist_ok=True)
+    # A second kubelet would take over the first one's sockets and pods, before it finds its port in use.
+    with filelock.locked(settings.root):
+        async with Background("watchdog") as tasks:
+            tasks.spawn("watchdog", watchdog.run(os.environ, RealClock()))
+            if settings.config.closes_loopback:
+                tasks.spawn("firewall", firewall.keep_loopback_closed(RealClock()))
+            await serve_for_ever(settings, credentials)
 
 
 async def serve_for_ever(settings: Settings, credentials: Credentials) -> None:

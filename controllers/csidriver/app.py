@@ -13,7 +13,7 @@ from typing import Any
 
 import grpc
 
-from componentbase import daemon, version, wellknown
+from componentbase import daemon, filelock, version, wellknown
 from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.csi.pb import csi_pb2_grpc as stubs
 from componentbase.csi.pb import registration_pb2 as rpb
@@ -96,7 +96,9 @@ def offered(name: str, node: str, directory: Path, kubelet: Path) -> Iterator[Pa
     volumes, generated, registration = Store(directory), _untyped(stubs), _untyped(registration_stubs)
     endpoint = kubelet / "plugins" / name / "csi.sock"
     registrar = Registrar(name, str(endpoint))
+    endpoint.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
     with (
+        filelock.locked(endpoint.parent),  # a second driver would replace the sockets, and remove them
         serving(
             endpoint,
             lambda server: generated.add_IdentityServicer_to_server(Identity(name), server),

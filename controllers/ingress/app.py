@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from pathlib import Path
 
 from apimachinery import objects as o
-from componentbase import daemon, tasks, version
+from componentbase import daemon, filelock, tasks, version
 from componentbase.clock import RealClock
 from componentbase.flags import Flags, Values
 from controllers.ingress import loadbalancers
@@ -35,6 +36,11 @@ def main(argv: Sequence[str]) -> int:
 
 async def run(values: Values) -> None:
     """Several instances do no harm: each has its own proxy, and all write the same to the API."""
+    with filelock.locked(Path(values.folder)):  # two for one proxy would delete each other's certificates
+        await _control(values)
+
+
+async def _control(values: Values) -> None:
     settings = Settings(values.folder, values.bind_address, values.health_port)
     async with RestClient.connect(values.kubeconfig, user_agent=AGENT) as client:
         deployment = await client.get(DEPLOYMENTS, loadbalancers.NAME, loadbalancers.NAMESPACE)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import os
 import socket
@@ -11,7 +12,7 @@ from functools import partial
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from componentbase import accounts, flags, log, portguard, tasks, version
+from componentbase import accounts, filelock, flags, log, portguard, tasks, version
 from componentbase.backoff import Backoff
 from componentbase.http import server
 from deploy.gateway import online, plan, prepare, proxy, pulls, resolver, substitutes
@@ -75,7 +76,9 @@ async def run(values: flags.Values) -> None:
     """Run all parts of the gateway until cancelled."""
     hosting = Hosting(f"localhost:{values.registry_port}" if values.registry_port else "")
     notices, names = Notices(), _resolver(values)
-    with ClusterNetwork(values.netns) as cluster:
+    # A second gateway would find the ports in use, and remove the first one's reports at its exit.
+    lock = filelock.locked(Path(values.report).parent) if values.report else contextlib.nullcontext()
+    with lock, ClusterNetwork(values.netns) as cluster:
         async with asyncio.TaskGroup() as group:
             if values.registry_port:
                 group.create_task(_local_registry(values, cluster, hosting), name="registry")

@@ -21,6 +21,7 @@ from typing import Final
 from google.protobuf.message import DecodeError
 
 from apimachinery.atomicfile import sync_folder
+from componentbase import filelock
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.membership import Member, Membership
 from etcdlite.mvcc.errors import DatabaseDamaged
@@ -38,7 +39,7 @@ ETCD_DATABASE: Final = "member/snap/db"
 def adopt(data_dir: Path) -> None:
     """Convert the directory, or leave it as it is. Raises ConfigurationError, DatabaseDamaged, OSError."""
     source = data_dir / ETCD_DATABASE
-    with founding.locked(source):
+    with filelock.locked(source):  # the real etcd holds this lock while it runs
         try:
             owner, members = _read_log(data_dir)
         except (DecodeError, ValueError, KeyError, TypeError) as error:

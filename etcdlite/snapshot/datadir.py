@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from componentbase import filelock
 from etcdlite.consensus.engine import SNAPSHOT_FOLDER, WAL_FOLDER
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.mvcc import backend
@@ -61,7 +62,7 @@ def locked(data_dir: Path) -> Iterator[None]:
     if existed and not data_dir.is_dir():
         raise ConfigurationError(f"{data_dir} is not a directory; a snapshot must be restored first")
     PosixDisk(data_dir).make_folder(".")
-    with founding.locked(data_dir):
+    with filelock.locked(data_dir):
         try:
             yield
         except Exception:

@@ -10,8 +10,6 @@ two reasons: that may be a mount point, and a member must be able to see that a 
 from __future__ import annotations
 
 import contextlib
-import fcntl
-import os
 import shutil
 from collections.abc import Iterator
 from dataclasses import replace
@@ -36,22 +34,6 @@ UNFINISHED: Final = "member.part"
 RESTORED: Final = "restored"  # an empty file in `member`: the ids come from a restore, not from the flags
 ADOPTED: Final = "adopted"  # a folder in `member`, with the files that etcd's own restore had written
 _FIRST_TERM: Final = Term(1)
-
-
-@contextlib.contextmanager
-def locked(path: Path) -> Iterator[None]:
-    """Keep other processes from a folder or file, as bbolt does. Raises ConfigurationError, OSError."""
-    handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        try:
-            fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise ConfigurationError(f"{path} is in use by another process") from None
-        except OSError:
-            pass  # NFS locks only files that are open for writing, and a member must start there too
-        yield
-    finally:
-        os.close(handle)
 
 
 @contextlib.contextmanager

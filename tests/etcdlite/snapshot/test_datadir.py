@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from componentbase import filelock
 from etcdlite.bbolt import writer
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.mvcc.backend import Backend
 from etcdlite.mvcc.errors import DatabaseDamaged
-from etcdlite.snapshot import founding
 from etcdlite.snapshot.datadir import Origin, prepare
 from etcdlite.tools.dump import dump_database
 from etcdlite.tools.restore import Layout, Restore, restore
@@ -136,7 +136,7 @@ def test_a_wiped_member_joins_again_beside_its_backups(arrange: Callable[[str], 
 
 def test_a_database_that_is_in_use_is_not_adopted(arrange: Callable[[str], Path]) -> None:
     data_dir = arrange("mv etcd d")
-    with founding.locked(data_dir / "member/snap/db"), pytest.raises(ConfigurationError, match="in use"):
+    with filelock.locked(data_dir / "member/snap/db"), pytest.raises(filelock.InUse):
         prepare(data_dir)
 
 
