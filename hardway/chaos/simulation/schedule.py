@@ -16,7 +16,7 @@ from random import Random
 from componentbase import wellknown
 from hardway.chaos.catalogue import SCHEDULABLE, Value
 from hardway.chaos.scenarios.schema import Moment, Step
-from hardway.chaos.simulation.settings import Settings
+from hardway.chaos.simulation.settings import TWO_TO_SPARE, Settings
 from hardway.chaos.simulation.situations import Situation
 from hardway.chaos.simulation.user.actions import Action
 from hardway.chaos.simulation.user.generator import ROUND
@@ -45,6 +45,8 @@ SHARE_WITHOUT_FAULTS = 0.03
 SHARE_ONLY_ON_WORKERS = 0.5  # of the clusters with one controller
 SHARE_WITH_RESTORE = 0.15  # of the others
 SHARE_WITH_NEW_MEMBER = 0.2  # of those without a restore
+SHARE_WITH_MISSED_CHANGE = 0.7  # of the same, if they have members to spare
+MISSED_CHANGE_SECONDS = 12.0
 SHARE_WITH_LOST_NODE = 0.4
 # A later fault would hide the loss: a new manager waits anew, and a new kubelet repairs what was left wrong.
 SHARE_WITH_LOSS_AT_THE_END = 0.5  # of those; it ends its burst
@@ -243,9 +245,23 @@ def generate_faults(
         at = random.uniform(seconds * 0.2, seconds * 0.7)
         if random.random() < SHARE_WITH_RESTORE:
             steps = _with_restore(steps, *RESTORE.steps(random, at, settings))
+        elif settings.controllers >= TWO_TO_SPARE and random.random() < SHARE_WITH_MISSED_CHANGE:
+            steps += _missed_change(random, random.choice(times or [at]), settings)
         elif random.random() < SHARE_WITH_NEW_MEMBER and settings.controllers > 1:
             steps += NEW_MEMBER.steps(random, at, settings)
     return sorted(steps, key=lambda step: step.at)
+
+
+def _missed_change(random: Random, at: float, settings: Settings) -> list[Step]:
+    """A member is replaced while another one is away. That one may return to a leader it has never met."""
+    away, replaced = random.sample(settings.hosts("controller"), 2)
+    absence = Kind(random.choice(("kill", "pause")), (f"{away}/etcdlite",), (MISSED_CHANGE_SECONDS,))
+    election = Kind("restart", ("leader/etcdlite",), (None,))
+    return [
+        *absence.steps(random, at, settings),
+        *replace(NEW_MEMBER, targets=(replaced,)).steps(random, at + 0.5, settings),
+        *election.steps(random, at + MISSED_CHANGE_SECONDS - 2, settings),
+    ]
 
 
 def _choose_kinds(random: Random, settings: Settings) -> list[Kind | Pair]:

@@ -22,6 +22,7 @@ from kubeclient import reflector
 
 # Five members cost much more CPU, but only they have two failures within a quorum.
 CONTROLLERS = (1, 1, 1, 3, 3, 3, 3, 3, 3, 5)
+TWO_TO_SPARE = 5  # members
 WORKERS = (2, 3, 3, 3, 4)
 
 # The choices for each unit's flags. None keeps the usual value.
@@ -98,5 +99,7 @@ def generate_settings(random: Random) -> Settings:
     for unit, choices in _FLAGS.items():
         chosen = {name: random.choice(values) for name, values in choices.items()}
         flags[unit] = {name: value for name, value in chosen.items() if value is not None}
+    if controllers >= TWO_TO_SPARE:  # by default, etcd adds no member while another one is away
+        flags["etcdlite"]["strict-reconfig-check"] = "false"
     limits = {name: random.choice(limit.choices) for name, limit in _LIMITS.items() if random.random() < 0.5}
     return Settings(controllers, workers, flags, limits)

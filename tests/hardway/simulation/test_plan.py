@@ -36,6 +36,16 @@ def test_all_faults_occur_but_never_in_one_schedule() -> None:
     assert set() in used
 
 
+def test_a_member_is_replaced_while_another_one_is_away() -> None:
+    def has_missed_change(seed: int) -> bool:
+        steps = generate_faults(Random(seed), 120, Settings(controllers=5))
+        changes = [step for step in steps if step.fault == "replace-member"]
+        absences = [step for step in steps if step.target.endswith("/etcdlite")]
+        return any(away.at < change.at < away.ends - 10 for away in absences for change in changes)
+
+    assert sum(map(has_missed_change, range(40))) > 15
+
+
 def test_a_long_run_has_calm_periods_in_which_no_daemon_has_an_excuse() -> None:
     for seed in range(50):
         steps = generate_faults(Random(seed), 900, Settings())
