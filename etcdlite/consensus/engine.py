@@ -283,6 +283,7 @@ class Engine:
             return
         self._set_membership(entry.index, changed)
         if entry.kind is EntryKind.CONF_CHANGE:
+            self.node.save_commit(entry.index)
             self._pass_membership_to_raft()
 
     def _set_membership(self, index: int, membership: Membership) -> None:

@@ -32,12 +32,29 @@ class ChangeKind(enum.IntEnum):
     UPDATE = 4
 
 
+class Fields(enum.IntEnum):
+    """What an UPDATE sets. The operator and the member may each propose one at the same time."""
+
+    ALL = 0
+    PEER_URLS = 1  # by `member update`
+    ATTRIBUTES = 2  # name and client URLs, by the member's start
+
+
 @dataclass(frozen=True, slots=True)
 class MemberChange:
     """A change of one member; REMOVE and PROMOTE read only `member.id`."""
 
     kind: ChangeKind
     member: Member
+    fields: Fields = Fields.ALL
+
+    def updated(self, old: Member) -> Member:
+        """A member after this UPDATE."""
+        if self.fields is Fields.PEER_URLS:
+            return replace(old, peer_urls=self.member.peer_urls)
+        if self.fields is Fields.ATTRIBUTES:
+            return replace(old, name=self.member.name, client_urls=self.member.client_urls)
+        return replace(self.member, is_learner=old.is_learner)
 
 
 def _hash64(parts: Iterable[str]) -> int:
@@ -121,7 +138,7 @@ class Membership:
                     members[old.id] = replace(old, is_learner=False)
             case ChangeKind.UPDATE:
                 if old is not None:
-                    members[old.id] = replace(change.member, is_learner=old.is_learner)
+                    members[old.id] = change.updated(old)
             case ChangeKind.ADD_VOTER | ChangeKind.ADD_LEARNER:
                 members[change.member.id] = replace(
                     change.member, is_learner=change.kind is ChangeKind.ADD_LEARNER
@@ -154,7 +171,7 @@ class Membership:
         if change.kind is ChangeKind.PROMOTE and not old.is_learner:
             raise BadChange("can only promote a learner member")
         if change.kind is ChangeKind.UPDATE:
-            self._check_urls(member)
+            self._check_urls(change.updated(old))
         if change.kind is ChangeKind.REMOVE and self.conf_state().voters == {member.id}:
             raise BadChange("re-configuration failed: the last voter cannot be removed")
 

@@ -42,7 +42,7 @@ from etcdlite.consensus.errors import (
     TooLarge,
 )
 from etcdlite.consensus.hashkv import peer_hashes
-from etcdlite.consensus.membership import ChangeKind, Member, MemberChange, Membership
+from etcdlite.consensus.membership import ChangeKind, Fields, Member, MemberChange, Membership
 from etcdlite.consensus.peerport import PeerPort
 from etcdlite.consensus.readindex import PendingReads
 from etcdlite.consensus.readyloop import FULL_DISK_RETRY_SECONDS, FullDisk, ReadyLoop
@@ -98,6 +98,7 @@ class Consensus:
         self._waiters = Waiters()
         self._listeners: list[Callable[[ConsensusStatus], None]] = []
         self._announced = Leadership(NOBODY, Role.FOLLOWER, NO_TERM)  # what they were last told
+        self._saving_change = False  # the disk does not know yet that a change of members is committed
 
     @property
     def member_id(self) -> NodeId:
@@ -212,6 +213,9 @@ class Consensus:
     def _announce_progress(self, engine: Engine) -> None:
         """After each turn, wake the callers that wait for an applied index or for another leader."""
         self._waiters.applied(self._state_machine.applied_index)
+        if self._saving_change != engine.node.is_saving_commit():
+            self._saving_change = not self._saving_change
+            self._waiters.changed()
         raft = engine.node.raft
         if (raft.leader, raft.role, raft.term) == self._announced:
             return
@@ -274,10 +278,7 @@ class Consensus:
                 await self._wait_change(deadline)
 
     def _publish_attributes(self, engine: Engine) -> bool:
-        """True if the members know this one's name and client URLs. Otherwise propose them.
-
-        The entry repeats the peer URLs. So a member that is behind would take back a `member update`.
-        """
+        """True if the members know this one's name and client URLs. Otherwise propose them."""
         recorded = engine.membership.members.get(self.member_id)
         if recorded is None:
             return False
@@ -285,7 +286,7 @@ class Consensus:
             recorded, name=self.config.name, client_urls=tuple(self.config.advertise_client_urls)
         )
         if wanted != recorded:
-            engine.propose_change(MemberChange(ChangeKind.UPDATE, wanted))
+            engine.propose_change(MemberChange(ChangeKind.UPDATE, wanted, Fields.ATTRIBUTES))
             self._schedule_turn()
         return wanted == recorded
 
@@ -492,6 +493,9 @@ class Consensus:
                 await self._wait_change(min(deadline, loop.time() + _CHANGE_RETRY_SECONDS))
             if loop.time() >= deadline:
                 raise DeadlineExceeded("the membership change was not applied in time")
+        # After the response, the operator may destroy a removed member. No restart here may need it then.
+        while self._saving_change and self._leaving is None:
+            await self._wait_change(deadline)
         return self._running_engine.membership.members
 
     # -- waiting ---------------------------------------------------------------------------------------------

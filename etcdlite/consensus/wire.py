@@ -7,7 +7,7 @@ from typing import Any
 
 from google.protobuf.message import DecodeError
 
-from etcdlite.consensus.membership import ChangeKind, Member, MemberChange, Membership
+from etcdlite.consensus.membership import ChangeKind, Fields, Member, MemberChange, Membership
 from etcdlite.pb import raft_pb2 as pb
 from etcdlite.raft import messages as m
 from etcdlite.raft.types import EntryKind, Index, NodeId, SnapshotMeta, Term
@@ -159,9 +159,11 @@ def from_membership(raw: pb.Membership) -> Membership:
 
 
 def encode_change(change: MemberChange) -> bytes:
-    return pb.MemberChange(kind=change.kind, member=_member(change.member)).SerializeToString()
+    return pb.MemberChange(
+        kind=change.kind, member=_member(change.member), fields=change.fields
+    ).SerializeToString()
 
 
 def decode_change(encoded: bytes) -> MemberChange:
     raw = pb.MemberChange.FromString(encoded)
-    return MemberChange(ChangeKind(raw.kind), _from_member(raw.member))
+    return MemberChange(ChangeKind(raw.kind), _from_member(raw.member), Fields(raw.fields))

@@ -124,6 +124,7 @@ class RawNode:
         self.raft = Raft(config, log, hard_state, conf)
         self._write_in_progress: Write | None = None
         self._messages_after_write: list[m.Message] = []  # they depend on the write in progress
+        self._commit_to_save = NO_INDEX
         lease.begin(self.raft)  # promises are not on disk, so assume that one was made just before the start
         self.raft.become_follower(hard_state.term, NOBODY)
 
@@ -321,7 +322,7 @@ class RawNode:
     def _has_unwritten_state(self) -> bool:
         """True if the disk lacks entries, the term, the vote or a snapshot.
 
-        A new commit index alone is not worth an fsync: after a restart, the leader tells it again.
+        A new commit index alone is rarely worth an fsync: after a restart, the leader tells it again.
         """
         raft = self.raft
         return (
@@ -329,6 +330,7 @@ class RawNode:
             or raft.term != raft.durable.term
             or raft.vote != raft.durable.vote
             or raft.pending_snapshot is not None
+            or raft.durable.commit < self._commit_to_save
         )
 
     def _release_messages_that_need_no_write(self) -> None:
@@ -415,6 +417,17 @@ class RawNode:
             raft.transfer_target = NOBODY
         replication.maybe_commit(raft)  # the majority may have become smaller
         raft.append_wanted = True  # a new member needs the log
+
+    def save_commit(self, index: Index) -> None:
+        """Put on disk that the membership change at `index` is committed.
+
+        A member that forgot this would wait for the votes of the old members, which may be gone for good.
+        """
+        self._commit_to_save = index
+
+    def is_saving_commit(self) -> bool:
+        """True from `save_commit` until its write is done."""
+        return self.raft.durable.commit < self._commit_to_save
 
     def compact_log(self, index: Index) -> None:
         """Forget the entries up to `index`, because the state machine has their effect on disk."""

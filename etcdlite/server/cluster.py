@@ -63,14 +63,14 @@ class Cluster:
     async def update(self, request: rpc.MemberUpdateRequest) -> bytes:
         """Change a member's peer URLs."""
         self._member.check_admin()
-        await self._requests.confirm()  # the entry repeats name and client URLs, so they must be current
+        await self._requests.confirm()  # the member may just have been added through another one
         known = self._requests.consensus.status().members.get(request.ID)
         if known is None:
             raise errors.MemberNotFound
         changed = membership.Member(
             known.id, known.name, _checked(request.peerURLs), known.client_urls, known.is_learner
         )
-        members = await self._change(MemberChange(ChangeKind.UPDATE, changed))
+        members = await self._change(MemberChange(ChangeKind.UPDATE, changed, membership.Fields.PEER_URLS))
         header = self._member.response_header()
         return rpc.MemberUpdateResponse(header=header, members=members).SerializeToString()
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 from componentbase import virtualtime
 from etcdlite.consensus import bootstrap, peerport
@@ -90,8 +92,12 @@ class Harness:
     async def _run(self, member: Consensus) -> None:
         config = member.config
         async with peerport.opened(config.initial_cluster[config.name], self._server_tls) as port:
-            await member.open(await bootstrap.find(config, port))
-            await member.run(port)
+            try:
+                await member.open(await bootstrap.find(config, port))
+                await member.run(port)
+            finally:
+                # asyncio's server leaks a connection that it has accepted in the turn before it closes.
+                await virtualtime.running_clock().settle()
 
     async def stop(self, *names: str) -> None:
         """Stop the named members, or all."""
@@ -162,4 +168,6 @@ def run(test: Callable[[], Awaitable[None]]) -> None:
         async with asyncio.timeout(30):
             await test()
 
-    virtualtime.run(bounded())
+    # Raft's promises have a clock of their own, which must follow the virtual time too.
+    with mock.patch("etcdlite.consensus.config.microseconds", lambda: int((1 + time.monotonic()) * 1e6)):
+        virtualtime.run(bounded())

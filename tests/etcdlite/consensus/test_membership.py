@@ -2,10 +2,21 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
+from etcdlite.consensus import wire
 from etcdlite.consensus.errors import BadChange
-from etcdlite.consensus.membership import ChangeKind, Member, MemberChange, Membership, cluster_id, member_id
+from etcdlite.consensus.membership import (
+    ChangeKind,
+    Fields,
+    Member,
+    MemberChange,
+    Membership,
+    cluster_id,
+    member_id,
+)
 
 URLS = {"a": ["https://10.0.0.1:2380"], "b": ["https://10.0.0.2:2380"]}
 START = Membership.initial(URLS, "token")
@@ -68,3 +79,14 @@ def test_the_removed_do_not_come_back_and_the_last_voter_stays() -> None:
         gone.check(change(ChangeKind.ADD_VOTER, Member(A, peer_urls=("x",))))
     with pytest.raises(BadChange, match="last voter"):
         gone.check(change(ChangeKind.REMOVE, Member(B)))
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_start_and_a_new_address_do_not_undo_each_other(order: int) -> None:
+    old = START.members[A]
+    moved = MemberChange(ChangeKind.UPDATE, replace(old, peer_urls=("new",)), Fields.PEER_URLS)
+    started = MemberChange(ChangeKind.UPDATE, replace(old, client_urls=("client",)), Fields.ATTRIBUTES)
+    membership = START
+    for each in (moved, started)[::order]:
+        membership = membership.with_change(wire.decode_change(wire.encode_change(each)))
+    assert membership.members[A] == Member(A, "a", ("new",), ("client",))

@@ -22,6 +22,7 @@ from etcdlite.consensus.errors import (
 )
 from etcdlite.consensus.membership import ChangeKind, Member, MemberChange
 from etcdlite.consensus.node import Consensus
+from etcdlite.consensus.timers import LEASE
 from etcdlite.raft.types import NOBODY, Role
 from etcdlite.wal.log import OutOfSpace
 from etcdlite.wal.records import WalCorrupt
@@ -116,6 +117,7 @@ def test_without_a_majority_nothing_is_promised(tmp_path: Path) -> None:
             leader = await cluster.leader()
             await cluster.stop(*[name for name in cluster.members if name != leader])
             member = cluster.members[leader]
+            await asyncio.sleep(LEASE)  # the members have read when they joined
             with pytest.raises((NoLeader, DeadlineExceeded)):
                 await member.read_index(timeout=0.1)
             await cluster.until(lambda: member.status().leader_id == 0)

@@ -15,6 +15,7 @@ from componentbase import tlsutil
 from componentbase.backoff import Backoff
 from etcdlite.consensus import peerport
 from etcdlite.consensus.errors import ConfigurationError
+from etcdlite.consensus.frames import frame
 from etcdlite.consensus.transport import REMOVED, Identity, TcpTransport, _Inbound, query
 from etcdlite.pb import raft_pb2 as pb
 from etcdlite.raft import messages as m
@@ -165,6 +166,27 @@ def test_nonsense_closes_the_connection() -> None:
                 assert await reader.read() == b""
             writer.close()
             await pair.deliver()
+
+    run(test)
+
+
+def test_a_slow_sender_gets_signs_of_life_and_a_silent_one_is_dropped() -> None:
+    async def test() -> None:
+        async with up(Pair(ME, YOU)) as pair:
+            await pair.deliver()
+            port = int(pair.urls[NodeId(2)][0].rpartition(":")[2])
+            reader, writer = await asyncio.open_connection("127.0.0.1", port)
+            writer.write(
+                frame(pb.Hello(version=1, cluster_id=5, sender=3, to=2, keepalive=True).SerializeToString())
+            )
+            await reader.read(100)
+            for byte in frame(bytes(100))[:5]:
+                writer.write(bytes([byte]))
+                assert await asyncio.wait_for(reader.read(100), 3) == frame(b"\0")
+            with contextlib.suppress(ConnectionError):
+                assert await asyncio.wait_for(reader.read(), 5) == b""
+            writer.close()
+            assert pair.other_inbox.lost == [3]
 
     run(test)
 
