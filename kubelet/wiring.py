@@ -348,10 +348,11 @@ class Parts(ABC):
         )
 
     def _make_mounters(self, csi: CsiVolumes) -> list[Mounter]:
-        return [
-            csi,
-            InTreeVolumes(self.settings.root, self.settings.node_name, csi.attachments, self.objects),
-        ]
+        root, name = self.settings.root, self.settings.node_name
+        return [csi, InTreeVolumes(root, name, csi.attachments, self.objects, self._may_run_containers)]
+
+    def _may_run_containers(self, uid: str) -> bool:
+        return self._needs_devices(uid) or any(each.alive for each in self.cache.view(uid).containers)
 
     def _make_volume_reconciler(self, csi: CsiVolumes) -> Reconciler:
         return Reconciler(

@@ -116,13 +116,21 @@ class Expander:
     clock: Clock
     record_event: Callable[[Any, str, str, str], None]
 
-    async def expand(self, disk: Disk, volume: PodVolume, mounter: Mounter) -> None:
+    async def expand(
+        self, disk: Disk, volume: PodVolume, mounter: Mounter, *, claim_is_fresh: bool = False
+    ) -> None:
         """Expand a disk if it needs that. After an error, which it raises, `disk.expanded` is uncertain."""
         disk.expanded = State.UNCERTAIN
         if disk.size is None and not disk.is_reconstructed:
             disk.size = _reported_size(volume.backing.claim)
+        claim = volume.backing.claim
         try:
-            await self._expand(disk, volume, mounter)
+            if (
+                not claim_is_fresh
+                or pending_size(volume.backing.volume, claim)
+                or lags_behind(claim, disk.size)
+            ):
+                await self._expand(disk, volume, mounter)
         except DriverFailure as error:
             if not error.failed_precondition:
                 raise

@@ -33,7 +33,12 @@ class PodVolume:
 
     @property
     def read_only(self) -> bool:
-        return self.name in claims.read_only(self.pod["spec"]) or bool(self.backing.source.get("readOnly"))
+        """A pod can name one claim in two volumes, which share a mount. The runtime restricts the reader."""
+        claim_of = {each["name"]: claims.claim_name(self.pod, each) for each in self.pod["spec"]["volumes"]}
+        names = {self.name} | {
+            name for name, claim in claim_of.items() if claim and claim == claim_of[self.name]
+        }
+        return names <= claims.read_only(self.pod["spec"]) or bool(self.backing.source.get("readOnly"))
 
 
 class Description(NamedTuple):

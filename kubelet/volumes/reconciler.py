@@ -197,7 +197,9 @@ class Reconciler:
                 await _record_publishing(disk.mounts[target], step, call)
                 entry.republish_at[target] = self._clock.monotonic() + REPUBLISH
             case Step.EXPAND:
-                await self._expander.expand(disk, entry.volumes[target], mounter)
+                # The pod has just read its claim, unless it then had to wait for an attachment.
+                is_fresh = not disk.mounts[target].needs_attachment
+                await self._expander.expand(disk, entry.volumes[target], mounter, claim_is_fresh=is_fresh)
             case Step.UNPUBLISH:
                 await _record_publishing(disk.mounts[target], step, mounter.unpublish(disk.name, target))
 

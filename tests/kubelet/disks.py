@@ -29,7 +29,7 @@ def in_tree(root: Path, **secret: str) -> InTreeVolumes:
     objects.secret.return_value = {
         "data": {key: base64.b64encode(text.encode()) for key, text in secret.items()}
     }
-    return InTreeVolumes(root, "worker-0", mock.Mock(), objects)
+    return InTreeVolumes(root, "worker-0", mock.Mock(), objects, lambda uid: uid != "finished")
 
 
 async def set_up(root: Path, volume: PodVolume, **secret: str) -> Path:

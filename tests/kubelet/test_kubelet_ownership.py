@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from componentbase.mountinfo import mounted_below
-from kubelet.volumes import ownership
+from kubelet.volumes import host, ownership
 from kubelet.volumes.claims import Backing
 from kubelet.volumes.ownership import Change
 from tests.kubelet.disks import pod_volume, set_up, tear_down
@@ -55,6 +55,19 @@ def test_which_volumes_get_the_group(backing: Backing, of_pod: Any, facts: Any, 
             Change(0, policy == "OnRootMismatch") if changes else None
         )
     assert ownership.decide(pod_volume("u", backing, **of_pod), **facts) is None
+
+
+@pytest.mark.parametrize(
+    ("claim", "read_only", "mounted_read_only"),
+    [("data", False, False), ("data", True, True), ("other", False, True)],
+)
+def test_a_claim_is_writable_if_any_of_its_volumes_is(
+    claim: str, read_only: bool, mounted_read_only: bool
+) -> None:
+    reader = pod_volume("u", csi(), read_only=True)
+    second = {"name": "w", "persistentVolumeClaim": {"claimName": claim, "readOnly": read_only}}
+    reader.pod["spec"]["volumes"].append(second)
+    assert reader.read_only is mounted_read_only
 
 
 def group_and_mode(path: Path) -> tuple[int, int]:
@@ -112,7 +125,11 @@ def test_a_local_directory_belongs_to_its_first_writer(tmp_path: Path) -> None:
         for uid in ("first", "second", "third"):
             await tear_down(tmp_path, uid)
         assert not mounted_below(tmp_path)
+        await set_up(tmp_path, pod_volume("finished", backing))
         await set_up(tmp_path, pod_volume("fourth", backing, fsGroup=2000))
         assert group_and_mode(key) == (2000, 0o660)
+
+        host.remove_tree(tmp_path / "pods")
+        assert key.exists(), "a bind mount looks like a directory, but no clean-up may enter it"
 
     in_own_mounts(lambda: asyncio.run(scenario()))

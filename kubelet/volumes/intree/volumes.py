@@ -8,6 +8,7 @@ A server or a disk may stop responding at any time, so all work runs in threads 
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import logging
 import os
@@ -38,19 +39,32 @@ log = logging.getLogger(__name__)
 
 Result = TypeVar("Result")
 RECORD_VERSION = 1
+OWNERSHIP_SECONDS = 86_400.0  # millions of files take long, and a second attempt would begin anew
 USAGE_SECONDS = 2.0  # after which a volume's server counts as silent
 
 
 class InTreeVolumes:
-    """The `Mounter` of NFS, iSCSI and local volumes on the node `node`."""
+    """The `Mounter` of NFS, iSCSI and local volumes on the node `node`.
 
-    def __init__(self, root: Path, node: str, attachments: Attachments, objects: Objects) -> None:
+    `may_run` tells whether the pod with this uid has a running container, or may still get one.
+    """
+
+    def __init__(
+        self,
+        root: Path,
+        node: str,
+        attachments: Attachments,
+        objects: Objects,
+        may_run: Callable[[str], bool],
+    ) -> None:
         self.plugins = {plugin.name: plugin for plugin in PLUGINS.values()}
         self._root = root
         self._node = node
         self._attachments = attachments
         self._objects = objects
+        self._may_run = may_run
         self._blocking = BlockingCalls(tools.LONGEST)
+        self._owning = BlockingCalls(OWNERSHIP_SECONDS)
         self._measuring = BlockingCalls(USAGE_SECONDS)
         self._locks: WeakValueDictionary[str, threading.Lock] = WeakValueDictionary()
         self._guard = threading.Lock()
@@ -83,7 +97,14 @@ class InTreeVolumes:
         if (reference := source.get("secretRef")) and source.get("chapAuthSession"):
             namespace = reference.get("namespace") or o.namespace(volume.pod)
             secret = await read_secret(self._objects, namespace, reference["name"])
-        self._paths[target] = await self._in_thread(target, "mount", partial(self._publish, volume, secret))
+        path = await self._in_thread(target, "mount", partial(self._publish, volume, secret))
+        self._paths[target] = path
+        if ownership.decide(volume) is None:
+            return
+        # The API shows the end of a pod before its volumes are unmounted, so its successor can find them.
+        others = await asyncio.to_thread(self._pods_with_same_files, path) - {volume.uid}
+        if change := ownership.decide(volume, other_pod_has_it=any(map(self._may_run, others))):
+            await self._owning.call(volume.uid, volume.name, partial(ownership.apply, path, change))
 
     def _publish(self, volume: PodVolume, secret: Mapping[str, str]) -> Path:
         backing, plugin = volume.backing, PLUGINS[volume.backing.kind]
@@ -94,11 +115,7 @@ class InTreeVolumes:
             if device is None:
                 raise tools.ToolError(f'path "{backing.source["path"]}" is not a block device')
             return device
-        path = self._mount(volume, device)
-        is_shared = ownership.fs_group(volume) is not None and self._has_other_pod(volume.uid, path)
-        if change := ownership.decide(volume, other_pod_has_it=is_shared):
-            ownership.apply(path, change)
-        return path
+        return self._mount(volume, device)
 
     def _mount(self, volume: PodVolume, device: Path | None) -> Path:
         source, plugin = volume.backing.source, PLUGINS[volume.backing.kind]
@@ -117,14 +134,15 @@ class InTreeVolumes:
             plugin.mount(source, options, path)
         return path
 
-    def _has_other_pod(self, uid: str, path: Path) -> bool:
-        """True if another pod has mounted the same files, also through another PersistentVolume."""
+    def _pods_with_same_files(self, path: Path) -> set[str]:
+        """The uids of the pods that have mounted what is at `path`, also through another PersistentVolume."""
         pods = (self._root / "pods").resolve()
-        table = [mount for mount in mountinfo.read() if mount.place.is_relative_to(pods)]
+        table = [mount for mount in mountinfo.read() if pods in mount.place.parents]
         place = path.parent.resolve() / path.name  # the mount itself may hang
         ours = {(mount.device, mount.root) for mount in table if mount.place == place}
-        others = {(mount.device, mount.root) for mount in table if not mount.place.is_relative_to(pods / uid)}
-        return bool(ours & others)
+        return {
+            mount.place.relative_to(pods).parts[0] for mount in table if (mount.device, mount.root) in ours
+        }
 
     async def expand(self, volume: PodVolume, size: int) -> None:
         def grow() -> None:
