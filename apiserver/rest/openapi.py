@@ -38,21 +38,21 @@ EVICTION, TOKEN_REQUEST = "io.k8s.api.policy.v1.Eviction", "io.k8s.api.authentic
 INFO = {"title": "Kubernetes", "version": GIT_VERSION}
 
 
-class _Kept(Generic[T]):
+class _Cache(Generic[T]):
     """Results by key. One is made again if its sources are no longer the same objects."""
 
     def __init__(self) -> None:
-        self._made: dict[Hashable, tuple[Sequence[object], T]] = {}
+        self._results: dict[Hashable, tuple[Sequence[object], T]] = {}
 
     def get(self, key: Hashable, sources: Sequence[object], make: Callable[[], T]) -> T:
-        found = self._made.get(key)
+        found = self._results.get(key)
         if found is None or [*map(id, found[0])] != [*map(id, sources)]:
-            found = self._made[key] = (sources, make())
+            found = self._results[key] = (sources, make())
         return found[1]
 
-    def only(self, keys: Iterable[Hashable]) -> None:
+    def retain(self, keys: Iterable[Hashable]) -> None:
         """Drop all other results."""
-        self._made = {key: found for key in keys if (found := self._made.get(key))}
+        self._results = {key: found for key in keys if (found := self._results.get(key))}
 
 
 class _Part:
@@ -93,8 +93,8 @@ class OpenApi:
         self._extras = tuple(extras)
         self._group_versions = group_versions
         self._builtin = tuple(group_versions())
-        self._v3: _Kept[Document] = _Kept()
-        self._v2: _Kept[_Part] = _Kept()
+        self._v3: _Cache[Document] = _Cache()
+        self._v2: _Cache[_Part] = _Cache()
         self._making = asyncio.Lock()
         self.elsewhere: Elsewhere = Nowhere()
 
@@ -118,9 +118,9 @@ class OpenApi:
         """The v2 document with all paths and definitions."""
         kinds = [*self._scheme]
         others = [known.openapi_v2 for known in self.elsewhere.versions().values()]
-        return await self._made(lambda: _joined(self._parts(kinds, others), protobuf=protobuf))
+        return await self._build_in_thread(lambda: _joined(self._parts(kinds, others), protobuf=protobuf))
 
-    async def _made(self, make: Callable[[], T]) -> T:
+    async def _build_in_thread(self, make: Callable[[], T]) -> T:
         async with self._making:
             return await asyncio.to_thread(make)
 
@@ -128,13 +128,13 @@ class OpenApi:
         served, kinds = [*self._group_versions()], {item: self._scheme.kinds_of(*item) for item in wanted}
 
         def make() -> dict[GroupVersion, Document]:
-            self._v3.only(served)
+            self._v3.retain(served)
             return {
                 item: self._v3.get(item, each, partial(self._document, item, each))
                 for item, each in kinds.items()
             }
 
-        return await self._made(make)
+        return await self._build_in_thread(make)
 
     def _document(self, item: GroupVersion, kinds: Sequence[Kind]) -> Document:
         names = [*openapi.definitions_of(*item), *operations.SHARED, OBJECT_META, LIST_META]
@@ -158,7 +158,7 @@ class OpenApi:
         for kind in kinds:
             wanted[kind.api_version, kind.resource] = ((kind,), partial(_part_of, kind))
         wanted["built-in"] = ((), self._builtin_part)  # last, since a CRD can have the name of any definition
-        self._v2.only(wanted)
+        self._v2.retain(wanted)
         return [self._v2.get(key, sources, make) for key, (sources, make) in wanted.items()]
 
     def _builtin_part(self) -> _Part:

@@ -107,7 +107,7 @@ def _host_ports(containers: Iterable[tuple[Spec, str]]) -> Iterator[Cause]:
             used.add(binding)
 
 
-def _life(container: Spec, path: str, context: Context) -> Iterator[Cause]:
+def _validate_probes_and_hooks(container: Spec, path: str, context: Context) -> Iterator[Cause]:
     """Validate the probes and lifecycle hooks of containers that keep running."""
     if (lifecycle := container.get("lifecycle")) is not None:
         yield from validate_lifecycle(lifecycle, f"{path}.lifecycle", context)
@@ -157,7 +157,7 @@ def validate_containers(spec: Spec, path: str, context: Context) -> Iterator[Cau
         if name in seen:
             yield field.duplicate(f"{here}.name", name)
         seen.add(name)
-        yield from _life(container, here, context)
+        yield from _validate_probes_and_hooks(container, here, context)
         yield from _restarts(container, here)
     yield from _host_ports((container, f"{path}[{at}]") for at, container in enumerate(containers))
 
@@ -174,12 +174,12 @@ def validate_init_containers(spec: Spec, path: str, context: Context) -> Iterato
             seen.add(name)
         yield from _host_ports([(container, f"{path}[0]")])
         if is_sidecar(container):
-            yield from _life(container, here, context)
+            yield from _validate_probes_and_hooks(container, here, context)
         else:
-            yield from _no_life(container, here)
+            yield from _forbid_probes_and_hooks(container, here)
 
 
-def _no_life(container: Spec, path: str) -> Iterator[Cause]:
+def _forbid_probes_and_hooks(container: Spec, path: str) -> Iterator[Cause]:
     """An init container that is no sidecar cannot have probes, lifecycle hooks or restarts for a resize."""
     for name in ("lifecycle", *PROBES):
         if container.get(name) is not None:
