@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from typing import Any, cast
 
 from apimachinery import errors, meta
+from apimachinery import objects as o
 from apimachinery.api import ObjectMeta, OwnerReference, Pod, PodStatus
 from apimachinery.kinds.pod.defaults import default_pod
 from apimachinery.kinds.pod.spec import validate_pod
@@ -18,6 +19,7 @@ from apimachinery.kinds.pods import KINDS
 from apimachinery.schema.decode import decode
 from apimachinery.userfiles import nodes
 from componentbase import gates
+from kubelet.pods.lifecycle import TERMINAL_PHASES
 from kubelet.pods.spec import known_containers
 
 CONFIG_HASH = "kubernetes.io/config.hash"
@@ -107,12 +109,16 @@ def mirror_of(pod: Pod, node: Mapping[str, Any]) -> Pod:
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod["spec"]}
 
 
+def can_show_another_run(mirror: Pod) -> bool:
+    """False if the mirror's phase, or the exit of a container, is final. Neither may be taken back."""
+    spec = mirror["spec"]
+    policies = {owner.get("restartPolicy", "Always") for owner in (spec, *spec["containers"])}
+    return policies == {"Always"} and o.status(mirror).get("phase") not in TERMINAL_PHASES
+
+
 def with_earlier_runs(pod: Pod, mirror: Pod) -> Pod:
     """A pod that starts again, with the containers that its mirror shows. Their restart counts go on."""
-    policies = {container.get("restartPolicy", "Always") for container in pod["spec"]["containers"]}
-    if policies | {pod["spec"]["restartPolicy"]} != {"Always"}:
-        return pod  # an earlier exit would count as the container's result
-    shown = mirror.get("status") or {}
+    shown = o.status(mirror)
     status: PodStatus = {
         "initContainerStatuses": shown.get("initContainerStatuses", []),
         "containerStatuses": shown.get("containerStatuses", []),

@@ -26,6 +26,7 @@ from kubelet.linux.removals import Removals
 from kubelet.pods.static import (
     CONFIG_MIRROR,
     ManifestError,
+    can_show_another_run,
     is_static,
     mirror_of,
     mirrors,
@@ -64,6 +65,9 @@ class Manifests:
         self._watch_error = ""
         self._pods: dict[Name, Pod] = {}
         self._mirrors: dict[Name, Pod] = {}
+        self._outdated_mirrors: dict[
+            Name, str
+        ] = {}  # the uids of those that show an earlier run of their pod
         self._files: dict[Path, tuple[bytes | str, Pod | None]] = {}  # as last read
         self._refused: dict[str, int] = {}  # uid -> passes since the API first refused its mirror
         self.mirrors_known = False
@@ -74,7 +78,9 @@ class Manifests:
         if not is_static(pod):
             return pod
         mirror = self._mirrors.get(_name(pod))
-        return mirror if mirror is not None and mirrors(mirror, pod) else None
+        if mirror is None or o.uid(mirror) == self._outdated_mirrors.get(_name(pod)):
+            return None
+        return mirror if mirrors(mirror, pod) else None
 
     def wanted_pods(self) -> list[Pod]:
         return list(self._pods.values())
@@ -95,6 +101,7 @@ class Manifests:
         held = self._mirrors.get(_name(mirror))
         if held is not None and held["metadata"]["uid"] == mirror["metadata"]["uid"]:
             del self._mirrors[_name(mirror)]
+            self._outdated_mirrors.pop(_name(mirror), None)
 
     async def once(self) -> None:
         """Read the directory once and correct the mirror pods."""
@@ -178,7 +185,10 @@ class Manifests:
     def _start(self, pod: Pod) -> None:
         self._started.add(o.uid(pod))
         if o.uid(pod) in self._stopping and (mirror := self.address(pod)):
-            pod = with_earlier_runs(pod, mirror)
+            if can_show_another_run(mirror):
+                pod = with_earlier_runs(pod, mirror)
+            else:
+                self._outdated_mirrors[_name(pod)] = o.uid(mirror)
         self._on_pod(pod)
 
     def _stop(self, pod: Pod) -> None:
@@ -190,7 +200,7 @@ class Manifests:
     async def _reconcile(self) -> None:
         on_node = {_name(pod): pod for pod in (*self._pods.values(), *self._stopping.values())}
         for name, mirror in list(self._mirrors.items()):
-            if name not in on_node or not mirrors(mirror, on_node[name]):
+            if name not in on_node or self.address(on_node[name]) is None:
                 await self._delete(mirror)
         for name, pod in self._pods.items():
             if name not in self._mirrors and o.uid(pod) in self._started:

@@ -217,7 +217,7 @@ def test_a_manifest_that_is_put_back_at_once_restarts_its_pod(
         content = MANIFEST.replace("containers:", f"restartPolicy: {policy}, containers:")
         write(world, content)
         await world.api.until(lambda: ready(world))
-        first = world.living()
+        first, uid = world.living(), mirror(world)["metadata"]["uid"]
         write(world, content)
         await asyncio.sleep(0.2)
         assert world.living() == first, "the file was only overwritten"
@@ -228,6 +228,8 @@ def test_a_manifest_that_is_put_back_at_once_restarts_its_pod(
         (shown,) = mirror(world)["status"]["containerStatuses"]
         assert [second] != first and shown["containerID"].endswith(second)
         assert ready(world) and shown["restartCount"] == restarts
+        # Under the policy Never, the API would not let the old mirror's container run again.
+        assert (mirror(world)["metadata"]["uid"] == uid) is (policy == "Always")
 
     play(scenario)
 

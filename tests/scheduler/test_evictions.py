@@ -129,3 +129,15 @@ def test_a_terminating_victim_is_left_alone() -> None:
         assert api.methods == ["PATCH"] and api.patched[0]["status"]["nominatedNodeName"] == "n1"
 
     play(scenario)
+
+
+def test_a_change_of_the_preemptor_during_its_preemption_is_not_lost() -> None:
+    async def scenario(api: Api, cluster: Cluster) -> None:
+        tainted = node("n2", cpu="2") | {"spec": {"taints": [{"key": "k", "effect": "NoSchedule"}]}}
+        cluster.add_node(tainted)
+        await add(cluster, LOW, HIGH)
+        cluster.update_pod(HIGH, pod("high", cpu="2", priority=9, tolerations=[{"operator": "Exists"}]))
+        await add(cluster, {**LOW, "metadata": {**LOW["metadata"], "deletionTimestamp": "x"}})
+        assert bound(api) == ["high"]
+
+    play(scenario)
