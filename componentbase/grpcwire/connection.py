@@ -12,6 +12,7 @@ from componentbase.http2 import connection as http2
 from componentbase.http2.frames import ErrorCode
 from componentbase.http2.hpack import Fields
 
+_COPIED_BYTES: Final = 1 << 20
 _RESETS: Final[dict[int | None, Code]] = {
     None: Code.UNAVAILABLE,
     **dict.fromkeys(ErrorCode, Code.INTERNAL),
@@ -60,7 +61,12 @@ class Stream(http2.Stream):
 
     def send_message(self, message: bytes, *, end: bool = False) -> None:
         """Send one message, now or when the peer's windows allow it."""
-        self.connection.send_data(self, messages.prefix(len(message)) + message, end=end)
+        prefix = messages.prefix(len(message))
+        if len(message) <= _COPIED_BYTES:
+            self.connection.send_data(self, prefix + message, end=end)
+        else:  # one more frame costs less than a copy
+            self.connection.send_data(self, prefix)
+            self.connection.send_data(self, message, end=end)
 
     @abstractmethod
     def abort(self, error: RpcError) -> None:

@@ -8,6 +8,7 @@ what arrives on a stream. The limits of a connection:
 * the number of open streams, and the size of header lists
 * `buffered`: bytes that streams have received and keep. Data that exceeds the limit resets its own stream.
 * `unsent`: bytes that wait for the peer's flow control. The server closes a connection with too many.
+* `room`: how much of that may move to `out` now. A peer's windows can allow gigabytes at once.
 * resets and empty frames, which cost their sender nothing (`spend`)
 
 The connection's window is given back when data arrives, a stream's window when its data is read. So a stream
@@ -16,6 +17,7 @@ that nobody reads delays only itself.
 
 from __future__ import annotations
 
+import sys
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable
@@ -109,6 +111,7 @@ class Connection(ABC, Generic[S]):
         self.out: list[bytes | memoryview] = []
         self.streams: dict[int, S] = {}
         self.unsent = self.buffered = 0
+        self.room = sys.maxsize
         self.failure: H2Error | None = None
         self.goaway: tuple[int, int, bytes] | None = None  # the peer's GOAWAY
         self.last_stream = 0  # the highest id that the peer has opened
@@ -123,7 +126,7 @@ class Connection(ABC, Generic[S]):
         self._send_window = self.peer_window = frames.DEFAULT_WINDOW
         self._peer_frame = frames.DEFAULT_FRAME
         self._window, self._taken = limits.connection_window, 0
-        self._blocked: dict[int, S] = {}  # streams that wait only for the connection's window
+        self._blocked: dict[int, S] = {}  # streams that wait only for the connection's window, or for `room`
         self._resets: deque[int] = deque(maxlen=_RESETS)  # their frames may still be on the way
         self._acknowledged = False
         self.settled = False  # the peer's SETTINGS have arrived: it accepts this endpoint
@@ -539,9 +542,14 @@ class Connection(ABC, Generic[S]):
         stream.pending.clear()
         stream.pending_bytes = 0
 
+    def make_room(self, size: int) -> None:
+        """Let `size` bytes of waiting data move to `out`, until the next call."""
+        self.room = size
+        self._pump_all()
+
     def _pump_all(self) -> None:
         for stream in list(self._blocked.values()):
-            if self._send_window <= 0:
+            if self._send_window <= 0 or self.room <= 0:
                 return
             self._pump(stream)
 
@@ -555,7 +563,7 @@ class Connection(ABC, Generic[S]):
                 self._put(stream, b"", True)
             elif not isinstance(item, memoryview):
                 self._put_fields(stream, item, True)
-            elif (size := min(len(item), self._sendable(stream))) <= 0:
+            elif (size := min(len(item), self._sendable(stream), self.room)) <= 0:
                 pending.appendleft(item)
                 if stream.send_window > 0:
                     self._blocked[stream.id] = stream
@@ -563,6 +571,7 @@ class Connection(ABC, Generic[S]):
             else:
                 stream.pending_bytes -= size
                 self.unsent -= size
+                self.room -= size
                 if size < len(item):
                     pending.appendleft(item[size:])
                 last = bool(pending) and pending[0] is None

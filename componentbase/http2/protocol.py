@@ -14,6 +14,7 @@ log = logging.getLogger(__name__)
 PREFACE_TIMEOUT: Final = 20.0
 HIGH_WATER: Final = 256 << 10  # unsent bytes of a connection above which nothing more is read from it
 _MAX_UNSENT: Final = 256 << 20  # a client with this many unread bytes is disconnected
+_BYTES_PER_TURN: Final = 2 << 20  # of large responses; to encrypt more would stall the event loop
 _DRAIN_PING: Final = b"draining"
 
 
@@ -24,6 +25,7 @@ class ServerProtocol(asyncio.Protocol):
         self.loop = asyncio.get_running_loop()
         self.core = core
         core.on_pong = self._pong
+        core.make_room(_BYTES_PER_TURN)
         self.writable = True
         self.transport: asyncio.Transport | None = None
         self._scheduled = False
@@ -58,6 +60,7 @@ class ServerProtocol(asyncio.Protocol):
             self.transport.resume_reading()
         for stream in list(self.core.streams.values()):
             stream.on_writable()
+        self.schedule()
 
     # -- output
 
@@ -81,9 +84,21 @@ class ServerProtocol(asyncio.Protocol):
         if core.failure is not None:
             log.info("closing a client's connection: %s", core.failure)
             self.close()
-        elif core.unsent + transport.get_write_buffer_size() > _MAX_UNSENT:
+        elif self._has_too_much_unsent(transport):
             log.warning("closing a client's connection: it sends requests and does not read")
             self.abort()
+        elif core.room < _BYTES_PER_TURN and self.writable:
+            core.make_room(_BYTES_PER_TURN)
+            if core.out:
+                self.schedule()
+
+    def _has_too_much_unsent(self, transport: asyncio.Transport) -> bool:
+        """The largest response does not count: its size says nothing about the client."""
+        unsent = self.core.unsent + transport.get_write_buffer_size()
+        if unsent <= _MAX_UNSENT:
+            return False
+        largest: int = max((stream.pending_bytes for stream in self.core.streams.values()), default=0)
+        return unsent - largest > _MAX_UNSENT
 
     # -- shutdown
 
