@@ -71,9 +71,14 @@ class Cluster:
         flags = commandlines.etcd(name, self._folder / name, self.urls[number], self._peers)
         flags |= commandlines.etcd_tls(*files)
         flags |= commandlines.etcd_tls(*files, peer=True)
-        ours = [self._python, "-m", *_module(number), *self._our_flags]
+        ours = [self._python, "-m", *self._module(number), *self._our_flags]
         program = ours if self.kind == "etcdlite" else ["etcd"]
         return [*program, *commandlines.arguments(flags), "--log-level=error"]
+
+    def _module(self, number: int) -> list[str]:
+        """The module to run. With BENCH_PROFILE=<folder>, members write profiles (`bench.etcd.profiled`)."""
+        folder = os.environ.get("BENCH_PROFILE")
+        return ["bench.etcd.profiled", f"{folder}/m{number}.prof"] if folder else ["etcdlite"]
 
     def start(self) -> None:
         """Start all members that do not run, and wait until each one accepts connections."""
@@ -102,12 +107,6 @@ class Cluster:
     def memory(self) -> float:
         """Average memory of a member (PSS), in bytes."""
         return sum(pss(pid) for pid in self._pids()) / SIZE
-
-
-def _module(number: int) -> list[str]:
-    """The module to run. With BENCH_PROFILE=<folder>, members write profiles (`bench.etcd.profiled`)."""
-    folder = os.environ.get("BENCH_PROFILE")
-    return ["bench.etcd.profiled", f"{folder}/m{number}.prof"] if folder else ["etcdlite"]
 
 
 @contextlib.contextmanager
