@@ -21,7 +21,7 @@ from etcdlite.consensus.config import ConsensusConfig
 from etcdlite.consensus.errors import ConfigurationError, Removed
 from etcdlite.consensus.membership import check_own_urls, parse_cluster
 from etcdlite.mvcc.errors import DatabaseDamaged
-from etcdlite.server import compactor, ports, traces
+from etcdlite.server import compactor, garbage, ports, traces
 from etcdlite.server.context import CLUSTER_VERSION, SERVER_VERSION, Settings
 from etcdlite.server.ports import ListenConfig, ServerTLS
 from etcdlite.server.server import EtcdServer
@@ -329,7 +329,7 @@ def main(argv: Sequence[str]) -> int:
     logging.getLogger().setLevel(given.log_level.upper())
     faulthandler.enable()  # an unreadable page of the mapped database kills the process: print where
 
-    tasks.collect_garbage_rarely()
+    garbage.set_thresholds()
     refused = False
 
     async def serve() -> None:

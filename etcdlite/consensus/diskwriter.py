@@ -72,10 +72,12 @@ class DiskWriter:
 
     def _run_and_measure(self, job: DiskJob) -> None:
         """Run the job, and move the average a step towards its duration."""
+        is_snapshot = job.then is not None
         began = self._clock()
         job.run()
         seconds = self._clock() - began
-        self._average_seconds += (seconds - self._average_seconds) / _AVERAGED_WRITES
+        if not is_snapshot:  # its time shows its size, and not the disk's speed
+            self._average_seconds += (seconds - self._average_seconds) / _AVERAGED_WRITES
         if self._traceparents and job.write is not None:
             entries = job.write.entries
             for entry in entries:  # they have shared one fsync

@@ -14,6 +14,7 @@ Invariants:
 * At most one disk job exists at a time, so the log's files need no lock.
 * Committed entries are applied in order, each once. A membership change takes effect when it is applied.
 * The log is never compacted beyond what the state machine has on disk.
+* One `advance` takes one step of applying (`etcdlite/steps.py`). So no entry keeps Raft waiting for long.
 
 Upstream: the handling of `Ready` in etcdserver/raft.go, and `applyAll` in etcdserver/server.go.
 """
@@ -22,18 +23,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from etcdlite import defaults
 from etcdlite.consensus import recovery, wire
 from etcdlite.consensus.membership import ChangeKind, MemberChange, Membership
 from etcdlite.consensus.proposals import Proposal, Proposals
 from etcdlite.consensus.statemachine import Entry as CommittedEntry
-from etcdlite.consensus.statemachine import StateMachine
+from etcdlite.consensus.statemachine import SnapshotSource, StateMachine
 from etcdlite.raft import messages as m
 from etcdlite.raft.events import Event
 from etcdlite.raft.node import ProposalRefused, RawNode, Write
 from etcdlite.raft.state import RaftConfig, ReadState
-from etcdlite.raft.types import NOBODY, Entry, EntryKind, Index, SnapshotMeta, Term
+from etcdlite.raft.types import NOBODY, Entry, EntryKind, Index, NodeId, SnapshotMeta, Term
+from etcdlite.steps import Steps, take_step, without_pauses
 from etcdlite.wal.codec import Metadata
 from etcdlite.wal.disk import Disk
 from etcdlite.wal.log import Wal
@@ -42,6 +45,7 @@ from etcdlite.wal.snapshots import SnapshotStore
 
 WAL_FOLDER = "member/wal"
 SNAPSHOT_FOLDER = "member/snap"
+_MOST_COMPACTED = 100_000  # entries at once, since it takes time to free them
 
 Send = Callable[[list[m.Message]], None]
 
@@ -56,6 +60,7 @@ class EngineConfig:
     snapshot_count: int = defaults.SNAPSHOT_COUNT  # entries between two compactions
     catch_up_entries: int = defaults.CATCH_UP_ENTRIES  # stay, so that a slow follower needs no snapshot
     log_bytes: int = 32 << 20  # limit of the log in memory; a larger one is compacted early, to half of this
+    snapshot_log_bytes: int = 256 << 20  # the same while a follower needs the entries after its snapshot
     segment_bytes: int = defaults.SEGMENT_BYTES
     force_new: bool = False  # `--force-new-cluster`: be the only member, whatever the log says
     check_members: Callable[[Membership], None] = lambda membership: None  # of the log; it may refuse a start
@@ -63,20 +68,27 @@ class EngineConfig:
 
 @dataclass(slots=True)
 class DiskJob:
-    """Work for the disk: either a write of Raft, or a compaction. It may run on any thread."""
+    """Work for the disk: a write of Raft, a compaction, or work on a snapshot. It may run on any thread."""
 
     wal: Wal
     write: Write | None
     marker: SnapshotMeta | None  # a compaction: the state machine has everything up to here on disk
-    has_run: bool = False
+    then: Callable[[], None] | None = None  # work on a received snapshot, after the log is written
+    is_logged: bool = False
 
     def run(self) -> None:
-        """Write and sync. After a success, a second call does nothing.
+        """Write and sync. A second call repeats nothing that has succeeded.
 
         Raises OutOfSpace: run it again later. After any other OSError the member must stop.
         """
-        if self.has_run:
-            return
+        if not self.is_logged:
+            self._write_log()
+            self.is_logged = True
+        if self.then is not None:
+            self.then()
+            self.then = None
+
+    def _write_log(self) -> None:
         # Old files are deleted only after the marker that replaces them is synced.
         if self.write is not None:
             self.wal.append(self.write.entries, self.write.hard_state, self.write.snapshot)
@@ -85,7 +97,6 @@ class DiskJob:
         if self.marker is not None:
             self.wal.append((), None, self.marker)
             self.wal.purge()
-        self.has_run = True
 
 
 @dataclass(slots=True)
@@ -96,6 +107,7 @@ class Effects:
     job: DiskJob | None  # to run, and then to pass to `complete_job`
     reads: list[ReadState]  # to serve
     events: list[Event]  # to log
+    has_more: bool = False  # entries wait to be applied: call `advance` again soon
 
 
 class Engine:
@@ -123,6 +135,10 @@ class Engine:
         self.node = self._start_raft(recovered)
         self._pass_membership_to_raft()
         self._proposals = Proposals()
+        self._committed: list[Entry] = []  # they wait for those in `_applying`
+        self._applying: Steps[None] | None = None
+        self._switch_to_snapshot: Callable[[], None] | None = None  # the result of the disk job
+        self._installed_snapshot: Index | None = None  # until its file is deleted
         self._applied_term = 0  # of the last entry that was applied since the start
         self._disk_job: DiskJob | None = None  # handed out, and not completed yet
         self._compacted_index = recovered.snapshot.index
@@ -209,20 +225,25 @@ class Engine:
     # -- driving Raft ----------------------------------------------------------------------------------------
 
     def advance(self, send: Send | None = None) -> Effects:
-        """Do all that the inputs so far allow. Call it after inputs, and after `complete_job`.
+        """Do what the inputs so far allow. Call it after inputs, and after `complete_job`.
 
         With `send`, messages are not returned but leave at once. So the peers work while this member applies.
         """
         effects = Effects([], None, [], [])
         if send is None:
             send = effects.messages.extend
-        while True:
-            self._pass_proposals_to_raft()
-            while self.node.has_ready(may_write=self._disk_job is None):
-                self._handle_ready(effects, send)
+        if self._installed_snapshot is not None:
+            delete_file = partial(self.snapshots.purge, self._installed_snapshot)
+            self._installed_snapshot = None
+            self._disk_job = DiskJob(self.wal, write=None, marker=None, then=delete_file)
+            effects.job = self._disk_job
+        self._drive_raft(effects, send)
+        if self._applying or self._committed:
+            self._apply_some()
             # An entry that was just applied may show that proposals were lost with an earlier leader.
-            if not self._proposals.requeue_lost(self._applied_term):
-                break
+            self._proposals.requeue_lost(self._applied_term)
+            self._drive_raft(effects, send)
+            effects.has_more = bool(self._applying or self._committed)
         # Clients wait for writes, so a compaction gets the disk only when it is idle.
         if self._disk_job is None:
             marker = self._plan_compaction()
@@ -231,8 +252,13 @@ class Engine:
                 effects.job = self._disk_job
         return effects
 
+    def _drive_raft(self, effects: Effects, send: Send) -> None:
+        self._pass_proposals_to_raft()
+        while self.node.has_ready(may_write=self._disk_job is None):
+            self._handle_ready(effects, send)
+
     def _handle_ready(self, effects: Effects, send: Send) -> None:
-        """Take one `Ready` from Raft. Send and apply now, and add the rest to `effects`."""
+        """Take one `Ready` from Raft. Send now, keep the committed entries, and add the rest to `effects`."""
         ready = self.node.ready(may_write=self._disk_job is None)
         if ready.messages:
             send(ready.messages)
@@ -241,15 +267,12 @@ class Engine:
         if ready.write is not None:
             self._disk_job = DiskJob(self.wal, ready.write, marker=None)
             effects.job = self._disk_job
-        if ready.committed:
-            self._apply_entries(ready.committed)
+            if ready.write.snapshot is not None:
+                self._disk_job.then = partial(self._prepare_snapshot, ready.write.snapshot)
+        self._committed += ready.committed
 
     def complete_job(self, job: DiskJob) -> None:
-        """Take the steps that had to wait until `job` was on disk.
-
-        Raises OutOfSpace if it brought a snapshot that the state machine cannot install on a full disk. Then
-        nothing has changed, and this must be called again later.
-        """
+        """Take the steps that had to wait until `job` was on disk."""
         assert job is self._disk_job, "jobs complete in order"
         if job.marker is not None:
             self._compact_memory(job.marker.index)
@@ -262,19 +285,35 @@ class Engine:
 
     # -- applying --------------------------------------------------------------------------------------------
 
-    def _apply_entries(self, entries: Sequence[Entry]) -> None:
-        """Apply committed entries: changes of members here, and all others in the state machine."""
-        for_state_machine = []
+    def _apply_some(self) -> None:
+        if self._applying is None:
+            self._applying = self._apply_entries(self._committed)
+            self._committed = []
+        if not take_step(self._applying):
+            self._applying = None
+
+    def _apply_entries(self, entries: Sequence[Entry]) -> Steps[None]:
+        """Apply committed entries: changes of members here, and all others in the state machine.
+
+        In any pause, Raft may take a leader's snapshot. That includes these entries, and has newer members.
+        """
+        log = self.node.raft.log
+        for_state_machine: list[CommittedEntry] = []
         for entry in entries:
             data = entry.data
             if entry.kind is not EntryKind.NORMAL:
+                yield from self.state_machine.apply(for_state_machine)
+                for_state_machine = []
+                if entry.index <= log.base:
+                    return
                 self._apply_membership_change(entry)
                 data = b""  # the state machine only has to count the index as applied
             for_state_machine.append(CommittedEntry(entry.index, entry.term, data))
-        self.state_machine.apply(for_state_machine)
+        yield from self.state_machine.apply(for_state_machine)
         last_entry = entries[-1]
-        self.node.report_applied(last_entry.index)
-        self._applied_term = last_entry.term
+        if last_entry.index > log.base:
+            self.node.report_applied(last_entry.index)
+            self._applied_term = last_entry.term
 
     def _apply_membership_change(self, entry: Entry) -> None:
         """Add, remove, promote or update a member, if the change is still valid."""
@@ -312,6 +351,13 @@ class Engine:
         encoded_membership = wire.encode_membership(membership)
         return SnapshotMeta(Index(index), Term(term), membership.conf_state(), encoded_membership)
 
+    def open_snapshot(self, follower: NodeId) -> tuple[SnapshotMeta, SnapshotSource]:
+        """The state to send to a follower. The log keeps the entries after it until that one has them."""
+        source = self.state_machine.snapshot_reader()
+        # The reader's state need not be at the index that Raft named, so describe what is really sent.
+        self.node.report_snapshot_index(follower, Index(source.index))
+        return self.snapshot_meta(source.index, source.term), source
+
     def _plan_compaction(self) -> SnapshotMeta | None:
         """The marker up to which the log should be compacted now, or None.
 
@@ -324,7 +370,7 @@ class Engine:
         if not too_long and not too_large:
             return None
         durable_index = self.state_machine.durable_index
-        if not too_long and durable_index == self._durable_index_at_last_plan:
+        if too_large and durable_index == self._durable_index_at_last_plan:
             return None  # the search below walks the log, so it runs only once for each durable index
         self._durable_index_at_last_plan = durable_index
 
@@ -332,9 +378,12 @@ class Engine:
         if too_large:
             wanted_index = log.compaction_index_to_fit(wanted_index, config.log_bytes // 2)
         # A crash takes the state machine back to its durable index. It then needs all later entries again.
-        index = Index(min(wanted_index, log.applied, durable_index))
+        index = Index(min(wanted_index, log.applied, durable_index, log.base + _MOST_COMPACTED))
         term = log.term(index)
         if index <= self._compacted_index or term is None:
+            return None
+        # A follower that finds a gap after its snapshot needs another one, and so on while clients write.
+        if log.bytes <= config.snapshot_log_bytes and self.node.is_needed_after_snapshot(index):
             return None
         return self.snapshot_meta(index, term)
 
@@ -345,11 +394,26 @@ class Engine:
         later = [(start, membership) for start, membership in self._membership_history if start > index]
         self._membership_history = [(index, self._membership_at(index)), *later]
 
+    @property
+    def is_installing(self) -> bool:
+        """True from when Raft takes a leader's snapshot until the state machine has it."""
+        return self.state_machine.applied_index < self.node.raft.log.base
+
+    def _prepare_snapshot(self, snapshot: SnapshotMeta) -> None:
+        """The long part of an installation. It is part of the disk job, so Raft goes on meanwhile."""
+        self._switch_to_snapshot = recovery.prepare_snapshot(self.state_machine, self.snapshots, snapshot)
+
     def _install_leaders_snapshot(self, snapshot: SnapshotMeta) -> None:
         """Replace state and membership by a received snapshot, whose marker the log has already."""
-        recovery.install_snapshot(self.state_machine, self.snapshots, snapshot)  # first, because it can fail
+        assert self._switch_to_snapshot is not None
+        if self._applying is not None:
+            without_pauses(self._applying)  # no entry may be half applied; most ended during the disk job
+            self._applying = None
+        self._committed = []
+        self._switch_to_snapshot()
+        self._switch_to_snapshot = None
         self._proposals.forget_in_flight()
-        self.snapshots.purge(snapshot.index)
+        self._installed_snapshot = snapshot.index
         self._compacted_index = snapshot.index
         self._membership_history.clear()
         self._set_membership(snapshot.index, wire.decode_membership(snapshot.context))

@@ -345,7 +345,8 @@ class Consensus:
             writer.abort()
             raise
         await asyncio.to_thread(writer.commit)
-        self.on_message(header)
+        if self._ready_loop is not None:
+            await self._ready_loop.install_snapshot(header)
 
     # -- calls from the etcd server --------------------------------------------------------------------------
 

@@ -117,6 +117,16 @@ class ReadyLoop:
         self._inbox.append(message)
         self.schedule_turn()
 
+    async def install_snapshot(self, header: m.InstallSnapshot) -> None:
+        """Give Raft a snapshot whose file is complete. Wait until it is installed, ignored, or out of space.
+
+        The leader waits for this. Otherwise it would go on sending to a member that cannot acknowledge.
+        """
+        self.queue_message(header)
+        await asyncio.sleep(0)  # the turn
+        while self._engine.is_installing and self.full_disk is None:  # noqa: ASYNC110
+            await asyncio.sleep(self._tick_seconds)
+
     def start_failover(self, lost_leader: NodeId) -> None:
         """Try to replace a leader whose connection has closed, without waiting for the election timeout."""
         campaigns = failover.campaign_in_order(
@@ -155,6 +165,8 @@ class ReadyLoop:
                     self.schedule_turn()
             if effects.job is not None:
                 self.disk_writer.start(effects.job, self._finish_disk_job, resting=raft.resting)
+            if effects.has_more:
+                self.schedule_turn()
             self._watch_for_stalled_commit()
             self._after_turn(self._engine)
             if raft.leader == NOBODY:
@@ -221,11 +233,11 @@ class ReadyLoop:
 
     async def _send_snapshot(self, message: m.InstallSnapshot) -> None:
         """Send the state to a follower, and tell Raft the outcome. After a failure, Raft asks again."""
-        source = self._engine.state_machine.snapshot_reader()
+        if self._node.raft.role is not Role.LEADER:
+            return  # deposed before this task began
+        snapshot, source = self._engine.open_snapshot(message.to)
         failure: Exception | None = None
         try:
-            # The reader's state need not be at the index that Raft named, so describe what is really sent.
-            snapshot = self._engine.snapshot_meta(source.index, source.term)
             log.info("sending snapshot %d to member %x", snapshot.index, message.to)
             await self._transport.send_snapshot(replace(message, snapshot=snapshot), source.chunks)
         except Exception as reason:
@@ -259,8 +271,8 @@ class ReadyLoop:
     async def _retry_on_full_disk(self, job: DiskJob, reason: OutOfSpace) -> None:
         """Hand leadership to a member that can write, and run the job again after a while."""
         # If the log has taken the job, the failure was in the step after it: installing the snapshot.
-        self.full_disk = FullDisk(str(reason), blocks_snapshot=job.has_run)
-        problem = "a snapshot cannot be installed" if job.has_run else "the log cannot grow"
+        self.full_disk = FullDisk(str(reason), blocks_snapshot=job.is_logged)
+        problem = "a snapshot cannot be installed" if job.is_logged else "the log cannot grow"
         log.error("%s, trying again: %s", problem, reason)
         self._node.transfer_to_best_follower()
         self.schedule_turn()

@@ -9,7 +9,7 @@ Raft can go on from there. Upstream: etcdserver/bootstrap.go.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from etcdlite.consensus import wire
@@ -77,15 +77,18 @@ def recover_state_machine(
     """Bring a state machine that has passed its check up to the log's marker."""
     snapshots.make_folder()
     if state_machine.applied_index < recovered.snapshot.index:
-        install_snapshot(state_machine, snapshots, recovered.snapshot)
+        switch = prepare_snapshot(state_machine, snapshots, recovered.snapshot)
+        switch()
     snapshots.purge()
 
 
-def install_snapshot(state_machine: StateMachine, snapshots: SnapshotStore, snapshot: SnapshotMeta) -> None:
-    """Replace the state by a received file. It is checked first, so a damaged one leaves the old state."""
+def prepare_snapshot(
+    state_machine: StateMachine, snapshots: SnapshotStore, snapshot: SnapshotMeta
+) -> Callable[[], None]:
+    """Check a received file, and build a state from it. Returns the function that switches to that state."""
     snapshots.verify(snapshot.index, snapshot.term)
     chunks = snapshots.read(snapshot.index, snapshot.term)
-    state_machine.install_snapshot(snapshot.index, snapshot.term, chunks)
+    return state_machine.prepare_snapshot(snapshot.index, snapshot.term, chunks)
 
 
 def membership_after(membership: Membership, entry: Entry) -> Membership | None:

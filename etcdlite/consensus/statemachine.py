@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Protocol
+
+from etcdlite.steps import Steps
 
 
 @dataclass(slots=True)
@@ -34,7 +36,7 @@ class SnapshotSource:
 
 
 class StateMachine(Protocol):
-    """State that is a function of the log. All but `SnapshotSource.chunks` runs on the loop's thread."""
+    """State that is a function of the log. It runs on the loop's thread, unless a method says otherwise."""
 
     @property
     def applied_index(self) -> int:
@@ -44,8 +46,8 @@ class StateMachine(Protocol):
     def durable_index(self) -> int:
         """Everything up to here survives a crash. The log keeps all entries above it."""
 
-    def apply(self, entries: Sequence[Entry]) -> None:
-        """Apply `entries`, which are contiguous and ordered.
+    def apply(self, entries: Sequence[Entry]) -> Steps[None]:
+        """Apply `entries`, which are contiguous and ordered. Raft goes on in each pause.
 
         Entries at or below `applied_index` have been applied before a restart and must be skipped. An
         exception stops the member: replicas that disagree are worse than one that is down.
@@ -54,8 +56,10 @@ class StateMachine(Protocol):
     def snapshot_reader(self) -> SnapshotSource:
         """Open the current state (at `applied_index`) for sending it to another member."""
 
-    def install_snapshot(self, index: int, term: int, chunks: Iterator[bytes]) -> None:
-        """Replace everything by the state in `chunks`; durable when this returns.
+    def prepare_snapshot(self, index: int, term: int, chunks: Iterator[bytes]) -> Callable[[], None]:
+        """Build the state in `chunks` beside the current one. This may run on another thread.
+
+        The result is a function that replaces the current state by it, quickly and durably.
 
         A crash halfway must leave either the old state or an `applied_index` below `index`: consensus then
         installs the same snapshot again at the next start. Raises `wal.log.OutOfSpace` on a full disk, and

@@ -60,11 +60,6 @@ class Lessor:
     def __len__(self) -> int:
         return len(self._leases)
 
-    def clear(self) -> None:
-        """Forget all leases, before a snapshot is loaded."""
-        self._leases.clear()
-        self._by_key.clear()
-
     def restore(self, rows: Iterable[tuple[int, int, int]], now: float) -> None:
         """Load leases (id, ttl, renewed) from the database. The keys are attached when they are loaded."""
         for id, ttl, renewed in rows:

@@ -15,7 +15,7 @@ import hashlib
 import os
 import threading
 import time
-from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
@@ -134,10 +134,14 @@ def _full_length(env: Any) -> int:
 class Backend:
     """One open database file. `commit` may run in another thread; one writer at a time."""
 
-    def __init__(self, path: Path, *, map_bytes: int, readonly: bool = False) -> None:
-        """Open or create the file. Raises DatabaseDamaged if it is no database of etcdlite."""
+    def __init__(self, path: Path, *, map_bytes: int, readonly: bool = False, lock: bool = True) -> None:
+        """Open or create the file. Raises DatabaseDamaged if it is no database of etcdlite.
+
+        Without `lock`, LMDB makes no lock file, and only one thread may use the database.
+        """
         self.path = path
         self._map_bytes, self._readonly = map_bytes, readonly
+        self._lock = lock
         self._snapshots: WeakSet[Snapshot] = WeakSet()
         self._open()
         if not readonly:  # the last process may have left data in the page cache only
@@ -154,6 +158,7 @@ class Backend:
                 max_readers=512,
                 mode=0o600,
                 readonly=self._readonly,
+                lock=self._lock,
             )
             self._make_whole()
             create = not self._readonly
@@ -187,7 +192,10 @@ class Backend:
             with self._env.begin(db=database) as txn:
                 yield txn
         except _DAMAGE as error:
-            raise DatabaseDamaged(f"database {self.path.name}: {error}") from error
+            raise self._damaged(error) from error
+
+    def _damaged(self, error: Exception) -> DatabaseDamaged:
+        return DatabaseDamaged(f"database {self.path.name}: {error}")
 
     def unmap(self) -> None:
         """Open the file again, which removes its pages from the process's memory.
@@ -219,17 +227,12 @@ class Backend:
     def get(self, at: int) -> bytes | None:
         """The encoded KeyValue of the put at this revision."""
         key = to_key(at)
-        with self._transaction(self._revisions) as txn:
-            sealed = txn.get(key)
-        return None if sealed is None else _unseal(key, sealed)
-
-    def get_many(self, revisions: Iterable[int]) -> Iterator[bytes | None]:
-        """The encoded KeyValues of several puts, from one consistent state."""
-        with self._transaction(self._revisions) as txn:
-            for each in revisions:
-                key = to_key(each)
+        try:  # `_transaction` would double the time, and a list does this for each key
+            with self._env.begin(db=self._revisions) as txn:
                 sealed = txn.get(key)
-                yield None if sealed is None else _unseal(key, sealed)
+        except _DAMAGE as error:
+            raise self._damaged(error) from error
+        return None if sealed is None else _unseal(key, sealed)
 
     def scan(self, start: int) -> Iterator[tuple[Revision, bytes, bool]]:
         """All revisions from `start` on: (revision, KeyValue, is tombstone)."""
@@ -353,15 +356,32 @@ class Backend:
 
     def install_rows(self, rows: Iterator[TableRow]) -> None:
         """Replace everything by these rows, as `install` does. After an error the old state stays."""
-        fresh = self.path.with_name(self.path.name + ".tmp")
+        with self._new_file(rows) as fresh:
+            self.replace_by(fresh)
+
+    @contextlib.contextmanager
+    def receive(self, chunks: Iterator[bytes]) -> Iterator[Backend]:
+        """Write a snapshot beside this database, and open it. After the block it is ready for `replace_by`.
+
+        Runs in a thread. Raises what `install` does.
+        """
+        with self._new_file(_snapshot_rows(chunks)) as fresh:
+            incoming = Backend(fresh, map_bytes=self._map_bytes, lock=False)
+            with contextlib.closing(incoming):
+                yield incoming
+
+    @contextlib.contextmanager
+    def _new_file(self, rows: Iterator[TableRow]) -> Iterator[Path]:
+        fresh = self.path.with_name(self.path.name + ".new")
         fresh.unlink(missing_ok=True)
         try:
             _write_database(fresh, rows, self._map_bytes)
-            self.replace_by(fresh)
-        except _NO_SPACE as error:
-            raise DatabaseFull from error
-        finally:
+            yield fresh
+        except BaseException as error:
             fresh.unlink(missing_ok=True)  # it holds space that the other files of this disk need
+            if isinstance(error, _NO_SPACE):
+                raise DatabaseFull from error
+            raise
 
 
 def _write_database(path: Path, rows: Iterator[TableRow], map_bytes: int) -> None:

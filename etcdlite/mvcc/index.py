@@ -20,14 +20,18 @@ Upstream: `treeIndex` in server/storage/mvcc/index.go.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import islice
 from typing import Final, NamedTuple
 
 from sortedcontainers import SortedDict, SortedSet
 
+from etcdlite import steps
 from etcdlite.mvcc.keyindex import Found, KeyIndex
 from etcdlite.mvcc.revision import Revision, main_of
+from etcdlite.steps import GLANCE, Budget, Steps
 
 _NO_UPPER_BOUND: Final = b"\0"  # as the end of a range
+_KEYS_PER_SEARCH: Final = 256
 
 
 class KeyVersion(NamedTuple):
@@ -51,6 +55,11 @@ class TreeIndex:
 
     def __len__(self) -> int:
         return len(self._keys)
+
+    @property
+    def existing(self) -> int:
+        """Number of keys that are not deleted."""
+        return len(self._keys) - len(self._deleted)
 
     def find(self, key: bytes) -> KeyIndex | None:
         """The index of one key; None if the key never existed or is completely compacted."""
@@ -87,8 +96,19 @@ class TreeIndex:
             else:
                 history.restore(at, *stored_version)
             self._newest = at
-        self._keys = SortedDict(histories)
-        self._deleted = SortedSet(key for key, history in histories.items() if history.generations[-1].ended)
+        # One call of `sorted` would keep all other threads waiting, and so the event loop too.
+        in_order = steps.without_pauses(steps.sort(list(histories), Budget()))
+        self._keys = SortedDict({key: histories[key] for key in in_order})
+        self._deleted = SortedSet()
+        for key, history in histories.items():
+            if history.generations[-1].ended:
+                self._deleted.add(key)
+
+    def clear(self) -> None:
+        """Free the keys one by one, so that other threads can run meanwhile."""
+        while self._keys:
+            self._keys.popitem()
+        self._deleted.clear()
 
     def tombstone(self, key: bytes, at: Revision) -> None:
         """Record a delete."""
@@ -117,24 +137,27 @@ class TreeIndex:
             return 0
         return main_of(history.generations[-1].revisions[-1])
 
-    def scan(self, key: bytes, range_end: bytes, at: Revision) -> Iterator[Found]:
-        """The keys of a range that existed at `at`, in order. `in_range` explains `range_end`."""
+    def scan(self, key: bytes, range_end: bytes, at: Revision) -> Iterable[Found | None]:
+        """The keys of a range as of `at`, in order. `in_range` explains `range_end`.
+
+        A key that did not exist then gives None, so that the caller can also pause among deleted keys.
+        """
         if not range_end:
-            found = self.get(key, at)
-            if found is not None:
-                yield found
-            return
-        for history in self._histories_in_range(key, range_end):
-            found = history.get(at)
-            if found is not None:
-                yield found
+            return (self.get(key, at),)
+        return (history.get(at) for group in self._histories_in_range(key, range_end) for history in group)
 
-    def _histories_in_range(self, key: bytes, range_end: bytes) -> Iterator[KeyIndex]:
+    def _histories_in_range(self, key: bytes, range_end: bytes) -> Iterator[list[KeyIndex]]:
+        """A few at a time. Each group has a search of its own, so keys may come and go in between."""
         stop = None if range_end == _NO_UPPER_BOUND else range_end
-        keys = self._keys.irange(key, stop, inclusive=(True, False))
-        return map(self._keys.__getitem__, keys)
+        while True:
+            keys = islice(self._keys.irange(key, stop, inclusive=(True, False)), _KEYS_PER_SEARCH)
+            group: list[KeyIndex] = list(map(self._keys.__getitem__, keys))
+            yield group
+            if len(group) < _KEYS_PER_SEARCH:
+                return
+            key = group[-1].key + b"\0"  # the lowest key after that one
 
-    def count(self, key: bytes, range_end: bytes, at: Revision) -> int:
+    def count(self, key: bytes, range_end: bytes, at: Revision, budget: Budget) -> Steps[int]:
         """Number of keys in a range that existed at `at`."""
         if not range_end:
             return int(self.get(key, at) is not None)
@@ -143,13 +166,16 @@ class TreeIndex:
                 self._deleted, key, range_end
             )
         count = 0
-        for history in self._histories_in_range(key, range_end):
-            newest = history.generations[-1]
-            # Most keys have not changed since `at`, and need no search.
-            unchanged = newest.revisions[-1] <= at
-            existed = not newest.ended if unchanged else history.get(at) is not None
-            if existed:
-                count += 1
+        for group in self._histories_in_range(key, range_end):
+            for history in group:
+                newest = history.generations[-1]
+                # Most keys have not changed since `at`, and need no search.
+                unchanged = newest.revisions[-1] <= at
+                existed = not newest.ended if unchanged else history.get(at) is not None
+                if existed:
+                    count += 1
+            if budget.spend(keys=GLANCE * len(group)):
+                yield
         return count
 
     def keys(self) -> list[bytes]:

@@ -16,18 +16,21 @@ Upstream: `Range` and `executeRange` in server/etcdserver/txn, and `rangeKeys` i
 
 from __future__ import annotations
 
-from itertools import islice
+import io
+from collections.abc import Iterable
 from operator import attrgetter
 
+from etcdlite import steps
 from etcdlite.mvcc import wire
 from etcdlite.mvcc.keyindex import Found
 from etcdlite.mvcc.revision import main_of
 from etcdlite.mvcc.store import View
 from etcdlite.pb import kv_pb2
 from etcdlite.pb import rpc_pb2 as rpc
+from etcdlite.steps import GLANCE, Budget, Steps
 
 _KVS, _MORE, _COUNT = 2, 3, 4  # field numbers of RangeResponse
-_MOST_KEYS = 1 << 62  # more than any range has; one more still fits into 64 bits
+_KEY, _DESCEND = rpc.RangeRequest.KEY, rpc.RangeRequest.DESCEND
 _SORT_KEYS = {
     rpc.RangeRequest.VERSION: attrgetter("version"),
     rpc.RangeRequest.CREATE: attrgetter("created"),
@@ -35,36 +38,47 @@ _SORT_KEYS = {
 }
 
 
-def evaluate_range(view: View, request: rpc.RangeRequest) -> bytes:
-    """An encoded RangeResponse without header. Raises Compacted, FutureRevision."""
+def evaluate_range(
+    view: View, request: rpc.RangeRequest, budget: Budget, header: bytes = b""
+) -> Steps[bytes]:
+    """An encoded RangeResponse, which begins with `header`. Raises Compacted, FutureRevision."""
     view.record_operation("range")
     view = view.at(request.revision)
-    if request.count_only:
-        return wire.number(_COUNT, view.count(request.key, request.range_end))
-    keys, count = _select_keys(view, request)
-    keys = _sort_keys(view, keys, request)
-    has_more = 0 < request.limit < len(keys)  # 0 and below mean no limit
-    if has_more:
-        keys = keys[: request.limit]
-    key_values = view.values(keys)
-    if request.keys_only:
-        key_values = [_without_value(encoded) for encoded in key_values]
-    return b"".join((wire.chunks(_KVS, key_values), wire.number(_MORE, has_more), wire.number(_COUNT, count)))
+    key, range_end = request.key, request.range_end
+    # Counting comes before any pause, because it is fast only at the newest revision.
+    count = yield from view.count(key, range_end, budget)
+    response = io.BytesIO()
+    response.write(header)
+    if count and not request.count_only:
+        keys = view.scan(key, range_end)
+        if _has_filters(request):
+            keys = (found if found and _passes_filters(found, request) else None for found in keys)
+        if request.sort_target != _KEY or request.sort_order == _DESCEND:
+            keys = yield from _sort_keys(view, keys, request, budget)
+        yield from _write_key_values(view, keys, request, response, budget)
+    response.write(wire.number(_COUNT, count))
+    return response.getvalue()
 
 
-def _select_keys(view: View, request: rpc.RangeRequest) -> tuple[list[Found], int]:
-    """The keys that may get into the response, and the number of all keys in the range."""
-    in_order = view.scan(request.key, request.range_end)
-    has_filters = _has_filters(request)
-    if request.limit > 0 and not has_filters and request.sort_order == rpc.RangeRequest.NONE:
-        # The walk can stop early. One key beyond the limit shows that there are more.
-        keys = list(islice(in_order, min(request.limit, _MOST_KEYS) + 1))
-        return keys, view.count(request.key, request.range_end)
-    keys = list(in_order)
-    count = len(keys)
-    if has_filters:
-        keys = [key for key in keys if _passes_filters(key, request)]
-    return keys, count
+def _write_key_values(
+    view: View, keys: Iterable[Found | None], request: rpc.RangeRequest, response: io.BytesIO, budget: Budget
+) -> Steps[None]:
+    """Add keys to the response, up to the limit. A limit of 0 and below means none."""
+    limit, keys_only = request.limit, request.keys_only
+    written = 0
+    for found in keys:
+        if found is None:
+            if budget.spend(keys=GLANCE):
+                yield
+            continue
+        if 0 < limit == written:
+            response.write(wire.number(_MORE, True))
+            return
+        encoded = view.value(found)
+        response.write(wire.chunk(_KVS, _without_value(encoded) if keys_only else encoded))
+        written += 1
+        if budget.spend(len(encoded)):
+            yield
 
 
 def _has_filters(request: rpc.RangeRequest) -> bool:
@@ -87,18 +101,33 @@ def _passes_filters(key: Found, request: rpc.RangeRequest) -> bool:
     )
 
 
-def _sort_keys(view: View, keys: list[Found], request: rpc.RangeRequest) -> list[Found]:
+def _sort_keys(
+    view: View, in_order: Iterable[Found | None], request: rpc.RangeRequest, budget: Budget
+) -> Steps[list[Found]]:
     """Sort by the request's target: ascending, unless it asks otherwise. An unknown target does not sort."""
+    # As in etcd, a request without an order sorts only the first keys, up to one beyond its limit.
+    stops_early = request.sort_order == rpc.RangeRequest.NONE and not _has_filters(request)
+    keys: list[Found] = []
+    for found in in_order:
+        if stops_early and 0 < request.limit < len(keys):
+            break
+        if found is not None:
+            keys.append(found)
+        if budget.spend():
+            yield
     target = request.sort_target
-    descending = request.sort_order == rpc.RangeRequest.DESCEND
-    if target == rpc.RangeRequest.KEY:
+    descending = request.sort_order == _DESCEND
+    if target == _KEY:
         return keys[::-1] if descending else keys  # the index has sorted them
     if target == rpc.RangeRequest.VALUE:
-        decoded = map(kv_pb2.KeyValue.FromString, view.values(keys))
-        values = {key_value.key: key_value.value for key_value in decoded}
-        return sorted(keys, key=lambda found: values[found.key], reverse=descending)
+        values: dict[bytes, bytes] = {}
+        for found in keys:
+            value = values[found.key] = kv_pb2.KeyValue.FromString(view.value(found)).value
+            if budget.spend(len(value)):
+                yield
+        return (yield from steps.sort(keys, budget, lambda found: values[found.key], reverse=descending))
     if target in _SORT_KEYS:
-        return sorted(keys, key=_SORT_KEYS[target], reverse=descending)
+        return (yield from steps.sort(keys, budget, _SORT_KEYS[target], reverse=descending))
     return keys
 
 

@@ -3,17 +3,19 @@
 A write is on the disk before it gets here, in Raft's log. So the store need not wait for the disk again. It
 collects many revisions in a batch, and a thread commits them to the database together:
 
-    Write.put --> open batch --begin_flush--> flushing batch --commit, end_flush--> database
+    Write --> open batch --begin_flush--> flushing batch --commit, end_flush--> database
 
 For example, entries 41 to 45 of the log are applied, and the last commit ended with 42. After a crash, the
 database has exactly the state after 42. The member applies 43 to 45 again, which makes the same revisions.
 
 A read needs no lock and no copy. Its `View` is only a revision, and later changes have higher ones.
+So a read can pause while others write (`etcdlite/steps.py`). A `Write` can pause too: it keeps its changes to
+itself until it ends. There is only one at a time.
 
 Invariants:
 
-* Every revision of the index has its value in one of the two batches, or in the database. A batch leaves
-  memory only after its commit.
+* Every finished revision of the index has its value in one of the two batches, or in the database. A batch
+  leaves memory only after its commit.
 * A commit holds whole revisions, and the index of the last entry that they include.
 * The log keeps all entries above `durable_index`.
 * Every revision from `compacted` to `revision` can be read.
@@ -25,10 +27,9 @@ The batches are `batchTxBuffered` of the backend, and `applied_index` is the "co
 from __future__ import annotations
 
 import gc
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from itertools import groupby
 from types import TracebackType
 from typing import Literal, NamedTuple, Protocol, Self
 
@@ -38,6 +39,7 @@ from etcdlite.mvcc.index import KeyVersion, TreeIndex
 from etcdlite.mvcc.keyindex import Found
 from etcdlite.mvcc.revision import Revision, last_of, main_of, revision
 from etcdlite.pb import kv_pb2
+from etcdlite.steps import Budget, Steps
 
 
 class LeaseAttacher(Protocol):
@@ -78,6 +80,14 @@ class View:
         self.main = main
         self._at = last_of(main)
         self._operations = 0
+        # The revisions that this view can read. They do not move while it pauses.
+        self.compacted = store.compacted
+        self._newest = store.revision
+
+    @property
+    def visible_revision(self) -> int:
+        """The revision that a response names."""
+        return self.main
 
     def record_operation(self, kind: Literal["range", "put", "delete"]) -> None:
         """Count for the metrics. As in etcd, a view counts as a transaction only with several operations."""
@@ -90,21 +100,17 @@ class View:
         """One key, without its value; None if it does not exist."""
         return self._store.index.get(key, self._at)
 
-    def scan(self, key: bytes, range_end: bytes) -> Iterator[Found]:
-        """The keys of a range in order, without their values."""
+    def scan(self, key: bytes, range_end: bytes) -> Iterable[Found | None]:
+        """The keys of a range in order, without their values. None stands for one that does not exist."""
         return self._store.index.scan(key, range_end, self._at)
 
-    def count(self, key: bytes, range_end: bytes) -> int:
+    def count(self, key: bytes, range_end: bytes, budget: Budget) -> Steps[int]:
         """Number of keys in a range."""
-        return self._store.index.count(key, range_end, self._at)
+        return self._store.index.count(key, range_end, self._at, budget)
 
     def value(self, found: Found) -> bytes:
         """The encoded KeyValue of a key that was found."""
         return self._store.value(found.modified)
-
-    def values(self, found: Sequence[Found]) -> list[bytes]:
-        """The encoded KeyValues of keys that were found."""
-        return self._store.values([each.modified for each in found])
 
     def at(self, main: int) -> View:
         """The store at revision `main`. For 0 and below it is this view. Raises Compacted, FutureRevision."""
@@ -115,9 +121,9 @@ class View:
 
     def _check_readable(self, main: int) -> None:
         """Refuse a revision that cannot be read. Raises Compacted, FutureRevision."""
-        if main > self._store.revision:
+        if main > self._newest:
             raise FutureRevision
-        if 0 < main < self._store.compacted:
+        if 0 < main < self.compacted:
             raise Compacted
 
     def check_operation(self, main: int) -> None:
@@ -126,7 +132,7 @@ class View:
         Here a revision below 0 is taken literally (as in etcd's
         checkRequestRange). Raises Compacted, FutureRevision.
         """
-        lowest = self._store.compacted or -1  # etcd's compacted revision is -1 until the first compaction
+        lowest = self.compacted or -1  # etcd's compacted revision is -1 until the first compaction
         if main < 0 and main < lowest:
             raise Compacted
         self._check_readable(main)
@@ -143,11 +149,18 @@ class Write(View):
         super().__init__(store, store.revision + 1)
         self._leases = store.leases
         self.changes: list[Change] = []
+        self._puts: dict[int, tuple[bytes, bool]] = {}  # the same changes, as a batch has them
+        self._bytes = 0
 
     @property
     def visible_revision(self) -> int:
         """The store's revision after the changes made so far."""
         return self.main if self.changes else self.main - 1
+
+    def value(self, found: Found) -> bytes:
+        """The encoded KeyValue of a key that was found. This transaction may have put it."""
+        own = self._puts.get(found.modified)
+        return super().value(found) if own is None else own[0]
 
     def put(self, key: bytes, value: bytes, lease: int) -> None:
         """Add a new version of a key. It belongs only to the lease of this put; 0 means none."""
@@ -172,7 +185,8 @@ class Write(View):
 
     def _add_change(self, change: Change) -> None:
         self.changes.append(change)
-        self._store.buffer_change(change)
+        self._puts[change.at] = (change.encoded, change.is_delete)
+        self._bytes += len(change.encoded)
 
     def __enter__(self) -> Self:
         return self
@@ -180,17 +194,19 @@ class Write(View):
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
+        if kind is GeneratorExit:
+            return  # the member has stopped during a pause, and its database may be closed
         if error is not None:
             self._undo()
         elif self.changes:
-            self._store.finish(Changes(self.main, tuple(self.changes)))
+            self._store.buffer(self._puts, self._bytes)
+            self._store.finish(Changes(self.main, self.changes))
 
     def _undo(self) -> None:
         """Take back the changes, newest first. No reader and no watcher has seen them."""
         while self.changes:
             change = self.changes.pop()
             self._store.index.undo(change.key)
-            self._store.unbuffer_change(change)
             self._restore_lease(change.key)
 
     def _restore_lease(self, key: bytes) -> None:
@@ -205,7 +221,7 @@ class Write(View):
 
 
 @contextmanager
-def _garbage_collector_paused() -> Iterator[None]:
+def garbage_collector_paused() -> Iterator[None]:
     """Turn the garbage collector off: while the index is built, no object can be freed."""
     enabled = gc.isenabled()
     gc.disable()
@@ -214,6 +230,35 @@ def _garbage_collector_paused() -> Iterator[None]:
     finally:
         if enabled:
             gc.enable()
+
+
+def build_index(backend: Backend, leases: LeaseAttacher) -> TreeIndex:
+    """Read the whole database, and attach keys to their leases. Raises DatabaseDamaged."""
+    index = TreeIndex()
+    with garbage_collector_paused():
+        index.restore(_stored_changes(backend, leases))
+    backend.unmap()
+    return index
+
+
+def _stored_changes(
+    backend: Backend, leases: LeaseAttacher
+) -> Iterator[tuple[Revision, bytes, KeyVersion | None]]:
+    head = backend.meta().revision
+    highest = last_of(head)
+    leased: set[bytes] = set()
+    for at, encoded, is_tombstone in backend.scan(0):
+        if at > highest:
+            raise DatabaseDamaged(f"database: revision {main_of(at)} is above its head {head}")
+        kv = kv_pb2.KeyValue.FromString(encoded)
+        key = kv.key
+        if key in leased:
+            leases.release(key)
+            leased.discard(key)
+        if kv.lease:
+            leases.attach(kv.lease, key)
+            leased.add(key)
+        yield at, key, None if is_tombstone else KeyVersion(kv.create_revision, kv.version)
 
 
 class Compaction:
@@ -242,10 +287,11 @@ class Store:
         self.leases = leases
         self._on_changes = on_changes
         self.operations = {"range": 0, "put": 0, "delete": 0, "txn": 0}  # since the start
-        self.load()
+        self.load(build_index(backend, leases))
 
-    def load(self) -> None:
-        """Build everything in memory from the database, which has just been opened or replaced."""
+    def load(self, index: TreeIndex) -> None:
+        """Begin anew with the database, which has just been opened or replaced, and with its index."""
+        self.index = index
         meta = self.backend.meta()
         self.revision = meta.revision
         self.compacted = meta.compacted  # reads below it are refused
@@ -260,32 +306,10 @@ class Store:
         self.pending_bytes = 0  # of the values in both batches
         self._flushing_bytes = 0
 
-        self.index = TreeIndex()
-        with _garbage_collector_paused():
-            self.index.restore(self._restore_changes())
-        self.backend.unmap()
-
         self._compaction: Compaction | None = None
         if self._compacted_physically < self.compacted:
             # The member has stopped in the middle of a compaction. To repeat its first part does no harm.
             self._compaction = Compaction(self.compacted, self.index.keys())
-
-    def _restore_changes(self) -> Iterator[tuple[Revision, bytes, KeyVersion | None]]:
-        """All changes in the database, for the index. Also attaches keys to their leases."""
-        head = last_of(self.revision)
-        leased: set[bytes] = set()
-        for at, encoded, is_tombstone in self.backend.scan(0):
-            if at > head:
-                raise DatabaseDamaged(f"database: revision {main_of(at)} is above its head {self.revision}")
-            kv = kv_pb2.KeyValue.FromString(encoded)
-            key = kv.key
-            if key in leased:
-                self.leases.release(key)
-                leased.discard(key)
-            if kv.lease:
-                self.leases.attach(kv.lease, key)
-                leased.add(key)
-            yield at, key, None if is_tombstone else KeyVersion(kv.create_revision, kv.version)
 
     # -- reading ---------------------------------------------------------------------------------------------
 
@@ -301,42 +325,11 @@ class Store:
             raise DatabaseDamaged(f"database: revision {main_of(at)} of the index has no value")
         return encoded
 
-    def values(self, revisions: Sequence[Revision]) -> list[bytes]:
-        """The encoded KeyValues of many revisions, with one transaction in the database."""
-        found: dict[int, bytes] = {}
-        missing: list[Revision] = []
-        for at in revisions:
-            buffered = self._open_batch.puts.get(at) or self._flushing_batch.puts.get(at)
-            if buffered is None:
-                missing.append(at)
-            else:
-                found[at] = buffered[0]
-        stored = self.backend.get_many(missing) if missing else []
-        for at, encoded in zip(missing, stored, strict=True):
-            if encoded is None:
-                raise DatabaseDamaged(f"database: revision {main_of(at)} of the index has no value")
-            found[at] = encoded
-        return [found[at] for at in revisions]
+    def history(self, start: Revision) -> Generator[Change]:
+        """All changes from `start` on, oldest first: those of the database, then those of the batches.
 
-    def history(self, start: int, limit: int) -> list[Changes]:
-        """Changes from main revision `start` on, as whole revisions.
-
-        A revision is left out if `limit` changes come before it. `start` must not be below `compacted`.
+        `start` must not be below `compacted`. Close the generator before the store changes.
         """
-        revisions: list[Changes] = []
-        count = 0
-        for main, group in groupby(
-            self._changes_from(revision(start)), key=lambda change: main_of(change.at)
-        ):
-            if count >= limit:
-                break
-            changes = tuple(group)
-            count += len(changes)
-            revisions.append(Changes(main, changes))
-        return revisions
-
-    def _changes_from(self, start: Revision) -> Iterator[Change]:
-        """All changes from `start` on, oldest first: those of the database, then those of the batches."""
         last: int = start - 1
         for at, encoded, is_tombstone in self.backend.scan(start):
             last = at
@@ -367,15 +360,10 @@ class Store:
         """Begin a write transaction. The end of its `with` block makes a revision, if it has changes."""
         return Write(self)
 
-    def buffer_change(self, change: Change) -> None:
-        """Keep one change for the next flush."""
-        self._open_batch.puts[change.at] = (change.encoded, change.is_delete)
-        self.pending_bytes += len(change.encoded)
-
-    def unbuffer_change(self, change: Change) -> None:
-        """Take back `buffer_change` for the last recorded change."""
-        del self._open_batch.puts[change.at]
-        self.pending_bytes -= len(change.encoded)
+    def buffer(self, puts: dict[int, tuple[bytes, bool]], size: int) -> None:
+        """Keep the changes of a write transaction for the next flush."""
+        self._open_batch.puts.update(puts)
+        self.pending_bytes += size
 
     def finish(self, changes: Changes) -> None:
         """Show a write transaction to readers and watchers, all its changes at once."""

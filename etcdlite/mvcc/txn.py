@@ -7,7 +7,7 @@ at resourceVersion 7 like this, and needs no lock:
     then  put("/pods/a", new)
     else  get("/pods/a")                  somebody else was faster
 
-A transaction takes three steps:
+A transaction has three phases, which `execute` goes through:
 
 1. `decide` evaluates the comparisons, and so chooses the operations.
 2. `check_branch` refuses the whole transaction if one of them would fail.
@@ -26,11 +26,13 @@ Upstream: `Txn`, `compareToPath`, `checkTxn`, `executeTxn` and `applyCompare` in
 
 from __future__ import annotations
 
+import io
 import operator
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from etcdlite import steps
 from etcdlite.mvcc import wire
 from etcdlite.mvcc.errors import KeyNotFound, LeaseNotFound
 from etcdlite.mvcc.keyindex import Found
@@ -39,6 +41,7 @@ from etcdlite.mvcc.revision import main_of
 from etcdlite.mvcc.store import View, Write
 from etcdlite.pb import kv_pb2
 from etcdlite.pb import rpc_pb2 as rpc
+from etcdlite.steps import Budget, Steps
 
 # Field numbers of the messages encoded here.
 _HEADER, _HEADER_REVISION = 1, 3
@@ -90,17 +93,24 @@ def apply_put(write: Write, request: rpc.PutRequest) -> bytes:
     return response
 
 
-def apply_delete(write: Write, request: rpc.DeleteRangeRequest) -> bytes:
+def apply_delete(write: Write, request: rpc.DeleteRangeRequest, budget: Budget) -> Steps[bytes]:
     """Carry out a delete. Returns a DeleteRangeResponse without header."""
-    found = list(write.scan(request.key, request.range_end))
-    previous = []
-    if request.prev_kv:
+    wants_previous = request.prev_kv
+    if wants_previous:
         write.record_operation("range")
-        previous = write.values(found)
     write.record_operation("delete")
-    for each in found:
-        write.delete(each)
-    return wire.number(_DELETE_DELETED, len(found)) + wire.chunks(_DELETE_PREV_KVS, previous)
+    count = yield from write.count(request.key, request.range_end, budget)
+    response = io.BytesIO()
+    response.write(wire.number(_DELETE_DELETED, count))
+    for found in write.scan(request.key, request.range_end):
+        size = 0
+        if found is not None:
+            if wants_previous:
+                size = response.write(wire.chunk(_DELETE_PREV_KVS, write.value(found)))
+            write.delete(found)
+        if budget.spend(size):
+            yield
+    return response.getvalue()
 
 
 # -- transactions --------------------------------------------------------------------------------------------
@@ -115,16 +125,32 @@ class Branch:
     nested: Sequence[Branch]
 
 
-def decide(view: View, request: rpc.TxnRequest) -> Branch:
+def execute(
+    before: View, target: View, leases: Leases, request: rpc.TxnRequest, budget: Budget
+) -> Steps[bytes]:
+    """Run a transaction. Returns a TxnResponse without header.
+
+    `target` is a `Write`, unless the transaction only reads.
+    """
+    branch = yield from decide(before, request, budget)
+    check_branch(before, leases, branch)
+    return (yield from apply_branch(target, branch, budget))
+
+
+def decide(view: View, request: rpc.TxnRequest, budget: Budget) -> Steps[Branch]:
     """Evaluate all comparisons, including nested ones, on the state before the transaction."""
+    succeeded = True
     # `[:]` turns protobuf's repeated field into a list, which is faster to walk.
-    succeeded = all(comparison_holds(view, compare) for compare in request.compare[:])
+    for compare in request.compare[:]:
+        succeeded = yield from comparison_holds(view, compare, budget)
+        if not succeeded:
+            break
     operations = request.success[:] if succeeded else request.failure[:]
-    nested = [
-        decide(view, operation.request_txn)
-        for operation in operations
-        if operation.WhichOneof("request") == "request_txn"
-    ]
+    nested = []
+    for operation in operations:
+        if operation.WhichOneof("request") == "request_txn":
+            branch = yield from decide(view, operation.request_txn, budget)
+            nested.append(branch)
     return Branch(succeeded, operations, nested)
 
 
@@ -165,31 +191,40 @@ def _flatten_operations(branch: Branch) -> Iterator[rpc.RequestOp]:
             yield operation
 
 
-def apply_branch(write: Write, branch: Branch) -> bytes:
+def apply_branch(view: View, branch: Branch, budget: Budget) -> Steps[bytes]:
     """Run the operations in order. Returns a TxnResponse without header."""
-    responses: list[bytes] = []
+    parts = [wire.number(_TXN_SUCCEEDED, branch.succeeded)]
     nested = iter(branch.nested)
     for operation in branch.operations:
         match operation.WhichOneof("request"):
             case "request_range":
-                field, body = _OP_RANGE, evaluate_range(write, operation.request_range)
+                field = _OP_RANGE
+                body = yield from evaluate_range(view, operation.request_range, budget)
             case "request_put":
-                field, body = _OP_PUT, apply_put(write, operation.request_put)
+                assert isinstance(view, Write)
+                field = _OP_PUT
+                body = apply_put(view, operation.request_put)
             case "request_delete_range":
-                field, body = _OP_DELETE, apply_delete(write, operation.request_delete_range)
+                assert isinstance(view, Write)
+                field = _OP_DELETE
+                body = yield from apply_delete(view, operation.request_delete_range, budget)
             case "request_txn":
-                field, body = _OP_TXN, apply_branch(write, next(nested))
+                field = _OP_TXN
+                body = yield from apply_branch(view, next(nested), budget)
             case _:
                 continue
-        responses.append(_encode_response(write, field, body))
-    return wire.number(_TXN_SUCCEEDED, branch.succeeded) + wire.chunks(_TXN_RESPONSES, responses)
+        parts += (_response_prefix(view, field, len(body)), body)
+        if budget.spend(len(body)):
+            yield
+    return (yield from steps.join(parts, budget))
 
 
-def _encode_response(write: Write, field: int, body: bytes) -> bytes:
-    """A ResponseOp. As in etcd, its header has only the revision, or nothing if it is nested."""
-    revision = 0 if field == _OP_TXN else write.visible_revision
+def _response_prefix(view: View, field: int, body_length: int) -> bytes:
+    """A ResponseOp up to its body. As in etcd, its header has only the revision, or nothing if nested."""
+    revision = 0 if field == _OP_TXN else view.visible_revision
     header = wire.chunk(_HEADER, wire.number(_HEADER_REVISION, revision))
-    return wire.chunk(field, header + body)
+    inner = wire.chunk_prefix(field, len(header) + body_length) + header
+    return wire.chunk_prefix(_TXN_RESPONSES, len(inner) + body_length) + inner
 
 
 # -- comparisons ---------------------------------------------------------------------------------------------
@@ -201,22 +236,23 @@ _COMPARISONS: dict[int, Callable[[Any, Any], bool]] = {
     rpc.Compare.LESS: operator.lt,
 }
 _VALUE = rpc.Compare.VALUE
+_IN_THE_DATABASE = (_VALUE, rpc.Compare.LEASE)  # the index has the other targets
 # For each target: the field of the comparison, and the key's value for it.
-_TARGETS: dict[int, tuple[str, Callable[[View, Found], int | bytes]]] = {
-    rpc.Compare.VERSION: ("version", lambda view, key: key.version),
-    rpc.Compare.CREATE: ("create_revision", lambda view, key: key.created),
-    rpc.Compare.MOD: ("mod_revision", lambda view, key: main_of(key.modified)),
-    rpc.Compare.VALUE: ("value", lambda view, key: kv_pb2.KeyValue.FromString(view.value(key)).value),
-    rpc.Compare.LEASE: ("lease", lambda view, key: kv_pb2.KeyValue.FromString(view.value(key)).lease),
+_TARGETS: dict[int, tuple[str, Callable[[Found, bytes], int | bytes]]] = {
+    rpc.Compare.VERSION: ("version", lambda key, encoded: key.version),
+    rpc.Compare.CREATE: ("create_revision", lambda key, encoded: key.created),
+    rpc.Compare.MOD: ("mod_revision", lambda key, encoded: main_of(key.modified)),
+    rpc.Compare.VALUE: ("value", lambda key, encoded: kv_pb2.KeyValue.FromString(encoded).value),
+    rpc.Compare.LEASE: ("lease", lambda key, encoded: kv_pb2.KeyValue.FromString(encoded).lease),
 }
 
 
-def comparison_holds(view: View, compare: rpc.Compare) -> bool:
+def comparison_holds(view: View, compare: rpc.Compare, budget: Budget) -> Steps[bool]:
     """True if a comparison holds for every key of its range."""
     view.record_operation("range")
-    keys = list(view.scan(compare.key, compare.range_end))
+    count = yield from view.count(compare.key, compare.range_end, budget)
     target = compare.target
-    if not keys and target == _VALUE:
+    if not count and target == _VALUE:
         return False  # a missing key has no value, not even an empty one
     # Enums of proto3 are open, so any number can arrive. For unknown ones, the results are etcd's.
     relation = _COMPARISONS.get(compare.result)
@@ -226,6 +262,15 @@ def comparison_holds(view: View, compare: rpc.Compare) -> bool:
         return relation(0, 0)
     operand_field, read_target = _TARGETS[target]
     operand = getattr(compare, operand_field)
-    if not keys:
+    if not count:
         return relation(0, operand)  # so "mod_revision == 0" asks if the key is missing, as a create must
-    return all(relation(read_target(view, key), operand) for key in keys)
+    for found in view.scan(compare.key, compare.range_end):
+        encoded = b""
+        if found is not None:
+            if target in _IN_THE_DATABASE:
+                encoded = view.value(found)
+            if not relation(read_target(found, encoded), operand):
+                return False
+        if budget.spend(len(encoded)):
+            yield
+    return True

@@ -15,6 +15,7 @@ Invariants:
 * A watcher gets revisions in ascending order, each once, and none is skipped.
 * All events of one revision are in one delivery.
 * A slow client takes a bounded amount of memory, and never delays a write.
+* While `notify` pauses, the synced watchers lack the store's newest revision. So none is told of progress.
 
 Upstream: `watchableStore`, `notify` and `syncWatchers` in server/storage/mvcc/watchable_store.go.
 """
@@ -23,16 +24,20 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from etcdlite.mvcc import wire
 from etcdlite.mvcc.index import in_range
+from etcdlite.mvcc.revision import Revision, main_of
+from etcdlite.mvcc.revision import revision as pack
 from etcdlite.mvcc.store import Change, Changes, Store
+from etcdlite.steps import GLANCE, Budget, Steps
 
 _EVENT_TYPE, _EVENT_KV, _EVENT_PREV_KV = 1, 2, 3
 OUTBOX_LIMIT: Final = 1024  # deliveries that may wait on a stream before its watchers become unsynced
-CATCH_UP: Final = 512  # changes read from history at a time
+CATCH_UP: Final = 512  # changes that one watcher gets from history before it is the next one's turn
 
 
 class Event:
@@ -120,6 +125,15 @@ class Outbox:
             self.wake()
 
 
+@dataclass(slots=True)
+class _Cursor:
+    """How far a watcher has read in its turn. That can be the middle of a large revision."""
+
+    position: Revision
+    changes: int = 0
+    events: list[bytes] = field(default_factory=list)  # of the revision `Watcher.next`
+
+
 class WatchHub:
     """All watchers of a member."""
 
@@ -127,6 +141,7 @@ class WatchHub:
         self._by_key: dict[bytes, list[Watcher]] = {}  # synced, of one key
         self._ranges: list[Watcher] = []  # synced, of a range
         self._unsynced: list[Watcher] = []
+        self.is_notifying = False
 
     @property
     def count(self) -> tuple[int, int]:
@@ -182,19 +197,30 @@ class WatchHub:
             watchers += same_key
         return watchers
 
-    def notify(self, store: Store, changes: Changes) -> bool:
-        """Hand a new revision to the synced watchers that want it. True if one of them fell behind."""
+    def notify(self, store: Store, changes: Changes, budget: Budget) -> Steps[bool]:
+        """Hand a new revision to the synced watchers that want it. True if one of them fell behind.
+
+        The next revision must wait for the end. A watcher that gets synced meanwhile is beyond this one.
+        """
         if not self._by_key and not self._ranges:
             return False
-        unsynced_before = len(self._unsynced)
-        events_by_watcher: dict[Watcher, list[Event]] = {}
+        self.is_notifying = True
+        events_by_watcher: dict[Watcher, list[bytes]] = {}
         for change in changes.changes:
-            event: Event | None = None
-            for watcher in (*self._by_key.get(change.key, ()), *self._ranges):
+            event = Event(change, store)
+            encoded = b""
+            candidates = (*self._by_key.get(change.key, ()), *self._ranges)
+            for watcher in candidates:
                 if watcher.next <= changes.revision and watcher.wants(change):
-                    event = event or Event(change, store)
-                    events_by_watcher.setdefault(watcher, []).append(event)
+                    encoded = event.encoded(watcher.prev_kv)
+                    events_by_watcher.setdefault(watcher, []).append(encoded)
+            if budget.spend(len(encoded), 1 + GLANCE * len(candidates)):
+                yield
+        self.is_notifying = False
+        unsynced_before = len(self._unsynced)
         for watcher, events in events_by_watcher.items():
+            if watcher.gone:
+                continue
             if watcher.outbox.full:
                 self._become_unsynced(watcher, changes.revision)
             else:
@@ -209,45 +235,64 @@ class WatchHub:
         for watcher in self._synced_watchers():
             self._become_unsynced(watcher, max(watcher.next, seen + 1))
 
-    def _deliver(self, watcher: Watcher, revision: int, events: list[Event]) -> None:
-        watcher.quiet = False
-        encoded = [event.encoded(watcher.prev_kv) for event in events]
-        watcher.outbox.add(Delivery(watcher.id, revision, encoded, fragment=watcher.fragment))
+    def _deliver(self, watcher: Watcher, revision: int, events: list[bytes]) -> None:
+        if events:
+            watcher.quiet = False
+            watcher.outbox.add(Delivery(watcher.id, revision, events, fragment=watcher.fragment))
 
-    def catch_up(self, store: Store) -> bool:
-        """Serve each unsynced watcher that has capacity with one read of history. True if there was one."""
+    def catch_up(self, store: Store, budget: Budget) -> Steps[bool]:
+        """Give some history to each unsynced watcher that has capacity. True if there was one."""
         served = False
         for watcher in list(self._unsynced):
-            if watcher.outbox.full:
-                continue
-            served = True
-            self._catch_up_one(store, watcher)
+            if not watcher.outbox.full:
+                served = True
+                yield from self._catch_up_one(store, watcher, budget)
         return served
 
-    def _catch_up_one(self, store: Store, watcher: Watcher) -> None:
-        if watcher.next < store.compacted:
-            self.remove(watcher)
-            watcher.outbox.add(Delivery(watcher.id, store.revision, compacted=store.compacted))
-            return
-        missed = store.history(watcher.next, CATCH_UP)
-        for changes in missed:
-            events = [Event(change, store) for change in changes.changes if watcher.wants(change)]
-            if events:
-                self._deliver(watcher, changes.revision, events)
-        if missed:
-            watcher.next = missed[-1].revision + 1
-        else:
-            # A watcher that starts in the future keeps its start: this member may be behind its client.
-            watcher.next = max(watcher.next, store.revision + 1)
-        if watcher.next > store.revision:
-            self._leave_group(watcher)
-            self._become_synced(watcher)
+    def _catch_up_one(self, store: Store, watcher: Watcher, budget: Budget) -> Steps[None]:
+        """Deliver whole revisions. In each pause, the watch may be cancelled, or its history compacted."""
+        cursor = _Cursor(pack(watcher.next))
+        while not watcher.gone:
+            if watcher.next < store.compacted:
+                self.remove(watcher)
+                watcher.outbox.add(Delivery(watcher.id, store.revision, compacted=store.compacted))
+            elif self._read_history(store, watcher, cursor, budget):
+                yield
+            else:
+                return
+
+    def _read_history(self, store: Store, watcher: Watcher, cursor: _Cursor, budget: Budget) -> bool:
+        """Read on, up to the present or to the end of the watcher's turn. True if the budget ends first."""
+        with closing(store.history(cursor.position)) as history:
+            for change in history:
+                if main_of(change.at) > watcher.next:
+                    self._deliver(watcher, watcher.next, cursor.events)
+                    cursor.events = []
+                    watcher.next = main_of(change.at)
+                    if cursor.changes >= CATCH_UP:
+                        return False
+                encoded = change.encoded
+                if watcher.wants(change):
+                    encoded = Event(change, store).encoded(watcher.prev_kv)
+                    cursor.events.append(encoded)
+                cursor.position = Revision(change.at + 1)
+                cursor.changes += 1
+                if budget.spend(len(encoded)):
+                    return True
+        self._deliver(watcher, watcher.next, cursor.events)
+        # A watcher that starts in the future keeps its start: this member may be behind its client.
+        watcher.next = max(watcher.next, store.revision + 1)
+        self._leave_group(watcher)
+        self._become_synced(watcher)
+        return False
 
     def notify_progress(self, revision: int) -> None:
         """Send the revision to synced watchers that want progress and got nothing in this interval.
 
         Otherwise the client of a quiet key could resume only from its last event, which may be compacted.
         """
+        if self.is_notifying:
+            return
         for watcher in self._synced_watchers():
             if watcher.progress_notify and watcher.next <= revision + 1:
                 if watcher.quiet and not watcher.outbox.deliveries:

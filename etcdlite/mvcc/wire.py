@@ -6,8 +6,6 @@ event is encoded once for all its watchers. Only the three field types that this
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 _SHORT = [bytes((n,) if n < 0x80 else (n & 0x7F | 0x80, n >> 7)) for n in range(0x800)]  # tags, most lengths
 _MORE = [bytes((n | 0x80,)) for n in range(0x80)]  # a byte that is not the last
 
@@ -42,10 +40,6 @@ def chunk(field: int, content: bytes) -> bytes:
     return b"".join((_SHORT[field << 3 | 2], varint(len(content)), content))
 
 
-def chunks(field: int, contents: Iterable[bytes]) -> bytes:
-    """A repeated bytes or message field."""
-    tag = _SHORT[field << 3 | 2]
-    parts: list[bytes] = []
-    for content in contents:
-        parts += (tag, varint(len(content)), content)
-    return b"".join(parts)
+def chunk_prefix(field: int, length: int) -> bytes:
+    """What stands before the content of a bytes or message field."""
+    return _SHORT[field << 3 | 2] + varint(length)

@@ -220,7 +220,7 @@ class Log:
     def compaction_index_to_fit(self, at_least: Index, max_bytes: int) -> Index:
         """The lowest index, from `at_least` on, after which the entries take no more than `max_bytes`."""
         dropped_count = max(at_least - self.base, 0)
-        remaining_bytes = self.bytes - _memory_of(self._entries[:dropped_count])
+        remaining_bytes = _memory_of(self._entries[dropped_count:])
         index = at_least
         while remaining_bytes > max_bytes and index < self.last:
             index = Index(index + 1)

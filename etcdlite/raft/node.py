@@ -252,14 +252,26 @@ class RawNode:
             return
         if progress.state is ProgressState.REPLICATE:
             progress.become_probe()
+        if progress.state is ProgressState.PROBE:
+            progress.snapshot_index = NO_INDEX  # it may be gone for good, so the log does not wait for it
+
+    def report_snapshot_index(self, follower: NodeId, index: Index) -> None:
+        """The sending of a snapshot begins. It has the state up to `index`."""
+        progress = self.raft.progress.get(follower)
+        if progress is not None:
+            progress.snapshot_index = index
 
     def report_snapshot(self, follower: NodeId, *, ok: bool) -> None:
         """The sending of a snapshot has ended. After a failure, the next probe leads to another one."""
         progress = self.raft.progress.get(follower)
         if progress is not None and progress.state is ProgressState.SNAPSHOT:
             progress.become_probe()
-            # The follower needs time to install it. Wait for its reply, as if the snapshot were the probe.
+            # Wait for its reply, as if the snapshot were the probe.
             progress.probe_sent = ok
+            if ok:
+                progress.next = max(progress.next, Index(progress.snapshot_index + 1))
+            else:
+                progress.snapshot_index = NO_INDEX
 
     # -- inputs: followers without clients get their entries later (see `deferral`) --------------------------
 
@@ -429,6 +441,16 @@ class RawNode:
         """True from `save_commit` until its write is done."""
         return self.raft.durable.commit < self._commit_to_save
 
+    def is_needed_after_snapshot(self, index: Index) -> bool:
+        """True if a follower that catches up from a snapshot still lacks the entry at `index`."""
+        return any(
+            progress.snapshot_index and max(progress.snapshot_index, progress.match) < index
+            for progress in self.raft.progress.values()
+        )
+
     def compact_log(self, index: Index) -> None:
         """Forget the entries up to `index`, because the state machine has their effect on disk."""
         self.raft.log.compact(index)
+        for progress in self.raft.progress.values():
+            if progress.snapshot_index < index:
+                progress.snapshot_index = NO_INDEX  # the follower has caught up, or the log could not wait

@@ -125,7 +125,9 @@ def maybe_send_append(raft: Raft, follower: NodeId, *, allow_empty: bool = False
     raft.send(
         m.AppendRequest(raft.id, follower, raft.term, prev_index, prev_term, log.committed, entries, quiet)
     )
-    progress.record_sent(Index(prev_index + len(entries)), len(entries))
+    last_sent = Index(prev_index + len(entries))
+    progress.record_sent(last_sent, len(entries))
+    progress.is_far_behind = last_sent < log.last
     return True
 
 

@@ -22,6 +22,9 @@ from dataclasses import dataclass, field
 
 from etcdlite.raft.types import NO_INDEX, Index
 
+# Full appends in flight. To encode hundreds at once would stall the leader, and delay its heartbeats.
+_MAX_INFLIGHT_FAR_BEHIND = 4
+
 
 class ProgressState(enum.Enum):
     """How the leader sends to a follower."""
@@ -45,6 +48,8 @@ class Progress:
     state: ProgressState = ProgressState.PROBE
     probe_sent: bool = False  # PROBE: the one append is on its way
     inflight: deque[Index] = field(default_factory=deque)  # REPLICATE: where each unanswered append ends
+    is_far_behind: bool = False  # its last append was full, and left entries over
+    snapshot_index: Index = NO_INDEX  # of the snapshot that it gets, until it has caught up from there
     recent_active: bool = False  # it has replied since the leader last checked its majority
 
     # Of the followers without clients, only the fastest get each entry at once (`deferral`).
@@ -76,6 +81,8 @@ class Progress:
     def is_paused(self) -> bool:
         """True if the next append must wait for a reply."""
         if self.state is ProgressState.REPLICATE:
+            if self.is_far_behind and len(self.inflight) >= _MAX_INFLIGHT_FAR_BEHIND:
+                return True
             return len(self.inflight) >= self.max_inflight
         if self.state is ProgressState.PROBE:
             return self.probe_sent
@@ -84,7 +91,7 @@ class Progress:
     def allow_one_more_append(self) -> None:
         """Stop waiting for the oldest reply. It may be lost, and then the pause would never end."""
         self.probe_sent = False
-        if self.state is ProgressState.REPLICATE and self.is_paused():
+        while self.state is ProgressState.REPLICATE and self.is_paused():
             self.inflight.popleft()
 
     def record_sent(self, last_index: Index, entry_count: int) -> None:

@@ -16,7 +16,7 @@ import logging
 from collections import Counter
 from collections.abc import Awaitable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Final, Protocol
+from typing import Protocol
 
 import google_crc32c
 
@@ -27,10 +27,9 @@ from etcdlite.pb import internal_pb2, raft_pb2
 from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.server.requests import Requests
 from etcdlite.server.statemachine import EtcdStateMachine
+from etcdlite.steps import Budget
 
 log = logging.getLogger(__name__)
-
-_AT_ONCE: Final = 1000  # changes hashed between two turns of the loop
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,11 +68,12 @@ async def hash_data(state_machine: EtcdStateMachine, revision: int) -> DataHash:
 
 async def _digest(changes: Iterator[tuple[bytes, bytes]], last: int) -> int:
     digest = 0
-    for count, (key, encoded) in enumerate(changes, start=1):
+    budget = Budget()
+    for key, encoded in changes:
         if main_of(from_key(key)) > last:
             break
         digest = google_crc32c.extend(google_crc32c.extend(digest, key), encoded)
-        if count % _AT_ONCE == 0:
+        if budget.spend(len(encoded)):
             await asyncio.sleep(0)
     return digest
 

@@ -123,7 +123,7 @@ def _server_stream(
 def _streams(
     gate: _Interceptor,
     name: str,
-    method: Callable[[AsyncIterator[Any]], AsyncIterator[bytes]],
+    method: Callable[[AsyncIterator[Any], Callable[[bytes], Awaitable[None]]], Awaitable[None]],
     request_type: Any,
 ) -> Streaming:
     async def requests(call: ServerStream) -> AsyncIterator[Any]:
@@ -131,9 +131,8 @@ def _streams(
             yield _decode(request_type, message)
 
     async def handle(call: ServerStream) -> None:
-        async with gate.stream(name, None, call), aclosing(method(requests(call))) as responses:  # type: ignore[type-var]
-            async for response in responses:
-                await call.write(response)
+        async with gate.stream(name, None, call):
+            await method(requests(call), call.write)
 
     return Streaming(handle)
 

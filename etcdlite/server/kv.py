@@ -2,17 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable
+from functools import partial
+from typing import Final
 
+from etcdlite import steps
 from etcdlite.auth import guard
 from etcdlite.mvcc import ranges, txn, wire
 from etcdlite.mvcc.errors import CorruptionAlarm, LeaseNotFound
+from etcdlite.mvcc.store import View
 from etcdlite.pb import internal_pb2
 from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.server import validate
 from etcdlite.server.context import Member
+from etcdlite.server.requests import MAX_WAITING
+from etcdlite.steps import Budget, Steps
 
 Request = internal_pb2.InternalRaftRequest
+
+_RENEWALS_OF_A_STREAM: Final = 1000  # that wait for their response; then no more are read
 
 
 class KV:
@@ -31,8 +40,10 @@ class KV:
         guard.check_range(self._state_machine.auth, self._member.caller(), request)
         if self._state_machine.has_alarm(rpc.CORRUPT):
             raise CorruptionAlarm
-        view = self._state_machine.store.view()
-        return self._member.header(view.main) + ranges.evaluate_range(view, request)
+        return await self._state_machine.readers.run(partial(self._read_range, request))
+
+    def _read_range(self, request: rpc.RangeRequest, view: View, budget: Budget) -> Steps[bytes]:
+        return ranges.evaluate_range(view, request, budget, self._member.header(view.main))
 
     async def put(self, request: rpc.PutRequest) -> bytes:
         """Set a key."""
@@ -62,10 +73,11 @@ class KV:
         )
         if self._state_machine.has_alarm(rpc.CORRUPT):
             raise CorruptionAlarm
-        with self._state_machine.store.write() as write:  # only reads here, so it makes no revision
-            branch = txn.decide(write, request)
-            txn.check_branch(write, self._state_machine.lessor, branch)
-            return self._member.header() + txn.apply_branch(write, branch)
+        return await self._state_machine.readers.run(partial(self._read_txn, request))
+
+    def _read_txn(self, request: rpc.TxnRequest, view: View, budget: Budget) -> Steps[bytes]:
+        body = yield from txn.execute(view, view, self._state_machine.lessor, request, budget)
+        return (yield from steps.join((self._member.header(view.main), body), budget))
 
     async def compact(self, request: rpc.CompactionRequest) -> bytes:
         """Compact the history below a revision."""
@@ -76,7 +88,11 @@ class KV:
 
     async def _write(self, request: Request) -> bytes:
         applied = await self._requests.submit(request)
-        return self._member.header(applied.revision) + applied.body
+        header = self._member.header(applied.revision)
+        if len(applied.body) <= steps.LARGE_BYTES:
+            return header + applied.body
+        parts = (header, applied.body)
+        return await self._state_machine.readers.run(lambda _, budget: steps.join(parts, budget))
 
 
 def _all_serializable(request: rpc.TxnRequest) -> bool:
@@ -97,6 +113,7 @@ class Lease:
         self._member = member
         self._state_machine = member.state_machine
         self._requests = member.requests
+        self._renewing = asyncio.Semaphore(MAX_WAITING // 2)  # the other half is left for writes
 
     async def grant(self, request: rpc.LeaseGrantRequest) -> bytes:
         """Create a lease. For id 0 this member chooses a positive id."""
@@ -111,15 +128,38 @@ class Lease:
         applied = await self._requests.submit(Request(lease_revoke=request))
         return self._member.header(applied.revision) + applied.body
 
-    async def keep_alive(self, requests: AsyncIterator[rpc.LeaseKeepAliveRequest]) -> AsyncIterator[bytes]:
-        """Renew leases in order. For an unknown lease the TTL is 0."""
-        async for request in requests:
-            renewal = rpc.LeaseCheckpointRequest(checkpoints=[rpc.LeaseCheckpoint(ID=request.ID)])
-            try:
-                body = (await self._requests.submit(Request(lease_checkpoint=renewal))).body
-            except LeaseNotFound:
-                body = wire.number(2, request.ID)
-            yield self._member.header() + body
+    async def keep_alive(
+        self, requests: AsyncIterator[rpc.LeaseKeepAliveRequest], respond: Callable[[bytes], Awaitable[None]]
+    ) -> None:
+        """Renew leases, and respond in the order of the requests.
+
+        A client renews all its leases on one stream. So no renewal waits for the one before it, and those
+        that arrive together share an fsync.
+        """
+        renewals: asyncio.Queue[asyncio.Task[bytes] | None] = asyncio.Queue(_RENEWALS_OF_A_STREAM)
+
+        async def read(tasks: asyncio.TaskGroup) -> None:
+            async for request in requests:
+                await renewals.put(tasks.create_task(self._renew(request.ID)))
+            await renewals.put(None)
+
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(read(tasks))
+                while (renewal := await renewals.get()) is not None:
+                    body = await renewal
+                    await respond(self._member.header() + body)
+        except ExceptionGroup as failures:
+            raise failures.exceptions[0] from None
+
+    async def _renew(self, id: int) -> bytes:
+        """A response without header. For an unknown lease the TTL is 0."""
+        renewal = rpc.LeaseCheckpointRequest(checkpoints=[rpc.LeaseCheckpoint(ID=id)])
+        try:
+            async with self._renewing:
+                return (await self._requests.submit(Request(lease_checkpoint=renewal))).body
+        except LeaseNotFound:
+            return wire.number(2, id)
 
     async def time_to_live(self, request: rpc.LeaseTimeToLiveRequest) -> bytes:
         """Remaining time of a lease by this member's clock; TTL -1 if it does not exist."""

@@ -62,7 +62,7 @@ def _gauges(member: Member, watch: WatchService) -> dict[str, int]:
         "etcd_server_quota_backend_bytes": state_machine.quota_bytes,
         "etcd_mvcc_db_total_size_in_bytes": state_machine.backend.size(),
         "etcd_mvcc_db_total_size_in_use_in_bytes": state_machine.backend.size_in_use(),
-        "etcd_debugging_mvcc_keys_total": state_machine.store.view().count(b"\0", b"\0"),
+        "etcd_debugging_mvcc_keys_total": state_machine.store.index.existing,
         "etcd_debugging_mvcc_current_revision": state_machine.store.revision,
         "etcd_debugging_mvcc_compact_revision": state_machine.store.compacted,
         "etcd_debugging_mvcc_watcher_total": synced + unsynced,

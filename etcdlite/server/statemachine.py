@@ -6,6 +6,9 @@ keeps the log above `durable_index`.
 
 After a crash, the entries above the flushed index are applied again, to exactly the state
 that they met the first time.
+
+A large entry pauses (`etcdlite/steps.py`), and a flush may begin then. So no entry pauses between its first
+change of the store's batch and `Store.applied`.
 """
 
 from __future__ import annotations
@@ -17,12 +20,14 @@ import logging
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 from google.protobuf.message import DecodeError
 
 from componentbase.tasks import finish, threads
+from etcdlite import steps
 from etcdlite.auth import apply as auth_apply
 from etcdlite.auth import guard
 from etcdlite.auth.store import AuthStore
@@ -31,10 +36,14 @@ from etcdlite.lease.lessor import Lease, Lessor
 from etcdlite.mvcc import swap, txn, wire
 from etcdlite.mvcc.backend import LOCAL_FAULTS, Backend
 from etcdlite.mvcc.errors import CorruptionAlarm, DatabaseFull, InternalError, NoSpace, StoreError, TooDeep
-from etcdlite.mvcc.store import Changes, Store
+from etcdlite.mvcc.index import TreeIndex
+from etcdlite.mvcc.store import Changes, Store, build_index, garbage_collector_paused
 from etcdlite.mvcc.watch import WatchHub
 from etcdlite.pb import internal_pb2
 from etcdlite.pb import rpc_pb2 as rpc
+from etcdlite.server import garbage
+from etcdlite.server.readers import Readers
+from etcdlite.steps import Budget, Steps
 from etcdlite.v2 import tree as v2tree
 from etcdlite.v2.errors import V2Error
 from etcdlite.v2.events import encode
@@ -88,7 +97,8 @@ class EtcdStateMachine:
         self.monotonic = monotonic
         self._on_applied = on_applied
         self.backend = Backend(path, map_bytes=2 * self.quota_bytes + (1 << 30))
-        self.lessor = Lessor(minimum_lease_ttl)
+        self._minimum_lease_ttl = minimum_lease_ttl
+        self.lessor = self._read_leases(self.backend)
         self.hub = WatchHub()
         self.alarms: set[tuple[int, int]] = set()
         self.auth = AuthStore(lambda table, row, value: self.store.put_row(table, row, value))
@@ -98,6 +108,7 @@ class EtcdStateMachine:
         self._load_tables()
         self._changes: list[Changes] = []  # of the request being applied
         self.store = Store(self.backend, self.lessor, self._changes.append)
+        self.readers = Readers(self.store)
         self._dirty, self._full, self._compacting = asyncio.Event(), asyncio.Event(), asyncio.Event()
         self.resting = False
         self._flushing = asyncio.Lock()
@@ -109,17 +120,20 @@ class EtcdStateMachine:
         self._used_bytes = self.backend.size_in_use()  # at the last flush
         self.leader_changes = 0
 
-    def _load_tables(self) -> None:
-        self.lessor.clear()
+    def _read_leases(self, backend: Backend) -> Lessor:
         leases = (
             (
                 int.from_bytes(k, "big", signed=True),
                 int.from_bytes(v[:8], "big"),
                 int.from_bytes(v[8:], "big"),
             )
-            for k, v in self.backend.rows("lease")
+            for k, v in backend.rows("lease")
         )
-        self.lessor.restore(leases, self.monotonic())
+        lessor = Lessor(self._minimum_lease_ttl)
+        lessor.restore(leases, self.monotonic())
+        return lessor
+
+    def _load_tables(self) -> None:
         raised = ((int.from_bytes(key[:8], "big"), key[8]) for key, _ in self.backend.rows("alarm"))
         self.alarms = {(member, alarm) for member, alarm in raised if alarm in _ALARMS}
         self.auth.restore(self.backend.rows)
@@ -137,15 +151,25 @@ class EtcdStateMachine:
         """Index up to which the database on disk is complete."""
         return self.store.durable_index
 
-    def apply(self, entries: Sequence[Entry]) -> None:
+    def apply(self, entries: Sequence[Entry]) -> Steps[None]:
         """Apply committed entries in order. Entries that were applied before are skipped."""
+        budget = Budget()
         for entry in entries:
             if entry.index <= self.store.applied_index:
                 continue
             if entry.data:
                 self._index = entry.index
-                self._apply_one(entry.data)
+                yield from self._apply_one(entry.data, budget)
             self.store.applied(entry.index, entry.term)
+            # After the outcome, so that the writer's response leaves before the events.
+            if self._changes and (yield from self.hub.notify(self.store, self._changes.pop(), budget)):
+                self.unsynced.set()
+            if budget.spend(len(entry.data)):
+                self._request_flush()
+                yield
+        self._request_flush()
+
+    def _request_flush(self) -> None:
         self._dirty.set()
         if self.store.pending >= FLUSH_AT or (
             self.resting and self.store.pending_bytes >= RESTING_FLUSH_BYTES
@@ -157,19 +181,30 @@ class EtcdStateMachine:
         meta, chunks = self.backend.snapshot()
         return SnapshotSource(meta.applied_index, meta.applied_term, chunks)
 
-    def install_snapshot(self, index: int, term: int, chunks: Iterator[bytes]) -> None:
-        """Replace everything, durably. Raises OutOfSpace, and then keeps the old state.
+    def prepare_snapshot(self, index: int, term: int, chunks: Iterator[bytes]) -> Callable[[], None]:
+        """Build a second database and its index. Returns the function that switches to them.
 
-        Watchers get the changes that they missed from history.
+        Runs in a thread, while clients read the old state. Raises OutOfSpace, DatabaseDamaged.
         """
-        seen = self.store.revision
-        try:  # on the thread of the flushes, so that none of them writes old data into the new database
-            self._executor.submit(self.backend.install, chunks).result()
+        try:
+            with self.backend.receive(chunks) as incoming, garbage_collector_paused():
+                lessor = self._read_leases(incoming)
+                keys = build_index(incoming, lessor)
+                garbage.freeze_if_large(keys)
         except DatabaseFull as error:
             raise OutOfSpace(errno.ENOSPC, f"no space to install a snapshot: {error.__cause__}") from error
+        return partial(self._switch_to_snapshot, index, term, incoming.path, keys, lessor)
+
+    def _switch_to_snapshot(self, index: int, term: int, path: Path, keys: TreeIndex, lessor: Lessor) -> None:
+        """Replace everything, durably. Watchers get the changes that they missed from history."""
+        seen, old_keys = self.store.revision, self.store.index
+        self._replace_database(path)
         self._installed += 1
+        self.store.leases = self.lessor = lessor
         self._load_tables()
-        self.store.load()
+        self.store.load(keys)
+        self._executor.submit(old_keys.clear)
+        self._compacting.set()  # the leader may have been in the middle of one
         if self.store.applied_index < index:
             self.store.applied(index, term)
         self.on_v2(None)
@@ -177,9 +212,17 @@ class EtcdStateMachine:
         self.unsynced.set()
         self._dirty.set()
 
+    def _replace_database(self, source: Path) -> None:
+        """Switch files on the thread of the flushes, so that none writes old data into the new database."""
+        old_file = self.backend.path.open("rb")
+        try:
+            self._executor.submit(self.backend.replace_by, source).result()
+        finally:
+            self._executor.submit(old_file.close)  # the last close frees the file's pages, which takes long
+
     # -- one request
 
-    def _apply_one(self, data: bytes) -> None:
+    def _apply_one(self, data: bytes, budget: Budget) -> Steps[None]:
         """Carry out one request, or refuse it.
 
         The log repeats every entry at each start and on every member. So an error that the request causes
@@ -193,7 +236,7 @@ class EtcdStateMachine:
             self._on_applied(_request_id(data), Applied(self.store.revision, error=TooDeep()))
             return
         try:
-            body = self._dispatch(request.WhichOneof("request"), request)
+            body = yield from self._dispatch(request.WhichOneof("request"), request, budget)
             outcome = Applied(self.store.revision, body)
         except StoreError as error:
             outcome = Applied(self.store.revision, error=error)
@@ -205,7 +248,6 @@ class EtcdStateMachine:
         if log.isEnabledFor(logging.DEBUG):
             self._log_outcome(request, outcome)
         self._on_applied(request.id, outcome)
-        self._notify()  # after the outcome, so that the writer's response leaves before the events
 
     def _log_outcome(self, request: internal_pb2.InternalRaftRequest, outcome: Applied) -> None:
         """Only the kind of the request is shown. Its content may be a Secret or a password."""
@@ -218,7 +260,9 @@ class EtcdStateMachine:
             fields["error"] = type(outcome.error).__name__
         log.debug("applied entry", extra=fields)
 
-    def _dispatch(self, kind: str | None, request: internal_pb2.InternalRaftRequest) -> bytes:
+    def _dispatch(
+        self, kind: str | None, request: internal_pb2.InternalRaftRequest, budget: Budget
+    ) -> Steps[bytes]:
         if kind != "alarm" and self.has_alarm(rpc.CORRUPT):
             raise CorruptionAlarm
         guard.check_applied(self.auth, kind, request, self.lessor.keys_of)
@@ -229,10 +273,10 @@ class EtcdStateMachine:
             case "put":
                 return self._put(request.put)
             case "txn":
-                return self._txn(request.txn)
+                return (yield from self._txn(request.txn, budget))
             case "delete_range":
                 with self.store.write() as write:
-                    return txn.apply_delete(write, request.delete_range)
+                    return (yield from txn.apply_delete(write, request.delete_range, budget))
             case "compaction":
                 self.store.compact(request.compaction.revision)
                 self._compacting.set()
@@ -240,7 +284,7 @@ class EtcdStateMachine:
             case "lease_grant":
                 return self._grant(request.lease_grant)
             case "lease_revoke":
-                return self._revoke(request.lease_revoke.ID, request)
+                return (yield from self._revoke(request.lease_revoke.ID, request, budget))
             case "lease_checkpoint":
                 return self._renew(next((each.ID for each in request.lease_checkpoint.checkpoints), 0))
             case "alarm":
@@ -257,16 +301,13 @@ class EtcdStateMachine:
         with self.store.write() as write:
             return txn.apply_put(write, request)
 
-    def _txn(self, request: rpc.TxnRequest) -> bytes:
+    def _txn(self, request: rpc.TxnRequest, budget: Budget) -> Steps[bytes]:
         if self.alarms and txn.may_put(request):
             self._refuse_without_space()
         if (result := swap.attempt(self.store, request)) is not None:
             return result
-        view = self.store.view()
-        branch = txn.decide(view, request)
-        txn.check_branch(view, self.lessor, branch)
         with self.store.write() as write:
-            return txn.apply_branch(write, branch)
+            return (yield from txn.execute(self.store.view(), write, self.lessor, request, budget))
 
     def _grant(self, request: rpc.LeaseGrantRequest) -> bytes:
         self._refuse_without_space()
@@ -274,17 +315,21 @@ class EtcdStateMachine:
         self._keep(lease)
         return wire.number(2, lease.id) + wire.number(3, lease.ttl)
 
-    def _revoke(self, id: int, request: internal_pb2.InternalRaftRequest) -> bytes:
-        if request.internal and self.lessor.get(id).renewed != request.lease_renewed:
+    def _revoke(self, id: int, request: internal_pb2.InternalRaftRequest, budget: Budget) -> Steps[bytes]:
+        lease = self.lessor.get(id)
+        if request.internal and lease.renewed != request.lease_renewed:
             return b""  # it was renewed after the leader decided to revoke it
-        keys = self.lessor.revoke(id)
-        self.store.put_row("lease", id.to_bytes(8, "big", signed=True), None)
+        keys = yield from steps.sort(list(lease.keys), budget)
         with self.store.write() as write:
             for key in keys:
                 found = write.find(key)
                 if found is not None:
                     write.record_operation("delete")
                     write.delete(found)
+                if budget.spend():
+                    yield
+        self.lessor.revoke(id)
+        self.store.put_row("lease", id.to_bytes(8, "big", signed=True), None)
         return b""
 
     def _renew(self, id: int) -> bytes:
@@ -338,20 +383,15 @@ class EtcdStateMachine:
         if self.has_alarm(rpc.NOSPACE):
             raise NoSpace
 
-    def _notify(self) -> None:
-        for changes in self._changes:
-            if self.hub.notify(self.store, changes):
-                self.unsynced.set()
-        self._changes.clear()
-
     # -- the background
 
     async def run(self) -> None:
         """Flush and compact until cancelled. Everything applied by then is flushed before this returns."""
         try:
-            async with asyncio.TaskGroup() as tasks:
-                tasks.create_task(self._flush_forever(), name="flush")
-                tasks.create_task(self._compact_forever(), name="compact")
+            with garbage.short_collections(self.store):
+                async with asyncio.TaskGroup() as tasks:
+                    tasks.create_task(self._flush_forever(), name="flush")
+                    tasks.create_task(self._compact_forever(), name="compact")
         finally:
             await finish(self._executor, self._close)
 
@@ -400,7 +440,9 @@ class EtcdStateMachine:
         while True:
             await self._compacting.wait()
             self._compacting.clear()
-            while self.store.compact_some(COMPACT_KEYS):
+            while self.store.compacting:
+                await self.readers.wait_for_older()
+                self.store.compact_some(COMPACT_KEYS)
                 self._dirty.set()
                 await asyncio.sleep(0)
             async with self._compacted:
@@ -420,7 +462,7 @@ class EtcdStateMachine:
             loop, installed = asyncio.get_running_loop(), self._installed
             await asyncio.shield(loop.run_in_executor(self._executor, self.backend.copy_compacted, target))
             if installed == self._installed:  # otherwise the copy is out of date, and the file new
-                self.backend.replace_by(target)
+                self._replace_database(target)
             self._used_bytes = self.backend.size_in_use()
 
 

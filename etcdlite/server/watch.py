@@ -1,7 +1,8 @@
 """Service Watch: streams with many watches each, which mvcc.watch feeds.
 
 Each stream has a task that reads requests. A callback sends the content of its outbox, in order. One callback
-serves all streams that have something to send, so the messages for one client leave in one write.
+serves all streams that have something to send, so the messages for one client leave in one write. If that is
+much work, it goes on in the loop's next turn.
 
 Control responses (created, canceled, progress) go through the same outbox. So a progress response never
 overtakes an event that it confirms.
@@ -10,8 +11,10 @@ overtakes an event that it confirms.
 from __future__ import annotations
 
 import asyncio
+import io
 import logging
-from collections.abc import Callable, Iterator
+from collections import deque
+from collections.abc import Callable
 from functools import partial
 from typing import Final
 
@@ -26,6 +29,7 @@ from etcdlite.mvcc.watch import Delivery, Outbox, Watcher
 from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.server import errors
 from etcdlite.server.context import Member
+from etcdlite.steps import GLANCE, Budget, Steps, take_step
 
 log = logging.getLogger(__name__)
 
@@ -43,7 +47,7 @@ class WatchService:
         self._member = member
         self._state_machine = member.state_machine
         self._streams: OrderedSet[_Stream] = OrderedSet()
-        self._ready: list[_Stream] = []  # streams that have something to send
+        self._ready: deque[_Stream] = deque()  # streams that have something to send; the first may be at it
 
     @property
     def streams(self) -> int:
@@ -69,31 +73,39 @@ class WatchService:
     def _wake(self, stream: _Stream) -> None:
         """Send for this stream soon, together with all others that are ready by then."""
         if not self._ready:
-            asyncio.get_running_loop().call_soon(self._serve_ready)
+            asyncio.get_running_loop().call_soon(self._send_some, self._serve_ready())
         self._ready.append(stream)
 
-    def _serve_ready(self) -> None:
-        ready, self._ready = self._ready, []
-        for stream in ready:
+    def _send_some(self, sending: Steps[None]) -> None:
+        if take_step(sending):
+            asyncio.get_running_loop().call_soon(self._send_some, sending)
+
+    def _serve_ready(self) -> Steps[None]:
+        budget = Budget()
+        while self._ready:
+            stream = self._ready[0]
             try:
-                stream.flush()
+                yield from stream.flush(budget)
             except Exception:  # it must not stop the other streams
                 log.exception("a watch stream failed")
                 stream.fail(mvcc.InternalError())
+            self._ready.popleft()
 
     async def _catch_up(self) -> None:
-        hub, store, unsynced = (
-            self._state_machine.hub,
-            self._state_machine.store,
-            self._state_machine.unsynced,
-        )
+        unsynced = self._state_machine.unsynced
         while True:
             await unsynced.wait()
             unsynced.clear()
-            while hub.catch_up(store):
-                self._send_progress()
+            for _ in self._serve_unsynced():
                 await asyncio.sleep(0)
+
+    def _serve_unsynced(self) -> Steps[None]:
+        hub, store = self._state_machine.hub, self._state_machine.store
+        served = True
+        while served:
+            served = yield from hub.catch_up(store, Budget())
             self._send_progress()
+            yield
 
     def _send_progress(self) -> None:
         for stream in self._streams:
@@ -224,6 +236,9 @@ class _Stream:
         watchers = self._watchers.values()
         if not self._progress_wanted or not all(watcher.synced for watcher in watchers):
             return
+        if self._state_machine.hub.is_notifying:
+            self._state_machine.unsynced.set()  # then `_catch_up` asks again
+            return
         self._progress_wanted = False
         if all(watcher.next <= self._state_machine.store.revision + 1 for watcher in watchers):
             self._control(_NO_WATCH, b"")
@@ -233,13 +248,27 @@ class _Stream:
 
     # -- responses
 
-    def flush(self) -> None:
+    def flush(self, budget: Budget) -> Steps[None]:
         """Send waiting deliveries while the client has capacity. The others wait for `on_capacity`."""
         deliveries, call = self._outbox.deliveries, self._call
-        while deliveries and call.has_capacity:
-            for response in self._take():
-                call.send(response)
+        # What arrives during a pause waits behind the other streams, or a busy one could starve them.
+        for _ in range(len(deliveries)):
+            if not deliveries or not call.has_capacity:
+                break
+            first = deliveries.popleft()
+            if isinstance(first, bytes):
+                call.send(first)
+            elif first.compacted:
+                self._watchers.pop(first.watch_id, None)
+                body = wire.number(_COMPACT_REVISION, first.compacted) + _canceled(mvcc.Compacted.text)
+                call.send(self._prefix(first) + body)
+            else:
+                yield from self._send_events(self._join(first), budget)
+            if budget.spend():
+                yield
         if deliveries:
+            if call.has_capacity:
+                self._wake()
             return
         if self._progress_wanted:
             self.maybe_send_progress()
@@ -250,49 +279,42 @@ class _Stream:
         if self._outbox.deliveries:
             self._wake()
 
-    def _take(self) -> Iterator[bytes]:
-        """The next response, or its fragments. Deliveries that wait for the same watch are joined."""
-        first = self._outbox.deliveries.popleft()
-        if isinstance(first, bytes):
-            yield first
-        elif first.compacted:
-            self._watchers.pop(first.watch_id, None)
-            yield self._encode(
-                first, wire.number(_COMPACT_REVISION, first.compacted) + _canceled(mvcc.Compacted.text)
-            )
-        elif first.fragment:
-            yield from self._fragments(first)
-        else:
-            yield self._encode(*self._join(first))
-
-    def _join(self, first: Delivery) -> tuple[Delivery, bytes]:
-        body, last, deliveries = wire.chunks(_EVENTS, first.events), first, self._outbox.deliveries
-        if not deliveries:
-            return last, body
-        parts, size = [body], len(body)
-        while deliveries and size < _JOIN_BYTES:
+    def _join(self, first: Delivery) -> list[Delivery]:
+        """The deliveries for one response: `first`, and those for the same watch that wait behind it."""
+        joined, deliveries = [first], self._outbox.deliveries
+        size = 0
+        while deliveries and not first.fragment:
             following = deliveries[0]
             if isinstance(following, bytes) or following.watch_id != first.watch_id or following.compacted:
                 break
-            last = following
+            size += sum(map(len, joined[-1].events))
+            if size >= _JOIN_BYTES:
+                break
+            joined.append(following)
             deliveries.popleft()
-            parts.append(wire.chunks(_EVENTS, following.events))
-            size += len(parts[-1])
-        return last, b"".join(parts)
+        return joined
 
-    def _fragments(self, delivery: Delivery) -> Iterator[bytes]:
-        parts: list[bytes] = []
-        size = 0
-        for event in delivery.events:
-            if parts and size + len(event) > _FRAGMENT_BYTES:
-                yield self._encode(delivery, wire.number(_FRAGMENT, 1) + wire.chunks(_EVENTS, parts))
-                parts, size = [], 0
-            parts.append(event)
-            size += len(event)
-        yield self._encode(delivery, wire.chunks(_EVENTS, parts))
+    def _send_events(self, deliveries: list[Delivery], budget: Budget) -> Steps[None]:
+        """Send one response, or its fragments."""
+        prefix = self._prefix(deliveries[-1])
+        response = io.BytesIO()
+        response.write(prefix)
+        size = 0  # of the events in it
+        for delivery in deliveries:
+            for event in delivery.events:
+                if delivery.fragment and size and size + len(event) > _FRAGMENT_BYTES:
+                    self._call.send(response.getvalue() + wire.number(_FRAGMENT, 1))
+                    response = io.BytesIO()
+                    response.write(prefix)
+                    size = 0
+                response.write(wire.chunk(_EVENTS, event))
+                size += len(event)
+                if budget.spend(len(event), GLANCE):
+                    yield
+        self._call.send(response.getvalue())
 
-    def _encode(self, delivery: Delivery, body: bytes) -> bytes:
-        return self._member.header(delivery.revision) + wire.number(_WATCH_ID, delivery.watch_id) + body
+    def _prefix(self, delivery: Delivery) -> bytes:
+        return self._member.header(delivery.revision) + wire.number(_WATCH_ID, delivery.watch_id)
 
 
 def _canceled(reason: str) -> bytes:

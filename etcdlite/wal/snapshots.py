@@ -117,7 +117,7 @@ class _Reader:
 
     def __init__(self, path: str, source: Iterator[bytes]) -> None:
         self._path, self._source = path, source
-        self._buffer, self._offset = b"", 0
+        self._buffer, self._offset = bytearray(), 0
 
     def close(self) -> None:
         close = getattr(self._source, "close", None)
@@ -143,17 +143,15 @@ class _Reader:
             raise WalCorrupt(self._path, self._offset, "bytes after the end")
 
     def _take(self, size: int) -> bytes:
-        parts, have = [self._buffer], len(self._buffer)
-        while have < size:
+        while len(self._buffer) < size:
             piece = next(self._source, b"")
             if not piece:
                 raise WalCorrupt(self._path, self._offset, "file ends too early")
-            parts.append(piece)
-            have += len(piece)
-        data = b"".join(parts)
-        self._buffer = data[size:]
+            self._buffer += piece
+        data = bytes(self._buffer[:size])
+        del self._buffer[:size]
         self._offset += size
-        return data[:size]
+        return data
 
 
 def _name(index: Index, term: Term) -> str:

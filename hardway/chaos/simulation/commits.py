@@ -175,7 +175,8 @@ class Commits:
 
     def _list(self, store: Store, revision: int) -> None:
         view = store.view().at(revision)
-        pairs = map(KeyValue.FromString, view.values(list(view.scan(PREFIX, prefix_end(PREFIX)))))
+        keys = view.scan(PREFIX, prefix_end(PREFIX))
+        pairs = [KeyValue.FromString(view.value(found)) for found in keys if found]
         self.objects = {pair.key: obj for pair in pairs if (obj := self._decode(pair))}
         self.revision = revision
         self._is_restored = False

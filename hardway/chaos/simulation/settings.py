@@ -14,6 +14,7 @@ from random import Random
 
 from apiserver.storage import cacher
 from etcdlite import app as etcd_app
+from etcdlite import steps as etcd_steps
 from etcdlite.consensus import config as consensus_config
 from etcdlite.mvcc import watch as mvcc_watch
 from etcdlite.server import statemachine
@@ -58,6 +59,7 @@ _LIMITS = {
     ),
     "bytes in an append of Raft": _Limit(consensus_config, "RaftConfig", (1, 4096), "max_append_bytes"),
     "appends in flight": _Limit(consensus_config, "RaftConfig", (2, 8), "max_inflight"),
+    "keys in a step of a request to etcd": _Limit(etcd_steps, "KEYS_PER_STEP", (2, 20)),
 }
 
 

@@ -20,6 +20,7 @@ from componentbase.grpcwire.connection import Limits
 from componentbase.grpcwire.keepalive import Keepalive
 from componentbase.grpcwire.server import Call, Method, Server, StreamCall, Streaming, Unary
 from componentbase.grpcwire.status import Code, RpcError
+from componentbase.http2.protocol import ServerProtocol
 from pki import ca, certs
 from tests.support.ports import free_port
 
@@ -525,3 +526,26 @@ def test_a_connection_lost_before_anybody_waited_for_its_preface_reports_it() ->
         gc.collect()  # an exception that nobody saw would be reported here, which fails the test
 
     asyncio.run(main())
+
+
+def test_one_large_response_leaves_in_pieces(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The client's windows would take it at once, and it is above the limit for clients that do not read."""
+    monkeypatch.setattr("componentbase.http2.protocol._BYTES_PER_TURN", 50_000)
+    monkeypatch.setattr("componentbase.http2.protocol._MAX_UNSENT", 1_000_000)
+    message = bytes(range(256)) * 10_000
+    writes = []
+    flush = ServerProtocol.flush
+
+    def measured_flush(protocol: ServerProtocol) -> None:
+        writes.append(sum(map(len, protocol.core.out)))
+        flush(protocol)
+
+    monkeypatch.setattr(ServerProtocol, "flush", measured_flush)
+
+    async def main() -> None:
+        async with Server(METHODS) as server:
+            channel = Channel("127.0.0.1", await server.listen("127.0.0.1", 0))
+            assert await channel.unary("/t.T/Echo", message, timeout=30) == message
+
+    asyncio.run(main())
+    assert max(writes) < 51_000

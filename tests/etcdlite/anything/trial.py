@@ -28,6 +28,7 @@ from etcdlite.server.readiness import Phase
 from etcdlite.server.requests import Requests
 from etcdlite.server.statemachine import Applied, EtcdStateMachine
 from etcdlite.server.watch import WatchService
+from etcdlite.steps import without_pauses
 from tests.etcdlite.anything.messages import Messages, nested
 from tests.etcdlite.server.fakes import FakeConsensus
 
@@ -90,7 +91,7 @@ class Replica:
         """Apply the new entries of the log. Flush, compact or crash at random."""
         while self.state_machine.applied_index < len(log):
             start = self.state_machine.applied_index
-            self.state_machine.apply(log[start : start + rng.choice((1, 10, 100))])
+            without_pauses(self.state_machine.apply(log[start : start + rng.choice((1, 10, 100))]))
             match rng.randrange(12):
                 case 0:
                     self.state_machine._flush_now()
@@ -117,7 +118,7 @@ def state(state_machine: EtcdStateMachine) -> dict[str, object]:
     return {
         "meta": state_machine.backend.meta(),
         "keys": list(state_machine.backend.scan(0)),
-        "found": list(state_machine.store.view().scan(b"\0", b"\0")),
+        "found": list(filter(None, state_machine.store.view().scan(b"\0", b"\0"))),
         "leases": {id: state_machine.lessor.keys_of(id) for id in sorted(state_machine.lessor.ids())},
         "alarms": state_machine.alarms,
         "users": (
@@ -159,7 +160,7 @@ class Trial:
 
     def _commit(self, entries: list[Entry]) -> None:
         self.log += entries
-        self.leader.state_machine.apply(entries)
+        without_pauses(self.leader.state_machine.apply(entries))
 
     async def run(self, count: int) -> None:
         """Send `count` requests, then compare the members."""
@@ -251,7 +252,7 @@ class Trial:
         assert self.follower.said == self.leader.said
         wanted = state(self.leader.state_machine)
         snapshot = self.leader.state_machine.snapshot_reader()
-        self.joiner.state_machine.install_snapshot(snapshot.index, snapshot.term, snapshot.chunks)
+        self.joiner.state_machine.prepare_snapshot(snapshot.index, snapshot.term, snapshot.chunks)()
         for each in (self.follower, self.joiner):
             found = state(each.state_machine)
             assert [name for name in wanted if found[name] != wanted[name]] == []

@@ -15,6 +15,7 @@ from etcdlite.consensus import bootstrap, peerport
 from etcdlite.consensus.config import ConsensusConfig
 from etcdlite.consensus.node import Consensus
 from etcdlite.consensus.statemachine import Entry, SnapshotSource
+from etcdlite.steps import Steps
 from tests.support.ports import free_port
 
 FAST = {"heartbeat_interval": 0.02, "election_timeout": 0.2}
@@ -35,7 +36,7 @@ class ListMachine:
         """The applied index, unless a test holds it back."""
         return self.applied_index if self.hold_durable is None else self.hold_durable
 
-    def apply(self, entries: Sequence[Entry]) -> None:
+    def apply(self, entries: Sequence[Entry]) -> Steps[None]:
         """Append the data, and wake its waiter."""
         for entry in entries:
             if entry.index > self.applied_index:
@@ -46,6 +47,7 @@ class ListMachine:
                     future = self.waiting.pop(entry.data, None)
                     if future is not None and not future.done():
                         future.set_result(None)
+        yield from ()
 
     def snapshot_reader(self) -> SnapshotSource:
         """All data, each item with its length in front."""
@@ -56,11 +58,16 @@ class ListMachine:
 
         return SnapshotSource(self.applied_index, self.applied_term, chunks(list(self.data)))
 
-    def install_snapshot(self, index: int, term: int, chunks: Iterator[bytes]) -> None:
-        """Replace all data."""
-        self.data = [chunk[4:] for chunk in chunks]
-        self.applied_index, self.applied_term = index, term
-        self.installed += 1
+    def prepare_snapshot(self, index: int, term: int, chunks: Iterator[bytes]) -> Callable[[], None]:
+        """The function that replaces all data."""
+        data = [chunk[4:] for chunk in chunks]
+
+        def switch() -> None:
+            self.data = data
+            self.applied_index, self.applied_term = index, term
+            self.installed += 1
+
+        return switch
 
 
 class Harness:

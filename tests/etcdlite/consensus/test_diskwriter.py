@@ -49,9 +49,11 @@ def test_where_writes_run() -> None:
                     done.set_result(None)
 
                 pace.start(each, finish)
-                assert not each.has_run or not pace.may_run_on_loop(each), "it never runs at once on the loop"
+                assert not each.is_logged or not pace.may_run_on_loop(each), (
+                    "it never runs at once on the loop"
+                )
                 await done
-                assert each.has_run
+                assert each.is_logged
 
             small = job(disk, 100)
             assert not pace.may_run_on_loop(small), "nothing is known of the disk"

@@ -300,7 +300,7 @@ def test_a_snapshot_waits_for_space(tmp_path: Path, monkeypatch: pytest.MonkeyPa
             for number in range(20):
                 await cluster.put(writer, b"%d" % number)
             with pytest.MonkeyPatch.context() as patch:
-                patch.setattr(cluster.machines[behind], "install_snapshot", _no_space)
+                patch.setattr(cluster.machines[behind], "prepare_snapshot", _no_space)
                 cluster.start(behind)
                 await cluster.until(lambda: _refuses(cluster.members[behind]))
                 member = cluster.members[behind]

@@ -16,6 +16,7 @@ from etcdlite.mvcc.errors import DatabaseDamaged
 from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.pb.internal_pb2 import InternalRaftRequest
 from etcdlite.server.statemachine import EtcdStateMachine
+from etcdlite.steps import without_pauses
 from tests.etcdlite.fuzz.damage import damaged
 
 OUTCOMES = {0: "the truth", 1: "refused by name", 2: "another error", 3: "a wrong response"}
@@ -30,14 +31,16 @@ def open_machine(path: Path) -> EtcdStateMachine:
 def everything(state_machine: EtcdStateMachine) -> tuple[int, list[bytes]]:
     """The revision, and all keys with their values."""
     view = state_machine.store.view()
-    return view.main, view.values(list(view.scan(b"\0", b"\0")))
+    return view.main, [view.value(found) for found in view.scan(b"\0", b"\0") if found]
 
 
 def make(path: Path) -> tuple[int, list[bytes]]:
     state_machine = open_machine(path)
     for index in range(1, 500):
         request = rpc.PutRequest(key=b"k%d" % (index % 40), value=b"v" * (index % 300))
-        state_machine.apply([Entry(index, 1, InternalRaftRequest(put=request).SerializeToString())])
+        without_pauses(
+            state_machine.apply([Entry(index, 1, InternalRaftRequest(put=request).SerializeToString())])
+        )
     state_machine._flush_now()
     truth = everything(state_machine)
     state_machine.backend.close()

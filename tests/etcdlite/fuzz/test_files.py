@@ -86,7 +86,7 @@ def test_a_damaged_snapshot_leaves_the_old_state(tmp_path: Path) -> None:
             continue
         pieces = [bad[at : at + 1000] for at in range(0, len(bad), 1000)]
         with pytest.raises(DatabaseDamaged):
-            target.install_snapshot(500, 1, iter(pieces))
+            target.prepare_snapshot(500, 1, iter(pieces))()
         assert everything(target) == before
     target.backend.close()
 

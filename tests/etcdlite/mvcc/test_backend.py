@@ -132,7 +132,7 @@ def test_a_snapshot_that_does_not_fit_changes_nothing(backend: Backend, tmp_path
     with pytest.raises(DatabaseFull):
         small.install(backend.snapshot()[1])
     assert content(small) == before
-    assert not small.path.with_name("small.tmp").exists(), "the rest of the disk needs its space"
+    assert not small.path.with_name("small.new").exists(), "the rest of the disk needs its space"
     small.close()
 
 

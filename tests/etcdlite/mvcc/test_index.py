@@ -7,6 +7,7 @@ import pytest
 from etcdlite.mvcc.index import TreeIndex, in_range
 from etcdlite.mvcc.keyindex import Found, KeyIndex
 from etcdlite.mvcc.revision import from_key, last_of, main_of, revision, to_key
+from etcdlite.steps import Budget, without_pauses
 
 
 def example() -> KeyIndex:
@@ -105,10 +106,10 @@ def test_ranges(key: bytes, end: bytes, wanted: list[bytes]) -> None:
     tree = TreeIndex()
     for name in (b"d", b"b", b"a", b"c"):
         tree.put(name, revision(2))
-    assert [found.key for found in tree.scan(key, end, last_of(2))] == wanted
+    assert [found.key for found in filter(None, tree.scan(key, end, last_of(2)))] == wanted
     assert [name for name in (b"a", b"b", b"c", b"d") if in_range(name, key, end)] == wanted
-    assert tree.count(key, end, last_of(2)) == len(wanted)
-    assert tree.count(key, end, last_of(1)) == 0
+    assert without_pauses(tree.count(key, end, last_of(2), Budget())) == len(wanted)
+    assert without_pauses(tree.count(key, end, last_of(1), Budget())) == 0
 
 
 def test_revisions_sort_as_bytes() -> None:

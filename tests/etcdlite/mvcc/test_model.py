@@ -17,8 +17,10 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from etcdlite.mvcc.backend import Backend
 from etcdlite.mvcc.errors import Compacted, FutureRevision
-from etcdlite.mvcc.store import Changes, Store
+from etcdlite.mvcc.store import Changes, Store, build_index
 from etcdlite.pb import kv_pb2
+from etcdlite.steps import Budget, without_pauses
+from tests.etcdlite.mvcc.history import revisions_from
 
 KEYS = [b"a", b"ab", b"b", b"c"]
 keys = st.sampled_from(KEYS)
@@ -125,7 +127,7 @@ class StoreMachine(RuleBasedStateMachine):
         _, chunks = self.backend.snapshot()
         content = list(chunks)
         self.backend.install(iter(content))
-        self.store.load()
+        self.store.load(build_index(self.store.backend, self.store.leases))
 
     @invariant()
     def reads_like_the_model(self) -> None:
@@ -133,13 +135,15 @@ class StoreMachine(RuleBasedStateMachine):
         for main in range(max(1, self.compacted), self.head + 1):
             view = self.store.view().at(main)
             found: Content = {}
-            for each in view.scan(b"\0", b"\0"):
+            for each in filter(None, view.scan(b"\0", b"\0")):
                 kv = kv_pb2.KeyValue.FromString(view.value(each))
                 assert (each.created, each.version, kv.key) == (kv.create_revision, kv.version, each.key)
                 found[kv.key] = (kv.value, kv.create_revision, kv.mod_revision, kv.version)
             assert found == self.model[main]
             for key, end in ((b"\0", b"\0"), (b"ab", b"c"), (b"b", b""), (b"c", b"a")):
-                assert view.count(key, end) == len(list(view.scan(key, end)))
+                assert without_pauses(view.count(key, end, Budget())) == len(
+                    list(filter(None, view.scan(key, end)))
+                )
         if self.compacted > 1:
             with pytest.raises(Compacted):
                 self.store.view().at(self.compacted - 1)
@@ -150,7 +154,7 @@ class StoreMachine(RuleBasedStateMachine):
     def history_is_the_differences(self) -> None:
         start = self.compacted + 1
         replayed: Content | None = None
-        for changes in self.store.history(start, 1_000_000):
+        for changes in revisions_from(self.store, start):
             replayed = dict(self.model[changes.revision - 1]) if replayed is None else replayed
             for change in changes.changes:
                 kv = kv_pb2.KeyValue.FromString(change.encoded)

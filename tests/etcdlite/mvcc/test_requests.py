@@ -13,9 +13,11 @@ from etcdlite.mvcc import txn, wire
 from etcdlite.mvcc.backend import Backend, Batch, Meta
 from etcdlite.mvcc.errors import Compacted, DatabaseDamaged, FutureRevision, KeyNotFound, LeaseNotFound
 from etcdlite.mvcc.revision import revision
-from etcdlite.mvcc.store import Store
+from etcdlite.mvcc.store import Store, build_index
 from etcdlite.pb import kv_pb2
 from etcdlite.pb import rpc_pb2 as rpc
+from etcdlite.steps import Budget, without_pauses
+from tests.etcdlite.mvcc.history import revisions_from
 
 ALL = {"key": b"a", "range_end": b"z"}
 
@@ -43,10 +45,10 @@ def store(tmp_path: Path) -> Iterator[Store]:
 
 
 def run(store: Store, *operations: dict[str, Any], **fields: Any) -> rpc.TxnResponse:
-    branch = txn.decide(store.view(), rpc.TxnRequest(success=operations, **fields))
+    branch = without_pauses(txn.decide(store.view(), rpc.TxnRequest(success=operations, **fields), Budget()))
     txn.check_branch(store.view(), store.leases, branch)
     with store.write() as write:
-        return rpc.TxnResponse.FromString(txn.apply_branch(write, branch))
+        return rpc.TxnResponse.FromString(without_pauses(txn.apply_branch(write, branch, Budget())))
 
 
 def read(store: Store, **fields: Any) -> rpc.RangeResponse:
@@ -56,7 +58,7 @@ def read(store: Store, **fields: Any) -> rpc.RangeResponse:
 def restart(store: Store) -> None:
     store.backend.commit(*store.begin_flush())
     store.leases.clear()
-    store.load()
+    store.load(build_index(store.backend, store.leases))
 
 
 RANGES = [
@@ -161,7 +163,7 @@ def test_a_failed_write_leaves_no_trace(store: Store) -> None:
 
 
 def test_a_compaction_goes_on_after_a_restart(store: Store) -> None:
-    (last,) = store.history(5, 1)[0].changes
+    (last,) = revisions_from(store, 5)[0].changes
     store.compact(4)
     assert kv_pb2.KeyValue.FromString(store.previous(last)).value == b"0"
     with pytest.raises(Compacted):
@@ -178,8 +180,8 @@ def test_reads_during_a_flush_that_is_tried_twice(store: Store) -> None:
     store.begin_flush()
     assert len(read(store).kvs) == 3
     store.backend.commit(*store.begin_flush())
-    assert [[len(each.changes) for each in store.history(*part)] for part in ((2, 2), (5, 9), (6, 9))] == [
-        [1, 1],
+    assert [[len(each.changes) for each in revisions_from(store, start)] for start in (2, 5, 6)] == [
+        [1, 1, 1, 1],
         [1],
         [],
     ]
@@ -188,7 +190,11 @@ def test_reads_during_a_flush_that_is_tried_twice(store: Store) -> None:
 def test_a_database_that_contradicts_the_index(store: Store) -> None:
     restart(store)
     store.backend.commit(Batch(deletes=[(revision(3), False)]), Meta(revision=4))
-    for action in (lambda: read(store), lambda: store.value(revision(3)), store.load):
+    for action in (
+        lambda: read(store),
+        lambda: store.value(revision(3)),
+        lambda: build_index(store.backend, store.leases),
+    ):
         with pytest.raises(DatabaseDamaged):
             action()
 

@@ -15,6 +15,8 @@ from etcdlite.mvcc.backend import Backend
 from etcdlite.mvcc.errors import StoreError
 from etcdlite.mvcc.store import Store
 from etcdlite.pb import rpc_pb2 as rpc
+from etcdlite.steps import Budget, without_pauses
+from tests.etcdlite.mvcc.history import revisions_from
 
 KEYS = (b"a", b"b", b"c")
 
@@ -28,13 +30,13 @@ def store_at(path: Path, revision: int) -> Iterator[Store]:
 
 
 def in_general(store: Store, request: rpc.TxnRequest) -> bytes | str:
-    branch = txn.decide(store.view(), request)
+    branch = without_pauses(txn.decide(store.view(), request, Budget()))
     try:
         txn.check_branch(store.view(), Lessor(1), branch)
     except StoreError as error:
         return error.text
     with store.write() as write:
-        return txn.apply_branch(write, branch)
+        return without_pauses(txn.apply_branch(write, branch, Budget()))
 
 
 def almost_a_swap(dice: random.Random, store: Store) -> rpc.TxnRequest:
@@ -74,5 +76,5 @@ def test_it_agrees_with_the_general_evaluation(revision: int, tmp_path: Path) ->
             response = swap.attempt(fast, request)
             taken += response is not None
             assert (response or in_general(fast, request)) == in_general(general, request), request
-        assert fast.history(0, 5000) == general.history(0, 5000)
+        assert revisions_from(fast, 0) == revisions_from(general, 0)
     assert 250 < taken < 600

@@ -11,6 +11,7 @@ from etcdlite.mvcc.backend import Backend
 from etcdlite.mvcc.store import Changes, Store
 from etcdlite.mvcc.watch import Delivery, Outbox, Watcher, WatchHub
 from etcdlite.pb import kv_pb2
+from etcdlite.steps import Budget, without_pauses
 
 
 class NoLeases:
@@ -30,7 +31,7 @@ class Harness:
         self.woken = 0
 
     def _changed(self, changes: Changes) -> None:
-        self.behind.append(self.hub.notify(self.store, changes))
+        self.behind.append(without_pauses(self.hub.notify(self.store, changes, Budget())))
 
     def _wake(self) -> None:
         self.woken += 1
@@ -100,11 +101,11 @@ def test_history_then_present(harness: Harness) -> None:
     watcher = harness.watch(b"a", start=3)
     assert not watcher.synced
     harness.put(b"a")  # while it is behind
-    assert harness.hub.catch_up(harness.store)
+    assert without_pauses(harness.hub.catch_up(harness.store, Budget()))
     assert watcher.synced
     harness.put(b"a")
     assert [revision for revision, _ in delivered(watcher)] == [3, 4, 5, 6, 7, 8]
-    assert not harness.hub.catch_up(harness.store)
+    assert not without_pauses(harness.hub.catch_up(harness.store, Budget()))
 
 
 def test_a_watch_of_the_future_waits_for_its_revision(harness: Harness) -> None:
@@ -120,10 +121,10 @@ def test_a_slow_watcher_falls_behind_and_misses_nothing(harness: Harness) -> Non
         harness.put(b"a", b"b")
     assert harness.hub.count == (1, 1)
     assert harness.behind == [False] * 3 + [True] + [False] * 6
-    assert not harness.hub.catch_up(harness.store), "a full outbox is left alone"
+    assert not without_pauses(harness.hub.catch_up(harness.store, Budget())), "a full outbox is left alone"
     seen = delivered(slow)
     assert len(seen) == 3
-    assert harness.hub.catch_up(harness.store)
+    assert without_pauses(harness.hub.catch_up(harness.store, Budget()))
     seen += delivered(slow)
     assert seen == delivered(quick)
     assert [revision for revision, _ in seen] == list(range(2, 12))
@@ -135,7 +136,7 @@ def test_behind_a_compaction(harness: Harness) -> None:
         harness.put(b"a")
     harness.store.compact(5)
     delivered(slow)
-    harness.hub.catch_up(harness.store)
+    without_pauses(harness.hub.catch_up(harness.store, Budget()))
     [last] = slow.outbox.deliveries
     assert isinstance(last, Delivery)
     assert last.compacted == 5
@@ -150,7 +151,7 @@ def test_a_delete_at_the_compacted_revision_is_still_seen(harness: Harness) -> N
     while harness.store.compact_some(10):
         pass
     watcher = harness.watch(b"a", start=3)
-    harness.hub.catch_up(harness.store)
+    without_pauses(harness.hub.catch_up(harness.store, Budget()))
     assert delivered(watcher) == [(3, ["-a"])]
 
 
@@ -163,7 +164,7 @@ def test_after_an_installed_snapshot(harness: Harness) -> None:
         harness.store._on_changes = lambda changes: None
         harness.put(b"a")
     harness.hub.restart(seen)
-    harness.hub.catch_up(harness.store)
+    without_pauses(harness.hub.catch_up(harness.store, Budget()))
     assert [revision for revision, _ in delivered(watcher)] == [2, 3, 4, 5]
 
 
@@ -174,10 +175,10 @@ def test_a_watch_from_the_future_is_not_notified_of_the_past_after_a_snapshot(ha
     """
     watcher = harness.watch(b"a", start=5)
     harness.hub.restart(harness.store.revision)
-    harness.hub.catch_up(harness.store)
+    without_pauses(harness.hub.catch_up(harness.store, Budget()))
     for _ in range(5):
         harness.put(b"a")
-    harness.hub.catch_up(harness.store)
+    without_pauses(harness.hub.catch_up(harness.store, Budget()))
     assert [revision for revision, _ in delivered(watcher)] == [5, 6]
 
 
@@ -209,13 +210,18 @@ def test_catching_up_takes_as_many_steps_as_it_needs(
     for key in (b"a", b"other", b"a"):
         harness.put(key)
     watcher = harness.watch(b"a", start=2)
-    assert [harness.hub.catch_up(harness.store) for _ in range(4)] == [True, True, True, False]
+    assert [without_pauses(harness.hub.catch_up(harness.store, Budget())) for _ in range(4)] == [
+        True,
+        True,
+        True,
+        False,
+    ]
     assert ([each.revision for each in watcher.outbox.deliveries], harness.woken) == ([2, 4], 1)
 
 
 def test_a_watcher_of_an_empty_history_gets_the_next_change(harness: Harness) -> None:
     watcher = harness.watch(b"a", start=1)
-    harness.hub.catch_up(harness.store)
+    without_pauses(harness.hub.catch_up(harness.store, Budget()))
     assert [harness.put(b"a")] == [each.revision for each in watcher.outbox.deliveries]
 
 

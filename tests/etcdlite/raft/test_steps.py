@@ -239,6 +239,7 @@ REPLIES = [
     ("peer.state=PROBE", refused(6, 5, 1), "peer.next=4"),
     ("peer.match=6", ALIVE, "sent=[] peer.resting=false promises={}"),
     ("peer.inflight=[4,6]", ALIVE, "peer.inflight=[6] sent=[2] first.quiet=false"),
+    ("peer.max_inflight=9 peer.is_far_behind=true peer.inflight=[4,4,5,5,6]", ALIVE, "peer.inflight=[5,5,6]"),
     ("peer.inflight=[6]", ALIVE, "peer.inflight=[6]"),
     ("peer.last_index_at_heartbeat=3", RESTS, "sent=[]"),
     ("peer.last_index_at_heartbeat=4", RESTS, "sent=[2]"),

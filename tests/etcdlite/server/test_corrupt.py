@@ -19,6 +19,7 @@ from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.pb.internal_pb2 import InternalRaftRequest
 from etcdlite.server.corrupt import DataHash, hash_data, odd_ones
 from etcdlite.server.statemachine import EtcdStateMachine
+from etcdlite.steps import without_pauses
 from tests.etcdlite.server.members import MemberProcess, running_cluster
 from tests.support.launcher import Exited
 
@@ -51,16 +52,18 @@ def hash_while_writing(path: Path, revision: int, compact: bool) -> DataHash:
 
     async def main() -> DataHash:
         state_machine = open_machine(path)
-        state_machine.apply(list(puts(1, 20)))
+        without_pauses(state_machine.apply(list(puts(1, 20))))
         async with asyncio.TaskGroup() as tasks:
             background = tasks.create_task(state_machine.run())
             hashing = tasks.create_task(hash_data(state_machine, revision))
             while not state_machine._flushing.locked():  # noqa: ASYNC110 -- its next turn is what is waited for
                 await asyncio.sleep(0)
-            state_machine.apply(list(puts(21, 30)))  # while the twenty are on their way to the file
+            without_pauses(
+                state_machine.apply(list(puts(21, 30)))
+            )  # while the twenty are on their way to the file
             if compact:
                 request = InternalRaftRequest(compaction=rpc.CompactionRequest(revision=10))
-                state_machine.apply([Entry(31, 1, request.SerializeToString())])
+                without_pauses(state_machine.apply([Entry(31, 1, request.SerializeToString())]))
             found = await hashing
             background.cancel()
         return found
@@ -79,7 +82,7 @@ def test_a_hash_is_of_its_revisions_whatever_is_written_meanwhile(
         with closing(open_machine(tmp_path / "quiet").backend) as opened:
             opened.close()
         state_machine = open_machine(tmp_path / "quiet")
-        state_machine.apply(list(puts(1, 30)))
+        without_pauses(state_machine.apply(list(puts(1, 30))))
         if found.compacted:
             state_machine.store.compact(found.compacted)
             state_machine._compacting.set()

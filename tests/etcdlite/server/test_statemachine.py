@@ -19,6 +19,7 @@ from etcdlite.pb.internal_pb2 import InternalRaftRequest
 from etcdlite.server import errors
 from etcdlite.server.requests import RequestIds, Requests
 from etcdlite.server.statemachine import Applied, EtcdStateMachine
+from etcdlite.steps import without_pauses
 from tests.etcdlite.server.fakes import FakeConsensus
 
 Act = Callable[[Requests, EtcdStateMachine, FakeConsensus], Awaitable[None]]
@@ -51,7 +52,7 @@ def play(path: Path, act: Act) -> None:
         state_machine = EtcdStateMachine(
             path / "db", quota_bytes=1 << 26, minimum_lease_ttl=2, on_applied=requests.resolve
         )
-        fake = FakeConsensus(state_machine.apply)
+        fake = FakeConsensus(lambda committed: without_pauses(state_machine.apply(committed)))
         requests.bind(fake, started_ms=1)
         async with asyncio.TaskGroup() as tasks:
             background = [tasks.create_task(state_machine.run()), tasks.create_task(requests.run())]
@@ -80,14 +81,14 @@ def test_a_lease_that_was_renewed_after_its_revocation_was_proposed_lives(tmp_pa
     """
     state_machine = make(tmp_path)
     grant = InternalRaftRequest(lease_grant=rpc.LeaseGrantRequest(ID=5, TTL=60))
-    state_machine.apply(entries(grant, put(b"k", lease=5), renewal(5), end(5, renewed=1)))
+    without_pauses(state_machine.apply(entries(grant, put(b"k", lease=5), renewal(5), end(5, renewed=1))))
     assert state_machine.lessor.ids() == [5]
     state_machine._flush_now()
     state_machine.backend.close()
     again = make(tmp_path)
-    again.apply(entries(end(5, renewed=1), start=5))
+    without_pauses(again.apply(entries(end(5, renewed=1), start=5)))
     assert again.lessor.ids() == [5]
-    again.apply(entries(end(5, renewed=3), start=6))
+    without_pauses(again.apply(entries(end(5, renewed=3), start=6)))
     assert again.lessor.ids() == []
     assert again.store.view().find(b"k") is None
     again.backend.close()
@@ -128,13 +129,13 @@ def test_applying_twice_changes_nothing(tmp_path: Path) -> None:
     """After a crash, the log is applied again from the flushed index on. Flushed entries are skipped."""
     state_machine = make(tmp_path)
     log = entries(*(put(b"k", b"%d" % n) for n in range(10)))
-    state_machine.apply(log[:6])
+    without_pauses(state_machine.apply(log[:6]))
     state_machine._flush_now()
-    state_machine.apply(log[6:])
+    without_pauses(state_machine.apply(log[6:]))
     state_machine.backend.close()  # a crash: four entries were never flushed
     again = make(tmp_path)
     assert (again.applied_index, again.durable_index, again.store.revision) == (6, 6, 7)
-    again.apply(log)
+    without_pauses(again.apply(log))
     assert (again.applied_index, again.durable_index, again.store.revision) == (10, 6, 11)
     again.backend.close()
 
@@ -162,7 +163,7 @@ def test_members_agree_whatever_they_flushed(tmp_path: Path) -> None:
         outcomes: list[tuple[int, Applied]] = []
         for position in range(0, len(log), step):
             state_machine = make(folder, outcomes)
-            state_machine.apply(log[position : position + step])
+            without_pauses(state_machine.apply(log[position : position + step]))
             while state_machine.store.compact_some(1):
                 pass
             state_machine._flush_now()
@@ -183,12 +184,12 @@ def test_installing_a_snapshot(tmp_path: Path) -> None:
     (tmp_path / "from").mkdir()
     source = make(tmp_path / "from")
     grant = InternalRaftRequest(lease_grant=rpc.LeaseGrantRequest(ID=5, TTL=60))
-    source.apply(entries(grant, *(put(b"k%d" % n, lease=5) for n in range(10))))
+    without_pauses(source.apply(entries(grant, *(put(b"k%d" % n, lease=5) for n in range(10)))))
     source._flush_now()
     snapshot = source.snapshot_reader()
     target = make(tmp_path)
-    target.apply(entries(put(b"old")))
-    target.install_snapshot(snapshot.index, snapshot.term, snapshot.chunks)
+    without_pauses(target.apply(entries(put(b"old"))))
+    target.prepare_snapshot(snapshot.index, snapshot.term, snapshot.chunks)()
     assert (target.applied_index, target.durable_index, target.store.revision) == (11, 11, 11)
     assert len(target.lessor.get(5).keys) == 10
     assert target.store.view().find(b"old") is None
@@ -206,11 +207,11 @@ def test_a_snapshot_replaces_what_is_being_written(
     """
     (tmp_path / "from").mkdir()
     source = make(tmp_path / "from")
-    source.apply(entries(*(put(b"k%d" % n) for n in range(10))))
+    without_pauses(source.apply(entries(*(put(b"k%d" % n) for n in range(10)))))
     source._flush_now()
 
     async def act(_requests: Requests, state_machine: EtcdStateMachine, _fake: FakeConsensus) -> None:
-        state_machine.apply(entries(put(b"old")))
+        without_pauses(state_machine.apply(entries(put(b"old"))))
         await state_machine.flush()
         name = "commit" if work == "flush" else "copy_compacted"
         write, submit = getattr(state_machine.backend, name), state_machine._executor.submit
@@ -231,7 +232,7 @@ def test_a_snapshot_replaces_what_is_being_written(
             tasks.create_task(state_machine.flush() if work == "flush" else state_machine.defragment())
             await begun.wait()
             monkeypatch.setattr(state_machine._executor, "submit", install)
-            state_machine.install_snapshot(10, 1, source.snapshot_reader().chunks)
+            state_machine.prepare_snapshot(10, 1, source.snapshot_reader().chunks)()
         assert state_machine.backend.meta().applied_index == state_machine.durable_index == 10
         assert len(list(state_machine.backend.scan(0))) == 10
 
@@ -323,14 +324,16 @@ def test_a_flush_that_failed_is_part_of_the_next(tmp_path: Path, monkeypatch: py
     def once_full(*taken: Any) -> None:
         tried.append(taken)
         if len(tried) == 1:
-            state_machine.apply(entries(put(b"later"), start=3))  # meanwhile, as on a member that serves
+            without_pauses(
+                state_machine.apply(entries(put(b"later"), start=3))
+            )  # meanwhile, as on a member that serves
             raise OSError(28, "No space left on device")
         commit(*taken)
 
     monkeypatch.setattr(state_machine.backend, "commit", once_full)
 
     async def main() -> None:
-        state_machine.apply(entries(put(b"a"), put(b"b")))
+        without_pauses(state_machine.apply(entries(put(b"a"), put(b"b"))))
         await state_machine.run()
 
     with pytest.raises(ExceptionGroup):
@@ -363,11 +366,11 @@ def test_a_flush_in_flight_at_shutdown_is_not_taken_for_done(
     monkeypatch.setattr(state_machine.backend, "commit", fails_late)
 
     async def main() -> None:
-        state_machine.apply(entries(put(b"a")))
+        without_pauses(state_machine.apply(entries(put(b"a"))))
         async with asyncio.TaskGroup() as tasks:
             running = tasks.create_task(state_machine.run())
             await asyncio.to_thread(working.wait, 60)
-            state_machine.apply(entries(put(b"b"), start=2))
+            without_pauses(state_machine.apply(entries(put(b"b"), start=2)))
             running.cancel()
 
     asyncio.run(main())
@@ -381,7 +384,7 @@ def test_the_debug_log_has_each_entry_without_its_value(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     state_machine = make(tmp_path)
-    state_machine.apply(entries(put(b"k", b"hidden"), put(b"k", lease=5)))
+    without_pauses(state_machine.apply(entries(put(b"k", b"hidden"), put(b"k", lease=5))))
     state_machine.backend.close()
     logged = [vars(record) for record in caplog.records if record.msg == "applied entry"]
     shown = [(line["index"], line["request"], line["revision"], line.get("error")) for line in logged]

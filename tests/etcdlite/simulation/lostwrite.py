@@ -40,6 +40,9 @@ class ScriptedWorld(World):
     def _delay(self) -> float:
         return 1.0
 
+    def draw_pauses(self) -> int:
+        return 0
+
     def isolate(self, number: int) -> None:
         """Cut this member off, and connect all others."""
         self.network.cut = {link for other in self.members for link in ((number, other), (other, number))}

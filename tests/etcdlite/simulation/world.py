@@ -67,11 +67,13 @@ class SimMember:
         self.world, self.id = world, node
         self.disk = MemoryDisk()
         self.state_machine = SimMachine(world.rng, lambda entry: world.applied(self, entry))
+        self.state_machine.pauses = world.draw_pauses
         self.engine: Engine | None = None
         self.life = 0  # number of the process; events of a dead one are void
         self.clock = Clock(world)
         self.frozen_until = 0.0
         self._catching_up = 0  # the process whose timer for a catch-up runs
+        self._going_on = 0  # the process whose next step of applying is scheduled
         self.waiting: set[bytes] = set()  # proposals whose proposer is connected here
         self.reads: dict[int, int] = {}  # context -> index that the response must reach
         self.config = EngineConfig(
@@ -160,7 +162,13 @@ class SimMember:
         if self.engine.node.commit_may_stall() and self._catching_up != self.life:
             self._catching_up = self.life
             self.world.later(self.world.rests.uniform(0, TICK), self, self._catch_up)
+        if effects.has_more and self._going_on != self.life:
+            self._going_on = self.life
+            self.world.later(self.world.steps.uniform(0, 2), self, self._go_on)
         self.world.rules.check(self)
+
+    def _go_on(self, engine: Engine) -> None:
+        self._going_on = 0
 
     def _catch_up(self, engine: Engine) -> None:
         self._catching_up = 0
@@ -180,14 +188,7 @@ class SimMember:
             return
         if job.write is not None:
             self.world.rules.synced(self, job.write)
-        self.world.later(self.world.rng.expovariate(2), self, lambda engine: self._complete(engine, job))
-
-    def _complete(self, engine: Engine, job: DiskJob) -> None:
-        try:
-            engine.complete_job(job)
-        except OutOfSpace:
-            engine.node.transfer_to_best_follower()
-            self.world.later(TICK, self, lambda engine: self._complete(engine, job))
+        self.world.later(self.world.rng.expovariate(2), self, lambda engine: engine.complete_job(job))
 
 
 class World:
@@ -196,6 +197,8 @@ class World:
     def __init__(self, seed: int, *, size: int | None = None, nervous: bool = False) -> None:
         self.rng = random.Random(seed)
         self.more = random.Random(-1 - seed)  # for clocks and newer faults: the others keep their course
+        self.steps = random.Random(f"steps {seed}")
+        self._large_entries = self.steps.choice((0.0, 0.02, 0.1))  # their share
         self.rests = random.Random(f"rests {seed}")
         self.resting = self.rests.choice(
             (0.0, 0.5, 0.95)
@@ -221,6 +224,10 @@ class World:
         for member in self.members.values():
             member.start()
             self._tick(member)
+
+    def draw_pauses(self) -> int:
+        """How often the applying of one entry pauses."""
+        return self.steps.randint(1, 30) if self.steps.random() < self._large_entries else 0
 
     def describe(self) -> str:
         """The last messages that have arrived, and where each member stands now."""
@@ -291,8 +298,7 @@ class World:
 
     def _send_snapshot(self, sender: SimMember, message: m.InstallSnapshot) -> None:
         assert sender.engine is not None
-        source = sender.state_machine.snapshot_reader()
-        meta = sender.engine.snapshot_meta(source.index, source.term)
+        meta, source = sender.engine.open_snapshot(message.to)
         head, chunks = m.InstallSnapshot(message.sender, message.to, message.term, meta), list(source.chunks)
         encoded, life = wire.encode_message(head), sender.life
 

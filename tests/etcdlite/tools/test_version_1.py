@@ -21,6 +21,7 @@ from etcdlite.server.statemachine import EtcdStateMachine
 from etcdlite.wal.codec import Metadata
 from etcdlite.wal.disk import PosixDisk
 from etcdlite.wal.log import Wal
+from tests.etcdlite.mvcc.history import revisions_from
 
 SNAPSHOT = bytes.fromhex(
     "657463646c6974652d736e617073686f742d310a01000c00000012000000000000000300000000ac294b880a01611002"
@@ -79,7 +80,7 @@ def put_database(folder: Path) -> EtcdStateMachine:
 
 def install_snapshot(folder: Path) -> EtcdStateMachine:
     opened = state_machine(folder)
-    opened.install_snapshot(9, 1, iter([stream()]))
+    opened.prepare_snapshot(9, 1, iter([stream()]))()
     return opened
 
 
@@ -89,10 +90,10 @@ def test_the_state_is_complete(tmp_path: Path, bring: object) -> None:
     opened = bring(tmp_path)
     meta = Meta(applied_index=9, applied_term=1, revision=5, compacted=3, compacted_physically=3)
     assert opened.backend.meta() == meta
-    (found,) = opened.store.view().scan(b"\0", b"\0")
+    (found,) = filter(None, opened.store.view().scan(b"\0", b"\0"))
     kept = kv_pb2.KeyValue(key=b"a", value=b"2", create_revision=2, mod_revision=3, version=2, lease=5)
     assert kv_pb2.KeyValue.FromString(opened.store.value(found.modified)) == kept
-    assert [each.revision for each in opened.store.history(3, 100)] == [3, 4, 5]
+    assert [each.revision for each in revisions_from(opened.store, 3)] == [3, 4, 5]
     assert (opened.lessor.get(5).ttl, opened.lessor.keys_of(5)) == (60, [b"a"])
     assert (opened.alarms, [*opened.auth.users], [*opened.auth.roles]) == ({(7, 1)}, ["ann"], ["reader"])
     assert opened.auth.users["ann"].password == b"hash"
