@@ -43,3 +43,4 @@ class Peer:
 WAL_SYNCS: Final = _doubling(0.001, 14)
 BACKEND_COMMITS: Final = _doubling(0.001, 14)
 PEERS: Final[defaultdict[int, Peer]] = defaultdict(Peer)  # by member id
+HEALTH_CHECKS: Final = {"success": 0, "failures": 0}

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from types import TracebackType
 from typing import Any, Final, Protocol, Self
 
-from componentbase import tlsutil
+from componentbase import optionaltls, tlsutil
 from componentbase.deadlines import Timetable
 from componentbase.grpcwire import rpc
 from componentbase.grpcwire.connection import Limits, Stream
@@ -396,6 +396,7 @@ class Server:
         self._services = {path.split("/")[1] for path in methods}
         self._grace = grace
         self._listeners: list[asyncio.Server] = []
+        self._accepting: list[asyncio.Task[None]] = []
         self._tasks = asyncio.TaskGroup()
         self._gone = asyncio.Event()
         self._keepalive_task: asyncio.Task[None] | None = None
@@ -422,9 +423,17 @@ class Server:
         """The same on a TCP socket that is bound already. It is closed at shutdown."""
         return await self._listen(tls, sock=sock)
 
+    def listen_with_optional_tls(self, sock: socket.socket, tls: ssl.SSLContext) -> None:
+        """Accept clients with TLS and without, on a TCP socket that listens. It is closed at shutdown."""
+        self._offer_protocols(tls)
+        self._accepting.append(self.spawn(optionaltls.serve(sock, tls, lambda: _ServerProtocol(self))))
+
+    def _offer_protocols(self, tls: ssl.SSLContext) -> None:
+        tls.set_alpn_protocols(["http/1.1", "h2"] if self.other is not None else ["h2"])
+
     async def _listen(self, tls: ssl.SSLContext | None, **where: Any) -> int:
         if tls is not None:
-            tls.set_alpn_protocols(["http/1.1", "h2"] if self.other is not None else ["h2"])
+            self._offer_protocols(tls)
         loop = asyncio.get_running_loop()
         listener = await loop.create_server(lambda: _ServerProtocol(self), ssl=tls, backlog=1024, **where)
         self._listeners.append(listener)
@@ -458,6 +467,8 @@ class Server:
         self.serving = False
         for listener in self._listeners:
             listener.close()
+        for task in self._accepting:
+            task.cancel()
         for connection in list(self.connections):
             connection.drain()
         running = [task for connection in self.connections for task in connection.tasks()]

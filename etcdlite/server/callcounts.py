@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -17,6 +18,7 @@ from etcdlite.measures import Durations
 
 _BOUNDS: Final = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10)
 _NEARLY: Final = 0.95  # a client's timer starts before ours, so it gives up a little before our deadline
+_VERSION: Final = re.compile(r"[0-9]\.[0-9]{1,2}")  # others are "unknown", which limits the series
 
 
 @dataclass(slots=True)
@@ -24,11 +26,18 @@ class MethodCounts:
     service: str
     method: str
     type: str
-    started: int = 0
+    started: dict[str, int] = field(default_factory=dict)  # by the client's version of the API
     received_bytes: int = 0
     sent_bytes: int = 0
     handled: list[int] = field(default_factory=lambda: [0] * len(Code))  # by status
     durations: Durations = field(default_factory=lambda: Durations(_BOUNDS))
+
+    def start(self, call: Caller) -> None:
+        version = "unknown"
+        for name, value in call.metadata:
+            if name == "client-api-version" and _VERSION.fullmatch(str(value)):
+                version = str(value)
+        self.started[version] = self.started.get(version, 0) + 1
 
     def finish(self, call: Caller, began: float, error: BaseException | None = None) -> None:
         seconds = time.perf_counter() - began
@@ -67,7 +76,7 @@ def _code_of(error: BaseException, call: Caller, seconds: float) -> Code:
 
 def _counted_unary(method: Unary, counts: MethodCounts) -> Unary:
     async def handle(message: bytes, call: Caller) -> bytes:
-        counts.started += 1
+        counts.start(call)
         counts.received_bytes += len(message)
         began = time.perf_counter()
         try:
@@ -84,7 +93,7 @@ def _counted_unary(method: Unary, counts: MethodCounts) -> Unary:
 
 def _counted_stream(method: Streaming, counts: MethodCounts) -> Streaming:
     async def handle(call: ServerStream) -> None:
-        counts.started += 1
+        counts.start(call)
         began = time.perf_counter()
         try:
             await method.handler(_CountedStream(call, counts))

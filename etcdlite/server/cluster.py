@@ -9,6 +9,8 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import closing
 from urllib.parse import urlsplit
 
+import google_crc32c
+
 from etcdlite.auth.passwords import SCRYPT
 from etcdlite.consensus import membership
 from etcdlite.consensus.errors import ConsensusError
@@ -211,7 +213,9 @@ class Maintenance:
         """Hash of all keys and values at the current revision."""
         self._member.check_admin()
         found = await hash_data(self._state_machine, 0)
-        return rpc.HashResponse(header=self._member.response_header(), hash=found.digest).SerializeToString()
+        # The revision counts too. So an empty store has no hash of 0, which clients take for a missing one.
+        digest = google_crc32c.extend(found.digest, found.revision.to_bytes(8, "big"))
+        return rpc.HashResponse(header=self._member.response_header(), hash=digest).SerializeToString()
 
     async def hash_kv(self, request: rpc.HashKVRequest) -> bytes:
         """Hash of all changes between the compacted revision and `revision` (0: the current one).

@@ -12,6 +12,7 @@ token in `Authorization` does.
 from __future__ import annotations
 
 import asyncio
+import io
 import json
 import re
 from collections import deque
@@ -28,6 +29,7 @@ from componentbase.grpcwire.rpc import Metadata
 from componentbase.grpcwire.server import Method, Streaming, Unary
 from componentbase.grpcwire.status import Code, RpcError
 from etcdlite.pb import rpc_pb2, v3election_pb2, v3lock_pb2
+from etcdlite.steps import LARGE_BYTES
 
 Scope = Mapping[str, Any]
 Receive = Callable[[], Awaitable[Mapping[str, Any]]]
@@ -36,7 +38,10 @@ Send = Callable[[dict[str, Any]], Awaitable[None]]
 T = TypeVar("T")
 
 _HIGH_WATER: Final = 64 << 10  # bytes that wait for a slow client
+_SMALL_BYTES: Final = 32 << 10  # a larger response becomes JSON on a thread, so that Raft goes on
+_JSON: Final = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False)
 
+PREFIXES: Final = ("/v3/", "/v3beta/")  # clients of etcd 3.3 use the second
 PATHS: Final[Mapping[str, str]] = {
     "kv/range": "etcdserverpb.KV/Range",
     "kv/put": "etcdserverpb.KV/Put",
@@ -124,10 +129,19 @@ def _types(method: str) -> tuple[type[Message], type[Message]]:
     return GetMessageClass(found.input_type), GetMessageClass(found.output_type)
 
 
-def encode(message: Message) -> bytes:
-    """The message as JSON."""
-    value = json_format.MessageToDict(message, preserving_proto_field_name=True)
-    return json.dumps(value, separators=(",", ":"), ensure_ascii=False).encode()
+async def encode(message: bytes, kind: type[Message]) -> bytes:
+    """An encoded message as JSON."""
+    if len(message) <= _SMALL_BYTES:
+        return _to_json(message, kind)
+    return await asyncio.to_thread(_to_json, message, kind)
+
+
+def _to_json(message: bytes, kind: type[Message]) -> bytes:
+    value = json_format.MessageToDict(kind.FromString(message), preserving_proto_field_name=True)
+    text = io.BytesIO()
+    for piece in _JSON.iterencode(value):  # `json.dumps` would let no other thread run until its end
+        text.write(piece.encode())
+    return text.getvalue()
 
 
 def decode(value: Any, kind: type[Message]) -> bytes:
@@ -347,8 +361,9 @@ class Gateway:
         self._limit = 2 * max_message  # base64 turns three bytes into four
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Serve one request whose path begins with `/v3/`."""
-        name = PATHS.get(scope["path"].removeprefix("/v3/").removesuffix("/"))
+        """Serve one request whose path begins with one of `PREFIXES`."""
+        _, _version, rest = scope["path"].split("/", 2)
+        name = PATHS.get(rest.removesuffix("/"))
         if name is None:
             await _plain(send, HTTPStatus.NOT_FOUND)
         elif scope["method"] != "POST":
@@ -376,7 +391,12 @@ async def _plain(send: Send, status: HTTPStatus) -> None:
 async def _respond(send: Send, status: int, body: bytes, kind: bytes = b"application/json") -> None:
     headers = [(b"content-type", kind), (b"content-length", b"%d" % len(body))]
     await send({"type": "http.response.start", "status": status, "headers": headers})
-    await send({"type": "http.response.body", "body": body})
+    sent = 0
+    while len(body) - sent > LARGE_BYTES:
+        await send({"type": "http.response.body", "body": body[sent : sent + LARGE_BYTES], "more_body": True})
+        sent += LARGE_BYTES
+        await asyncio.sleep(0)
+    await send({"type": "http.response.body", "body": body[sent:]})
 
 
 async def _attempt(work: Awaitable[T]) -> T | RpcError:
@@ -406,7 +426,7 @@ async def _unary(
         response = working.result()
         if isinstance(response, RpcError):
             raise response
-        await _respond(send, 200, encode(types[1].FromString(response)))
+        await _respond(send, 200, await encode(response, types[1]))
 
 
 async def _stream(method: Streaming, name: str, scope: Scope, bodies: Bodies, send: Send) -> None:
@@ -417,7 +437,7 @@ async def _stream(method: Streaming, name: str, scope: Scope, bodies: Bodies, se
 
     async def deliver() -> None:
         async for message in stream.messages():
-            await lines.write(b'{"result":' + encode(gives.FromString(message)) + b"}\n")
+            await lines.write(b'{"result":' + await encode(message, gives) + b"}\n")
 
     async with asyncio.TaskGroup() as tasks:
         working = tasks.create_task(_attempt(method.handler(stream)))

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import json
+import resource
+import sys
 from collections.abc import Mapping, Sequence
 from typing import Final
 from urllib.parse import parse_qs
 
 from componentbase import debugflags
+from etcdlite import measures
 from etcdlite.mvcc.errors import StoreError
 from etcdlite.pb import rpc_pb2 as rpc
 from etcdlite.server import errors, metrics
 from etcdlite.server.context import CLUSTER_VERSION, SERVER_VERSION, Member
-from etcdlite.server.gateway import Gateway, Receive, Scope, Send
+from etcdlite.server.gateway import PREFIXES, Gateway, Receive, Scope, Send
 from etcdlite.server.v2 import V2
 from etcdlite.server.watch import WatchService
 
@@ -29,7 +32,7 @@ class Probes:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Serve one request."""
-        if self._gateway is not None and scope["path"].startswith("/v3/"):
+        if self._gateway is not None and scope["path"].startswith(PREFIXES):
             await self._gateway(scope, receive, send)
             return
         if self._v2 is not None and scope["path"].startswith("/v2/"):
@@ -40,6 +43,8 @@ class Probes:
             return
         if scope["method"] not in ("GET", "HEAD"):
             status, kind, body = 405, "text/plain", "Method Not Allowed\n"
+        elif self._gateway is not None and scope["path"] == "/debug/vars":
+            status, kind, body = 200, "application/json; charset=utf-8", _debug_vars(self._member)
         else:
             query = parse_qs(scope["query_string"].decode("latin-1"), keep_blank_values=True)
             status, kind, body = await _respond(self._member, self._watch, scope["path"], query)
@@ -47,6 +52,21 @@ class Probes:
         headers = [(b"content-type", kind.encode()), (b"content-length", b"%d" % len(encoded))]
         await send({"type": "http.response.start", "status": status, "headers": headers})
         await send({"type": "http.response.body", "body": b"" if scope["method"] == "HEAD" else encoded})
+
+
+def _debug_vars(member: Member) -> str:
+    """etcd's variables, without Go's memory statistics, the vote and the progress of followers."""
+    status = member.requests.consensus.status()
+    raft = {
+        "id": f"{status.member_id:x}",
+        "term": status.term,
+        "commit": status.commit_index,
+        "lead": f"{status.leader_id:x}",
+        "raftState": "State" + "".join(filter(str.isalpha, status.role.title())),
+        "applied": status.applied_index,
+    }
+    open_files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return json.dumps({"cmdline": sys.argv, "file_descriptor_limit": open_files, "raft.status": raft})
 
 
 async def _respond(
@@ -127,5 +147,6 @@ async def health(member: Member, *, serializable: bool, excluded: Sequence[str])
             reason = "RAFT NO LEADER"
         except StoreError as error:
             reason = f"RANGE ERROR:{error.text}"
+    measures.HEALTH_CHECKS["failures" if reason else "success"] += 1
     body = json.dumps({"health": str(not reason).lower(), "reason": reason}, separators=(",", ":"))
     return 503 if reason else 200, "application/json", body

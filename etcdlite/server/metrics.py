@@ -1,10 +1,11 @@
 """The page /metrics. It has all series that the alerts and the dashboard of etcd's contrib/mixin query.
 
-Names, labels and buckets are etcd's. Labels hold only names of the API and ids, so they need no escapes.
+Names, labels and buckets are etcd's. Labels hold only names of the API and numbers, so need no escapes.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from itertools import accumulate
 from typing import Final
@@ -34,6 +35,7 @@ def render(member: Member, watch: WatchService) -> str:
     lines += _histogram("etcd_disk_backend_commit_duration_seconds", {"": measures.BACKEND_COMMITS})
     lines += _peers()
     lines += _calls()
+    lines += _client_versions()
     return "\n".join(lines) + "\n" + process_metrics.render().decode()
 
 
@@ -44,6 +46,7 @@ def _counters(member: Member) -> dict[str, int]:
         "etcd_server_proposals_failed_total": member.requests.failed,
         "etcd_network_client_grpc_received_bytes_total": sum(method.received_bytes for method in methods),
         "etcd_network_client_grpc_sent_bytes_total": sum(method.sent_bytes for method in methods),
+        **{f"etcd_server_health_{outcome}": count for outcome, count in measures.HEALTH_CHECKS.items()},
         **{f"etcd_mvcc_{kind}_total": count for kind, count in member.state_machine.store.operations.items()},
     }
 
@@ -102,7 +105,7 @@ def _calls() -> Iterator[str]:
     durations: dict[str, measures.Durations] = {}
     for counts in callcounts.METHODS.values():
         labels = f'grpc_method="{counts.method}",grpc_service="{counts.service}",grpc_type="{counts.type}"'
-        started[labels] = counts.started
+        started[labels] = sum(counts.started.values())
         for code, name in _CODE_NAMES.items():
             if counts.handled[code] or code in _SHOWN_AT_ZERO:
                 handled[f'grpc_code="{name}",{labels}'] = counts.handled[code]
@@ -111,6 +114,15 @@ def _calls() -> Iterator[str]:
     yield from _family("grpc_server_started_total", "counter", started)
     yield from _family("grpc_server_handled_total", "counter", handled)
     yield from _histogram("grpc_server_handling_seconds", durations)
+
+
+def _client_versions() -> Iterator[str]:
+    requests: Counter[str] = Counter()
+    for counts in callcounts.METHODS.values():
+        kind = "unary" if counts.type == "unary" else "stream"
+        for version, count in counts.started.items():
+            requests[f'client_api_version="{version}",type="{kind}"'] += count
+    return _family("etcd_server_client_requests_total", "counter", requests)
 
 
 def _family(name: str, kind: str, series: Mapping[str, int]) -> Iterator[str]:

@@ -69,6 +69,7 @@ class Port(NamedTuple):
     url: str
     sock: socket.socket
     tls: ssl.SSLContext | None
+    also_plain: bool = False  # the address has an http URL besides this https one
 
     def listen(self) -> None:
         """Raises ConfigurationError: while nobody listens, two processes can bind one address."""
@@ -113,11 +114,15 @@ async def _bind_urls(urls: Sequence[str], tls: ServerTLS | None, closing: contex
     for url in urls:
         parts = urlsplit(url)
         context = _context(url, tls)
+        schemes = {other.scheme for other in map(urlsplit, urls) if other.netloc == parts.netloc}
+        has_both = schemes == {"http", "https"}
+        if has_both and parts.scheme == "http":
+            continue
         try:
             sockets = await _bind_host(parts.hostname, parts.port, closing)
         except OSError as error:
             raise _cannot_listen(url, error) from error
-        ports += [Port(url, sock, context) for sock in sockets]
+        ports += [Port(url, sock, context, also_plain=has_both) for sock in sockets]
     return ports
 
 

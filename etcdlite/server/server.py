@@ -152,7 +152,10 @@ class EtcdServer:
             port.listen()
         self.member.readiness.phase = Phase.SERVING
         for port in self._ports.clients:
-            await server.listen_bound(port.sock, port.tls)
+            if port.also_plain and port.tls is not None:
+                server.listen_with_optional_tls(port.sock, port.tls)
+            else:
+                await server.listen_bound(port.sock, port.tls)
         log.info(READY, extra={"urls": ",".join(self._ports.config.client_urls)})
         sdnotify.ready()
 

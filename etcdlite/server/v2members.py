@@ -21,8 +21,6 @@ _STATUS: Final[dict[type[StoreError], int]] = {
     errors.PeerURLExists: 409,
     errors.MemberBadURLs: 400,
     errors.MemberNotFound: 404,
-    errors.NotEnoughStartedMembers: 412,
-    errors.Unhealthy: 412,
 }
 
 

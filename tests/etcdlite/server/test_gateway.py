@@ -8,6 +8,7 @@ import asyncio
 import base64
 import contextlib
 import json
+import re
 import socket
 import ssl
 import time
@@ -54,6 +55,28 @@ def client(store: str) -> Iterator[Client]:
     one = Client(store)
     with one.http:
         yield one
+
+
+def test_the_older_prefix_and_a_large_response(client: Client) -> None:
+    value = "v" * 1_000_000
+    client.put("large", value)
+    found = client.http.post("/v3beta/kv/range", json={"key": b64("large")}).json()
+    assert found["kvs"][0]["value"] == b64(value)
+
+
+def test_debug_variables_and_counts_of_probes_and_clients(client: Client) -> None:
+    client.put("k", "v")
+    raft = client.http.get("/debug/vars").json()["raft.status"]
+    assert (raft["raftState"], raft["lead"]) == ("StateLeader", raft["id"])
+    client.http.get("/health")
+    for version in ("3.9", 'a"b'):
+        client.http.post(
+            "/v3/kv/range", json={"key": "aw=="}, headers={"Grpc-Metadata-client-api-version": version}
+        )
+    page = client.http.get("/metrics").text
+    assert 'etcd_server_client_requests_total{client_api_version="3.9",type="unary"} 1\n' in page
+    assert 'a"b' not in page
+    assert re.search(r"^etcd_server_health_success [1-9]", page, re.MULTILINE)
 
 
 def test_what_is_put_is_read(client: Client) -> None:

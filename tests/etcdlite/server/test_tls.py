@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import signal
 import socket
 import ssl
 from pathlib import Path
@@ -50,6 +51,24 @@ def test_only_clients_of_the_ca(tmp_path: Path, kind: str, more: list[str]) -> N
         plain = EtcdClient([one.client_url.replace("https", "http")], timeout=1.0)
         asyncio.run(all_of(refused(each) for each in (*strangers, plain)))
         assert asyncio.run(put(client(one.client_url, pki, "client"))) == 3, "nothing else got in"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["etcdlite", "etcd"])
+def test_one_port_serves_http_and_https(tmp_path: Path, kind: str) -> None:
+    pki = make_pki(tmp_path)
+    one = member(kind, tmp_path, extra=server_flags(pki), scheme="https")
+    secure, plain = one.client_url, one.client_url.replace("https", "http")
+    one.command = [each + f",{plain}" * each.startswith("--listen-client-urls=") for each in one.command]
+    one.start()
+    try:
+        one.wait_ready()
+        assert asyncio.run(put(client(secure, pki, "client", timeout=30))) == 2
+        asyncio.run(refused(client(secure, pki, "stranger", timeout=1.0)))
+        assert asyncio.run(put(EtcdClient([plain], timeout=30))) == 3
+    finally:
+        one.stop(signal.SIGTERM)
+    assert "Traceback" not in one.log.read_text()
 
 
 @pytest.mark.slow
