@@ -26,6 +26,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from componentbase import tracing
+from componentbase.deadlines import Deadlines
 from componentbase.tasks import finish, spawn, threads
 from etcdlite.consensus import bootstrap, raftlog
 from etcdlite.consensus.config import ConsensusConfig
@@ -95,6 +96,7 @@ class Consensus:
 
         # Those who wait for the member.
         self._reads = PendingReads()
+        self._read_deadlines = Deadlines(TimeoutError)
         self._waiters = Waiters()
         self._listeners: list[Callable[[ConsensusStatus], None]] = []
         self._announced = Leadership(NOBODY, Role.FOLLOWER, NO_TERM)  # what they were last told
@@ -431,13 +433,15 @@ class Consensus:
             raise DiskFull(full_disk.reason)
         future = self._reads.add()
         self._schedule_turn()
+        self._read_deadlines.add(future, timeout)
         try:
-            async with asyncio.timeout(timeout):
-                return await future
+            return await future
         except TimeoutError:
             if self._leader() == NOBODY:
                 raise NoLeader("etcdserver: no leader") from None
             raise DeadlineExceeded("etcdserver: request timed out") from None
+        finally:
+            self._read_deadlines.remove(future)
 
     def read_at_once(self) -> bool:
         """True if this member can serve a linearizable read now, without asking another one."""

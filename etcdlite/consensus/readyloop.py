@@ -87,7 +87,7 @@ class ReadyLoop:
 
         self._event_loop = asyncio.get_running_loop()
         self._ticker = Ticker(self._event_loop, tick_seconds, self._on_tick)
-        self._stall_timer = Timer(self._event_loop, self._on_stalled_commit)
+        self._stall_timer = Timer(self._event_loop, self._on_stall)
 
     def stop(self) -> None:
         """Run no more turns."""
@@ -141,9 +141,9 @@ class ReadyLoop:
         self._tick_due = True
         self._run_turn()
 
-    def _on_stalled_commit(self) -> None:
-        """The followers that got the newest entries have not replied in time, so ask the others too."""
-        self._node.send_deferred_appends()
+    def _on_stall(self) -> None:
+        """The followers that were asked have not replied in time, so ask the others too."""
+        self._node.send_deferred()
         self._run_turn()
 
     # -- a turn ----------------------------------------------------------------------------------------------
@@ -167,7 +167,7 @@ class ReadyLoop:
                 self.disk_writer.start(effects.job, self._finish_disk_job, resting=raft.resting)
             if effects.has_more:
                 self.schedule_turn()
-            self._watch_for_stalled_commit()
+            self._watch_for_stall()
             self._after_turn(self._engine)
             if raft.leader == NOBODY:
                 self._campaign_if_only_voter()
@@ -191,9 +191,9 @@ class ReadyLoop:
             self._reads.tick()
         self._reads.maybe_start_round(node)
 
-    def _watch_for_stalled_commit(self) -> None:
-        """Keep a timer running while a commit depends on only some of the followers (raft/deferral.py)."""
-        if self._node.commit_may_stall():
+    def _watch_for_stall(self) -> None:
+        """Keep a timer running while a commit or a read depends on only some followers (raft/deferral.py)."""
+        if self._node.may_stall():
             self._stall_timer.start(STALL)
         else:
             self._stall_timer.stop()

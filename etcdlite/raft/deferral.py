@@ -7,6 +7,8 @@ each tick's heartbeat, and when a client turns to a resting follower. The driver
 is not committed within some milliseconds. So a follower that has stopped delays one write by that time. After
 that it is behind, and another one is chosen.
 
+The heartbeats that confirm a read likewise leave out the resting followers that the last read did not need.
+
 Only messages are delayed, which Raft allows. An entry is still committed when a majority has it on disk.
 """
 
@@ -40,6 +42,11 @@ def needed(raft: Raft) -> list[NodeId]:
     ]
     ranked.sort()
     return [rank[-1] for rank in ranked[: quorum.size(voters) - 1]]
+
+
+def spared_by_reads(raft: Raft) -> list[NodeId]:
+    """Leader: the followers that get no heartbeat for a read, as long as the others reply in time."""
+    return [node for node in raft.slow_to_confirm if node in raft.progress and raft.progress[node].resting]
 
 
 def catch_up(raft: Raft) -> None:

@@ -279,21 +279,29 @@ class RawNode:
         """Set whether this member is without clients. Its next reply to a heartbeat tells the leader."""
         self.raft.resting = resting
 
-    def commit_may_stall(self) -> bool:
-        """True while uncommitted entries have gone to only some followers, one of which may be dead."""
+    def may_stall(self) -> bool:
+        """True while a commit or a read waits for only some followers, one of which may be dead."""
         raft = self.raft
+        if raft.unconfirmed_reads and deferral.spared_by_reads(raft):
+            return True
         return raft.log.committed < raft.log.last and raft.deferral is not Deferral.NOTHING_DEFERRED
 
-    def send_deferred_appends(self) -> None:
-        """Send to all followers. The driver calls this when `commit_may_stall` has been true for a while."""
-        deferral.catch_up(self.raft)
+    def send_deferred(self) -> None:
+        """Send to all followers. The driver calls this when `may_stall` has been true for a while."""
+        raft = self.raft
+        deferral.catch_up(raft)
+        if raft.unconfirmed_reads and deferral.spared_by_reads(raft):
+            raft.slow_to_confirm = []
+            raft.read_round_wanted = True
 
     # -- output ----------------------------------------------------------------------------------------------
 
     def has_ready(self, *, may_write: bool = True) -> bool:
         """False if `ready` would do nothing. This is cheaper than an empty `Ready`."""
         raft = self.raft
-        if raft.outbox or raft.append_wanted or raft.heartbeat_wanted or raft.read_states or raft.events:
+        if raft.append_wanted or raft.heartbeat_wanted or raft.read_round_wanted:
+            return True
+        if raft.outbox or raft.read_states or raft.events:
             return True
         log = raft.log
         has_entries_to_apply = log.handed < log.committed and log.handed < log.stable
@@ -327,9 +335,10 @@ class RawNode:
         if raft.append_wanted:
             raft.append_wanted = False
             replication.broadcast_append(raft)
-        if raft.heartbeat_wanted:
-            raft.heartbeat_wanted = False
-            replication.broadcast_heartbeat(raft)
+        if raft.heartbeat_wanted or raft.read_round_wanted:
+            spared = () if raft.heartbeat_wanted else deferral.spared_by_reads(raft)
+            raft.heartbeat_wanted = raft.read_round_wanted = False
+            replication.broadcast_heartbeat(raft, spared)
 
     def _has_unwritten_state(self) -> bool:
         """True if the disk lacks entries, the term, the vote or a snapshot.

@@ -68,7 +68,7 @@ def _start_round(raft: Raft, requester: NodeId, context: int) -> None:
     """Note the commit index, and ask for heartbeats with a new number. Older replies prove nothing."""
     raft.read_round += 1
     raft.unconfirmed_reads.append(UnconfirmedRead(raft.read_round, requester, context, raft.log.committed))
-    raft.heartbeat_wanted = True
+    raft.read_round_wanted = True
     acknowledge_round(raft, raft.id, raft.read_round)  # in a cluster of one, this is the majority
 
 
@@ -84,7 +84,11 @@ def acknowledge_round(raft: Raft, member: NodeId, read_round: int) -> None:
             break
         _deliver_read_index(raft, read.requester, read.context, read.commit_index)
         delivered += 1
-    del raft.unconfirmed_reads[:delivered]
+    if delivered:
+        del raft.unconfirmed_reads[:delivered]
+        raft.slow_to_confirm = [
+            each for each in raft.progress if raft.read_acks.get(each, 0) < confirmed_round
+        ]
 
 
 def _deliver_read_index(raft: Raft, requester: NodeId, context: int, index: Index) -> None:

@@ -143,12 +143,12 @@ def _maybe_send_snapshot(raft: Raft, follower: NodeId, progress: Progress) -> bo
     return True
 
 
-def broadcast_heartbeat(raft: Raft) -> None:
+def broadcast_heartbeat(raft: Raft, spared: Collection[NodeId] = ()) -> None:
     """Leader: send heartbeats. They keep the followers from campaigning, and their replies confirm reads."""
     lease_start = lease.request(raft)  # the leader's time if it asks for promises, and else 0
     reads_need_replies = bool(lease_start or raft.unconfirmed_reads)
     for follower, progress in raft.progress.items():
-        if follower == raft.id:
+        if follower == raft.id or follower in spared:
             continue
         # A heartbeat has no consistency check. Above `match`, the follower might commit entries that it still
         # has from another leader.

@@ -149,10 +149,12 @@ class Raft:
         # A rule does not broadcast, but asks for a broadcast. So many inputs share one message.
         self.append_wanted = False
         self.heartbeat_wanted = False
+        self.read_round_wanted = False  # heartbeats, but only to the followers that a read needs
 
         # A leader confirms reads with numbered rounds of heartbeats (`reads`).
         self.read_round = 0  # the newest round of heartbeats
         self.read_acks: dict[NodeId, int] = {}  # the newest round that each member has acknowledged
+        self.slow_to_confirm: list[NodeId] = []  # the last read was confirmed without these members
         self.unconfirmed_reads: list[UnconfirmedRead] = []  # in the order of their rounds
         self.reads_before_first_commit: list[tuple[NodeId, int]] = []  # requester and context
 

@@ -50,7 +50,7 @@ def test_a_write_wakes_a_majority_and_members_with_clients(
     write(cluster, b"a")
     write(cluster, b"b")
     assert (stored(cluster), applied(cluster, b"a"), applied(cluster, b"b")) == (store, store, apply)
-    assert not cluster.core(1).commit_may_stall()
+    assert not cluster.core(1).may_stall()
     cluster.tick(1)
     assert applied(cluster, b"b") == list(cluster.cores), "the heartbeat brings the rest"
 
@@ -66,8 +66,8 @@ def test_a_follower_that_has_stopped_delays_only_one_write() -> None:
     cluster = led_by_1(2, 3)
     cluster.lose = lambda message: message.to == 2
     write(cluster, b"a")
-    assert applied(cluster, b"a") == [] and cluster.core(1).commit_may_stall()
-    cluster.core(1).send_deferred_appends()
+    assert applied(cluster, b"a") == [] and cluster.core(1).may_stall()
+    cluster.core(1).send_deferred()
     cluster.run()
     assert 1 in applied(cluster, b"a")
     write(cluster, b"b")
@@ -77,6 +77,26 @@ def test_a_follower_that_has_stopped_delays_only_one_write() -> None:
     assert stored(cluster) == [1, 2, 3]
     write(cluster, b"c")
     assert stored(cluster) == [1, 3]
+
+
+def test_a_read_takes_two_messages_and_a_stopped_follower_delays_only_one() -> None:
+    cluster = led_by_1(2, 3)
+    leader = cluster.core(1)
+
+    def read(stopped: int = 0) -> list[int]:
+        """The receivers of its messages."""
+        receivers: list[int] = []
+        cluster.lose = lambda message: bool(receivers.append(message.to)) or message.to == stopped
+        leader.read_index(7)
+        cluster.run()
+        return receivers
+
+    assert (read(), read(), read(stopped=2)) == ([2, 3, 1, 1], [2, 1], [2])
+    assert len(cluster.reads[NodeId(1)]) == 2 and leader.may_stall()
+    leader.send_deferred()
+    cluster.run()
+    assert read(stopped=2) == [3, 1]
+    assert len(cluster.reads[NodeId(1)]) == 4 and not leader.may_stall()
 
 
 @pytest.mark.parametrize("follower", [2, 3])

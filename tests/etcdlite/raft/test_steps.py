@@ -277,8 +277,8 @@ SENDING = [
     ("config.lease_reads=true", HEARTBEAT, "first.lease=0"),
     ("config.lease_reads=true unconfirmed_reads=[1]", HEARTBEAT, "first.lease=1000"),
     ("config.lease_reads=true unconfirmed_reads=[1] lease_given_up=true", HEARTBEAT, "first.lease=0"),
-    ("", do("commit_may_stall"), "result=false"),
-    ("deferral=DEFERRING log.committed=6", do("commit_may_stall"), "result=false"),
+    ("", do("may_stall"), "result=false"),
+    ("deferral=DEFERRING log.committed=6", do("may_stall"), "result=false"),
     (
         "deferral=DEFERRING",
         m.ReadIndexRequest(2, 1, 0, 1, resting=True),

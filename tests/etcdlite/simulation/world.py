@@ -159,7 +159,7 @@ class SimMember:
             delay = self.world.rng.expovariate(1 / self.world.disk_delay)
             job = effects.job
             self.world.later(delay, self, lambda engine: self._work(job))
-        if self.engine.node.commit_may_stall() and self._catching_up != self.life:
+        if self.engine.node.may_stall() and self._catching_up != self.life:
             self._catching_up = self.life
             self.world.later(self.world.rests.uniform(0, TICK), self, self._catch_up)
         if effects.has_more and self._going_on != self.life:
@@ -172,7 +172,7 @@ class SimMember:
 
     def _catch_up(self, engine: Engine) -> None:
         self._catching_up = 0
-        engine.node.send_deferred_appends()
+        engine.node.send_deferred()
 
     def _work(self, job: DiskJob) -> None:
         assert self.engine is not None
