@@ -18,13 +18,14 @@ from componentbase.forwarder import Forwarder
 from hardway.testing import envtest, waiting
 from hardway.testing.controlplane.access import NotAvailable
 from hardway.testing.controlplane.files import LEVELS, NODES, node_count
+from hardway.testing.exploring.plan import USUAL
 from hardway.testing.http import ApiError
 from hardway.testing.launch import start
 
 HELP = {
     "api": "run a Kubernetes API for tests, without a cluster and without root",
     "envtest": "print a folder for KUBEBUILDER_ASSETS, so that envtest suites run on Hardway",
-    "explore": "find an operator's bugs: run a scenario with a fault at each of its writes",
+    "explore": "find an operator's bugs: run a scenario with a fault at each write and step",
 }
 LOOK = 0.2  # seconds between two checks of the parent process
 ACCOUNT_SECONDS = 120.0  # until the controllers have made the first ServiceAccount
@@ -66,7 +67,7 @@ def _parser() -> argparse.ArgumentParser:
             "explore",
             help=HELP["explore"],
             usage="%(prog)s SCENARIO [options] -- COMMAND...",
-            description="Run an operator through a scenario, once for each fault at each of its writes. "
+            description="Run an operator through a scenario, once for each fault at each write and step. "
             "The exit code is 0 if nothing is found, 1 for findings, and 2 if the result is inconclusive.",
         )
     )
@@ -78,7 +79,7 @@ def _explore_options(parser: argparse.ArgumentParser) -> None:
     add("scenario", type=Path, metavar="SCENARIO", help="a YAML file with steps")
     add("--budget", type=int, default=100, help="try this many faults at most (default: %(default)s)")
     add("--seed", type=int, default=0, help="chooses them, if there are more (default: %(default)s)")
-    add("--faults", default="kill,lose,conflict,stale", help="also: error (default: %(default)s)")
+    add("--faults", default=",".join(USUAL), help="also: error (default: %(default)s)")
     add("--only", default="", metavar="TRIAL", help="try just this one")
     add("--stop", action="store_true", help="stop at the first finding")
     add("--junit", type=Path, metavar="FILE", help="write the results to this file too")

@@ -12,6 +12,7 @@ import pytest
 
 from hardway.testing import Namespace, eventually, explore
 from hardway.testing.exploring import reports
+from hardway.testing.operators.process import Operator
 from tests.programs import go
 from tests.support.needs import is_met
 
@@ -113,12 +114,8 @@ APPLY = "steps: [{apply: {apiVersion: v1, kind: Secret, metadata: {name: a, fina
 @pytest.mark.parametrize(
     ("steps", "script", "code", "said"),
     [
-        (
-            "}]",
-            "kubectl create cm a --from-literal=k=$$",
-            2,
-            "differ after the start:\n  ConfigMap a: data.k",
-        ),
+        ("}]", "kubectl create cm a --from-literal=k=$$", 0, "without faults:\n  ConfigMap a: data.k"),
+        ("}]", "mkdir ~/once || exit 1", 2, "differ after the start:\n  the operator has exited"),
         ("}]", "echo no database; exit 3", 2, "status 3. The end of its log:\n"),
         ("}]", "true", 2, "has made no write"),
         (", faults: {do: lose}}]", "true", 2, "a fault never matched: step 1"),
@@ -130,7 +127,7 @@ APPLY = "steps: [{apply: {apiVersion: v1, kind: Secret, metadata: {name: a, fina
         ),
         ("}]", "kubectl create cm a || exit 1", 1, "never settles: the operator has exited 6 times"),
     ],
-    ids=["unsteady", "dies", "idle", "unmatched", "stuck", "crash loop"],
+    ids=["variable", "unsteady", "dies", "idle", "unmatched", "stuck", "crash loop"],
 )
 def test_what_is_no_difference(tmp_path: Path, steps: str, script: str, code: int, said: str) -> None:
     (tmp_path / "s.yaml").write_text(f"level: api\nquiet: 0.5\npatience: 1\n{APPLY}{steps}")
@@ -149,6 +146,55 @@ def test_slow_is_told_from_wrong(tmp_path: Path, retry: str, confirm: int, code:
     script = f"HOME={tmp_path}; {LOOKS}kubectl create cm a || (sleep 8; {retry}); sleep 600"
     ran = hardway_command("explore", tmp_path / "s.yaml", "--faults=error", "--", "sh", "-c", script)
     assert (ran.returncode, said in ran.stdout) == (code, True), ran.stdout + ran.stderr
+
+
+RANDOM_MAP = "kubectl create cm a --from-literal=k=$$"
+REPLACE = " --dry-run=client -o json | kubectl replace --validate=false -f -"
+COUNTED = "echo >> ~/starts; n=$(wc -l < ~/starts); kubectl create cm a --from-literal=k="
+FORGETS = """seen=; while sleep 0.3; do
+  if kubectl get secret a; then [ $seen ] || kubectl create cm a; seen=yes
+  elif [ $seen ]; then kubectl delete cm a; seen=; fi
+done"""
+SECRET = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "a"}}
+QUICK = {"level": "api", "quiet": 0.5, "patience": 1, "confirm": 1}
+
+
+@pytest.mark.needs("kubectl")
+@pytest.mark.parametrize(
+    ("script", "trial", "code", "said"),
+    [
+        ("kubectl delete cm a; kubectl create cm a", "restart:1", 1, "replaced: ConfigMap a "),
+        (f"{RANDOM_MAP} || {RANDOM_MAP}{REPLACE}", "down:1", 1, "overwritten: ConfigMap a: data.k"),
+        (FORGETS, "down:2", 1, "leak: ConfigMap a "),
+        (COUNTED + "$((n / 3))", "restart:1", 0, "without faults:\n  ConfigMap a: data.k"),
+        (COUNTED + "$((n / 3))", "lose:0:create:configmaps:1", 0, "without faults:\n  ConfigMap a: data.k"),
+    ],
+    ids=["replaces", "overwrites", "forgets", "varies before the fault", "varies with the fault"],
+)
+def test_harm_is_told_from_chance(tmp_path: Path, script: str, trial: str, code: int, said: str) -> None:
+    scenario = QUICK | {"steps": [{"apply": SECRET}, {"delete": SECRET}]}
+    found = explore(["sh", "-c", f"{LOOKS}{script}; sleep 600"], scenario, only=trial, env={"HOME": tmp_path})
+    text = reports.text(found, str)
+    assert (found.code, said in text) == (code, True), text
+
+
+@pytest.mark.needs("kubectl")
+def test_a_step_that_needs_the_operator_is_no_finding_while_it_is_down(tmp_path: Path) -> None:
+    def needs_operator(namespace: Namespace) -> None:
+        (operator,) = namespace.clients
+        assert isinstance(operator, Operator)
+        assert operator.processes
+
+    command = ["sh", "-c", f"{LOOKS}kubectl create cm a; sleep 600"]
+    scenario = QUICK | {"steps": [needs_operator]}
+    found = explore(command, scenario, faults=["down", "restart"], env={"HOME": tmp_path})
+    assert (found.code, [each.reached for each in found.trials]) == (0, [False, True])
+
+
+def test_an_interrupted_search_lets_the_operator_clean_up(tmp_path: Path) -> None:
+    script = f"trap 'sleep 0.5; touch {tmp_path}/cleaned; exit' TERM; sleep 600 & kill $PPID; wait"
+    ran = hardway_command("explore", SCENARIO, "--", "sh", "-c", script)
+    assert (ran.returncode, (tmp_path / "cleaned").exists()) == (130, True), ran.stderr
 
 
 SPREADS = """kubectl get namespaces

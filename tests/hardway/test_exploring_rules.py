@@ -1,82 +1,16 @@
-"""The pure parts of exploring: scenarios, comparison of states, and the choice of trials."""
+"""The pure parts of exploring: scenarios and the choice of trials."""
 
 from __future__ import annotations
 
-import uuid
 from pathlib import Path
-from typing import Any
 from xml.etree import ElementTree
 
 import pytest
 
-from hardway.testing.exploring import plan, reports, scenario, state
+from hardway.testing.exploring import plan, reports, scenario
 from hardway.testing.faults.rules import Request
 
 STEP = "- apply: {apiVersion: v1, kind: ConfigMap, metadata: {name: a}}\n"
-
-
-def thing(name: str, metadata: Any = None, **rest: Any) -> dict[str, Any]:
-    return {"kind": "Thing", "metadata": {"name": name, **(metadata or {})}, **rest}
-
-
-def a_run(end: str, second: int) -> state.State:
-    """The same work, with other names, ids, times and orders."""
-    uid, name = str(uuid.uuid4()), f"web-{end}"
-    conditions = [
-        {"type": each, "at": f"2026-01-01T00:00:0{second}Z"} for each in "AB"[:: 1 - second % 2 * 2]
-    ]
-    owner = thing(
-        "owner",
-        {"uid": uid, "resourceVersion": str(second), "generation": second},
-        status={"observedGeneration": second, "conditions": conditions, "by": {name: f"made {name}."}},
-    )
-    others = [
-        thing(name, spec={"clusterIP": f"10.0.0.{second}"}),
-        thing(f"for-{uid[:8]}"),
-        thing(f"{name}-data"),
-    ]
-    now = 1.8e9 + second
-    owner["spec"] = {"at": [now, int(now * 1000), f"at {now}"], "seenResourceVersion": str(second)}
-    return state.state_of([owner, *others], {uid}, {name}, now=now)
-
-
-def test_times_ids_and_generated_names_do_not_count() -> None:
-    assert state.compare(a_run("bcdfg", 1), a_run("x2z4q", 2)) == []
-    assert sorted(a_run("bcdfg", 1)) == ["Thing for-<id>", "Thing owner", "Thing web-*", "Thing web-*-data"]
-
-
-TERMINATING = {"deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": ["a.example/b"]}
-
-
-@pytest.mark.parametrize(
-    ("expected", "found", "said"),
-    [
-        ([], [thing("a", {"namespace": "n"})], "leak: Thing n/a exists, but should not"),
-        ([thing("a-bcdfg")], [thing("a-bcdfg"), thing("a-hjklm")], "duplicate: 2 of Thing a-*, not 1"),
-        ([thing("a")], [], "missing: 0 of Thing a, not 1"),
-        ([], [thing("a", TERMINATING)], "stuck finalizer: Thing a is held by a.example/b"),
-        (
-            [thing("a", spec=[1])],
-            [thing("a", spec=[1, "x"])],
-            'difference: Thing a: spec.1 is "x", not absent',
-        ),
-        (
-            [thing("a", {"generation": 2}, status={"observedGeneration": 2})],
-            [thing("a", {"generation": 2}, status={"observedGeneration": 1})],
-            'difference: Thing a: status.observedGeneration is "<old>", not "<current>"',
-        ),
-        (
-            [thing("a", data={"b": {"c": 1}})],
-            [thing("a", data={"b": {"c": 2}}), {**thing("b"), "kind": "Log"}],
-            "",
-        ),
-    ],
-)
-def test_a_difference_is_named(expected: list[Any], found: list[Any], said: str) -> None:
-    states = (
-        state.state_of(each, (), ("a-bcdfg", "a-hjklm"), ("Log", "*.data.b")) for each in (expected, found)
-    )
-    assert "".join(map(str, state.compare(*states))) == said
 
 
 def test_each_write_gets_the_faults_that_it_can_meet() -> None:
@@ -90,14 +24,26 @@ def test_each_write_gets_the_faults_that_it_can_meet() -> None:
     found = plan.trials([[Request("watch", resource="pods", status=200)], requests], plan.KINDS)
     assert [str(each) for each in found] == [
         *("kill:1:create:secrets:1", "lose:1:create:secrets:1", "error:1:create:secrets:2"),
-        *(f"{kind}:1:update:pods/status:1" for kind in plan.KINDS),
+        *(f"{kind}:1:update:pods/status:1" for kind in plan.AT_WRITES),
+        "down:1",
+        "restart:1",
     ]
     assert [plan.named(str(each), [], 1) for each in found] == found
     assert {*plan.choose(found, 2, 7)} < {*plan.choose(found, 5, 7)} != {*plan.choose(found, 5, 8)}
 
 
 @pytest.mark.parametrize(
-    "name", ["", "lose:2:create:pods:1", "lose:1:get:pods:1", "lose:1:create:pods:0", "given:1"]
+    "name",
+    [
+        "",
+        "lose:2:create:pods:1",
+        "lose:1:get:pods:1",
+        "lose:1:create:pods:0",
+        "given:1",
+        "down:0",
+        "restart:2",
+        "down:1:create:pods:1",
+    ],
 )
 def test_an_unknown_trial_is_refused(name: str) -> None:
     with pytest.raises(ValueError, match="no trial of this scenario"):

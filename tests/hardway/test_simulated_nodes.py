@@ -10,9 +10,10 @@ import pytest
 
 from apimachinery.objects import Object
 from hardway.testing import Cluster, Namespace, eventually, start
+from hardway.testing.exploring.baseline import Baseline, StepRecord
 from hardway.testing.exploring.environment import Environment
 from hardway.testing.exploring.scenario import Scenario
-from hardway.testing.exploring.state import compare
+from hardway.testing.exploring.state import Snapshot, State
 from hardway.testing.nodes import ZONE
 from tests.real.control import certificates
 
@@ -151,7 +152,8 @@ def test_explored_runs_with_volumes_and_addresses_are_equal() -> None:
                 address_of(namespace, namespace.create(load_balancer(name)))
             namespace.wait_for(namespace.apply(DATABASE), {"status": {"availableReplicas": 2}})
             environment.moved()
-            states.append(environment.state())
+            states.append(environment.snapshot())
             assert environment.clean()
-    assert len(states[0]["PersistentVolume pvc-<id>"]) == 2
-    assert not compare(*states)
+    assert len(State(states[0]).groups["PersistentVolume pvc-<id>"]) == 2
+    first, second = (StepRecord(Snapshot({}), each, each) for each in states)
+    assert not Baseline([[first]]).judge(0, second)

@@ -10,7 +10,8 @@ import sys
 from hardway.testing.controlplane.access import NotAvailable
 from hardway.testing.exploring import reports
 from hardway.testing.exploring.plan import Trial
-from hardway.testing.exploring.search import explore
+from hardway.testing.exploring.run import Outcome
+from hardway.testing.exploring.search import Exploration, explore
 from hardway.testing.http import ApiError
 from hardway.testing.waiting import Died
 
@@ -29,16 +30,7 @@ def run(arguments: argparse.Namespace) -> int:
 
     try:
         write_junit(reports.junit(str(arguments.scenario), "the exploration has not finished", repeat))
-        found = explore(
-            arguments.command,
-            arguments.scenario,
-            budget=arguments.budget,
-            seed=arguments.seed,
-            faults=[each.strip() for each in arguments.faults.split(",")],
-            only=arguments.only,
-            stop=arguments.stop,
-            report=lambda outcome: print(reports.line(outcome), flush=True),
-        )
+        found = _search(arguments, repeat)
     except (NotAvailable, ApiError, Died, OSError, ValueError) as error:
         print(f"hardway: {error}", file=sys.stderr)
         with contextlib.suppress(OSError):
@@ -49,3 +41,29 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.roles:
         print(f"\nThe least roles for these runs:\n{found.least_role()}", end="")
     return found.code
+
+
+def _search(arguments: argparse.Namespace, repeat: reports.Repeat) -> Exploration:
+    """Print a line for each run. A search can take an hour, so Ctrl-C prints the findings so far."""
+    failed: list[Outcome] = []
+
+    def report(outcome: Outcome) -> None:
+        if outcome.findings:
+            failed.append(outcome)
+        print(reports.line(outcome), flush=True)
+
+    try:
+        return explore(
+            arguments.command,
+            arguments.scenario,
+            budget=arguments.budget,
+            seed=arguments.seed,
+            faults=[each.strip() for each in arguments.faults.split(",")],
+            only=arguments.only,
+            stop=arguments.stop,
+            report=report,
+        )
+    except KeyboardInterrupt:
+        for outcome in failed:
+            print(f"\n{reports.failure(outcome, repeat)}", flush=True)
+        raise

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import time
+from collections.abc import Mapping
 
 from apimachinery.objects import Object
 from hardway.testing import waiting
@@ -60,6 +61,7 @@ class Environment:
             """The names that the API has made in this run, also those of deleted objects."""
             self._prepare(scenario)
             self._first = {path: obj for found in self._now.values() for path, obj in found.items()}
+            self._initial = self._items(self._first)
             self.close = cleanups.pop_all().close
 
     def _prepare(self, scenario: Scenario) -> None:
@@ -72,13 +74,13 @@ class Environment:
                 self._versions[resource.group, resource.name] = resource.version
         self._written |= set(self._versions)
         self._list()
-        self._calm(scenario.quiet / 2, scenario.timeout)
+        self.wait_for_calm(scenario.quiet / 2, scenario.timeout)
         self._list()
 
     def _count_started_nodes(self) -> int:
         return sum(has_started(node) for node in self._api.get("/api/v1/nodes")["items"])
 
-    def _calm(self, quiet: float, longest: float) -> None:
+    def wait_for_calm(self, quiet: float, longest: float) -> None:
         """Wait until nobody has written for some time."""
         clock, last, deadline = IdleClock(), 0.0, time.monotonic() + longest
         while clock.now < last + quiet and time.monotonic() < deadline:
@@ -122,36 +124,34 @@ class Environment:
                 ):
                     self.generated.add(metadata["name"])
 
-    def _changes(self) -> dict[str, Object]:
-        """The objects that are not as they were at first, by path. A deleted one has only its name."""
+    def _changes(self) -> dict[str, Object | None]:
+        """The objects that are not as they were at first, by path. A deleted one is None."""
         self._list()
         now = {path: obj for found in self._now.values() for path, obj in found.items()}
         changed = {path: obj for path, obj in now.items() if not _same(obj, self._first.get(path))}
-        for path in self._first.keys() - now.keys():
-            was = self._first[path]
-            changed[path] = {
-                "kind": was["kind"],
-                "metadata": {"name": f"{was['metadata']['name']} (deleted)"},
-            }
-        return changed
+        return changed | dict.fromkeys(self._first.keys() - now.keys())
 
-    def state(self) -> state.State:
-        """The changes of the run."""
-        objects = [_content(obj) for obj in self._changes().values()]
-        return state.state_of(objects, self._uids, self.generated, self._ignore, time.time())
+    def _items(self, objects: Mapping[str, Object | None]) -> dict[str, state.Item]:
+        return state.items_of({path: _content(obj) for path, obj in objects.items() if obj}, self._ignore)
+
+    def snapshot(self) -> state.Snapshot:
+        """The changes of the run, as far as `moved` has seen them."""
+        changes = self._changes()
+        changed = dict.fromkeys(changes) | self._items(changes)
+        return state.Snapshot(changed, self._initial, set(self._uids), set(self.generated), time.time())
 
     def clean(self) -> bool:
         """Undo a run. Returns False if that is not possible."""
         deadline = time.monotonic() + CLEAN_SECONDS
         while time.monotonic() < deadline:
-            self._calm(CALM_SECONDS, 1.0)
+            self.wait_for_calm(CALM_SECONDS, 1.0)
             if not (changes := self._changes()):
                 self._uids.clear()
                 self.generated.clear()
                 return True
             for path in sorted(changes, key=lambda path: "webhookconfigurations/" not in path):
                 obj, first = changes[path], self._first.get(path)
-                if first and first["metadata"]["uid"] != obj["metadata"].get("uid"):
+                if obj is None or (first and first["metadata"]["uid"] != obj["metadata"]["uid"]):
                     return False
                 with contextlib.suppress(ApiError):  # the next round sees what is left
                     self._undo(path, obj, first)

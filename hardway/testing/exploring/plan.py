@@ -9,14 +9,19 @@ from dataclasses import dataclass, replace
 
 from hardway.testing.faults.rules import QUESTIONS, WRITES, Fault, Request
 
-KINDS = {
+AT_WRITES = {
     "kill": "the operator is killed just after",
     "lose": "the response is lost for",
     "conflict": "a conflict is the response to",
     "stale": "the watch is held back at",
     "error": "the error 500 is the response to",
 }
-USUAL = ("kill", "lose", "conflict", "stale")
+AT_STEPS = {
+    "down": "the operator is down during",
+    "restart": "the operator is killed and started again after",
+}
+KINDS = (*AT_WRITES, *AT_STEPS)
+USUAL = ("kill", "lose", "conflict", "stale", "down", "restart")
 PASSING = ("events", "leases")
 """Resources that are written all the time, and are no part of a result."""
 
@@ -42,7 +47,7 @@ class AtWrite:
     @property
     def title(self) -> str:
         when = f"in step {self.step}" if self.step else "at the start"
-        return f"{KINDS[self.kind]} {self.verb} {self.nth} of {self.target} {when}"
+        return f"{AT_WRITES[self.kind]} {self.verb} {self.nth} of {self.target} {when}"
 
     def faults(self, hold: float) -> list[Fault]:
         """The faults for the beginning of the step. A watch is held back for `hold` seconds."""
@@ -50,6 +55,21 @@ class AtWrite:
         status = {"conflict": 409, "error": 500}.get(self.kind)
         seconds = hold if do == "hold" else None
         return [Fault(do, self.verb, self.target, skip=self.nth - 1, status=status, seconds=seconds)]
+
+
+@dataclass(frozen=True, slots=True)
+class AtStep:
+    """A fault of a whole step. It needs no request: the run itself kills and starts the operator."""
+
+    kind: str
+    step: int
+
+    def __str__(self) -> str:
+        return f"{self.kind}:{self.step}"
+
+    @property
+    def title(self) -> str:
+        return f"{AT_STEPS[self.kind]} step {self.step}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,25 +93,32 @@ class Given:
         ]
 
 
-Trial = AtWrite | Given
+Trial = AtWrite | AtStep | Given
 
 
 def named(text: str, given: Sequence[Given], steps: int) -> Trial:
     """The trial with this name, in a scenario with so many steps. Raises ValueError."""
     match text.strip().split(":"):
-        case [kind, step, verb, target, nth] if kind in KINDS and verb in WRITES and target:
+        case [kind, step, verb, target, nth] if kind in AT_WRITES and verb in WRITES and target:
             if step.isdecimal() and int(step) <= steps and nth.isdecimal() and int(nth):
                 return AtWrite(kind, int(step), verb, target, int(nth))
+        case [kind, step] if kind in AT_STEPS and step.isdecimal() and 1 <= int(step) <= steps:
+            return AtStep(kind, int(step))
     for each in given:
         if str(each) == text.strip():
             return each
     raise ValueError(f"{text!r} is no trial of this scenario; a name is like lose:1:create:configmaps:1")
 
 
-def trials(steps: Sequence[Sequence[Request]], kinds: Collection[str]) -> list[AtWrite]:
+def trials(steps: Sequence[Sequence[Request]], kinds: Collection[str]) -> list[Trial]:
     """The trials for the requests of each step of one run, in their order."""
     watched = {each.target for requests in steps for each in requests if each.verb == "watch"}
-    found = (trial for step, requests in enumerate(steps) for trial in _of_step(step, requests, watched))
+    found: list[AtWrite | AtStep] = []
+    for step, requests in enumerate(steps):
+        found += _of_step(step, requests, watched)
+    if found:  # an operator that writes nothing would pass these, though the scenario has not reached it
+        found += [AtStep(kind, step) for step in range(1, len(steps)) for kind in AT_STEPS]
+    found.sort(key=lambda trial: trial.step)
     return [trial for trial in found if trial.kind in kinds]
 
 
@@ -113,7 +140,7 @@ def _of_step(step: int, requests: Sequence[Request], watched: set[str]) -> Itera
         yield AtWrite("error", step, *key, sent[key])
 
 
-def choose(possible: Sequence[AtWrite], budget: int, seed: int) -> list[AtWrite]:
+def choose(possible: Sequence[Trial], budget: int, seed: int) -> list[Trial]:
     """At most `budget` trials, in their order. A larger budget with the same seed includes them."""
     drawn = sorted(possible, key=lambda trial: random.Random(f"{seed} {trial}").random())
     chosen = set(drawn[:budget])

@@ -37,7 +37,9 @@ def _recovery(outcome: Outcome) -> str:
 def _confirmation(outcome: Outcome) -> list[str]:
     if outcome.waited:
         return [f"It did not recover in another {outcome.waited:g} s."]
-    return ["No long wait has confirmed this finding."] if outcome.trial else []
+    if outcome.trial is None or outcome.is_irreversible:
+        return []
+    return ["No long wait has confirmed this finding."]
 
 
 def failure(outcome: Outcome, repeat: Repeat) -> str:
@@ -74,7 +76,7 @@ def _story(outcome: Outcome) -> list[str]:
 def text(found: Exploration, repeat: Repeat) -> str:
     """All findings and a summary."""
     if found.problem:
-        return "\n".join([f"Inconclusive: {found.problem}", *_story(found.first)])
+        return "\n".join([f"Inconclusive: {found.problem}", *_variables(found), *_story(found.first)])
     unreached = sum(not each.reached for each in found.trials)
     summary = (
         f"Tried {len(found.trials)} of {found.possible} faults. Runs with findings: {len(found.failed)}."
@@ -85,7 +87,13 @@ def text(found: Exploration, repeat: Repeat) -> str:
         for run in found.trials
         if _recovery(run) and not run.findings
     ]
-    return "\n\n".join([*(failure(each, repeat) for each in found.failed), *slow, summary])
+    failures = [failure(each, repeat) for each in found.failed]
+    return "\n\n".join([*_variables(found), *failures, *slow, summary])
+
+
+def _variables(found: Exploration) -> list[str]:
+    heading = "Treated as variable, since it differs between runs without faults:"
+    return ["\n  ".join([heading, *found.variables])] if found.variables else []
 
 
 def junit(suite_name: str, found: Exploration | str, repeat: Repeat) -> bytes:

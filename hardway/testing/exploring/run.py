@@ -3,27 +3,26 @@
 from __future__ import annotations
 
 import time
-from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from componentbase import interrupts
 from hardway.testing import waiting
 from hardway.testing.exploring import state
+from hardway.testing.exploring.baseline import Baseline, StepRecord
 from hardway.testing.exploring.environment import Environment
-from hardway.testing.exploring.idle import IdleClock
-from hardway.testing.exploring.plan import Trial, is_kept
+from hardway.testing.exploring.monitor import Monitor, writes_in
+from hardway.testing.exploring.plan import AtStep, AtWrite, Given, Trial
 from hardway.testing.exploring.scenario import Scenario, Step
-from hardway.testing.exploring.state import Finding, State
+from hardway.testing.exploring.state import Finding, Item, Snapshot, State
 from hardway.testing.faults.control import SetFault
 from hardway.testing.faults.rules import Request
 from hardway.testing.http import ApiError
 from hardway.testing.operators.process import Command, Operator
 
 LOOK_AGAIN = 0.03
-MOST_RESTARTS = 5
-MOST_WRITES = 200  # of one object in one step
 FIRST = 3.0  # of `quiet`: for the first run, which does not know what to wait for
 BRIEF = 0.2  # of `quiet`: enough for a step that has reached its known state
 LONG = 2.0  # of `quiet`: the least time after a fault, and the time for which a watch is held back
@@ -43,7 +42,7 @@ class Outcome:
     """The result of a run. The lists of steps begin with the start of the operator."""
 
     trial: Trial | None
-    states: list[State] = field(default_factory=list)
+    steps: list[StepRecord] = field(default_factory=list)
     requests: list[list[Request]] = field(default_factory=list)
     watched: list[str] = field(default_factory=list)
     """The resources that the operator watches after its start."""
@@ -58,161 +57,291 @@ class Outcome:
     """Seconds from the fault to the right state, if that came only during the long wait."""
     waited: float = 0.0
     """The long wait that has confirmed the findings; 0 if there was none."""
+    noticed: list[Finding] = field(default_factory=list)
+    """The findings before that wait."""
+    last_step_seconds: float = 0.0
+    """Without that wait."""
+
+    @property
+    def states(self) -> list[dict[str, list[Item]]]:
+        """The objects after each step, by title."""
+        return [State(each.after).groups for each in self.steps]
+
+    @property
+    def is_irreversible(self) -> bool:
+        return any(each.kind == "replaced" for each in self.findings)
 
 
-class Run:
-    """Plays the steps. After each, it waits for calm, and for the state of the run `expected`."""
+@dataclass(frozen=True, slots=True)
+class Expected:
+    """What the earlier runs have shown."""
+
+    first: Outcome
+    baseline: Baseline
+    confirmed: Collection[Sequence[Finding]] = ()
+    """The findings of trials that have not recovered in a long wait."""
+    suspect: Outcome | None = None
+    """A trial whose findings may come from a timer. This run stays as long in the same step."""
+
+
+def play(
+    environment: Environment,
+    scenario: Scenario,
+    program: Program,
+    trial: Trial | None,
+    expected: Expected | None,
+) -> Outcome:
+    """Raises Died or ValueError if the operator or a step fails in the first run.
+
+    A trial that differs before its fault goes on as a run without faults. Its outcome then has no `trial`.
+    """
+    namespace = environment.namespace
+    try:
+        if scenario.webhooks:
+            namespace.webhook(scenario.webhooks, environment.webhook_port)
+        access: dict[str, Any] = {"account": scenario.account, "rbac": scenario.rbac}
+        operator = namespace.operator(program.command, env=program.env, cwd=program.cwd, **access)
+        try:
+            return _Run(environment, scenario, operator, trial, expected).play()
+        except KeyboardInterrupt:
+            operator.stop()  # it has a session of its own, so the signal has not reached it
+            raise
+    finally:
+        namespace.stop()
+
+
+class _Run:
+    """Plays the steps. After each, it waits for calm, and for the expected state."""
 
     def __init__(
         self,
         environment: Environment,
         scenario: Scenario,
+        operator: Operator,
         trial: Trial | None,
-        expected: Outcome | None,
-        long_wait: float = 0.0,
+        expected: Expected | None,
     ) -> None:
-        self._environment, self._scenario, self._trial, self._expected = (
-            environment,
-            scenario,
-            trial,
-            expected,
-        )
-        self._long_wait = long_wait
-        self._fault_time = 0.0
-        self._outcome = Outcome(trial)
-        self._faults: list[SetFault] = []
-        self._began = time.time()
-        self._next = self._starts = 0
-        self._kinds: set[tuple[str, str]] = set()  # of the requests since the operator's last start
-        self._watched: list[str] = []
-        self._idle = IdleClock()
-        self._stirred = self._struck = 0.0  # by the idle clock: when anything last happened, and the fault
-        self._moved = self._counted = time.monotonic()  # the last write, and the start of `timeout`
+        self._environment, self._scenario, self._operator = environment, scenario, operator
+        self._expected = expected
+        self._monitor = Monitor(environment, scenario, operator)
+        self._outcome = Outcome(trial, requests=self._monitor.requests)
+        self._steps = (Step("start the operator", lambda _: self._start_operator()), *scenario.steps)
 
-    def play(self, program: Program) -> Outcome:
-        """Raises Died or ValueError if the operator or a step fails without a fault."""
-        outcome, scenario, namespace = self._outcome, self._scenario, self._environment.namespace
-        try:
-            if scenario.webhooks:
-                namespace.webhook(scenario.webhooks, self._environment.webhook_port)
-            access: dict[str, Any] = {"account": scenario.account, "rbac": scenario.rbac}
-            operator = namespace.operator(program.command, env=program.env, cwd=program.cwd, **access)
-            if self._expected is not None:
-                operator.tolerate_death()
+        # These are about the current step.
+        self._number = 0
+        self._began = 0.0
+        self._before = self._monitor.snapshot()
+        self._settled: Snapshot | None = None
+        self._judged: tuple[Snapshot | None, list[Finding]] = (None, [])
 
-            def start(_: object) -> None:
-                operator.start()
-                for webhook in namespace.webhooks:
-                    webhook.wait(scenario.timeout)
-
-            for number, step in enumerate((Step("start the operator", start), *scenario.steps)):
-                if not self._step(operator, number, step):
-                    break
-            outcome.log, outcome.missing_rules = waiting.tail(operator.log_file), operator.missing_rules()
-        finally:
-            namespace.stop()
-        outcome.timeline.sort(key=lambda entry: entry[0])
-        outcome.seconds = time.time() - self._began
+    def play(self) -> Outcome:
+        outcome = self._outcome
+        if self._expected is not None:
+            self._monitor.restart_after_exits()
+        while self._number < len(self._steps) and self._step():
+            self._number += 1
+            self._before, self._settled = outcome.steps[-1].after, None
+        outcome.log = waiting.tail(self._operator.log_file)
+        outcome.missing_rules = self._operator.missing_rules()
+        outcome.timeline = sorted(self._monitor.timeline, key=lambda entry: entry[0])
+        outcome.seconds = time.time() - self._monitor.began
         return outcome
 
-    def _step(self, operator: Operator, number: int, step: Step) -> bool:
+    def _step(self) -> bool:
         """Returns False if the run is over."""
-        outcome = self._outcome
+        outcome, trial = self._outcome, self._outcome.trial
         outcome.requests.append([])
-        if self._trial is not None and self._trial.step == number:
-            self._faults = [*map(operator.faults.add, self._trial.faults(LONG * self._scenario.quiet))]
-        self._note(f"step {number}: {step.title}" if number else step.title)
+        self._began = time.monotonic()
+        faults: list[SetFault] = []
+        if isinstance(trial, AtWrite | Given) and trial.step == self._number:
+            faults = [*map(self._operator.faults.add, trial.faults(LONG * self._scenario.quiet))]
+        outcome.findings = self._act()
+        outcome.last_step_seconds = time.monotonic() - self._began
+        record = self._record()
+        if faults:
+            outcome.reached = any(each.matched for each in faults)
+
+        if outcome.findings and outcome.reached:
+            self._confirm()
+        elif trial and outcome.findings and all(each.subject for each in outcome.findings):
+            outcome.trial, outcome.findings = None, []  # no fault is the cause, so the baseline must learn it
+        outcome.steps.append(record if outcome.findings else self._record())
+        if not self._number:
+            outcome.watched = self._monitor.watched
+        if faults:
+            if not outcome.findings:
+                outcome.reached = all(each.matched for each in faults)
+            self._operator.faults.lift()
+        has_missed = outcome.trial is not None and outcome.trial.step == self._number and not outcome.reached
+        return not (outcome.findings or has_missed)
+
+    def _act(self) -> list[Finding]:
+        """Do the step, wait for its end, and return its findings."""
+        number, step = self._number, self._steps[self._number]
+        if number == 0 and self._can_start_late():
+            return []
+        is_down = self._outcome.trial == AtStep("down", number)
+        if is_down and self._operator.processes:
+            self._kill_operator()
+        self._monitor.note(f"step {number}: {step.title}" if number else step.title)
         try:
             step.act(self._environment.namespace)
         except (ApiError, TimeoutError, AssertionError) as error:
             if self._expected is None:
                 raise ValueError(f"step {number} ({step.title}) fails: {error}") from error
-            self._look(operator)
-            outcome.findings = [Finding("failed step", f"{step.title}: {error}")]
-        else:
-            self._stirred, self._counted = self._idle.now, time.monotonic()
-            while (findings := self._check(operator, number, step)) is None:
-                time.sleep(LOOK_AGAIN)
-            outcome.findings = [] if findings and self._recovers(operator, number, step) else findings
-        outcome.watched = outcome.watched if number else self._watched
-        outcome.states.append(self._environment.state())
-        if self._faults:
-            counts = [each.matched for each in self._faults]
-            outcome.reached = any(counts) if outcome.findings else all(counts)
-            operator.faults.lift()
-        return not outcome.findings and (outcome.reached or not self._faults)
+            self._monitor.look()
+            # A step may need the operator, for example its webhook. Then it cannot happen meanwhile.
+            return [] if is_down else [Finding("failed step", f"{step.title}: {error}")]
+        if is_down:
+            self._environment.wait_for_calm(BRIEF * self._scenario.quiet, self._scenario.patience)
+            return self._resume()
+        findings = self._wait()
+        if self._outcome.trial == AtStep("restart", number) and not findings:
+            self._settled = self._monitor.snapshot()
+            self._kill_operator()
+            return self._resume()
+        return findings
 
-    def _check(self, operator: Operator, number: int, step: Step) -> list[Finding] | None:
-        """The findings of a step; None while it goes on."""
-        scenario = self._scenario
-        self._look(operator)
-        if self._starts - 1 > MOST_RESTARTS:
-            return [Finding("never settles", f"the operator has exited {self._starts - 1} times")]
-        now = time.monotonic()
-        calm, late = self._idle.now - self._stirred, now - self._counted > scenario.timeout
-        unsettled = now - self._moved < scenario.patience / 2 or not self._kinds
-        if restless := self._still_writing(late and unsettled):
-            return [restless]
-        if not late and calm < self._quiet(number):
-            return None
-        if unmet := self._unmet(step):
-            return [unmet] if late or (self._expected is not None and calm > scenario.patience) else None
-        found, over = self._environment.state(), late or calm > scenario.patience
-        if self._expected is not None:
-            findings = state.compare(self._expected.states[number], found)
-            return findings if over or not findings else None
-        if not over and any(state.is_terminating(each) for objects in found.values() for each in objects):
-            return None
-        held = (state.stuck(title, objects) for title, objects in found.items())
-        return [*filter(None, held)] if number == len(scenario.steps) else []
-
-    def _recovers(self, operator: Operator, number: int, step: Step) -> bool:
-        """Tell a slow operator from a wrong one: wait longer than usual back-offs for the right state."""
-        if self._expected is None or not self._long_wait or not self._outcome.reached:
+    def _can_start_late(self) -> bool:
+        """A start takes seconds. It is needless if it writes nothing, and a kill follows at once."""
+        if self._expected is None or self._outcome.trial != AtStep("down", 1):
             return False
-        self._note(f"the state is wrong; waiting up to {self._long_wait:g} s for a late retry")
-        deadline = time.monotonic() + self._long_wait
-        while time.monotonic() < deadline:
-            if self._starts - 1 > MOST_RESTARTS or self._still_writing(overdue=False):
-                return False  # no wait cures these
-            time.sleep(LOOK_AGAIN)
-            self._look(operator)
-            if self._idle.now - self._stirred < self._scenario.quiet or self._unmet(step):
-                continue
-            if not state.compare(self._expected.states[number], self._environment.state()):
-                self._outcome.recovered_after = self._moved - self._fault_time
-                return True
-        self._outcome.waited = self._long_wait
-        return False
+        return not writes_in(self._expected.first.requests[0])
 
-    def _quiet(self, number: int) -> float:
+    def _start_operator(self) -> None:
+        """Raises TimeoutError."""
+        with interrupts.deferred():
+            self._operator.start()
+        self._monitor.note_start()
+        for webhook in self._environment.namespace.webhooks:
+            webhook.wait(self._scenario.timeout)
+
+    def _kill_operator(self) -> None:
+        self._operator.kill()
+        self._monitor.look()
+        self._monitor.note("the operator is killed  <- crash")
+
+    def _resume(self) -> list[Finding]:
+        """Start the killed operator, and wait for the end of the step."""
+        self._outcome.reached = True
+        self._monitor.note_fault()
+        try:
+            self._start_operator()
+        except TimeoutError as error:
+            return [Finding("failed step", f"start the operator: {error}")]
+        return self._wait()
+
+    def _wait(self) -> list[Finding]:
+        monitor, patience = self._monitor, self._scenario.patience
+        monitor.begin_wait()
+        while True:
+            monitor.look()
+            is_late = monitor.is_late
+            if restless := monitor.restless(is_late):
+                return [restless]
+            if is_late or monitor.calm >= self._quiet():
+                is_over = is_late or monitor.calm > patience
+                if unmet := self._unmet():
+                    if is_late or (is_over and self._expected is not None):
+                        return [unmet]
+                elif (findings := self._conclude(is_over)) is not None:
+                    return findings
+            time.sleep(LOOK_AGAIN)
+
+    def _conclude(self, is_over: bool) -> list[Finding] | None:
+        """The findings of a quiet step; None while it goes on. It `is_over` when patience has run out."""
+        if self._expected is None:
+            return self._conclude_first(is_over)
+        findings = self._judge(self._expected)
+        if self._outcome.trial is not None:
+            return findings if is_over or not findings else None
+        # Without a fault, a difference is no finding. But it must last, before it counts as variable.
+        if not findings and not self._must_linger(self._expected):
+            return []
+        if not is_over and self._monitor.calm < FIRST * self._scenario.quiet:
+            return None
+        self._settled = self._monitor.snapshot()
+        deadline = time.monotonic() + self._scenario.patience - self._monitor.calm
+        while self._must_linger(self._expected) or (time.monotonic() < deadline and findings):
+            self._wait_for_calm()
+            findings = self._judge(self._expected)
+        return []
+
+    def _conclude_first(self, is_over: bool) -> list[Finding] | None:
+        groups = State(self._monitor.snapshot()).groups
+        if not is_over and any(item.is_terminating for items in groups.values() for item in items):
+            return None
+        held = (state.stuck(title, items) for title, items in groups.items())
+        return [*filter(None, held)] if self._number == len(self._scenario.steps) else []
+
+    def _must_linger(self, expected: Expected) -> bool:
+        suspect = expected.suspect
+        if suspect is None or self._number != len(suspect.steps) - 1:
+            return False
+        return time.monotonic() - self._began < suspect.last_step_seconds
+
+    def _wait_for_calm(self) -> None:
+        """Look at least once, and go on while objects change, but not for longer than `patience`."""
+        deadline = time.monotonic() + self._scenario.patience
+        while time.monotonic() < deadline:
+            time.sleep(LOOK_AGAIN)
+            self._monitor.look()
+            if self._monitor.calm >= self._scenario.quiet:
+                return
+
+    def _record(self) -> StepRecord:
+        now = self._monitor.snapshot()
+        return StepRecord(self._before, self._settled or now, now)
+
+    def _judge(self, expected: Expected) -> list[Finding]:
+        record = self._record()
+        if self._judged[0] is not record.after:
+            self._judged = (record.after, expected.baseline.judge(self._number, record))
+        return self._judged[1]
+
+    def _confirm(self) -> None:
+        """Tell a slow operator from a wrong one: wait longer than usual back-offs for the right state."""
+        outcome, monitor, seconds = self._outcome, self._monitor, self._scenario.confirm
+        assert self._expected is not None
+        outcome.noticed = outcome.findings
+        has_failed = outcome.findings[0].kind == "failed step"
+        if has_failed or outcome.is_irreversible or outcome.findings in self._expected.confirmed:
+            return
+        monitor.note(f"the state is wrong; waiting up to {seconds:g} s for a late retry")
+        deadline = time.monotonic() + seconds
+        while time.monotonic() < deadline:
+            if monitor.restless(is_late=False):
+                return  # no wait cures that
+            self._wait_for_calm()
+            if monitor.calm >= self._scenario.quiet and not (self._unmet() or self._judge(self._expected)):
+                outcome.findings = []
+                outcome.recovered_after = monitor.last_write - (monitor.first_fault or self._began)
+                return
+        outcome.waited = seconds
+        # A late retry may have cured a part.
+        subjects = {each.subject for each in outcome.noticed}
+        if all(subjects) and (later := self._judge(self._expected)):
+            outcome.findings = [each for each in later if each.subject in subjects] or later
+
+    def _quiet(self) -> float:
         """The time without events that ends this step."""
-        quiet = self._scenario.quiet
+        quiet, trial, monitor = self._scenario.quiet, self._outcome.trial, self._monitor
         if self._expected is None:
             return FIRST * quiet
-        if self._trial is None or not {*self._expected.watched} <= {*self._watched}:
+        first = self._expected.first
+        if len(writes_in(monitor.requests[-1])) < len(writes_in(first.requests[self._number])):
+            return FIRST * quiet  # the state may look right, while a write of a random value is still to come
+        if trial is not None and trial.step == self._number:
+            has_restarted = isinstance(trial, AtStep) and self._outcome.reached
+            is_recent = monitor.first_fault is not None and monitor.since_fault < LONG * quiet
+            return LONG * quiet if has_restarted or is_recent else quiet
+        is_last = self._number == len(self._scenario.steps)
+        if trial is None or is_last or not {*first.watched} <= {*monitor.watched}:
             return quiet
-        if number == self._trial.step:
-            return max(quiet, self._struck + LONG * quiet - self._stirred)
-        return quiet if number == len(self._scenario.steps) else BRIEF * quiet
+        return BRIEF * quiet
 
-    def _still_writing(self, overdue: bool) -> Finding | None:
-        """The finding for a step that does not come to rest. It is `overdue` if it has had all its time."""
-        writes = [
-            each for each in self._outcome.requests[-1] if each.wrote and is_kept(each.group, each.resource)
-        ]
-        counts = Counter(f"{each.verb} {each.target} {each.name}" for each in writes).most_common(1)
-        lately = bool(writes) and time.time() - writes[-1].time < self._scenario.patience / 2
-        if counts and (counts[0][1] >= MOST_WRITES or (overdue and lately)):
-            which, often = counts[0]
-            return Finding("endless writes", f"{len(writes)} writes in one step, {often} of them {which}")
-        if not overdue:
-            return None
-        cause = "objects still change" if self._kinds else "the operator has asked for no object"
-        return Finding("never settles", f"after {self._scenario.timeout:g} s, {cause}")
-
-    def _unmet(self, step: Step) -> Finding | None:
-        for wanted in step.until:
+    def _unmet(self) -> Finding | None:
+        for wanted in self._steps[self._number].until:
             try:
                 found = self._environment.namespace.get(wanted)
             except ApiError as error:
@@ -220,43 +349,3 @@ class Run:
             if not waiting.contains(found, wanted):
                 return Finding("never settles", f"`until` is not met by {waiting.shown(found)}")
         return None
-
-    def _look(self, operator: Operator) -> None:
-        """Take in what has happened. An operator that has exited is started again, as a kubelet would do."""
-        waiting.check()
-        self._idle.tick([self._environment.cluster.supervisor, *operator.processes])
-        news = operator.activity(self._next)
-        self._next, self._watched = news.next, news.watched
-        for request in news.requests:
-            self._take(request)
-        if self._expected is not None and (status := operator.status()) is not None:
-            self._note(f"the operator exits with status {status}")
-            operator.restart()
-        if self._starts != operator.starts:
-            if self._starts:
-                self._note("the operator starts again")
-            self._starts, self._kinds, self._counted = operator.starts, set(), time.monotonic()
-        if moved := self._environment.moved():
-            self._moved = time.monotonic()
-        if moved or news.busy or not self._kinds:
-            self._stirred = self._idle.now
-
-    def _take(self, request: Request) -> None:
-        self._outcome.requests[-1].append(request)
-        if request.generated:
-            self._environment.generated.add(request.name)
-        if request.fault:
-            if not self._outcome.reached:  # a fault that goes on must not put off the end
-                self._outcome.reached, self._counted = True, time.monotonic()
-                self._fault_time = self._counted
-            self._struck = self._stirred = self._idle.now
-        if not is_kept(request.group, request.resource):
-            return
-        if (request.verb, request.target) not in self._kinds:  # it is still starting
-            self._kinds.add((request.verb, request.target))
-            self._stirred = self._idle.now
-        if request.wrote or request.fault or (request.status >= 400 and request.status != 404):
-            self._outcome.timeline.append((request.time - self._began, f"  {request}"))
-
-    def _note(self, text: str) -> None:
-        self._outcome.timeline.append((time.time() - self._began, text))

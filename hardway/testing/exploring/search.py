@@ -9,17 +9,19 @@ from pathlib import Path
 from typing import Any
 
 from componentbase import deprecated
-from hardway.testing.exploring import plan
+from hardway.testing.exploring import plan, run
 from hardway.testing.exploring import scenario as scenarios
+from hardway.testing.exploring.baseline import OF_FIELDS, Baseline
 from hardway.testing.exploring.environment import NAMESPACE, Environment
-from hardway.testing.exploring.plan import KINDS, USUAL, Given, Trial
-from hardway.testing.exploring.run import Outcome, Program, Run
+from hardway.testing.exploring.plan import KINDS, USUAL, AtStep, Given, Trial
+from hardway.testing.exploring.run import Expected, Outcome, Program
 from hardway.testing.exploring.scenario import Scenario
 from hardway.testing.exploring.state import Finding
 from hardway.testing.operators import rbac
 from hardway.testing.operators.process import Command
 
 BUDGET = 100
+ATTEMPTS = 5  # of one trial, while each shows something new that varies
 
 
 @dataclass(slots=True)
@@ -32,6 +34,8 @@ class Exploration:
     """The number of trials without a budget."""
     problem: str = ""
     """The reason why the runs are inconclusive, if they are."""
+    variables: list[str] = field(default_factory=list)
+    """What differs between the runs without faults, and so is not compared between runs."""
 
     @property
     def failed(self) -> list[Outcome]:
@@ -44,7 +48,8 @@ class Exploration:
 
     def least_role(self, name: str = "operator") -> str:
         """The roles that allow just the requests of all runs, as YAML. Faults can lead to other requests."""
-        requests = [each for run in (self.first, *self.trials) for step in run.requests for each in step]
+        outcomes = (self.first, *self.trials)
+        requests = [each for outcome in outcomes for step in outcome.requests for each in step]
         return rbac.roles(rbac.needs(requests, NAMESPACE), name)
 
     @property
@@ -53,24 +58,69 @@ class Exploration:
         return 2 if self.problem else 1 if self.failed else 0
 
 
+class _Inconclusive(Exception):
+    pass
+
+
 class _Runner:
     """Plays each run on a clean stage. It makes a new one if a run cannot be undone."""
 
     def __init__(self, scenario: Scenario, program: Program) -> None:
         self._scenario, self._program = scenario, program
         self._environment: Environment | None = None
-        self._long_wait = scenario.confirm
+        self._faultless: list[Outcome] = []
+        self._confirmed: list[list[Finding]] = []
+        self._has_findings = False
+        self.baseline = Baseline([])
 
-    def play(self, trial: Trial | None = None, expected: Outcome | None = None) -> Outcome:
+    def play(self, trial: Trial | None = None, suspect: Outcome | None = None) -> Outcome:
+        """Each run without faults joins the baseline. Raises _Inconclusive."""
         if self._environment is not None and not self._environment.clean():
             self.close()
         self._environment = self._environment or Environment(self._scenario)
-        run = Run(self._environment, self._scenario, trial, expected, self._long_wait)
-        outcome = run.play(self._program)
-        if outcome.waited:
-            # One confirmed finding decides the result. A wait for each further one could take hours.
-            self._long_wait = 0.0
+        expected = None
+        if self._faultless:
+            expected = Expected(self._faultless[0], self.baseline, self._confirmed, suspect)
+        outcome = run.play(self._environment, self._scenario, self._program, trial, expected)
+        if expected and outcome.findings and not outcome.reached:
+            number = len(outcome.steps) - 1
+            when = f"step {number}" if number else "the start"
+            raise _Inconclusive(f"two runs without faults differ after {when}:\n  {outcome.findings[0].text}")
+        if outcome.trial is None:
+            self._faultless.append(outcome)
+            self.baseline = Baseline([each.steps for each in self._faultless])
         return outcome
+
+    def try_fault(self, trial: Trial) -> Outcome:
+        """Play a trial until its result does not depend on chance. Raises _Inconclusive."""
+        for _ in range(ATTEMPTS):
+            outcome = self.play(trial)
+            if outcome.trial and not outcome.reached and not isinstance(trial, AtStep):
+                outcome = self.play(trial)  # the order of an operator's writes may vary
+            if outcome.trial and (not outcome.findings or self._is_from_fault(outcome)):
+                return outcome
+        raise _Inconclusive(
+            f"the runs without faults differ in new ways, {ATTEMPTS} times in a row.\n"
+            "Name what may differ under `ignore`. If the operator was not done, give `until` or `quiet`."
+        )
+
+    def _is_from_fault(self, outcome: Outcome) -> bool:
+        """False if one more run without faults explains some of the findings.
+
+        Only the first trial with findings, and new findings about mere fields, are worth that run.
+        """
+        is_doubtful = outcome.waited and all(each.kind in OF_FIELDS for each in outcome.findings)
+        if is_doubtful or not self._has_findings:
+            number, step = len(outcome.steps) - 1, outcome.steps[-1]
+            before = self.baseline.judge(number, step)
+            self.play(suspect=outcome if outcome.findings[0].subject else None)
+            after = self.baseline.judge(number, step)
+            if after != before and outcome.findings[0].subject:
+                return False
+        self._has_findings = True
+        if outcome.waited:
+            self._confirmed.append(outcome.noticed)
+        return True
 
     def close(self) -> None:
         environment, self._environment = self._environment, None
@@ -97,29 +147,39 @@ def explore(
     Raises ValueError, OSError for a bad scenario, Died if the operator exits without a fault, NotAvailable.
     """
     scenario = scenario if isinstance(scenario, Scenario) else scenarios.read(scenario)
-    if not faults or not set(faults) <= set(KINDS):
-        raise ValueError(f"faults must be some of {', '.join(KINDS)}, not {faults!r}")
-    if budget < 0:
-        raise ValueError(f"the budget is {budget}; it must be a number of trials")
+    _check_options(faults, budget)
     given = [Given(number, step.faults) for number, step in enumerate(scenario.steps, 1) if step.faults]
     named = plan.named(only, given, len(scenario.steps)) if only else None
     with contextlib.closing(_Runner(scenario, Program(command, env or {}, cwd))) as runner:
         found = Exploration(runner.play())
         report(found.first)
-        if not found.first.findings and (second := _again(runner, found)):
+        if found.first.findings:
+            return found
+        try:
             # A write that only one of the runs has made may not come again.
-            common = set(plan.trials(second.requests, faults))
+            common = set(plan.trials(runner.play().requests, faults))
             possible = [each for each in plan.trials(found.first.requests, faults) if each in common]
             found.possible = len(given) + len(possible)
             chosen: list[Trial] = [named] if named else [*given, *plan.choose(possible, budget, seed)]
             _try(runner, found, chosen, stop, report)
-            if not (found.problem or found.failed):
-                found.problem = _unmatched(found.trials, budget)
+            found.problem = "" if found.failed else _unmatched(found.trials, budget)
+        except _Inconclusive as problem:
+            found.problem = str(problem)
+        found.variables = runner.baseline.variables()
     return found
+
+
+def _check_options(faults: Collection[str], budget: int) -> None:
+    if not faults or not set(faults) <= set(KINDS):
+        raise ValueError(f"faults must be some of {', '.join(KINDS)}, not {faults!r}")
+    if budget < 0:
+        raise ValueError(f"the budget is {budget}; it must be a number of trials")
 
 
 def _unmatched(trials: list[Outcome], budget: int) -> str:
     """The problem of an exploration that has passed by accident, if it has."""
+    # The trials of whole steps need no request, so they must not hide that all others have missed theirs.
+    trials = [each for each in trials if not isinstance(each.trial, AtStep)] or trials
     missed = [each.trial for each in trials if each.trial and not each.reached]
     if len(missed) < len(trials):  # the order of an operator's writes may vary, so some trials miss theirs
         missed = [each for each in missed if isinstance(each, Given)]
@@ -128,37 +188,11 @@ def _unmatched(trials: list[Outcome], budget: int) -> str:
     return "" if trials or not budget else "the operator has made no write that these faults concern"
 
 
-def _again(runner: _Runner, found: Exploration) -> Outcome | None:
-    """Run without faults once more. None if the run differs from the first."""
-    again = runner.play(None, found.first)
-    if again.findings:
-        found.problem = _unsteady(len(again.requests) - 1, again.findings)
-    return None if found.problem else again
-
-
-def _unsteady(step: int, differences: list[Finding]) -> str:
-    return "\n".join(
-        [
-            f"two runs without faults differ after {f'step {step}' if step else 'the start'}:",
-            *(f"  {each.text}" for each in differences),
-            "Name what may differ under `ignore`. If the operator was not done, give `until` or `quiet`.",
-        ]
-    )
-
-
 def _try(
     runner: _Runner, found: Exploration, chosen: list[Trial], stop: bool, report: Callable[[Outcome], None]
 ) -> None:
     for trial in chosen:
-        outcome = runner.play(trial, found.first)
-        if not outcome.reached and not outcome.findings:
-            outcome = runner.play(trial, found.first)
-        if outcome.findings and not outcome.reached:
-            found.problem = _unsteady(len(outcome.requests) - 1, outcome.findings)
-        elif outcome.findings and not found.failed:
-            _again(runner, found)  # chance must not pass for a finding
-        if found.problem:
-            return
+        outcome = runner.try_fault(trial)
         found.trials.append(outcome)
         report(outcome)
         if stop and outcome.findings:

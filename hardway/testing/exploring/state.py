@@ -1,28 +1,27 @@
-"""Makes the objects of two runs comparable, and names their differences. Pure."""
+"""The objects of a run at one moment, and their form in which two runs can be compared. Pure.
+
+This file masks only what is arbitrary for every operator: times, uids, and what the cluster chooses.
+Runs cannot teach that, because two of them often get the same node or address by chance.
+All else that varies is learned (`baseline`).
+"""
 
 from __future__ import annotations
 
-import json
+import fnmatch
 import re
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from fnmatch import fnmatchcase
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any
 
 from apimachinery.objects import Object
-
-Fields = dict[str, Any]
-"""The values of an object by their paths."""
-State = dict[str, list[Fields]]
-"""The objects by kind and name. Several with generated names can have the same."""
+from hardway.testing.exploring.names import RandomNames
+from hardway.testing.exploring.patterns import RANDOM
 
 LEFT_OUT = {"resourceVersion", "managedFields", "generation"}
-ALLOCATED = {
-    *("clusterIP", "clusterIPs", "nodePort", "healthCheckNodePort"),
-    *("nodeName", "hostIP", "hostIPs", "podIP", "podIPs", "containerID"),
-    *("podCIDR", "podCIDRs", "volume.kubernetes.io/selected-node"),
-}
+OF_SERVICES = {"clusterIP", "clusterIPs", "nodePort", "healthCheckNodePort"}
+OF_PODS = {"nodeName", "hostIP", "hostIPs", "podIP", "podIPs", "containerID"}
+ALLOCATED = OF_SERVICES | OF_PODS | {"podCIDR", "podCIDRs", "volume.kubernetes.io/selected-node"}
 """Fields whose values the cluster chooses."""
 FOLLOW_THE_NODE = (
     "Pod.metadata.labels.topology.kubernetes.io/*",
@@ -31,162 +30,190 @@ FOLLOW_THE_NODE = (
     "ResourceClaim.status.allocation.devices.results.*.device",
 )
 """Fields that depend on where the scheduler has put a pod."""
-PATTERNS = (
-    (re.compile(r"\b198\.18\.\d+\.\d+\b"), "<load balancer>"),
-    (re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:?\d\d)?"), "<time>"),
-    (re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"), "<id>"),
-    (re.compile(r"\bkube-api-access-\w{5}"), "kube-api-access-*"),
-)
+LOAD_BALANCER = re.compile(r"\b198\.18\.\d+\.\d+\b")
+TOKEN_VOLUME = re.compile(r"\bkube-api-access-\w{5}")
+UID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+TIMESTAMP = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:?\d\d)?")
 WORD = re.compile(r"[a-z0-9]{5,}")
 NUMBER = re.compile(r"\b\d{10,19}(\.\d+)?\b")
 NEAR = 24 * 3600.0
-RANDOM = 5  # characters at the end of a generated name
+GENERATED = 5  # characters at the end of a generated name
 LONGEST_PREFIX = 58
-MOST_FIELDS = 5
-ABSENT = "<absent>"
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
     kind: str
     text: str
+    subject: str = ""
+    """The title of the objects that are wrong. It is empty if the step itself has failed."""
 
     def __str__(self) -> str:
         return f"{self.kind}: {self.text}"
 
 
-def state_of(
-    objects: Sequence[Object],
-    uids: Collection[str],
-    generated: Collection[str],
-    ignore: Sequence[str] = (),
-    now: float = 0.0,
-) -> State:
-    """The objects without times, ids, the random ends of `generated` names, and what `ignore` names.
+@dataclass(frozen=True, slots=True)
+class Item:
+    """An object. Outside of the namespace `default`, its name is `namespace/name`."""
 
-    A number counts as a time if it is near `now`, the seconds since 1970.
-    """
-    plain, found = _plainer(uids, generated, now), defaultdict(list)
-    ignore = (*ignore, *FOLLOW_THE_NODE)
-    for obj in objects:
-        kind, metadata = obj["kind"], obj["metadata"]
-        if not _ignored(kind, ignore):
-            place = "" if metadata.get("namespace", "default") == "default" else f"{metadata['namespace']}/"
-            fields = _flat(obj, "", plain, metadata.get("generation"))
-            kept = {path: value for path, value in fields if not _ignored(f"{kind}.{path}", ignore)}
-            found[f"{kind} {plain(place + metadata['name'])}"].append(kept)
-    return dict(found)
+    kind: str
+    name: str
+    owner: tuple[str, str] | None
+    """The kind and the name of its first owner."""
+    content: Object
+    """The fields that are compared, with their real values."""
+
+    @property
+    def metadata(self) -> Object:
+        return self.content.get("metadata") or {}
+
+    @property
+    def is_terminating(self) -> bool:
+        return "deletionTimestamp" in self.metadata
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    """What a run has done so far. Objects are listed by their paths in the API."""
+
+    changed: Mapping[str, Item | None]
+    """None stands for an initial object that is deleted."""
+    initial: Mapping[str, Item] = field(default_factory=dict)
+    uids: Collection[str] = ()
+    generated: Collection[str] = ()
+    """The names that the API has made in this run, also those of deleted objects."""
+    time: float = 0.0
+
+
+class State:
+    """The objects of a snapshot by title, such as `Pod web-*`. Objects with random names share a title."""
+
+    def __init__(
+        self, snapshot: Snapshot, names: RandomNames | None = None, also: Iterable[str] = ()
+    ) -> None:
+        """It has the changed objects, and `also` the initial ones with these paths."""
+        self.time = snapshot.time
+        initial = {path: snapshot.initial.get(path) for path in also}
+        items = [item for item in (initial | dict(snapshot.changed)).values() if item]
+        self._mask_chosen = _masker(snapshot)
+        self.names = {(item.kind, self._mask_chosen(item.name)) for item in items}
+        self._mask_random = (names or RandomNames([])).masker(self.names)
+        self.groups: dict[str, list[Item]] = {}
+        for item in items:
+            self.groups.setdefault(self._title(item), []).append(item)
+
+    def mask(self, text: str) -> str:
+        return self._mask_random(self._mask_chosen(text))
+
+    def masked(self, title: str) -> list[Object]:
+        """The contents of the objects with this title, with placeholders for what is arbitrary."""
+        return [self._masked(item.content) for item in self.groups.get(title, [])]
+
+    def _title(self, item: Item) -> str:
+        name = self.mask(item.name)
+        title = f"{item.kind} {name}"
+        if item.owner and name != item.name:
+            kind, owner = item.owner[0], self.mask(item.owner[1])
+            if not name.rpartition("/")[2].startswith(owner):  # else the name tells the owner
+                title += f" of {kind} {owner}"
+        return title.replace(RANDOM, "*")
+
+    def _masked(self, value: Any) -> Any:
+        if isinstance(value, dict):
+            by_key = defaultdict(list)  # keys that are random names become the same
+            for key, each in value.items():
+                is_chosen = key in ALLOCATED and each not in ("", "None", ["None"])
+                by_key[self.mask(key)].append("<chosen>" if is_chosen else self._masked(each))
+            return {key: same[0] if len(same) == 1 else sorted(same, key=str) for key, same in by_key.items()}
+        if isinstance(value, list):
+            return [self._masked(each) for each in value]
+        if isinstance(value, str):
+            return self.mask(value)
+        return "<time>" if mask_times(str(value), self.time) == "<time>" else value
 
 
 def is_generated(name: str, prefix: str) -> bool:
     """True if the API has made this name. It has not for the pods of a StatefulSet."""
-    return name[:-RANDOM] == prefix[:LONGEST_PREFIX]
+    return name[:-GENERATED] == prefix[:LONGEST_PREFIX]
 
 
-def _ignored(path: str, patterns: Sequence[str]) -> bool:
-    return any(fnmatchcase(path, each) or fnmatchcase(path, f"{each}.*") for each in patterns)
-
-
-def _plainer(uids: Collection[str], names: Collection[str], now: float) -> Callable[[str], str]:
-    """A function that replaces what differs from run to run in a text."""
-    generated = {re.split(r"[^a-z0-9]", name)[-1] for name in names}
-    short_ids = {uid[:length] for uid in uids for length in range(RANDOM, 9)}
-    short_ids |= {uid.replace("-", "") for uid in uids}
-
-    def word(match: re.Match[str]) -> str:
-        if match[0] in generated:
-            return f"{match[0][:-RANDOM]}*"
-        return "<id>" if match[0] in short_ids else match[0]
+def mask_times(text: str, now: float) -> str:
+    """A number counts as a time if it is near `now`, the seconds since 1970."""
 
     def number(match: re.Match[str]) -> str:
         is_near = any(abs(float(match[0]) / unit - now) < NEAR for unit in (1, 1e3, 1e6, 1e9))
         return "<time>" if now and is_near else match[0]
 
-    def plain(text: str) -> str:
-        for pattern, placeholder in PATTERNS:
-            text = pattern.sub(placeholder, text)
-        return WORD.sub(word, NUMBER.sub(number, text))
-
-    return plain
+    return NUMBER.sub(number, TIMESTAMP.sub("<time>", text))
 
 
-def _flat(value: Any, path: str, plain: Callable[[str], str], generation: Any) -> Iterator[tuple[str, Any]]:
+def _masker(snapshot: Snapshot) -> Callable[[str], str]:
+    """A function that replaces times, and what the cluster has chosen, in a text."""
+    generated = {re.split(r"[^a-z0-9]", name)[-1] for name in snapshot.generated}
+    short_ids = {uid[:length] for uid in snapshot.uids for length in range(GENERATED, 9)}
+    short_ids |= {uid.replace("-", "") for uid in snapshot.uids}
+
+    def word(match: re.Match[str]) -> str:
+        if match[0] in generated:
+            return f"{match[0][:-GENERATED]}*"
+        return "<id>" if match[0] in short_ids else match[0]
+
+    def mask(text: str) -> str:
+        text = LOAD_BALANCER.sub("<load balancer>", text)
+        text = TOKEN_VOLUME.sub("kube-api-access-*", text)
+        text = UID.sub("<id>", text)
+        return WORD.sub(word, mask_times(text, snapshot.time))
+
+    return mask
+
+
+def items_of(objects: Mapping[str, Object], ignore: Sequence[str] = ()) -> dict[str, Item]:
+    """The objects under the same keys, without the kinds and fields that `ignore` names."""
+    globs = [each + below for each in (*ignore, *FOLLOW_THE_NODE) for below in ("", ".*")]
+    ignored = re.compile("|".join(map(fnmatch.translate, globs)))
+    return {key: _item(obj, ignored) for key, obj in objects.items() if not ignored.match(obj["kind"])}
+
+
+def _item(obj: Object, ignored: re.Pattern[str]) -> Item:
+    metadata = obj["metadata"]
+    namespace = metadata.get("namespace", "default")
+    name = metadata["name"] if namespace == "default" else f"{namespace}/{metadata['name']}"
+    owners = [(each["kind"], each["name"]) for each in metadata.get("ownerReferences") or []]
+    content = _pruned(obj, obj["kind"], ignored, metadata.get("generation"))
+    return Item(obj["kind"], name, min(owners, default=None), content)
+
+
+def _pruned(value: Any, path: str, ignored: re.Pattern[str], generation: Any) -> Any:
+    """The part of a value that is compared. `{}` stands for nothing, so empty equals absent."""
+    if isinstance(value, list):
+        value = _without_order(value, path)
+    if isinstance(value, list):
+        items = [_pruned(each, f"{path}.{index}", ignored, generation) for index, each in enumerate(value)]
+        return items if any(each != {} for each in items) else {}
     if isinstance(value, Mapping):
-        for key, each in value.items():
-            if key in ALLOCATED and each not in ("", "None", ["None"]):
-                yield f"{path}{key}", "<chosen>"
-            elif key == "observedGeneration":
-                yield f"{path}{key}", "<current>" if each == generation else "<old>"
-            elif key not in LEFT_OUT and not key.endswith("ResourceVersion"):
-                yield from _flat(each, f"{path}{plain(key)}.", plain, generation)
-    elif isinstance(value, list):
-        for key, each in _keyed(value, path):
-            yield from _flat(each, f"{path}{key}.", plain, generation)
-    elif isinstance(value, str):
-        yield path[:-1], plain(value)
-    else:
-        yield path[:-1], "<time>" if plain(str(value)) == "<time>" else value
+        keys = [key for key in value if key not in LEFT_OUT and not key.endswith("ResourceVersion")]
+        fields = {key: _pruned(value[key], f"{path}.{key}", ignored, generation) for key in sorted(keys)}
+        return {key: each for key, each in fields.items() if each != {}}
+    if ignored.match(path):
+        return {}
+    if path.endswith(".observedGeneration"):
+        return "<current>" if value == generation else "<old>"
+    return value
 
 
-def _keyed(items: list[Any], path: str) -> Iterator[tuple[Any, Any]]:
-    """The items of a list by position. The order of conditions and finalizers means nothing."""
-    types = [each.get("type") if isinstance(each, Mapping) else None for each in items]
-    if path.endswith(".conditions.") and None not in types and len({*map(str, types)}) == len(items):
-        return zip(types, items, strict=True)
-    return enumerate(sorted(items) if path == "metadata.finalizers." else items)
+def _without_order(items: list[Any], path: str) -> Any:
+    """The order of conditions and finalizers means nothing."""
+    if path.endswith(".conditions"):
+        by_type = {str(each["type"]): each for each in items if isinstance(each, Mapping) and "type" in each}
+        return by_type if len(by_type) == len(items) else items
+    return sorted(items, key=str) if path.endswith(".metadata.finalizers") else items
 
 
-def is_terminating(fields: Fields) -> bool:
-    return "metadata.deletionTimestamp" in fields
-
-
-def stuck(title: str, objects: list[Fields]) -> Finding | None:
+def stuck(title: str, items: Iterable[Item]) -> Finding | None:
     """The finding for objects that finalizers hold, if there are any."""
-    terminating = (fields for fields in objects if is_terminating(fields))
     held = {
-        value
-        for each in terminating
-        for path, value in each.items()
-        if path.startswith("metadata.finalizers.")
+        str(each) for item in items if item.is_terminating for each in item.metadata.get("finalizers", [])
     }
-    return Finding("stuck finalizer", f"{title} is held by {', '.join(sorted(held))}") if held else None
-
-
-def compare(expected: State, found: State) -> list[Finding]:
-    """The differences between a state and the expected one. Whole objects come before fields."""
-    findings = [
-        finding
-        for title in sorted({*expected, *found})
-        if (finding := _difference(title, expected.get(title, []), found.get(title, [])))
-    ]
-    return sorted(findings, key=lambda each: each.kind == "difference")
-
-
-def _difference(title: str, expected: list[Fields], found: list[Fields]) -> Finding | None:
-    if sum(map(is_terminating, found)) > sum(map(is_terminating, expected)) and (held := stuck(title, found)):
-        return held
-    if found and not expected:
-        return Finding("leak", f"{title} exists, but should not")
-    if len(found) != len(expected):
-        kind = "duplicate" if len(found) > len(expected) else "missing"
-        return Finding(kind, f"{len(found)} of {title}, not {len(expected)}")
-    surplus, lacking = _without(found, expected), _without(expected, found)
-    if not surplus:
+    if not held:
         return None
-    was, now = lacking[0], surplus[0]
-    paths = sorted(path for path in {*was, *now} if was.get(path, ABSENT) != now.get(path, ABSENT))
-    messages = [f"{path} is {_shown(now, path)}, not {_shown(was, path)}" for path in paths[:MOST_FIELDS]]
-    more = f"; and {len(paths) - MOST_FIELDS} more" if len(paths) > MOST_FIELDS else ""
-    return Finding("difference", f"{title}: {'; '.join(messages)}{more}")
-
-
-def _without(objects: list[Fields], others: list[Fields]) -> list[Fields]:
-    left = list(objects)
-    for each in others:
-        if each in left:
-            left.remove(each)
-    return left
-
-
-def _shown(fields: Fields, path: str) -> str:
-    return json.dumps(fields[path], ensure_ascii=False)[:120] if path in fields else "absent"
+    return Finding("stuck finalizer", f"{title} is held by {', '.join(sorted(held))}", title)

@@ -1,0 +1,134 @@
+"""Follows the operator and the API during a run: what is written, and for how long all has been quiet."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+
+from hardway.testing import waiting
+from hardway.testing.exploring.environment import Environment
+from hardway.testing.exploring.idle import IdleClock
+from hardway.testing.exploring.plan import is_kept
+from hardway.testing.exploring.scenario import Scenario
+from hardway.testing.exploring.state import Finding, Snapshot
+from hardway.testing.faults.rules import Request
+from hardway.testing.operators.process import Operator
+
+MOST_RESTARTS = 5
+MOST_WRITES = 200  # of one object in one step
+
+
+def writes_in(requests: list[Request]) -> list[Request]:
+    return [each for each in requests if each.wrote and is_kept(each.group, each.resource)]
+
+
+class Monitor:
+    def __init__(self, environment: Environment, scenario: Scenario, operator: Operator) -> None:
+        self._environment, self._scenario, self._operator = environment, scenario, operator
+        self.requests: list[list[Request]] = []
+        """For each step so far."""
+        self.timeline: list[tuple[float, str]] = []
+        self.watched: list[str] = []
+        self.began = time.time()
+        self._next = self._starts = 0
+        self._kinds: set[tuple[str, str]] = set()  # of the requests since the operator's last start
+        self._snapshot: Snapshot | None = None
+        self._restarts_operator = False
+
+        # These times are by the idle clock.
+        self.idle = IdleClock()
+        self._last_activity = self._last_fault = 0.0
+        # These are by the monotonic clock.
+        self.last_write = self._timeout_start = time.monotonic()
+        self.first_fault: float | None = None
+
+    @property
+    def calm(self) -> float:
+        """The idle time since anything happened."""
+        return self.idle.now - self._last_activity
+
+    @property
+    def since_fault(self) -> float:
+        return self.idle.now - self._last_fault
+
+    @property
+    def is_late(self) -> bool:
+        return time.monotonic() - self._timeout_start > self._scenario.timeout
+
+    def restart_after_exits(self) -> None:
+        """From now on, an operator that has exited is started again, as a kubelet would do."""
+        self._operator.tolerate_death()
+        self._restarts_operator = True
+
+    def begin_wait(self) -> None:
+        self._last_activity, self._timeout_start = self.idle.now, time.monotonic()
+        self._snapshot = None
+
+    def note(self, text: str) -> None:
+        self.timeline.append((time.time() - self.began, text))
+
+    def note_fault(self) -> None:
+        if self.first_fault is None:  # a fault that goes on must not put off the end
+            self.first_fault = self._timeout_start = time.monotonic()
+        self._last_fault = self._last_activity = self.idle.now
+
+    def note_start(self) -> None:
+        """Forget what the operator's earlier process has asked for, if there is a new one."""
+        if self._starts != self._operator.starts:
+            if self._starts:
+                self.note("the operator starts again")
+            elif len(self.requests) > 1:
+                self.note("the operator starts only now")
+            self._starts, self._kinds, self._timeout_start = self._operator.starts, set(), time.monotonic()
+
+    def snapshot(self) -> Snapshot:
+        """It stays the same object until `look` sees a write."""
+        self._snapshot = self._snapshot or self._environment.snapshot()
+        return self._snapshot
+
+    def look(self) -> None:
+        """Take in what has happened. Raises Died."""
+        waiting.check()
+        self.idle.tick([self._environment.cluster.supervisor, *self._operator.processes])
+        news = self._operator.activity(self._next)
+        self._next, self.watched = news.next, news.watched
+        for request in news.requests:
+            self._take(request)
+        if self._restarts_operator and (status := self._operator.status()) is not None:
+            self.note(f"the operator exits with status {status}")
+            self._operator.restart()
+        self.note_start()
+        if moved := self._environment.moved():
+            self.last_write, self._snapshot = time.monotonic(), None
+        if moved or news.busy or not self._kinds:
+            self._last_activity = self.idle.now
+
+    def _take(self, request: Request) -> None:
+        self.requests[-1].append(request)
+        if request.generated:
+            self._environment.generated.add(request.name)
+        if request.fault:
+            self.note_fault()
+        if not is_kept(request.group, request.resource):
+            return
+        if (request.verb, request.target) not in self._kinds:  # it is still starting
+            self._kinds.add((request.verb, request.target))
+            self._last_activity = self.idle.now
+        if request.wrote or request.fault or (request.status >= 400 and request.status != 404):
+            self.timeline.append((request.time - self.began, f"  {request}"))
+
+    def restless(self, is_late: bool) -> Finding | None:
+        """The finding for a step that does not come to rest. It `is_late` if it has had all its time."""
+        if self._starts - 1 > MOST_RESTARTS:
+            return Finding("never settles", f"the operator has exited {self._starts - 1} times")
+        recent = self._scenario.patience / 2
+        is_overdue = is_late and (time.monotonic() - self.last_write < recent or not self._kinds)
+        if writes := writes_in(self.requests[-1]):
+            counts = Counter(f"{each.verb} {each.target} {each.name}" for each in writes)
+            ((which, often),) = counts.most_common(1)
+            if often >= MOST_WRITES or (is_overdue and time.time() - writes[-1].time < recent):
+                return Finding("endless writes", f"{len(writes)} writes in one step, {often} of them {which}")
+        if not is_overdue:
+            return None
+        cause = "objects still change" if self._kinds else "the operator has asked for no object"
+        return Finding("never settles", f"after {self._scenario.timeout:g} s, {cause}")
