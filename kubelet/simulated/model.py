@@ -30,7 +30,7 @@ from kubelet.pods.observed import POD_UID, ContainerView
 from kubelet.simulated.hollow import HollowRuntime
 from kubelet.sync.configuring import ContainerStart
 from kubelet.sync.executor import Executor
-from kubelet.sync.prober import Outcome, RunAction
+from kubelet.sync.prober import NoPort, Outcome, RunAction, port_number
 from kubelet.sync.probeworkers import LIVENESS, Key, Probes
 
 KILLED = 137
@@ -160,6 +160,11 @@ async def run_handler(
     if PROBE_KIND not in handler:
         await asyncio.sleep(min(timeout, behaviours.hook_seconds(handler)))
         return Outcome(True)
+    if action := handler.get("httpGet") or handler.get("tcpSocket"):
+        try:
+            port_number(container, action["port"])
+        except NoPort as error:
+            return Outcome(None, str(error))
     process = runtime.processes.get(container_id)
     if process is None:
         return Outcome(False, "the container does not run")
