@@ -238,6 +238,7 @@ def etcdctl(cluster: Cluster, endpoints: Sequence[str], *arguments: str) -> str:
     environment = {**os.environ, "ETCDCTL_API": "3"}
     done = subprocess.run(
         [*argv, *arguments],
+        process_group=0,
         capture_output=True,
         text=True,
         timeout=ETCDCTL_TIMEOUT,

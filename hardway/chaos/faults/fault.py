@@ -1,4 +1,7 @@
-"""The class of all faults: applied once and undone once, whatever happens in between."""
+"""The class of all faults: applied once and undone once, whatever happens in between.
+
+Each child of a fault gets a process group of its own. Otherwise a Ctrl-C could end an undo halfway.
+"""
 
 from __future__ import annotations
 

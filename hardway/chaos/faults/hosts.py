@@ -62,7 +62,13 @@ def power_on(cluster: Cluster, hosts: Sequence[str]) -> None:
     ]
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(entry for entry in sys.path if entry)}
     done = subprocess.run(
-        argv, capture_output=True, text=True, timeout=POWER_ON_TIMEOUT, check=False, env=environment
+        argv,
+        capture_output=True,
+        text=True,
+        timeout=POWER_ON_TIMEOUT,
+        check=False,
+        env=environment,
+        process_group=0,
     )
     if done.returncode != 0:
         raise FaultError(f"power on {', '.join(down)}: {(done.stderr or done.stdout).strip()[-300:]}")

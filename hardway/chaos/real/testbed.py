@@ -24,6 +24,7 @@ from hardway.chaos.checks.record import Backup, Run, Sample
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.load import backups, service
 from hardway.chaos.load.etcd import Plan
+from hardway.chaos.running.maintenance import api
 from hardway.chaos.running.runner import Execution
 from hardway.chaos.running.schedule import Say
 from hardway.chaos.running.testbed import READY_TIMEOUT, STOP_TIMEOUT, NotReady, Undo
@@ -50,7 +51,8 @@ class RealTestbed:
     async def inject(self, step: Step, targets: tuple[Target, ...]) -> Undo:
         duration = None if step.duration is None else step.duration + MARGIN
         values: dict[str, Any] = dict(step.values)
-        handle = await asyncio.to_thread(active.inject, self.cluster, step.fault, targets, duration, **values)
+        injection = asyncio.to_thread(active.inject, self.cluster, step.fault, targets, duration, **values)
+        handle = await api.uninterrupted(injection)  # or the fault could begin after the cleanup
         return lambda: asyncio.to_thread(handle.undo)
 
     async def member_lacking(self, host: str) -> str | None:

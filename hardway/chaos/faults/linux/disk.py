@@ -75,7 +75,9 @@ def small_disk(directory: str, megabytes: int, *, pid: int) -> Fault:
 
     def inside(script: str) -> None:
         argv = ["nsenter", f"--mount=/proc/{pid}/ns/mnt", "--", "sh", "-ec", script, "sh", directory]
-        done = subprocess.run(argv, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+        done = subprocess.run(
+            argv, capture_output=True, text=True, timeout=TIMEOUT, check=False, process_group=0
+        )
         if done.returncode != 0:
             raise FaultError(f"small disk at {directory}: {done.stderr.strip()}")
 

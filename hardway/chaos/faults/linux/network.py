@@ -31,7 +31,9 @@ def run_inside(namespace: str | Path, *command: str, feed: str | None = None) ->
     refuse_own(namespace)
     argv = ["nsenter", f"--net={namespace}", "--", *command]
     try:
-        done = subprocess.run(argv, input=feed, text=True, capture_output=True, timeout=TIMEOUT, check=False)
+        done = subprocess.run(
+            argv, input=feed, text=True, capture_output=True, timeout=TIMEOUT, check=False, process_group=0
+        )
     except subprocess.TimeoutExpired:
         raise FaultError(f"{command[0]}: no response in {TIMEOUT:g} s") from None
     if done.returncode != 0:
