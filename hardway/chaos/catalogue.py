@@ -343,7 +343,10 @@ ONLY_IN_SCENARIOS = (
         only="worker",
         lasting=False,
     ),
+    Entry("upgrade", "the manifests of `-f` replace those of `--from`", CLUSTER, _refuse, lasting=False),
+    Entry("rollback", "the manifests of `--from` come back", CLUSTER, _refuse, lasting=False),
 )
+RELEASES = ("upgrade", "rollback")  # `application/run/upgrades.py` makes these
 MAINTENANCE: Mapping[str, Entry] = {entry.name: entry for entry in ONLY_IN_SCENARIOS}
 SCHEDULABLE: Mapping[str, Entry] = {
     entry.name: entry for entry in (*ENTRIES, *ONLY_SIMULATED, *ONLY_IN_SCENARIOS)

@@ -128,7 +128,7 @@ def _run(cluster: Cluster, arguments: argparse.Namespace) -> int:
     from hardway.chaos.running import campaign
 
     names: Sequence[str] = arguments.scenarios
-    scenarios = [schema.find(name) for name in names] if names else schema.for_the_cluster()
+    scenarios = [schema.find_for_the_cluster(name) for name in names] if names else schema.for_the_cluster()
     check_runnable(cluster, scenarios)
     report = arguments.report or campaign.default_report(cluster.folder / "reports")
     on_cluster = campaign.Campaign(

@@ -2,39 +2,29 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
+import os
 import signal
 import subprocess
 import sys
-from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
 
 from apimachinery import objects as o
 from tests.e2e.cluster import Cluster, eventually, run
+from tests.hardway.chaos.application import flaws
 from tests.hardway.chaos.application.samples import CURED, RACES, SOUND, UNSOUND, Sample, findings_of, text_of
 
 pytestmark = [pytest.mark.chaos, pytest.mark.own_cluster, pytest.mark.timeout(1200)]
 
 
-def command(cluster: Cluster, folder: Path, samples: Mapping[str, Sample]) -> list[str]:
+def command(cluster: Cluster, folder: Path, manifests: str, *options: str) -> list[str]:
     file = folder / "application.yaml"
-    file.write_text(text_of(samples))
+    file.write_text(manifests)
     where = ["--topology", str(cluster.topology), "--state", str(cluster.state)]
-    return [
-        sys.executable,
-        "-m",
-        "hardway",
-        *where,
-        "chaos",
-        "run",
-        "maintenance",
-        "-f",
-        str(file),
-        "-o",
-        "json",
-    ]
+    return [sys.executable, "-m", "hardway", *where, "chaos", "run", *options, "-f", str(file), "-o", "json"]
 
 
 def inventory(cluster: Cluster) -> set[tuple[str, str]]:
@@ -48,7 +38,7 @@ def cordoned(cluster: Cluster) -> set[str]:
 
 def test_the_samples_get_their_verdicts(cluster: Cluster, tmp_path: Path) -> None:
     before = inventory(cluster)
-    text = run(command(cluster, tmp_path, SOUND | UNSOUND), code=1, warnings=False, timeout=1100)
+    text = run(command(cluster, tmp_path, text_of(SOUND | UNSOUND)), code=1, warnings=False, timeout=1100)
     print(text)
     (result,) = json.loads(text)["runs"]
     races = {(reason, reason) for reason in RACES}
@@ -63,7 +53,7 @@ def test_ctrl_c_undoes_its_own_changes_and_no_others(cluster: Cluster, tmp_path:
     before = inventory(cluster)
     blocking = Sample(kind="StatefulSet", has_claim=True, budgets=({"minAvailable": 2},), pre_stop=0)
     try:
-        with subprocess.Popen(command(cluster, tmp_path, {"default": blocking})) as process:
+        with subprocess.Popen(command(cluster, tmp_path, text_of({"default": blocking}))) as process:
             try:
                 eventually("a second cordon", lambda: len(cordoned(cluster)) == 2, timeout=300)
             finally:
@@ -75,7 +65,7 @@ def test_ctrl_c_undoes_its_own_changes_and_no_others(cluster: Cluster, tmp_path:
 
 
 def test_what_exists_is_not_taken_over(cluster: Cluster, tmp_path: Path) -> None:
-    line = command(cluster, tmp_path, {"default": Sample()})
+    line = command(cluster, tmp_path, text_of({"default": Sample()}))
     cluster.kubectl("run", "mine", "--image=busybox:1.35", "--labels=app=web", "--", "sleep", "3600")
     assert "it would use Pod default/mine, which exists already" in run(line, code=2)
     cluster.kubectl("create", "service", "clusterip", "web", "--tcp=80")
@@ -85,6 +75,33 @@ def test_what_exists_is_not_taken_over(cluster: Cluster, tmp_path: Path) -> None
 
 
 def test_each_advised_change_cures_its_finding(cluster: Cluster, tmp_path: Path) -> None:
-    text = run(command(cluster, tmp_path, CURED), warnings=False, timeout=1100)
+    text = run(command(cluster, tmp_path, text_of(CURED)), warnings=False, timeout=1100)
     (result,) = json.loads(text)["runs"]
     assert [port["lost"] for port in result["services"]] == [0] * len(CURED)
+
+
+@pytest.mark.parametrize("is_upgrade", [False, True], ids=["maintenance", "upgrade"])
+def test_data_gets_the_verdict_of_local_disks(cluster: Cluster, tmp_path: Path, is_upgrade: bool) -> None:
+    samples = flaws.DATA_UPGRADES if is_upgrade else flaws.DATA
+    (tmp_path / "old.yaml").write_text(samples.text(changed=False))
+    options = ["--from", str(tmp_path / "old.yaml")] if is_upgrade else []
+    before = inventory(cluster)
+    text = run(command(cluster, tmp_path, samples.text(), *options), code=1, warnings=False, timeout=1100)
+    print(text)
+    assert flaws.reasons_of(json.loads(text)["runs"][0]) == samples.expected
+    assert inventory(cluster) == before
+
+
+def test_a_lost_worker_returns_after_any_number_of_ctrl_cs(cluster: Cluster, tmp_path: Path) -> None:
+    before = inventory(cluster)
+    line = command(cluster, tmp_path, text_of({"impatient": Sample(pre_stop=0)}), "worker-lost")
+    in_force = cluster.state / "chaos" / "active"
+    with subprocess.Popen(line, process_group=0) as process:
+        try:
+            eventually("the fault", lambda: any(in_force.glob("*.json")), timeout=300)
+        finally:
+            while process.poll() is None:
+                os.killpg(process.pid, signal.SIGINT)  # as a terminal does
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    process.wait(0.3)
+    assert (list(in_force.glob("*.json")), inventory(cluster)) == ([], before)

@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import argparse
 import functools
+import os
 import sys
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
-from hardway.chaos.application import manifests, options, page, summary
-from hardway.chaos.application.manifests import Application
-from hardway.chaos.application.verdict import EXIT_CODES, decide, result_of
+from hardway.chaos.application import options
+from hardway.chaos.application.inputs import config, manifests
+from hardway.chaos.application.inputs.subject import Subject
+from hardway.chaos.application.output import baseline, data, junit, page, sarif, summary
+from hardway.chaos.application.verdict.verdict import EXIT_CODES, decide, result_of, warnings
 from hardway.chaos.checks.record import Run
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.commands import check_runnable
@@ -21,7 +25,7 @@ from hardway.chaos.scenarios import schema
 from hardway.chaos.scenarios.schema import Scenario
 from hardway.why.terminal import plain
 
-RunScenario = Callable[[Application, Scenario, int, Say], Run]
+RunScenario = Callable[[Subject, Scenario, int, Say], Run]
 
 
 class Outcome(NamedTuple):
@@ -35,19 +39,19 @@ def run_on_cluster(cluster: Cluster, arguments: argparse.Namespace) -> Outcome:
     # Imported here, because it needs Linux.
     from hardway.chaos.application import real
 
-    scenarios, application = _read(arguments)
+    scenarios, subject = _read(arguments)
     check_runnable(cluster, scenarios)
     report = campaign.checked_report(arguments.report or campaign.default_report(cluster.folder / "reports"))
     run_scenario = functools.partial(real.run_scenario, cluster)
-    runs = _run_each(run_scenario, application, scenarios, arguments)
-    return _report(runs, application, cluster.topology.name, report)
+    runs = _run_each(run_scenario, subject, scenarios, arguments)
+    return _report(runs, subject, cluster.topology.name, report, arguments)
 
 
 def run_simulated(arguments: argparse.Namespace) -> Outcome:
     """Raises ValueError and OSError for wrong input."""
-    scenarios, application = _read(arguments)
+    scenarios, subject = _read(arguments)
     # Imported here, because they load all daemons. Wrong input is refused before that.
-    from hardway.chaos.application import simulated
+    from hardway.chaos.application.simulated import cluster as simulated
     from hardway.chaos.simulation import commands, faults
 
     workers = options.workers_of(arguments) or options.Workers()
@@ -56,20 +60,55 @@ def run_simulated(arguments: argparse.Namespace) -> Outcome:
             raise ValueError(f"chaos: {scenario.name}: {problem}")
     report = commands.report_file(arguments.report)
     run_scenario = functools.partial(simulated.run_scenario, workers)
-    runs = _run_each(run_scenario, application, scenarios, arguments)
-    return _report(runs, application, commands.CLUSTER, report)
+    runs = _run_each(run_scenario, subject, scenarios, arguments)
+    return _report(runs, subject, commands.CLUSTER, report, arguments)
 
 
-def _read(arguments: argparse.Namespace) -> tuple[list[Scenario], Application]:
+def _read(arguments: argparse.Namespace) -> tuple[list[Scenario], Subject]:
+    scenarios = _scenarios(arguments)
+    _check_outputs(arguments)
+    configured = config.load(arguments.config) if arguments.config else config.Config()
+    read = functools.partial(
+        manifests.read, namespace=arguments.namespace or "default", config=arguments.config
+    )
+    old = read(arguments.old_manifests, flag="--from") if arguments.old_manifests else None
+    subject = Subject(read(arguments.manifests), old, configured)
+    if arguments.write_config:
+        subject = replace(subject, config=baseline.first_config(subject))
+    return scenarios, subject.with_times()
+
+
+def _scenarios(arguments: argparse.Namespace) -> list[Scenario]:
     if schema.GENERATED in arguments.scenarios:
         raise ValueError(f"chaos: the scenario `{schema.GENERATED}` makes its own objects, so it takes no -f")
-    scenarios = [schema.find(name) for name in arguments.scenarios or [schema.FOR_APPLICATIONS]]
-    return scenarios, manifests.read(arguments.manifests, arguments.namespace or "default")
+    default = schema.FOR_UPGRADES if arguments.old_manifests else schema.FOR_APPLICATIONS
+    scenarios = [schema.find(name) for name in arguments.scenarios or [default]]
+    upgrades = [scenario.name for scenario in scenarios if scenario.needs_two_versions]
+    if upgrades and not arguments.old_manifests:
+        raise ValueError(f"chaos: the scenario `{upgrades[0]}` needs two versions: --from OLD -f NEW")
+    if arguments.old_manifests and not upgrades:
+        raise ValueError(
+            f"chaos: --from needs the scenario `{schema.FOR_UPGRADES}`, or another with that fault"
+        )
+    return scenarios
+
+
+def _check_outputs(arguments: argparse.Namespace) -> None:
+    """A wrong name must fail before the run, and must not cost the user a file."""
+    if arguments.write_config and os.path.lexists(arguments.write_config):
+        raise ValueError(f"--write-config {arguments.write_config}: the file exists, and is not overwritten")
+    inputs = (*arguments.manifests, *(arguments.old_manifests or ()), arguments.config)
+    taken = {Path(each).resolve() for each in inputs if each}
+    for option in ("report", "junit", "sarif", "write-config"):
+        if file := getattr(arguments, option.replace("-", "_")):
+            if file.resolve() in taken:
+                raise ValueError(f"--{option} {file}: another option names the same file")
+            taken.add(campaign.checked_report(file, option).resolve())
 
 
 def _run_each(
     run_scenario: RunScenario,
-    application: Application,
+    subject: Subject,
     scenarios: Sequence[Scenario],
     arguments: argparse.Namespace,
 ) -> list[Run]:
@@ -83,23 +122,39 @@ def _run_each(
     for scenario in scenarios:
         seed = scenario.seed if arguments.seed is None else arguments.seed
         say(f"{scenario.name} (seed {seed}): {scenario.title}")
-        run = run_scenario(application, scenario, seed, lambda line: say(f"  {line}"))
+        tested = subject if scenario.needs_two_versions else replace(subject, old=None)
+        run = run_scenario(tested, scenario, seed, lambda line: say(f"  {line}"))
         if run.broken and not run.start and not runs:  # as for a manifest that the API refuses
             raise ValueError(plain([run.broken]))
         runs.append(run)
     return runs
 
 
-def _report(runs: Sequence[Run], application: Application, cluster: str, report: Path) -> Outcome:
-    verdicts = [decide(run) for run in runs]
-    html = page.draw(campaign.report_title(cluster), verdicts, application)
-    report.write_text(html, encoding="utf-8", errors="replace")
-    texts = [summary.as_text(verdict, application) for verdict in verdicts]
+def _report(
+    runs: Sequence[Run], subject: Subject, cluster: str, report: Path, arguments: argparse.Namespace
+) -> Outcome:
+    verdicts = [decide(run, subject.config) for run in runs]
+    lines = [summary.as_text(verdict, subject) for verdict in verdicts]
+    for label, file, mode, document in (
+        ("JUnit", arguments.junit, "w", junit.document),
+        ("SARIF", arguments.sarif, "w", sarif.document),
+        ("Configuration", arguments.write_config, "x", baseline.document),
+        ("Report", report, "w", functools.partial(page.draw, campaign.report_title(cluster))),
+    ):
+        if file:
+            text = document(verdicts, subject)
+            with file.open(mode, encoding="utf-8", errors="replace") as opened:
+                opened.write(text)
+            lines.append(f"{label}: {file}")
+    unused = warnings(verdicts, subject)
+    for warning in unused:
+        print(plain([f"warning: {warning}"]), file=sys.stderr)
     result = result_of(verdicts)
-    data: dict[str, object] = {
+    for_scripts: dict[str, object] = {
         "version": 1,
         "result": result,
         "report": str(report),
-        "runs": [summary.as_data(verdict, application) for verdict in verdicts],
+        "runs": [data.of_verdict(verdict, subject) for verdict in verdicts],
+        "warnings": unused,
     }
-    return Outcome("\n".join([*texts, f"Report: {report}"]), data, EXIT_CODES[result])
+    return Outcome("\n".join(lines), for_scripts, EXIT_CODES[result])

@@ -5,11 +5,22 @@ from __future__ import annotations
 import argparse
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
+from pathlib import Path
 
 from apimachinery import quantity
 from hardway.chaos.simulation.options import whole
 
 MAX_WORKERS = 20
+DISKS = {
+    "zonal": "A ReadWriteOnce claim gets a disk that attaches to one worker of its zone.",
+    "local": "A ReadWriteOnce claim gets a disk that is a part of one worker.",
+}
+FILES = {
+    "config": "accepted findings, allowed outages, and what you know of the application",
+    "write-config": "write a first file for --config, which accepts what this run finds",
+    "junit": "also write the verdict as JUnit XML",
+    "sarif": "also write the verdict as SARIF",
+}
 ZONE = "topology.kubernetes.io/zone"
 
 
@@ -22,6 +33,7 @@ class Workers:
     memory: int = 32 << 30
     zones: tuple[str, ...] = ()
     labels: Mapping[str, str] = field(default_factory=dict)
+    disks: str = "zonal"
 
     def labels_of(self, number: int) -> dict[str, str]:
         zone = {ZONE: self.zones[number % len(self.zones)]} if self.zones else {}
@@ -30,7 +42,7 @@ class Workers:
     def describe(self) -> str:
         size = f"--workers {self.count} --worker-cpus {self.cpus} --worker-memory {self.memory / 2**30:g}Gi"
         zones = f"the zones {', '.join(self.zones[: self.count])}" if self.zones else "no zones"
-        return f"The cluster has `{size}`, {zones}, and no other pods."
+        return f"The cluster has `{size}`, {zones}, and no other pods. {DISKS[self.disks]}"
 
 
 def add_to_run(run: argparse.ArgumentParser) -> None:
@@ -43,6 +55,15 @@ def add_to_run(run: argparse.ArgumentParser) -> None:
         metavar="PATH",
         help="test your own application: a file or folder of manifests, or - for standard input",
     )
+    add(
+        "--from",
+        dest="old_manifests",
+        action="append",
+        metavar="PATH",
+        help="with -f: the version from which the scenario `upgrade` starts",
+    )
+    for name, help_ in FILES.items():
+        add(f"--{name}", type=Path, metavar="FILE", help=f"with -f: {help_}")
     add("-n", "--namespace", help="with -f: for objects that name none (default: default)")
     for flag, name, parse, metavar, help_ in (
         ("--workers", "count", whole(1, MAX_WORKERS), "N", "the number of workers (default 3)"),
@@ -52,6 +73,12 @@ def add_to_run(run: argparse.ArgumentParser) -> None:
         ("--zones", "zones", _zones, "N|NAME,...", "their zones (default: none)"),
     ):
         add(flag, dest=f"worker_{name}", type=parse, metavar=metavar, help=f"with -f and --simulate: {help_}")
+    add(
+        "--disks",
+        dest="worker_disks",
+        choices=tuple(DISKS),
+        help="with -f and --simulate: what claims get (default: zonal)",
+    )
 
 
 def workers_of(arguments: argparse.Namespace) -> Workers | None:
@@ -64,10 +91,24 @@ def workers_of(arguments: argparse.Namespace) -> Workers | None:
 def check(arguments: argparse.Namespace) -> None:
     """Raises ValueError for options of `chaos run` that would have no effect."""
     if workers_of(arguments) and not (arguments.manifests and arguments.simulate):
-        raise ValueError("chaos: the options for workers and zones need -f and --simulate")
+        raise ValueError("chaos: the options for workers, zones and disks need -f and --simulate")
     if not arguments.manifests:
         if arguments.namespace is not None or arguments.output != "text":
             raise ValueError("chaos: --namespace and --output need -f")
+        if any(
+            (
+                arguments.old_manifests,
+                arguments.config,
+                arguments.write_config,
+                arguments.junit,
+                arguments.sarif,
+            )
+        ):
+            raise ValueError("chaos: --from, --config, --write-config, --junit and --sarif need -f")
+    elif arguments.config and arguments.write_config:
+        raise ValueError("chaos: --write-config makes the first version of a file, so it takes no --config")
+    elif "-" in arguments.manifests and "-" in (arguments.old_manifests or ()):
+        raise ValueError("chaos: only one of --from and -f can read standard input")
     elif (arguments.length, arguments.only, arguments.stop_at) != (None, None, None):
         raise ValueError("chaos: --length, --only and --stop-at do not work with -f")
 

@@ -4,40 +4,72 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import re
+import os
 import signal
 import socket
+import subprocess
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Hashable
 from http import HTTPStatus
+
+import h11
 
 from componentbase import interrupts, tasks
 from deploy.access.control import HostDown
 from deploy.system import namespaces
 from hardway.chaos import active
-from hardway.chaos.application import traffic
-from hardway.chaos.application.install import Installation
-from hardway.chaos.application.manifests import Application
-from hardway.chaos.application.runner import install_and_run
+from hardway.chaos.application.inputs.subject import Subject
+from hardway.chaos.application.release.owned import Owned
+from hardway.chaos.application.run import traffic
+from hardway.chaos.application.run.runner import Execution
 from hardway.chaos.checks.observed import Observed, Remark, Requests
 from hardway.chaos.checks.record import Run
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.real.testbed import RealTestbed
 from hardway.chaos.running.maintenance import api
-from hardway.chaos.running.schedule import Say
+from hardway.chaos.running.schedule import INJECTING, Say
 from hardway.chaos.scenarios.schema import Scenario
+from hardway.why.terminal import plain
 from kubeclient.rest import RestClient
 
 RATE = 30  # requests a second to each port
 TOTAL_RATE = 150  # and to all together
 LOOKUP_INTERVAL = 1.0
-MAX_RESPONSE = 64 << 10  # bytes that are read
-STATUS_LINE = re.compile(rb"HTTP/1\.[01] ([0-9]{3})")
+MAX_RESPONSE = 1 << 20  # bytes that are read
+HTTP = b"HTTP/"
 ASSUMPTIONS = (
     f"Each request is a new connection from a worker, with `GET /`. It has {traffic.TIMEOUT:g} s.",
-    "A port that has once given an HTTP status below 500 must always do so. Others must only accept.",
+    "A port that has once spoken HTTP must give a whole response, with a status below 500. "
+    "Others must only accept.",
     "A stopping pod races with kube-proxy, so another run may lose requests where this one has not.",
 )
+
+
+class _Response:
+    """The response to `GET /`, as far as it has arrived."""
+
+    def __init__(self, host: str) -> None:
+        self._parser = h11.Connection(h11.CLIENT)
+        head = h11.Request(method="GET", target="/", headers=[("Host", host), ("Connection", "close")])
+        self.request = self._parser.send(head) + self._parser.send(h11.EndOfMessage())
+        self.is_whole = False
+        self.status = 0
+        self._start = b""
+        self._size = 0
+
+    @property
+    def is_http(self) -> bool:
+        return self._start == HTTP
+
+    def feed(self, data: bytes) -> None:
+        """No data means the end of the connection. Raises h11.RemoteProtocolError, also for an early end."""
+        self._start = (self._start + data)[: len(HTTP)]
+        self._size += len(data)
+        self._parser.receive_data(data)
+        while not self.is_whole and (event := self._parser.next_event()) is not h11.NEED_DATA:
+            if isinstance(event, h11.Response):
+                self.status = event.status_code
+            self.is_whole = isinstance(event, h11.EndOfMessage) or self._size > MAX_RESPONSE
 
 
 class RealSender:
@@ -48,37 +80,38 @@ class RealSender:
     ) -> None:
         self._open_socket = open_socket
         self._background = background
-        self._speaks_http: set[tuple[str, int]] = set()
+        self._speaks_http: set[Hashable] = set()
 
     def interval(self, ports: int) -> float:
         return max(1 / RATE, ports / TOTAL_RATE)
 
-    def send(self, worker: str, to: Requests, done: Callable[[bool], None]) -> None:
-        async def request() -> None:
-            done(await self.is_served(worker, (to.address, to.port)))
+    def send(self, request: traffic.Request, to: Requests, done: Callable[[bool], None]) -> None:
+        async def send() -> None:
+            done(await self.is_served(request.worker, (request.address, request.port), (to.ref, to.port)))
 
-        self._background.spawn("request", request())
+        self._background.spawn("request", send())
 
-    async def is_served(self, worker: str, destination: tuple[str, int]) -> bool:
+    async def is_served(self, worker: str, destination: tuple[str, int], port: Hashable = None) -> bool:
+        """`port` identifies the Service's port. That of a headless one has many destinations."""
         loop = asyncio.get_running_loop()
         is_connected = False
-        response = b""
-        with contextlib.suppress(OSError), await self._open_socket(worker) as connection:
+        response = _Response(destination[0])
+        with (
+            contextlib.suppress(OSError, h11.RemoteProtocolError),
+            await self._open_socket(worker) as connection,
+        ):
             connection.setblocking(False)
             async with asyncio.timeout(traffic.TIMEOUT):
                 await loop.sock_connect(connection, destination)
                 is_connected = True
-                head = f"GET / HTTP/1.1\r\nHost: {destination[0]}\r\nConnection: close\r\n\r\n"
-                await loop.sock_sendall(connection, head.encode())
-                while len(response) < MAX_RESPONSE and (
-                    data := await loop.sock_recv(connection, MAX_RESPONSE)
-                ):
-                    response += data
-        status = STATUS_LINE.match(response)
-        if status and int(status[1]) < HTTPStatus.INTERNAL_SERVER_ERROR:
-            self._speaks_http.add(destination)
-            return True
-        return is_connected and destination not in self._speaks_http
+                await loop.sock_sendall(connection, response.request)
+                while not response.is_whole:
+                    response.feed(await loop.sock_recv(connection, MAX_RESPONSE // 16))
+        if response.is_http:
+            self._speaks_http.add(port)
+        if port in self._speaks_http:
+            return response.is_whole and HTTPStatus.OK <= response.status < HTTPStatus.INTERNAL_SERVER_ERROR
+        return is_connected
 
 
 class _WorkerNetworks:
@@ -104,39 +137,49 @@ class _WorkerNetworks:
         )
 
 
-def run_scenario(cluster: Cluster, application: Application, scenario: Scenario, seed: int, say: Say) -> Run:
+def run_scenario(cluster: Cluster, subject: Subject, scenario: Scenario, seed: int, say: Say) -> Run:
     """Raises KeyboardInterrupt after a signal, once all is undone."""
-    observed = Observed(notes=list(application.notes), assumptions=list(ASSUMPTIONS))
+    observed = Observed(notes=subject.notes, assumptions=list(ASSUMPTIONS))
     run = Run(scenario, seed, application=observed)
     try:
-        asyncio.run(_run(cluster, application, run, say))
+        asyncio.run(_run(cluster, subject, run, say))
     except asyncio.CancelledError:
         raise KeyboardInterrupt from None
-    finally:
-        active.sweep(cluster)
     return run
 
 
-async def _run(cluster: Cluster, application: Application, run: Run, say: Say) -> None:
+async def _run(cluster: Cluster, subject: Subject, run: Run, say: Say) -> None:
     _cancel_on_signals()
     networks = _WorkerNetworks(cluster)
     async with RestClient.from_kubeconfig(cluster.kubeconfig, user_agent="hardway-chaos") as client:
-        installation = Installation(client, application, run.application)
+        owned = Owned(client)
         try:
             async with tasks.Background("requests") as background:
                 for worker in cluster.hosts("worker"):
                     background.spawn(f"network of {worker}", networks.follow(worker))
                 sender = RealSender(networks.open_socket, background)
-                await install_and_run(installation, RealTestbed(cluster), sender, run, say)
+                await Execution(owned, subject, RealTestbed(cluster), run, say).execute(sender)
         finally:
-            await api.uninterrupted(_remove(installation, run))
+            await api.uninterrupted(_clean_up(cluster, owned, run))
 
 
-async def _remove(installation: Installation, run: Run) -> None:
-    for ref in await installation.remove():
-        remark = Remark(ref, "The run has made it, but it is not gone yet.")
+async def _clean_up(cluster: Cluster, owned: Owned, run: Run) -> None:
+    """The faults go first, since the pods of a worker without power would never end."""
+
+    def warn(remark: Remark) -> None:
         run.application.notes.append(remark)
-        print(f"warning: {remark}", file=sys.stderr)  # an interrupted run has no verdict
+        with contextlib.suppress(OSError):  # the terminal may be gone
+            print(plain([f"warning: {remark}"]), file=sys.stderr)  # an interrupted run has no verdict
+
+    for record in reversed(await asyncio.to_thread(active.active, cluster)):
+        if record.owner == os.getpid():  # its step was interrupted, or could not undo it
+            try:
+                await asyncio.to_thread(active.undo, cluster, record)
+            except (*INJECTING, subprocess.TimeoutExpired) as error:
+                fault = f"{record.fault} {', '.join(record.targets)}"
+                warn(Remark(None, f"`{fault}` is still in force ({error}). Run `hardway chaos undo`."))
+    for ref in await owned.remove_all():
+        warn(Remark(ref, "The run has made it, but it is not gone yet."))
 
 
 def _cancel_on_signals() -> None:

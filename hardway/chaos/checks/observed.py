@@ -5,6 +5,7 @@ Times are monotonic seconds, at which the run saw something. NEVER stands for wh
 
 from __future__ import annotations
 
+import enum
 import math
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -16,6 +17,9 @@ from hardway.why.chain import Chain, Ref
 NEVER = math.inf
 PROXY_DELAY = 3.0  # seconds in which every kube-proxy follows a change
 OUTAGE_GAP = 2.0  # seconds without a loss that end an outage
+DNS_DELAY = 1.0  # seconds in which the clients of a headless Service follow a change
+HEALTH_CHECK_PERIOD = 5.0  # of a load balancer. One success adds a worker.
+BALANCER_DELAY = 2 * HEALTH_CHECK_PERIOD  # Two failures remove it.
 
 
 class Remark(NamedTuple):
@@ -23,6 +27,7 @@ class Remark(NamedTuple):
 
     about: Ref | None
     text: str
+    reason: str = ""  # a fixed word, by which the user can accept that this was not judged
 
     def __str__(self) -> str:
         return f"{self.about}: {self.text}" if self.about else self.text
@@ -48,6 +53,7 @@ class PodHistory:
     ready: list[Period] = field(default_factory=list)
     deleted: float = NEVER
     gone: float = NEVER
+    created: float = 0.0
 
     @property
     def node(self) -> str:
@@ -61,6 +67,20 @@ class PodHistory:
         return any(period.start <= at < period.end for period in self.ready)
 
 
+class Via(enum.StrEnum):
+    """The way of a request to a pod."""
+
+    CLUSTER_IP = "cluster IP"
+    DNS = "DNS"  # a headless Service
+    LOAD_BALANCER = "load balancer"  # with `externalTrafficPolicy: Local`
+
+
+class ServiceVersion(NamedTuple):
+    until: float
+    service: Service
+    target_port: int | str
+
+
 @dataclass(slots=True)
 class Requests:
     """The requests to one port of a Service. `lost` has the times at which the lost ones were sent."""
@@ -70,6 +90,20 @@ class Requests:
     target_port: int | str
     sent: int = 0
     lost: list[float] = field(default_factory=list)
+    via: Via = Via.CLUSTER_IP
+    earlier: list[ServiceVersion] = field(default_factory=list)  # before an upgrade or a rollback
+    is_removed: bool = False  # by an upgrade. It gets no more requests.
+
+    @property
+    def versions(self) -> list[ServiceVersion]:
+        return [*self.earlier, ServiceVersion(NEVER, self.service, self.target_port)]
+
+    def version_at(self, at: float) -> ServiceVersion:
+        return next(version for version in self.versions if at < version.until)
+
+    @property
+    def label(self) -> str:
+        return str(self.port) if self.via == Via.CLUSTER_IP else f"{self.port} via {self.via}"
 
     @property
     def ref(self) -> Ref:
@@ -78,6 +112,10 @@ class Requests:
     @property
     def address(self) -> str:
         return self.service["spec"]["clusterIP"]
+
+    @property
+    def longest_outage(self) -> float:
+        return max((outage.seconds for outage in self.outages()), default=0.0)
 
     def outages(self) -> list[Period]:
         """The periods in which some or all requests were lost."""
@@ -94,24 +132,87 @@ class Requests:
 class Stall:
     """A workload has kept a step from ending. `chain` is what `hardway why` said about it then."""
 
-    step: str  # rollout, drain or recovery
+    step: str  # start, job, rollout, drain, upgrade, rollback, move (from a lost worker) or recovery
     at: float
     workload: Ref
     chain: Chain
-    node: str = ""  # that was drained
+    node: str = ""  # that was drained or lost
     refusal: str = ""  # the API's response to the last eviction
     budgets: tuple[Object, ...] = ()  # those that select the pod that could not be evicted
+
+
+class Refusal(NamedTuple):
+    """The API has refused a write of an upgrade or rollback."""
+
+    step: str
+    obj: Object
+    message: str
+    field: str
+
+
+class FailedHook(NamedTuple):
+    event: str  # such as pre-upgrade
+    hook: Ref
+    chain: Chain
+    too_early_for: tuple[Ref, ...]  # the objects of its release that it needs, and that did not exist
+
+
+class Update(NamedTuple):
+    """An upgrade has applied a manifest to an object that existed."""
+
+    old_manifest: Object
+    new_manifest: Object
+    before: Object
+    after: Object
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Snapshot:
+    """The application at the end of its installation, upgrade or rollback."""
+
+    step: str
+    began: float
+    objects: dict[Ref, Object]  # also the custom resources that were left out
+    pods: list[PodHistory] = field(default_factory=list)
+    # All in its namespaces, whoever has made them:
+    claims: dict[Ref, Object] = field(default_factory=dict)
+    policies: list[Object] = field(default_factory=list)
+    namespaces: list[Object] = field(default_factory=list)
 
 
 @dataclass(slots=True)
 class Observed:
     """`unjudged` keeps a run from passing. `notes` do not."""
 
-    objects: dict[Ref, Object] = field(default_factory=dict)  # as stored before the first fault
+    objects: dict[Ref, Object] = field(default_factory=dict)  # as we last wrote them, also if they are gone
+    snapshots: list[Snapshot] = field(default_factory=list)
     pods: list[PodHistory] = field(default_factory=list)
+    zones: dict[str, str] = field(default_factory=dict)  # of the workers that have one
+    job_pods: list[PodHistory] = field(default_factory=list)
     requests: list[Requests] = field(default_factory=list)
     stalls: list[Stall] = field(default_factory=list)
+    refusals: list[Refusal] = field(default_factory=list)
+    failed_hooks: list[FailedHook] = field(default_factory=list)
+    updates: list[Update] = field(default_factory=list)
+    self_admitting: set[str] = field(default_factory=set)  # webhooks that fail closed and got their own pods
     recovered: bool | None = None  # None if the run did not get so far
     unjudged: list[Remark] = field(default_factory=list)
     notes: list[Remark] = field(default_factory=list)
     assumptions: list[str] = field(default_factory=list)
+
+    def object_at(self, ref: Ref, at: float) -> Object:
+        """The version that was wanted then, or else the last one."""
+        for snapshot in reversed(self.snapshots):
+            if snapshot.began <= at and ref in snapshot.objects:
+                return snapshot.objects[ref]
+        return self.objects[ref]
+
+    @property
+    def newest(self) -> Snapshot:
+        """The snapshot of the version that `-f` has given."""
+        found = (each for each in reversed(self.snapshots) if each.step != "rollback")
+        return next(found, Snapshot("install", 0.0, self.objects))
+
+    @property
+    def not_started(self) -> set[Ref]:
+        return {stall.workload for stall in self.stalls if stall.step == "start"}

@@ -45,12 +45,12 @@ def default_report(folder: Path) -> Path:
     return folder / time.strftime("%Y%m%d-%H%M%S.html")
 
 
-def checked_report(chosen: Path) -> Path:
+def checked_report(chosen: Path, option: str = "report") -> Path:
     """Make the folder of a report, so that a wrong name fails before the run. Raises OSError."""
     chosen.parent.mkdir(parents=True, exist_ok=True)
     if chosen.is_dir() or not os.access(chosen.parent, os.W_OK):
         raise OSError(
-            f"--report {chosen}: needs the name of a file in a folder that this account may write to"
+            f"--{option} {chosen}: needs the name of a file in a folder that this account may write to"
         )
     return chosen
 

@@ -117,7 +117,7 @@ class Execution:
             lambda: self.client.get(DEPLOYMENTS.untyped, service.NAME, self.namespace)
         )
         self.run.application.objects[Ref.to(deployment)] = deployment
-        observer = Observer(self.client, self.run)
+        observer = Observer(self.client, self.run, [deployment])
         self.faults.maintenance = Maintenance(self.client, observer)
         async with observer.watching():
             yield

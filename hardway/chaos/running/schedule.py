@@ -98,7 +98,7 @@ class Schedule:
     async def maintain(self, index: int, step: Step, chosen: tuple[targets.Target, ...]) -> None:
         """Rollouts and drains take as long as they need. So each waits for the end of the one before."""
         assert self.maintenance is not None
-        names = [str(step.values["workload"])] if step.fault == "rollout" else list(map(str, chosen))
+        names = list(map(str, chosen)) if step.fault == "drain" else [str(step.values.get("workload", "all"))]
         async with self._maintenance_turn:
             for name in names:
                 strike = Strike(index, step.fault, (name,), time.monotonic())

@@ -29,11 +29,12 @@ from apimachinery.userfiles.nodes import Invalid, Node, reading
 from apimachinery.userfiles.shapes import Choice, Field, ListOf, MapOf, Parsed, Record, Text, Whole
 from componentbase.flags import parse_duration
 from hardway.chaos import targets
-from hardway.chaos.catalogue import MAINTENANCE, SCHEDULABLE, CatalogueError, Entry, Value
+from hardway.chaos.catalogue import MAINTENANCE, RELEASES, SCHEDULABLE, CatalogueError, Entry, Value
 
 SCENARIOS = Path(__file__).parent
 GENERATED = "generated"  # the scenario that a simulation makes from its seed
 FOR_APPLICATIONS = "maintenance"  # the scenario that runs with `-f` if none is named
+FOR_UPGRADES = "upgrade"  # and that with `--from`
 NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?")
 LONGEST = 366 * 24 * 3600.0
 
@@ -152,6 +153,10 @@ class Scenario:
         """The names of its faults, each once."""
         return sorted({step.fault for step in (*self.prepare, *self.steps)})
 
+    @property
+    def needs_two_versions(self) -> bool:
+        return any(step.fault in RELEASES for step in self.steps)
+
 
 Fields = Mapping[str, Any]
 
@@ -226,6 +231,7 @@ def _scheduled(where: str, given: Fields, length: float) -> Step:
             step.fault == "rollout" and step.target != "all",
             "must be `all`; `with: {workload: NAME}` restarts only one workload",
         ),
+        ("target", step.fault in RELEASES and step.target != "all", "must be `all`"),
         ("for", duration == 0.0, "must be greater than 0"),
         ("every", times > 1 and not every, "required with `times`"),
         ("times", every and times == 1, "required with `every`"),
@@ -299,7 +305,7 @@ def shipped() -> list[Scenario]:
 
 def for_the_cluster() -> list[Scenario]:
     """The scenarios that run without `-f` if none is named."""
-    return [scenario for scenario in shipped() if scenario.name != FOR_APPLICATIONS]
+    return [scenario for scenario in shipped() if scenario.name not in (FOR_APPLICATIONS, FOR_UPGRADES)]
 
 
 def find(name: str) -> Scenario:
@@ -310,3 +316,11 @@ def find(name: str) -> Scenario:
     if name not in known:
         raise ScenarioError(f"no scenario is called {name!r} (there are {', '.join(known)})")
     return known[name]
+
+
+def find_for_the_cluster(name: str) -> Scenario:
+    """Like `find`, for a run without `-f`."""
+    scenario = find(name)
+    if scenario.needs_two_versions:
+        raise ScenarioError(f"the scenario `{scenario.name}` needs two versions: --from OLD -f NEW")
+    return scenario

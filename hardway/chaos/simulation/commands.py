@@ -41,7 +41,7 @@ def _read_scenarios(names: list[str], arguments: argparse.Namespace) -> dict[str
     """The scenarios that have a file. All are checked before the first one runs."""
     if GENERATED not in names and (arguments.length is not None or arguments.only is not None):
         raise ValueError(f"chaos: --length and --only are for the scenario `{GENERATED}`")
-    scenarios = {name: schema.find(name) for name in names if name != GENERATED}
+    scenarios = {name: schema.find_for_the_cluster(name) for name in names if name != GENERATED}
     for name, scenario in scenarios.items():
         if problem := faults.why_not_simulated(scenario):
             raise ValueError(f"chaos: {name}: {problem}")

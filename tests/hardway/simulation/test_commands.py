@@ -106,7 +106,12 @@ def test_options_of_simulations_are_refused_for_a_real_cluster(
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "name", [each.name for each in schema.shipped() if not faults.why_not_simulated(each)]
+    "name",
+    [
+        each.name
+        for each in schema.shipped()
+        if not (faults.why_not_simulated(each) or each.needs_two_versions)
+    ],
 )
 def test_a_shipped_scenario_passes(tmp_path: Path, name: str) -> None:
     assert "0 violations in 1 scenario" in chaos(tmp_path, f"run {name} --simulate")

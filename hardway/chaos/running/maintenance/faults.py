@@ -82,7 +82,7 @@ class Maintenance:
             self._observed.stalls.append(Stall("rollout", time.monotonic(), workload, chain))
         for workload in stuck:
             await self._set_restarted_at(workload, earlier[workload])
-        _raise_if_stuck(stuck)
+        raise_if_stuck(stuck)
 
     async def _set_restarted_at(self, workload: Ref, value: str | None) -> None:
         patch = {
@@ -140,7 +140,7 @@ class Maintenance:
         staying = {pod.workload: pod for pod in pods if pod.gone == NEVER}
         for pod in staying.values():
             await self._note_blocked_drain(pod, refusals.get(o.uid(pod.pod), ""))
-        _raise_if_stuck(list(staying))
+        raise_if_stuck(list(staying))
         await self._observer.wait_until(self._has_moved)
 
     def _has_moved(self, workload: Ref) -> bool:
@@ -182,6 +182,6 @@ class Maintenance:
         self._observed.stalls.append(stall)
 
 
-def _raise_if_stuck(stuck: Sequence[Ref]) -> None:
+def raise_if_stuck(stuck: Sequence[Ref]) -> None:
     if stuck:
         raise FaultError(f"it does not end, because of {', '.join(map(str, stuck))}")

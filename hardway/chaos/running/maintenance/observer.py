@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 
 from apimachinery import objects as o
 from apimachinery.api import Pod
@@ -31,20 +31,25 @@ LONGEST_WAIT = 3600.0
 
 
 class Observer:
-    """`workloads` are those that the run judges. The runner removes those that never start."""
+    """`workloads` are those that the run judges. The runner keeps that list.
 
-    def __init__(self, client: RestClient, run: Run) -> None:
+    `planned` are all objects that the run may create.
+    """
+
+    def __init__(self, client: RestClient, run: Run, planned: Sequence[Object]) -> None:
         self.observed = run.application
         self.workloads = [ref for ref, obj in self.observed.objects.items() if workloads.is_workload(obj)]
         self._run = run
-        self._pods: dict[Ref, dict[str, PodHistory]] = {ref: {} for ref in self.workloads}
+        lasting = [Ref.to(obj) for obj in planned if workloads.is_workload(obj)]
+        self._jobs = {Ref.to(obj) for obj in planned if workloads.is_batch(obj)}
+        self._pods: dict[Ref, dict[str, PodHistory]] = {ref: {} for ref in (*lasting, *self._jobs)}
         self._progress_at = 0.0
         self._factory = InformerFactory(client)
         self._stores = {
             ref: self._factory.informer(workloads.RESOURCES[ref.kind], namespace=ref.namespace).store
-            for ref in self.workloads
+            for ref in lasting
         }
-        for namespace in sorted({ref.namespace for ref in self.workloads}):
+        for namespace in sorted({ref.namespace for ref in self._pods}):
             pods = self._factory.informer(PODS, namespace=namespace)
             pods.add_handler(self._note_pod, self._note_update, self._note_removal)
 
@@ -58,26 +63,41 @@ class Observer:
 
     # -- recording
 
+    def _owner(self, pod: Pod) -> Ref:
+        owner = workloads.workload_of(pod)
+        name, _, suffix = owner.name.rpartition("-")
+        if owner.kind == "Job" and owner not in self._jobs and suffix.isdecimal():
+            return owner._replace(kind="CronJob", name=name)
+        return owner
+
+    def _note_progress(self, history: PodHistory) -> float:
+        """Returns the time. Jobs do not count, or a CronJob would prolong each wait for ever."""
+        now = time.monotonic()
+        if history.workload not in self._jobs:
+            self._progress_at = now
+        return now
+
     def _note_pod(self, pod: Pod) -> None:
-        workload = workloads.workload_of(pod)
+        workload = self._owner(pod)
         if workload not in self._pods:
             return
         if o.status(pod).get("phase") in ("Succeeded", "Failed"):
             self._note_removal(pod)
             return
+        now = time.monotonic()
         history = self._pods[workload].get(o.uid(pod))
         if history is None:
-            history = self._pods[workload][o.uid(pod)] = PodHistory(workload, pod)
-            self.observed.pods.append(history)
+            history = self._pods[workload][o.uid(pod)] = PodHistory(workload, pod, created=now)
+            recorded = self.observed.job_pods if workload in self._jobs else self.observed.pods
+            recorded.append(history)
         history.pod = pod
-        now = time.monotonic()
         if history.node and history.scheduled == NEVER:
-            history.scheduled = self._progress_at = now
+            history.scheduled = self._note_progress(history)
         if o.is_terminating(pod) and history.deleted == NEVER:
-            history.deleted = self._progress_at = now
+            history.deleted = now = self._note_progress(history)
         is_ready = o.condition_status(pod, "Ready") == "True" and not o.is_terminating(pod)
         if is_ready and not history.ready:  # only the first time counts, or a crash loop would be progress
-            self._progress_at = now
+            self._note_progress(history)
         if is_ready and not history.is_ready:
             history.ready.append(Period(now))
         elif history.is_ready and not is_ready:
@@ -89,10 +109,10 @@ class Observer:
         self._note_pod(new)
 
     def _note_removal(self, pod: Pod) -> None:
-        history = self._pods.get(workloads.workload_of(pod), {}).pop(o.uid(pod), None)
+        history = self._pods.get(self._owner(pod), {}).pop(o.uid(pod), None)
         if history is None:
             return
-        history.gone = self._progress_at = time.monotonic()
+        history.gone = self._note_progress(history)
         history.deleted = min(history.deleted, history.gone)
         if history.is_ready:
             history.ready[-1].end = history.gone
@@ -128,21 +148,24 @@ class Observer:
 
     # -- waiting
 
-    async def wait_until(self, is_done: Callable[[Ref], bool]) -> list[Ref]:
-        """Wait for all workloads. Returns those that are stuck. Raises TimeoutError after LONGEST_WAIT."""
+    async def wait_until(self, is_done: Callable[[Ref], bool], *, despite_faults: bool = False) -> list[Ref]:
+        """Wait for all workloads. Returns those that are stuck. Raises TimeoutError after LONGEST_WAIT.
+
+        Nothing counts as stuck while a fault is in force, unless it must go on `despite_faults`.
+        """
         began = time.monotonic()
         while pending := [workload for workload in self.workloads if not is_done(workload)]:
-            if self._is_stuck(began):
+            if self._is_stuck(began, despite_faults):
                 break
             if time.monotonic() - began > LONGEST_WAIT:
                 raise TimeoutError(f"{pending[0]} was still on its way after {LONGEST_WAIT:g} s")
             await asyncio.sleep(POLL)
         return pending
 
-    def _is_stuck(self, began: float) -> bool:
+    def _is_stuck(self, began: float, despite_faults: bool) -> bool:
         now = time.monotonic()
         faults = [strike.ended or now for strike in self._run.strikes if strike.fault not in MAINTENANCE]
-        last_progress = max(began, self._progress_at, *faults)
+        last_progress = max(began, self._progress_at, *(() if despite_faults else faults))
         # A controller doubles its delay after each failure, so it may wait as long again as it has failed.
         back_off = last_progress - began
         overdue = now - last_progress - back_off - PROGRESS_TIMEOUT

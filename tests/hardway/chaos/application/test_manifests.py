@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from hardway.chaos.application import manifests, options
-from hardway.chaos.application.manifests import Application, ManifestError
+from hardway.chaos.application import options
+from hardway.chaos.application.inputs import manifests
+from hardway.chaos.application.inputs.manifests import Application, ManifestError
 from hardway.cli import app, commandline
 
 MAP = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"
@@ -41,7 +42,8 @@ def read(folder: Path, text: str, encoding: str = "utf-8") -> Application:
 )
 def test_the_output_of_helm_and_kubectl(tmp_path: Path, newline: str, encoding: str) -> None:
     application = read(tmp_path, CHART.replace("\n", newline), encoding)
-    lines = {str(ref): manifest.node.line for ref, manifest in application.manifests.items()}
+    lines = {str(manifest.ref): manifest.node.line for manifest in application.everything}
+    assert not any(manifest.template for manifest in application.everything)
     assert lines == {"Namespace other": 7, "Secret other/key": 8, "StatefulSet shop/db": 9, "Job shop/db": 14}
     assert [str(note.about) for note in application.notes] == ["Pod shop/db-0", "Pod shop/test"]
     assert not any("resourceVersion" in each.obj["metadata"] for each in application.manifests.values())
@@ -94,6 +96,9 @@ def test_several_sources_and_the_options_for_workers() -> None:
     [
         ("-f a --workers 2", 2, "need -f and --simulate"),
         ("-f a --simulate --stop-at 3", 2, "do not work with -f"),
+        ("--simulate --from a", 1, "need -f"),
+        ("-f - --from -", 2, "only one of"),
+        ("-f a --config b --write-config c", 2, "takes no --config"),
         ("--simulate -o json", 1, "need -f"),
     ],
 )

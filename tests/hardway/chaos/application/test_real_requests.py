@@ -20,8 +20,14 @@ async def open_socket(worker: str) -> socket.socket:
     [
         [(b"HTTP/1.1 404 Not Found\r\n\r\n", True), (b"HTTP/1.1 503 Busy\r\n\r\n", False), (b"", False)],
         [(b"-ERR unknown command\r\n", True), (b"", True)],
+        [(b"HTTP/1.1 503 No database\r\nContent-Length: 0\r\n\r\n", False)] * 2,
+        [
+            (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf", False),
+            (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n", False),
+            (b"HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok", True),
+        ],
     ],
-    ids=["HTTP", "another protocol"],
+    ids=["HTTP", "another protocol", "always an error", "cut off"],
 )
 def test_a_port_must_go_on_as_it_began(exchanges: list[tuple[bytes, bool]]) -> None:
     responses = (response for response, _ in exchanges)

@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from apimachinery.objects import Object
+from tests.hardway.chaos.application import flaws
 from tests.hardway.chaos.application.samples import CURED, SOUND, UNSOUND, Sample, findings_of, text_of
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -46,12 +47,51 @@ def test_each_advised_change_cures_its_finding(tmp_path: Path) -> None:
     ]
 
 
-@pytest.mark.parametrize(("replicas", "reasons", "seconds"), [(1, ["one-replica"], 180), (3, [], 50)])
-def test_a_lost_worker(tmp_path: Path, replicas: int, reasons: list[str], seconds: int) -> None:
-    result = verdict(tmp_path, "worker-lost", text_of({"shop": Sample(replicas=replicas)}), len(reasons))
-    assert [each["reason"] for each in result["findings"]] == reasons
-    assert result["services"][0]["longestOutageSeconds"] == pytest.approx(seconds, abs=12)
+@pytest.mark.parametrize(
+    ("samples", "options"),
+    [(flaws.DATA, ""), (flaws.DATA, "--disks local"), (flaws.MAINTENANCE, "")],
+    ids=["zonal disks", "local disks", "no disks"],
+)
+def test_each_flaw_gets_its_reason(tmp_path: Path, samples: flaws.Flaws, options: str) -> None:
+    assert flaws.reasons_of(verdict(tmp_path, options, samples.text(), 1)) == samples.expected
+
+
+@pytest.mark.parametrize(
+    ("samples", "options"),
+    [(flaws.UPGRADES, ""), (flaws.DATA_UPGRADES, "--disks local"), (flaws.REFUSED, "")],
+    ids=["zonal disks", "local disks", "refused"],
+)
+def test_each_upgrade_gets_its_reason(tmp_path: Path, samples: flaws.Flaws, options: str) -> None:
+    (tmp_path / "old.yaml").write_text(samples.text(changed=False))
+    result = verdict(tmp_path, f"upgrade --from {tmp_path}/old.yaml {options}", samples.text(), 1)
+    assert flaws.reasons_of(result) == samples.expected
+
+
+def test_each_worker_and_zone_is_lost(tmp_path: Path) -> None:
+    database = Sample(kind="StatefulSet", replicas=1, has_claim=True)
+    samples = {"spread": Sample(replicas=3), "single": Sample(replicas=1), "database": database}
+    result = verdict(tmp_path, "worker-lost --zones 2", text_of(samples), 1)
+    lost = [" ".join(each["targets"]) for each in result["faults"]]
+    assert lost == ["worker-0", "worker-1", "worker-2", "worker-0 worker-2"]
+    expected = {("single", "one-replica"), ("database", "single-writer"), ("database", "volume-pinned")}
+    assert flaws.reasons_of(result) == expected
+    outages = [port["longestOutageSeconds"] for port in result["services"]]
+    assert outages[:2] == pytest.approx([50, 350], abs=12)
     assert result["recovered"]
+
+
+def test_a_written_configuration_passes_until_a_flaw_is_added(tmp_path: Path) -> None:
+    objects = flaws.DATA[0].objects(changed=True)
+    flaws.container(objects)["env"] = [
+        {"name": "A", "valueFrom": {"secretKeyRef": {"name": "a", "key": "b"}}}
+    ]
+    file = tmp_path / "chaos.yaml"
+    verdict(tmp_path, f"--write-config {file}", yaml.safe_dump_all(objects), 1)
+    assert "the file exists" in chaos(tmp_path, f"-f - --write-config {file}").stderr
+    verdict(tmp_path, f"--config {file}", yaml.safe_dump_all(objects), 0)
+    flaws.container(objects)["readinessProbe"]["initialDelaySeconds"] = 40
+    result = verdict(tmp_path, f"--config {file}", yaml.safe_dump_all(objects), 1)
+    assert ("database", "outage-too-long") in findings_of(result)
 
 
 def test_the_number_size_and_zones_of_workers_count(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""The verdict on records that are made by hand. In each, a fault begins at second 10 and deletes a pod."""
+"""The verdict on records that are made by hand."""
 
 from __future__ import annotations
 
@@ -6,43 +6,17 @@ from typing import Any
 
 import pytest
 
-from hardway.chaos.application import page, scope, summary
-from hardway.chaos.application.manifests import Application
-from hardway.chaos.application.verdict import FAILED, INCONCLUSIVE, PASSED, decide
-from hardway.chaos.checks.observed import Period, PodHistory, Remark, Requests, Stall
+from hardway.chaos.application.inputs.manifests import Application
+from hardway.chaos.application.inputs.subject import Subject
+from hardway.chaos.application.output import page, summary
+from hardway.chaos.application.verdict.verdict import FAILED, INCONCLUSIVE, PASSED, decide
+from hardway.chaos.checks.observed import Remark, Stall
 from hardway.chaos.checks.record import Run, Simulated, Strike
-from hardway.chaos.scenarios import schema
 from hardway.why import components
 from hardway.why.chain import Ref, Step
+from tests.hardway.chaos.application import flaws
+from tests.hardway.chaos.application.records import WEB, record
 from tests.hardway.chaos.application.samples import UNSOUND, Sample
-
-WEB = Ref("apps/v1", "Deployment", "shop", "web")
-MAINTENANCE = schema.find("maintenance")
-
-
-def record(sample: Sample, fault: str, lost: list[float], *, together: bool = False) -> Run:
-    """The pods on worker-0 are deleted at second 10, and a new one is ready at 20."""
-    objects: list[Any] = sample.objects("shop")
-    workload, service = objects[:2]
-    run = Run(MAINTENANCE, 1, 1.0, 60.0, workers=("worker-0", "worker-1"), simulated=Simulated())
-    run.strikes.append(Strike(0, fault, ("worker-0",), 9.9, 10.0, 30.0))
-
-    def pod(node: str) -> Any:
-        template = workload["spec"]["template"]
-        metadata = {**template["metadata"], "namespace": "shop", "name": "web"}
-        return {"metadata": metadata, "spec": {**template["spec"], "nodeName": node}}
-
-    ref, observed = Ref.to(workload), run.application
-    observed.objects[ref] = workload
-    for number in range(sample.replicas):
-        if together or number == 0:
-            observed.pods.append(PodHistory(ref, pod("worker-0"), 0.0, [Period(0.0, 10.0)], 10.0, 16.0))
-        else:
-            observed.pods.append(PodHistory(ref, pod("worker-1"), 0.0, [Period(0.0)]))
-    observed.pods.append(PodHistory(ref, pod("worker-1"), 11.0, [Period(20.0)]))
-    observed.requests.append(Requests(service, 80, "http", 100, lost))
-    observed.recovered = True
-    return run
 
 
 def reasons(run: Run) -> list[str]:
@@ -135,7 +109,6 @@ def test_a_failed_worker_does_not_excuse_a_rollout() -> None:
 def test_a_simulation_does_not_vouch_for_an_undeclared_port(target_port: int, result: str) -> None:
     run = record(Sample(), "rollout", [])
     run.application.requests[0].target_port = target_port
-    scope.note_undeclared_ports(run.application)
     assert decide(run).result == result
 
 
@@ -145,6 +118,62 @@ def test_names_stay_text() -> None:
     run.application.requests[0].service["metadata"]["name"] = name
     run.application.pods[0].pod["metadata"]["name"] = name
     run.application.notes.append(Remark(WEB._replace(name=name), f"`{name}`"))
-    html = page.draw(name, [decide(run)], Application())
+    html = page.draw(name, [decide(run)], Subject(Application()))
     assert "<script" not in html and "&lt;script&gt;" in html
-    assert "\x1b" not in summary.as_text(decide(run), Application())
+    assert "\x1b" not in summary.as_text(decide(run), Subject(Application()))
+
+
+@pytest.mark.parametrize("fault", ["rollout", "drain", "power-off"])
+@pytest.mark.parametrize("strategy", [{"type": "Recreate"}, {"rollingUpdate": {"maxUnavailable": 1}}])
+def test_a_single_writer_is_never_told_to_run_twice(fault: str, strategy: Any) -> None:
+    run = record(Sample(replicas=1, strategy=strategy), fault, [17])
+    flaws.add_claim([run.application.objects[WEB]])
+    budget = Sample(budgets=({"minAvailable": 1},)).objects("shop")[2]
+    budget["status"] = {"expectedPods": 1, "desiredHealthy": 1}
+    run.application.stalls.append(Stall("drain", 29.0, WEB, [], "worker-0", "refused", (budget,)))
+    assert reasons(run) == ["budget-allows-nothing", "single-writer"]
+    advice = " ".join(finding.cause.change for finding in decide(run).findings)
+    assert "{object: Service shop/web, upTo: 10s}" in advice
+    assert [word for word in ("replicas", "RollingUpdate", "maxSurge") if word in advice] == []
+
+
+@pytest.mark.parametrize("simulated", [Simulated(), None])
+def test_an_assumption_is_not_called_seen(simulated: Simulated | None) -> None:
+    run = record(Sample(pre_stop=0), "rollout", [10.2])
+    run.simulated = simulated
+    (finding,) = decide(run).findings
+    assert bool(finding.cause.assumed) == bool(simulated) == ("lost" not in finding.evidence[0])
+
+
+@pytest.mark.parametrize(("together", "unjudged"), [(False, []), (True, ["quorum"])])
+def test_a_lost_majority_does_not_pass(together: bool, unjudged: list[str]) -> None:
+    run = record(Sample(kind="StatefulSet", replicas=3), "drain", [], together=together)
+    assert [remark.reason for remark in decide(run).unjudged] == unjudged
+
+
+@pytest.mark.parametrize(
+    ("rule", "way", "found"),
+    [
+        ({"ports": [{"port": "http"}]}, "LoadBalancer", []),
+        ({"ports": [{"port": 80}]}, "ClusterIP", ["policy-blocks-port"]),
+        ({"from": [{"podSelector": {}}]}, "ClusterIP", []),
+        ({"from": [{"podSelector": {}}]}, "Ingress", ["policy-blocks-port"]),
+        ({"from": [{"podSelector": {"matchLabels": {"a": "b"}}}]}, "ClusterIP", ["unknown-clients"]),
+        ({"from": [{"namespaceSelector": {}}]}, "Ingress", []),
+        ({"from": [{"namespaceSelector": {}}]}, "NodePort", ["policy-blocks-port"]),
+        ({"from": [{"ipBlock": {"cidr": "10.9.0.0/16"}}]}, "NodePort", ["unknown-clients"]),
+    ],
+)
+def test_a_policy_must_admit_the_clients_of_a_port(rule: Any, way: str, found: list[str]) -> None:
+    run = record(Sample(), "rollout", [])
+    added: flaws.Objects = []
+    flaws.add_policy(added, ingress=[rule])
+    if way == "Ingress":
+        flaws.add_ingress(added, 80)
+    else:
+        run.application.newest.objects[run.application.requests[0].ref]["spec"]["type"] = way
+    for obj in added:
+        obj["metadata"]["namespace"] = "shop"
+        run.application.newest.objects[Ref.to(obj)] = obj
+    run.application.newest.policies.append(added[0])
+    assert reasons(run) + [remark.reason for remark in decide(run).unjudged] == found

@@ -5,10 +5,11 @@ Each object keeps its file and line, for errors and findings. Whatever is left o
 
 from __future__ import annotations
 
+import copy
 import re
 import sys
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from apimachinery import objects as o
@@ -16,6 +17,8 @@ from apimachinery.objects import Object
 from apimachinery.userfiles import manifests as schema
 from apimachinery.userfiles import nodes
 from apimachinery.userfiles.nodes import Invalid, Node
+from hardway.chaos.application.objects import helm
+from hardway.chaos.application.objects.references import MADE_BY_CLUSTER
 from hardway.chaos.checks.observed import Remark
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
@@ -30,13 +33,8 @@ STANDARD_INPUT = "<stdin>"
 SUFFIXES = (".yaml", ".yml", ".json")
 API_VERSION = re.compile(r"([a-z0-9][a-z0-9.-]*/)?[a-z0-9][a-z0-9-]*")
 NAME = re.compile(r"(?!\.\.?$)[^/%]+")  # what fits into a path; the API server checks the rest
-INSTALL_HOOKS = {"pre-install", "post-install", "crd-install"}
-# `kubectl get -o yaml` prints these objects and fields too, but they belong to its cluster.
-MADE_BY_CLUSTER = {
-    ("ServiceAccount", "default"),
-    ("ConfigMap", "kube-root-ca.crt"),
-    ("Service", "kubernetes"),
-}
+SOURCE = re.compile(r"# Source: (.*\S)\s*")  # Helm begins each document with its template
+# `kubectl get -o yaml` prints these fields too, but they belong to its cluster.
 SET_BY_CLUSTER = ("uid", "resourceVersion", "creationTimestamp", "managedFields", "ownerReferences")
 
 
@@ -49,6 +47,7 @@ class Manifest:
     obj: Object
     file: str
     node: Node
+    template: str = ""  # of a Helm chart
 
     @property
     def ref(self) -> Ref:
@@ -56,44 +55,92 @@ class Manifest:
 
     def error(self, problem: str, field_path: str = "") -> ManifestError:
         flaw = Invalid(str(self.ref), problem, self.node.line_of(field_path))
-        return ManifestError(nodes.located(flaw, self.file))
+        return _error(flaw, self.file, self.node, self.template)
+
+
+def _error(flaw: Invalid, file: str, node: Node, template: str) -> ManifestError:
+    return ManifestError(nodes.located(flaw, f"{template}, rendered at {file}" if template else file, node))
 
 
 @dataclass
 class Application:
+    """One version. A hook may have the name of another hook, or of an ordinary object."""
+
     manifests: dict[Ref, Manifest] = field(default_factory=dict)
+    hooks: list[Manifest] = field(default_factory=list)
     notes: list[Remark] = field(default_factory=list)
 
+    @property
+    def everything(self) -> list[Manifest]:
+        return [*self.manifests.values(), *self.hooks]
 
-def read(sources: Sequence[str], namespace: str) -> Application:
-    """`namespace` is for objects that name none. Raises ManifestError, OSError."""
+    def find(self, ref: Ref) -> Manifest | None:
+        return self.manifests.get(ref) or next((hook for hook in self.hooks if hook.ref == ref), None)
+
+    def add(self, manifest: Manifest) -> None:
+        if helm.events(manifest.obj):
+            self.hooks.append(manifest)
+        else:
+            self.manifests[manifest.ref] = manifest
+
+    def changed(self, change: Callable[[Object], Object | None]) -> Application:
+        """`change` gets a copy of each object. It returns None to leave the object out."""
+        changed = Application(notes=self.notes)
+        for manifest in self.everything:
+            if obj := change(copy.deepcopy(manifest.obj)):
+                changed.add(replace(manifest, obj=obj))
+        return changed
+
+
+def read(sources: Sequence[str], namespace: str, config: Path | None = None, flag: str = "-f") -> Application:
+    """`namespace` is for objects that name none. `config` may lie among the manifests.
+
+    Raises ManifestError, OSError.
+    """
     application = Application()
     found: list[Manifest] = []
-    for file, content in _contents(sources):
+    for file, content in _contents(sources, config, flag):
+        templates = _templates(content)
         repeated: list[Invalid] = []
         try:
             for node in _objects(nodes.documents(content, for_api=True, repeated=repeated)):
                 if len(found) == MAX_OBJECTS:
                     raise Invalid("", f"an application may have at most {MAX_OBJECTS} objects", node.line)
-                found.append(_manifest(node, file, namespace, len(found)))
+                found.append(_manifest(node, file, templates.get(node.line, ""), namespace, len(found)))
         except Invalid as error:
             raise ManifestError(nodes.located(error, file)) from None
         for flaw in repeated:  # Helm accepts these
             application.notes.append(Remark(None, f"{nodes.located(flaw, file)}. The last value counts."))
     if not found:
-        raise ManifestError(f"-f {' '.join(sources)}: there is no object in it")
+        raise ManifestError(f"{flag} {' '.join(sources)}: there is no object in it")
     _add_manifests(application, found)
     _check_size(application)
     return application
 
 
-def _contents(sources: Sequence[str]) -> list[tuple[str, bytes]]:
+def _templates(content: bytes) -> dict[int, str]:
+    """The template from which Helm has made each line."""
+    templates = {}
+    template = ""
+    for number, line in enumerate(nodes.decoded(content).splitlines(), start=1):
+        if line.startswith("---"):
+            template = ""
+        elif source := SOURCE.fullmatch(line):
+            template = template or source[1]
+        elif template and line:
+            templates[number] = template
+    return templates
+
+
+def _contents(sources: Sequence[str], config: Path | None, flag: str) -> list[tuple[str, bytes]]:
     """All files are read before one is parsed, so that too much input is refused at once."""
     contents = []
     room = MAX_BYTES
-    for file in dict.fromkeys(file for source in sources for file in _files(source)):
+    for file in dict.fromkeys(file for source in sources for file in _files(source, flag)):
         if file == STANDARD_INPUT:
             content = sys.stdin.buffer.read(room + 1)
+        elif config and config.samefile(file):
+            continue
         else:
             content = nodes.content_of(Path(file))
         room -= len(content)
@@ -103,17 +150,17 @@ def _contents(sources: Sequence[str]) -> list[tuple[str, bytes]]:
     return contents
 
 
-def _files(source: str) -> list[str]:
+def _files(source: str, flag: str) -> list[str]:
     if source == "-":
         return [STANDARD_INPUT]
     path = Path(source)
     if not source or not path.exists():
-        raise ManifestError(f"-f {source}: no such file or folder")
+        raise ManifestError(f"{flag} {source}: no such file or folder")
     if not path.is_dir():
         return [source]
     for marker, command in (("Chart.yaml", "helm template"), ("kustomization.yaml", "kubectl kustomize")):
         if (path / marker).exists():
-            raise ManifestError(f"{source} has a {marker}: pipe `{command} {source}` into `-f -`")
+            raise ManifestError(f"{source} has a {marker}: pipe `{command} {source}` into `{flag} -`")
     files = []
     for file in sorted(path.rglob("*")):
         is_hidden = any(part.startswith(".") for part in file.relative_to(path).parts)
@@ -136,7 +183,7 @@ def _objects(documents: Sequence[Node]) -> Iterator[Node]:
             yield node
 
 
-def _manifest(node: Node, file: str, namespace: str, number: int) -> Manifest:
+def _manifest(node: Node, file: str, template: str, namespace: str, number: int) -> Manifest:
     obj = node.plain()
     try:
         _check_head(obj)
@@ -150,10 +197,10 @@ def _manifest(node: Node, file: str, namespace: str, number: int) -> Manifest:
                 raise Invalid(f"metadata.{key}", "must be a name, without / or %")
         _check_annotations(obj)
     except Invalid as error:
-        raise ManifestError(nodes.located(error, file, node)) from None
+        raise _error(error, file, node, template) from None
     if any(workloads.is_a(obj, kind) for kind in BUILT_IN if not kind.namespaced):
         del metadata["namespace"]
-    return Manifest(obj, file, node)
+    return Manifest(obj, file, node, template)
 
 
 def _check_head(obj: Object) -> None:
@@ -185,20 +232,20 @@ def _add_manifests(application: Application, found: Sequence[Manifest]) -> None:
         if reason := _why_left_out(manifest.obj, uids):
             application.notes.append(Remark(manifest.ref, f"It is left out, since {reason}."))
             continue
-        if manifest.ref in application.manifests:
+        if manifest.ref in application.manifests and not helm.events(manifest.obj):
             place = f"{manifest.file}:{manifest.node.line}"
             application.notes.append(Remark(manifest.ref, f"It appears again at {place}, which counts."))
         if o.uid(manifest.obj):
             drop_cluster_ip(manifest.obj)
         for key in SET_BY_CLUSTER:
             manifest.obj["metadata"].pop(key, None)
-        application.manifests[manifest.ref] = manifest
+        application.add(manifest)
 
 
 def _why_left_out(obj: Object, uids: set[str]) -> str:
-    hooks = o.annotations_of(obj).get("helm.sh/hook")
-    if hooks and INSTALL_HOOKS.isdisjoint(hook.strip() for hook in hooks.split(",")):
-        return f"Helm does not install a hook for {hooks}"
+    events = helm.events(obj)
+    if events and events.isdisjoint(helm.EVENTS):
+        return f"Helm does not install a hook for {', '.join(sorted(events))}"
     if (obj["kind"], o.name(obj)) in MADE_BY_CLUSTER:
         return "every cluster makes its own"
     if any(owner and owner.get("uid") in uids for owner in o.owner_references(obj)):
@@ -215,7 +262,7 @@ def drop_cluster_ip(obj: Object) -> None:
 
 def _check_size(application: Application) -> None:
     pods = 0
-    for manifest in application.manifests.values():
+    for manifest in application.everything:
         if workloads.is_workload(manifest.obj):
             key = "replicas"
         elif workloads.is_batch(manifest.obj):

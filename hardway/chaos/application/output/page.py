@@ -12,9 +12,9 @@ from html import escape
 from itertools import pairwise
 
 from apimachinery import objects as o
-from hardway.chaos.application import summary
-from hardway.chaos.application.manifests import Application
-from hardway.chaos.application.verdict import PASSED, Verdict
+from hardway.chaos.application.inputs.subject import Subject
+from hardway.chaos.application.output import summary
+from hardway.chaos.application.verdict.verdict import PASSED, Verdict
 from hardway.chaos.checks.observed import PodHistory, Requests
 from hardway.chaos.checks.record import Run
 from hardway.chaos.reports import report, timeline
@@ -29,8 +29,8 @@ LEGEND = (
 )
 
 
-def draw(title: str, verdicts: Sequence[Verdict], application: Application) -> str:
-    return report.document(title, "".join(_section(verdict, application) for verdict in verdicts))
+def draw(title: str, verdicts: Sequence[Verdict], subject: Subject) -> str:
+    return report.document(title, "".join(_section(verdict, subject) for verdict in verdicts))
 
 
 def _sentences(text: str) -> str:
@@ -41,20 +41,20 @@ def _row(cells: Iterable[str], tag: str = "td") -> str:
     return "<tr>" + "".join(f"<{tag}>{_sentences(cell)}</{tag}>" for cell in cells) + "</tr>"
 
 
-def _section(verdict: Verdict, application: Application) -> str:
+def _section(verdict: Verdict, subject: Subject) -> str:
     run = verdict.run
     colour = "held" if verdict.result == PASSED else "violated"
     parts = [
         f'<h2 class="{colour}">{escape(summary.headline(verdict))}</h2>',
         f'<p class="dim">{escape(run.scenario.title)}. Seed {run.seed}.</p>',
     ]
-    for finding in verdict.findings:
-        parts.append(f"<h3>{escape(summary.title(finding, application))}</h3>")
-        parts.append(f"<table>{''.join(map(_row, summary.details(finding)))}</table>")
+    for group in summary.groups(verdict.findings):
+        parts.append(f"<h3>{escape(summary.title(group, subject))}</h3>")
+        parts.append(f"<table>{''.join(map(_row, summary.details(group, subject)))}</table>")
     if run.start:
         parts.append(f'{_timeline(run)}<p class="small">{LEGEND}</p>')
-    if rows := summary.rows(run):
-        head = _row(map(str.lower, summary.COLUMNS), "th")
+    for headings, rows in summary.tables(run):
+        head = _row(map(str.lower, headings), "th")
         parts.append(f"<table>{head}{''.join(map(_row, rows))}</table>")
     for heading, items in summary.sections(verdict):
         parts.append(
@@ -86,7 +86,7 @@ def _shortened(label: str) -> str:
 
 
 def _draw_requests(picture: Picture, port: Requests, top: float, height: float) -> None:
-    picture.bar((picture.start, picture.end), top, height, "good", f"{port.ref}, port {port.port}")
+    picture.bar((picture.start, picture.end), top, height, "good", f"{port.ref}, port {port.label}")
     for outage in port.outages():
         words = f"{port.ref} lost requests for {outage.seconds:.1f} s"
         picture.bar((outage.start, outage.end), top, height, "bad", words)

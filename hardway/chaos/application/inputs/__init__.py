@@ -1,0 +1,1 @@
+"""Reads the manifests and the configuration file."""

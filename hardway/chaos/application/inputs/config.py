@@ -1,0 +1,199 @@
+"""The configuration file: what a team knows of its application, accepts, and demands.
+
+Each entry names objects as a verdict prints them, and keeps its line for warnings.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from apimachinery.objects import AnyObject
+from apimachinery.userfiles.nodes import Invalid, Node, reading
+from apimachinery.userfiles.shapes import Choice, Field, ListOf, Parsed, Record, Text, Whole, suggestion
+from hardway.chaos.application import reasons
+from hardway.chaos.application.objects import references
+from hardway.chaos.running.maintenance import workloads
+from hardway.chaos.scenarios.schema import NAME, SECONDS
+from hardway.why.chain import Ref
+
+VERSION = 1
+MAX_ENTRIES = 2000  # in each list
+_PATTERN = re.compile(r"(?P<kind>[\w*-]+)(\s+|/)((?P<namespace>[^/\s]+)/)?(?P<name>[^/]+)")
+
+
+class ConfigError(ValueError):
+    """The message has the file, the line and the cause."""
+
+
+class Pattern(NamedTuple):
+    """`KIND NAMESPACE/NAME`, or `KIND NAME` for any namespace. `*` stands for any text."""
+
+    kind: str
+    namespace: str
+    name: str
+
+    @classmethod
+    def parse(cls, text: str) -> Pattern:
+        match = _PATTERN.fullmatch("* *" if text == "*" else text)
+        if match is None:
+            raise ValueError(text)
+        return cls(match["kind"].lower(), match["namespace"] or "*", match["name"])
+
+    def matches(self, ref: Ref) -> bool:
+        return all(map(fnmatchcase, (ref.kind.lower(), ref.namespace, ref.name), self))
+
+
+@dataclass(frozen=True)
+class Entry:
+    where: str
+    line: int
+    objects: Pattern
+    scenarios: tuple[str, ...]  # none: all
+    reason: str
+
+    def holds_in(self, scenario: str) -> bool:
+        return not self.scenarios or scenario in self.scenarios
+
+    def covers(self, ref: Ref, scenario: str) -> bool:
+        return self.holds_in(scenario) and self.objects.matches(ref)
+
+
+@dataclass(frozen=True)
+class Accept(Entry):
+    finding: str
+
+
+@dataclass(frozen=True)
+class Outage(Entry):
+    seconds: float
+
+
+@dataclass(frozen=True)
+class MinReady(Entry):
+    pods: int
+
+
+@dataclass(frozen=True)
+class IgnoredPort(Entry):
+    port: str
+
+    def is_for(self, service: Ref, port: AnyObject) -> bool:
+        return self.objects.matches(service) and self.port in (port.get("name"), str(port.get("port")))
+
+
+@dataclass(frozen=True)
+class Times(Entry):
+    container: str
+    start: float | None
+    stop: float | None
+
+
+@dataclass(frozen=True)
+class Config:
+    """If several entries of `outages`, `min_ready` or `times` match, the last one counts."""
+
+    file: str = ""
+    accept: tuple[Accept, ...] = ()
+    outages: tuple[Outage, ...] = ()
+    min_ready: tuple[MinReady, ...] = ()
+    ignore_ports: tuple[IgnoredPort, ...] = ()
+    times: tuple[Times, ...] = ()
+    external: tuple[Entry, ...] = ()
+
+    @property
+    def entries(self) -> tuple[Entry, ...]:
+        return (*self.accept, *self.outages, *self.min_ready, *self.ignore_ports, *self.times, *self.external)
+
+    def is_external(self, ref: Ref) -> bool:
+        return any(entry.objects.matches(ref) for entry in self.external)
+
+    def ignores(self, service: Ref, port: AnyObject) -> bool:
+        return any(entry.is_for(service, port) for entry in self.ignore_ports)
+
+    def outage_of(self, service: Ref, scenario: str) -> Outage | None:
+        return next((each for each in reversed(self.outages) if each.covers(service, scenario)), None)
+
+    def min_ready_of(self, workload: Ref, scenario: str) -> MinReady | None:
+        return next((each for each in reversed(self.min_ready) if each.covers(workload, scenario)), None)
+
+
+def _object_field(*kinds: str) -> Field:
+    def parse(text: str) -> Pattern:
+        pattern = Pattern.parse(text)
+        if kinds and not any(fnmatchcase(kind.lower(), pattern.kind) for kind in kinds):
+            raise ValueError(text)
+        return pattern
+
+    title = "`KIND NAME` or `KIND NAMESPACE/NAME`" + (
+        f", with the kind {' or '.join(kinds)}" if kinds else ""
+    )
+    return Field("object", Parsed(title, parse))
+
+
+class _List(NamedTuple):
+    """One list of the file. The values of `own` are the further fields of `entry`, in order."""
+
+    entry: Callable[..., Any]
+    common: tuple[Field, ...]
+    own: tuple[Field, ...] = ()
+
+
+_SERVICE = _object_field("Service")
+_WORKLOAD = _object_field(*workloads.RESOURCES)
+_SCENARIOS = Field("scenarios", ListOf(Text("the name of a scenario", NAME)), ())
+_REASON = Field("reason", Text(), "", optional=True)
+_LISTS: Mapping[str, _List] = {
+    "accept": _List(
+        Accept, (_object_field(), _SCENARIOS, Field("reason", Text())), (Field("finding", Text()),)
+    ),
+    "outages": _List(Outage, (_SERVICE, _SCENARIOS, _REASON), (Field("upTo", SECONDS),)),
+    "minReady": _List(MinReady, (_WORKLOAD, _SCENARIOS, _REASON), (Field("pods", Whole(0, 500)),)),
+    "ignorePorts": _List(IgnoredPort, (_SERVICE, _REASON), (Field("port", Parsed("a name or number", str)),)),
+    "times": _List(
+        Times,
+        (_WORKLOAD, _REASON),
+        (Field("container", Text(), "*"), Field("start", SECONDS, None), Field("stop", SECONDS, None)),
+    ),
+    "external": _List(Entry, (_object_field(*(each.kind for each in references.RESOURCES)), _REASON)),
+}
+_FILE = Record(
+    Field("version", Choice((str(VERSION),)), str(VERSION)),
+    *(Field(name, ListOf(Record(*each.common, *each.own)), ()) for name, each in _LISTS.items()),
+)
+
+
+def load(source: Path | Node) -> Config:
+    """Raises ConfigError, OSError."""
+    with reading(source, ConfigError, empty=Node({})) as root:
+        given = _FILE.read(root, "")
+        lists = [_entries(root, name, given[name]) for name in _LISTS]
+        config = Config(str(source) if isinstance(source, Path) else "", *lists)
+        _check(config)
+        return config
+
+
+def _entries(root: Node, name: str, records: tuple[Mapping[str, Any], ...]) -> tuple[Any, ...]:
+    if len(records) > MAX_ENTRIES:
+        raise Invalid(name, f"may have at most {MAX_ENTRIES} entries")
+    entries = []
+    for number, record in enumerate(records):
+        where = f"{name}[{number}]"
+        common = (where, root.line_of(where), record["object"], record.get("scenarios", ()), record["reason"])
+        own = (record[field.name] for field in _LISTS[name].own)
+        entries.append(_LISTS[name].entry(*common, *own))
+    return tuple(entries)
+
+
+def _check(config: Config) -> None:
+    for accept in config.accept:
+        if accept.finding not in reasons.ALL:
+            hint = suggestion(accept.finding, reasons.ALL)
+            raise Invalid(f"{accept.where}.finding", f"no finding is called {accept.finding[:60]!r}{hint}")
+    for times in config.times:
+        if times.start is None and times.stop is None:
+            raise Invalid(times.where, "needs `start` or `stop`")

@@ -1,0 +1,76 @@
+"""Helm's annotations, and the order in which objects are created."""
+
+from __future__ import annotations
+
+import enum
+import re
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from hardway.chaos.application.objects.pods import makes_pods
+from hardway.chaos.running.maintenance import workloads
+from kubeclient import resources as r
+
+HOOK = "helm.sh/hook"
+TIMEOUT = 300.0  # seconds that Helm waits for one hook
+BEFORE_CREATION, ON_SUCCESS, ON_FAILURE = "before-hook-creation", "hook-succeeded", "hook-failed"
+EVENTS = {f"{when}-{step}" for when in ("pre", "post") for step in ("install", "upgrade", "rollback")}
+WEBHOOKS = (r.MUTATINGWEBHOOKCONFIGURATIONS, r.VALIDATINGWEBHOOKCONFIGURATIONS)
+
+
+class Stage(enum.IntEnum):
+    """Objects are created after those that they need, and removed before them."""
+
+    DEFINITIONS = enum.auto()
+    STORAGE = enum.auto()
+    CONFIGURATION = enum.auto()
+    PODS = enum.auto()
+    CUSTOM_RESOURCES = enum.auto()
+    WEBHOOKS = enum.auto()
+
+
+def stage(obj: Object) -> Stage:
+    if workloads.is_a(obj, r.NAMESPACES, r.CUSTOMRESOURCEDEFINITIONS):
+        return Stage.DEFINITIONS
+    if workloads.is_a(obj, r.STORAGECLASSES, r.PERSISTENTVOLUMES):
+        return Stage.STORAGE
+    if makes_pods(obj):
+        return Stage.PODS
+    if workloads.is_custom(obj):
+        return Stage.CUSTOM_RESOURCES
+    if workloads.is_a(obj, *WEBHOOKS, r.APISERVICES):
+        return Stage.WEBHOOKS
+    return Stage.CONFIGURATION
+
+
+def _words(obj: Object, annotation: str) -> set[str]:
+    text = o.annotations_of(obj).get(annotation) or ""
+    return {word.strip().lower() for word in text.split(",")} - {""}
+
+
+def events(obj: Object) -> set[str]:
+    """The events at which a hook runs. Helm 2's `crd-install` marks an ordinary object."""
+    return _words(obj, HOOK) - {"crd-install"}
+
+
+def hook_order(obj: Object) -> tuple[int, str, Stage]:
+    """The name counts before the kind. So a Job can run before its ServiceAccount exists."""
+    weight = o.annotations_of(obj).get("helm.sh/hook-weight") or ""
+    return int(weight) if re.fullmatch("[+-]?[0-9]{1,18}", weight) else 0, o.name(obj), stage(obj)
+
+
+def deletion_policies(hook: Object) -> set[str]:
+    if workloads.is_a(hook, r.CUSTOMRESOURCEDEFINITIONS):  # it would take all its objects along
+        return set()
+    return _words(hook, "helm.sh/hook-delete-policy") or {BEFORE_CREATION}
+
+
+def is_kept(obj: Object) -> bool:
+    """True if it stays when a release no longer has it."""
+    return _words(obj, "helm.sh/resource-policy") == {"keep"}
+
+
+def is_installed_once(template: str) -> bool:
+    """Helm neither upgrades nor deletes what a chart has in its folder `crds`."""
+    folders = template.split("/")[:-1]
+    return "crds" in folders and "templates" not in folders

@@ -1,0 +1,24 @@
+"""How clients reach a Service."""
+
+from __future__ import annotations
+
+from apimachinery.api import Service
+
+
+def is_headless(service: Service) -> bool:
+    return service["spec"].get("clusterIP") == "None"
+
+
+def is_exposed(service: Service) -> bool:
+    """True if clients outside the cluster reach it."""
+    return service["spec"]["type"] in ("NodePort", "LoadBalancer")
+
+
+def local_node_port(service: Service, port: int) -> int | None:
+    """The node port of a load balancer that uses only the workers with a pod of the Service."""
+    spec = service["spec"]
+    if (spec["type"], spec.get("externalTrafficPolicy")) != ("LoadBalancer", "Local"):
+        return None
+    return next(
+        each.get("nodePort") for each in spec["ports"] if (each["port"], each["protocol"]) == (port, "TCP")
+    )

@@ -1,0 +1,53 @@
+"""The start and stop times of containers: those that the user states, and those that a simulation assumes."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+
+from apimachinery import objects as o
+from apimachinery.objects import AnyObject, Object
+from hardway.chaos.running.maintenance import workloads
+from hardway.why.chain import Ref
+from kubelet.pods.behaviour import DOMAIN
+
+START, STOP, RUN = "start-seconds", "stop-seconds", "run-seconds"
+ASSUMED_START = 10.0  # longer than the usual `preStop` hook, so a stopping pod does not bridge a start
+ASSUMED_RUN = 5.0  # of a Job
+STARTS_ASSUMED = "chaos.hardway.dev/assumed-start"  # lists the containers
+
+
+def annotate(obj: Object, name: str, value: str) -> None:
+    """Set an annotation in the pod template."""
+    template = workloads.template_of(obj)
+    template["metadata"] = {**o.meta(template), "annotations": {**o.annotations_of(template), name: value}}
+
+
+def set_time(obj: Object, container: AnyObject, word: str, seconds: float) -> None:
+    text = "never" if seconds == math.inf else f"{seconds:.3f}"
+    annotate(obj, f"{container.get('name')}.{DOMAIN}/{word}", text)
+
+
+def is_stated(word: str, pod: AnyObject, container: AnyObject, objects: Mapping[Ref, Object]) -> bool:
+    """True if the user has given this time, for the container, its pod or its namespace."""
+    name = container.get("name")
+    if word == START and name in (o.annotations_of(pod).get(STARTS_ASSUMED) or "").split(","):
+        return False
+    namespace = objects.get(Ref("v1", "Namespace", "", o.namespace(pod)), {})
+    annotations = {**o.annotations_of(namespace), **o.annotations_of(pod)}
+    return f"{DOMAIN}/{word}" in annotations or f"{name}.{DOMAIN}/{word}" in annotations
+
+
+def longest_start(container: AnyObject) -> float:
+    """The seconds after which a probe can kill a container that does not serve yet."""
+    probe = container.get("startupProbe") or container.get("livenessProbe")
+    if not probe:
+        return math.inf
+    period = probe.get("periodSeconds") or 10
+    failures = probe.get("failureThreshold") or 3
+    return float((probe.get("initialDelaySeconds") or 0) + period * (failures - 1))
+
+
+def assumed_start(container: AnyObject) -> float:
+    """A program that runs at all starts within what its probes allow."""
+    return max(0.0, min(ASSUMED_START, longest_start(container) - 1))

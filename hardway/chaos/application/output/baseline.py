@@ -1,0 +1,94 @@
+"""The first version of a configuration file. It accepts what the runs have found, so only new flaws fail.
+
+Some entries are written as comments, since nobody should accept them unread.
+"""
+
+from __future__ import annotations
+
+import glob
+import math
+import textwrap
+from collections.abc import Iterable, Sequence
+
+import yaml
+
+from apimachinery.objects import Object
+from apimachinery.userfiles.nodes import Node
+from hardway.chaos.application import reasons
+from hardway.chaos.application.inputs import config
+from hardway.chaos.application.inputs.subject import Subject
+from hardway.chaos.application.verdict import advice
+from hardway.chaos.application.verdict.verdict import Verdict
+from hardway.why.chain import Ref
+
+HEAD = """\
+# For `hardway chaos run --config`. Repair what you can, and give each other entry its true reason.
+# An entry in a comment is a danger to data, or keeps a part from being tested. Decide on it.
+"""
+EXAMPLES = """
+# minReady:
+# - {object: StatefulSet db, pods: 2}
+# ignorePorts:
+# - {object: Service shop, port: metrics}
+# times:
+# - {object: Deployment shop, start: 20s, stop: 5s}
+"""
+NOT_REVIEWED = "Not reviewed yet."
+OUTAGES = {"single-writer", "one-replica", "recreate"}  # a limit is stricter than to accept these
+UNDECIDED = {
+    *reasons.DANGER_TO_DATA,
+    *reasons.UNKNOWN_DANGER_TO_DATA,
+    "not-started",
+    "upgrade-refused",
+    "hook-failed",
+}
+
+
+def _pattern(ref: Ref) -> str:
+    return glob.escape(str(ref))
+
+
+def _external(refs: Iterable[Ref]) -> list[Object]:
+    return [{"object": _pattern(ref), "reason": NOT_REVIEWED} for ref in refs]
+
+
+def first_config(subject: Subject) -> config.Config:
+    """For the run that writes the file: all that pods need and no manifest has exists elsewhere."""
+    return config.load(Node.of({"external": _external(subject.missing())}))
+
+
+def document(verdicts: Sequence[Verdict], subject: Subject) -> str:
+    outages: list[Object] = []
+    scenarios: dict[tuple[str, Ref], list[str]] = {}
+    for verdict in verdicts:
+        name = verdict.run.scenario.name
+        causes = [finding.cause for finding in verdict.findings]
+        limits: dict[Ref, int] = {}
+        for cause in causes:
+            if cause.reason in OUTAGES:
+                limits |= advice.outages_to_allow(cause.about, verdict.run.application)
+        for service, seconds in limits.items():
+            outages.append(
+                {
+                    "object": _pattern(service),
+                    "upTo": f"{seconds}s",
+                    "scenarios": [name],
+                    "reason": NOT_REVIEWED,
+                }
+            )
+        found = [(cause.reason, cause.about) for cause in causes if cause.reason not in OUTAGES]
+        found += [(each.reason, each.about) for each in verdict.unjudged if each.reason and each.about]
+        for key in dict.fromkeys(found):
+            scenarios.setdefault(key, []).append(name)
+    accept: list[Object] = [
+        {"finding": reason, "object": _pattern(ref), "scenarios": names, "reason": NOT_REVIEWED}
+        for (reason, ref), names in scenarios.items()
+    ]
+    lists = {"accept": accept, "outages": outages, "external": _external(subject.missing())}
+    body = "".join(f"\n{name}:\n{''.join(map(_entry, entries))}" for name, entries in lists.items())
+    return f"{HEAD}version: {config.VERSION}\n{body}{EXAMPLES}"
+
+
+def _entry(entry: Object) -> str:
+    text = yaml.safe_dump([entry], sort_keys=False, default_flow_style=None, width=math.inf)
+    return textwrap.indent(text, "# ") if entry.get("finding") in UNDECIDED else text

@@ -1,0 +1,63 @@
+"""Verdicts as JUnit XML. Each scenario is a suite.
+
+A finding is a failure, what was not judged an error, and what is accepted is skipped. Each other workload is
+a case that has passed.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Sequence
+from xml.etree import ElementTree
+from xml.etree.ElementTree import Element, SubElement
+
+from hardway.chaos.application.inputs.subject import Subject
+from hardway.chaos.application.output import places, summary
+from hardway.chaos.application.verdict.findings import Finding
+from hardway.chaos.application.verdict.verdict import Verdict
+from hardway.chaos.checks.observed import Remark
+
+NOT_IN_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")  # not even when escaped
+COUNTS = {"tests": "testcase", "failures": "failure", "errors": "error", "skipped": "skipped"}
+
+
+def document(verdicts: Sequence[Verdict], subject: Subject) -> str:
+    root = Element("testsuites", name="hardway chaos")
+    root.extend([_suite(verdict, subject) for verdict in verdicts])
+    ElementTree.indent(root)
+    text = NOT_IN_XML.sub("\ufffd", ElementTree.tostring(root, encoding="unicode"))
+    return f'<?xml version="1.0" encoding="UTF-8"?>\n{text}\n'
+
+
+def _suite(verdict: Verdict, subject: Subject) -> Element:
+    run = verdict.run
+    suite = Element("testsuite", name=run.scenario.name)
+    passed = dict.fromkeys(pod.workload for pod in run.application.pods)
+    names: Counter[str] = Counter()
+
+    def add(what: Finding | Remark, outcome: str, message: str) -> None:
+        about = what.cause.about if isinstance(what, Finding) else what.about
+        if about:
+            passed.pop(about, None)
+        name = summary.name_of(what)
+        names[name] += 1
+        if names[name] > 1:  # some readers drop a second case of the same name
+            name += f" ({names[name]})"
+        case = SubElement(suite, "testcase", classname=run.scenario.name, name=name)
+        if place := places.find(subject, about):
+            case.set("file", place.template or place.file)
+        text = summary.described(what, subject) if isinstance(what, Finding) else what.text
+        SubElement(case, outcome, message=message).text = text
+
+    for finding in verdict.findings:
+        add(finding, "failure", finding.cause.text)
+    for remark in verdict.unjudged:
+        add(remark, "error", remark.text)
+    for accepted in verdict.accepted:
+        add(accepted.what, "skipped", summary.justification(accepted))
+    for ref in passed:
+        SubElement(suite, "testcase", classname=run.scenario.name, name=str(ref))
+    for attribute, tag in COUNTS.items():
+        suite.set(attribute, str(len(list(suite.iter(tag)))))
+    return suite

@@ -1,0 +1,146 @@
+"""A verdict in words: as text for a terminal, and as the parts from which the other formats are made."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Iterable, Sequence
+
+from hardway.chaos.application.inputs.subject import Subject
+from hardway.chaos.application.output import places
+from hardway.chaos.application.verdict import budgets
+from hardway.chaos.application.verdict.findings import Finding
+from hardway.chaos.application.verdict.verdict import FAILED, PASSED, Accepted, Verdict
+from hardway.chaos.checks.observed import Remark
+from hardway.chaos.checks.record import Run
+from hardway.status.report import table
+from hardway.why.chain import count
+from hardway.why.terminal import plain
+
+Row = tuple[str, ...]
+
+
+def headline(verdict: Verdict) -> str:
+    run = verdict.run
+    if verdict.result == FAILED:
+        result = count(len(verdict.findings), "finding")
+    else:
+        result = "passed" if verdict.result == PASSED else "no conclusion"
+    if verdict.accepted:
+        result += f", {len(verdict.accepted)} accepted"
+    if run.application.recovered is None:
+        return f"{run.scenario.name}: {result}."
+    lost = sum(len(port.lost) for port in run.application.requests)
+    sent = sum(port.sent for port in run.application.requests)
+    recovery = "All came back" if run.application.recovered else "Not all came back"
+    if run.application.recovered and any(each.cause.reason == "claim-deleted" for each in verdict.findings):
+        recovery = "The pods came back, but not all their data"
+    return f"{run.scenario.name}: {result}. {lost} of {sent} requests were lost. {recovery}."
+
+
+def groups(findings: Iterable[Finding]) -> list[list[Finding]]:
+    """Findings are equal if the same change cures them."""
+    grouped: dict[tuple[str, str], list[Finding]] = {}
+    for finding in findings:
+        grouped.setdefault((finding.cause.reason, finding.cause.change), []).append(finding)
+    return list(grouped.values())
+
+
+def _located(finding: Finding, subject: Subject) -> str:
+    place = places.find(subject, finding.cause.about, finding.cause.field)
+    return f"{finding.cause.about} ({place})" if place else str(finding.cause.about)
+
+
+def title(group: Sequence[Finding], subject: Subject) -> str:
+    where = _located(group[0], subject) if len(group) == 1 else f"{len(group)} times"
+    return f"{group[0].cause.reason}: {where}"
+
+
+def details(group: Sequence[Finding], subject: Subject) -> list[tuple[str, str]]:
+    """Labels and texts. What all findings of the group share comes once, at the end."""
+
+    def explanation(finding: Finding) -> list[tuple[str, str]]:
+        cause = finding.cause
+        parts = (("assumed", cause.assumed), ("cause", cause.text), ("change", cause.change))
+        return [(label, text) for label, text in parts if text]
+
+    shared = [part for part in explanation(group[0]) if all(part in explanation(each) for each in group)]
+    lines = []
+    for finding in group:
+        if len(group) > 1:
+            lines.append(("in", _located(finding, subject)))
+        lines += [("seen", text) for text in finding.evidence]
+        lines += [part for part in explanation(finding) if part not in shared]
+    return lines + shared
+
+
+def described(finding: Finding, subject: Subject) -> str:
+    return "\n".join(f"{label}: {text}" for label, text in details([finding], subject))
+
+
+def rows(run: Run) -> list[Row]:
+    found: list[Row] = []
+    for port in run.application.requests:
+        name = f"{port.ref.namespace}/{port.ref.name}"
+        outage = f"{port.longest_outage:.1f} s" if port.lost else "-"
+        found.append((name, port.label, str(port.sent), str(len(port.lost)), outage))
+    return found
+
+
+def tables(run: Run) -> list[tuple[Row, list[Row]]]:
+    """Each has its headings and its rows."""
+    pods: list[Row] = [
+        (str(each.workload), str(each.wanted), str(each.fewest)) for each in budgets.readiness(run)
+    ]
+    both = (
+        (("WORKLOAD", "PODS", "FEWEST READY"), pods),
+        (("SERVICE", "PORT", "REQUESTS", "LOST", "LONGEST OUTAGE"), rows(run)),
+    )
+    return [(headings, body) for headings, body in both if body]
+
+
+def name_of(what: Finding | Remark) -> str:
+    """As an entry of `accept` names it."""
+    named = what.cause if isinstance(what, Finding) else what
+    return f"{named.reason or 'not judged'}: {named.about or 'the run'}"
+
+
+def justification(accepted: Accepted) -> str:
+    return accepted.by.reason or "The outage is allowed."
+
+
+def _merged(remarks: Iterable[Remark], *, with_reasons: bool = False) -> list[str]:
+    """Equal remarks on several objects make one line."""
+    objects: dict[Remark, list[str]] = {}
+    for remark in remarks:
+        objects.setdefault(remark._replace(about=None), []).append(str(remark.about or ""))
+    lines = []
+    for remark, names in objects.items():
+        parts = (remark.reason if with_reasons else "", ", ".join(names), remark.text)
+        lines.append(": ".join(filter(None, parts)))
+    return lines
+
+
+def sections(verdict: Verdict) -> list[tuple[str, list[str]]]:
+    """The lists that qualify a verdict, with their headings."""
+    lists = {
+        "Not judged": _merged(verdict.unjudged, with_reasons=True),
+        "Accepted": list(
+            dict.fromkeys(f"{name_of(each.what)}: {justification(each)}" for each in verdict.accepted)
+        ),
+        "Notes": _merged(verdict.notes),
+        "Assumptions": verdict.assumptions if verdict.run.start else [],
+    }
+    return [(heading, items) for heading, items in lists.items() if items]
+
+
+def as_text(verdict: Verdict, subject: Subject) -> str:
+    """The findings come last, where a terminal shows them."""
+    lines = []
+    for heading, items in reversed(sections(verdict)):
+        lines += ["", f"{heading}:", *(textwrap.indent(item, "  ") for item in items)]
+    for headings, body in tables(verdict.run):
+        lines += ["", table(headings, body)]
+    for group in groups(verdict.findings):
+        lines += ["", f"FINDING {title(group, subject)}"]
+        lines += [f"  {label:<8}{text}" for label, text in details(group, subject)]
+    return plain([*lines, "", headline(verdict)])

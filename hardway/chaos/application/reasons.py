@@ -1,0 +1,77 @@
+"""The fixed words for findings and for what was not judged. Scripts and configuration files use them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+DANGER_TO_DATA: Mapping[str, str] = {
+    "claim-deleted": "A release deletes a claim.",
+    "claim-left-behind": "The new version no longer mounts a claim.",
+    "shared-volume": "Two pods of a workload use one ReadWriteOnce claim.",
+}
+FINDINGS: Mapping[str, str] = {
+    **DANGER_TO_DATA,
+    "single-writer": "The only pod of a workload with data is away.",
+    "volume-pinned": "No pod can run, since its volume is on a lost worker or in a lost zone.",
+    "multi-attach": "A pod waits for a volume that another worker has.",
+    "upgrade-refused": "The API refuses a change of the upgrade.",
+    "rollback-refused": "The API refuses a change of the rollback.",
+    "hook-failed": "A hook fails, or does not end.",
+    "replicas-reset": "An upgrade overwrites the number of replicas.",
+    "service-removed": "An upgrade removes a Service, or one of its ports.",
+    "service-mismatch": "A Service does not fit the pods that run.",
+    "workload-replaced": "A workload goes before its successor is ready.",
+    "object-removed": "An upgrade removes an object that pods still need.",
+    "no-prestop": "A container without a preStop hook stops before kube-proxy knows.",
+    "short-prestop": "A preStop hook ends before kube-proxy knows.",
+    "short-grace-period": "A grace period ends before kube-proxy knows.",
+    "no-readiness-probe": "A container gets requests before it serves.",
+    "probe-port": "A probe names a port that its container lacks.",
+    "probe-kills-start": "A probe kills a container before it has started.",
+    "unready-endpoints": "A Service uses pods that are not ready.",
+    "job-in-service": "A Service selects the pod of a Job.",
+    "local-traffic-policy": "A load balancer uses a worker whose last pod has stopped.",
+    "policy-blocks-port": "NetworkPolicies keep the clients from a port.",
+    "broken-route": "An Ingress or route leads to no port of a Service.",
+    "webhook-blocks-pods": "A webhook that fails closed can keep pods from being made.",
+    "one-replica": "The only pod is away.",
+    "recreate": "The strategy Recreate stops all pods at once.",
+    "max-unavailable": "A rolling update stops all pods at once.",
+    "evicted-together": "A drain evicts all pods at once.",
+    "one-node": "All pods are on one worker.",
+    "one-zone": "All pods are in one zone.",
+    "container-exits": "A container exits by itself.",
+    "too-few-ready": "Fewer pods are ready than the configuration demands.",
+    "outage-too-long": "An outage takes longer than the configuration allows.",
+    "no-room-for-surge": "The extra pod of a rollout has no room.",
+    "no-replacement": "A pod cannot start on the other workers.",
+    "no-controller": "Nothing replaces a pod.",
+    "budget-allows-nothing": "A budget allows no eviction.",
+    "budget-selects-job": "A budget selects the pod of a Job, and so allows no eviction.",
+    "budget-selects-nothing": "A budget selects no pod.",
+    "overlapping-budgets": "Two budgets select the same pod.",
+    "rollout-stuck": "A rollout does not end.",
+    "drain-stuck": "A drain does not end.",
+    "upgrade-stuck": "An upgrade does not end.",
+    "rollback-stuck": "A rollback does not end.",
+    "recovery-stuck": "Something does not come back after the last fault.",
+}
+UNKNOWN_DANGER_TO_DATA: Mapping[str, str] = {
+    "data-format": "Another major version or program gets the old data.",
+    "mount-changed": "A claim is mounted at another path, or from another folder.",
+}
+NOT_JUDGED: Mapping[str, str] = {
+    **UNKNOWN_DANGER_TO_DATA,
+    "not-started": "A workload or Job does not run, even without a fault.",
+    "no-requests": "A Service gets no requests.",
+    "custom-resource": "An operator would act on this object.",
+    "left-out": "No program of the simulation serves this object.",
+    "undeclared-port": "No container declares a port that is used.",
+    "start-time": "The result depends on a start time that nobody has stated.",
+    "sidecar-stops-first": "A container stops while the server of its pod still gets requests.",
+    "quorum": "Less than a majority of a StatefulSet is ready.",
+    "unknown-clients": "The result depends on clients outside the application.",
+    "no-dns": "NetworkPolicies keep a pod from DNS.",
+    "not-rolled-out": "The pods keep the old version.",
+}
+ALL: Mapping[str, str] = {**FINDINGS, **NOT_JUDGED}

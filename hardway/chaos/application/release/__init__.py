@@ -1,0 +1,1 @@
+"""Installs, upgrades and removes an application, as Helm does with a release."""

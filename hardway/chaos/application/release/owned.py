@@ -1,0 +1,174 @@
+"""The objects that a run has made. It updates and deletes no others, since the cluster may have other users.
+
+Each creation is noted before it is sent. Each update and deletion names the UID of that object.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import time
+import uuid
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+
+from apimachinery import errors
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from hardway.chaos.application.objects import claims, merge
+from hardway.chaos.application.objects.helm import Stage, stage
+from hardway.chaos.checks.observed import Update
+from hardway.chaos.load.service import FAILURES
+from hardway.chaos.load.setup import insist
+from hardway.chaos.running.maintenance import api
+from hardway.why.chain import Ref
+from kubeclient import resources as r
+from kubeclient.resources import GVR
+from kubeclient.rest import RestClient, retry_on_conflict
+
+MADE_BY = "chaos.hardway.dev/run"  # tells our object from another's if the response to its creation is lost
+REMOVE_TIMEOUT = 120.0
+CONFLICTS = 20  # a controller may write the status again and again
+POLL = 0.25
+
+
+def identity(ref: Ref) -> Ref:
+    """An object stays the same in another version of its group."""
+    return ref._replace(api_version=ref.api_version.rpartition("/")[0])
+
+
+@dataclass(eq=False)
+class Created:
+    """An object as we have last sent it. It has no UID until we know that it is ours."""
+
+    resource: GVR
+    obj: Object
+    uid: str = ""
+
+
+class Owned:
+    def __init__(self, client: RestClient) -> None:
+        self.client = client
+        self.foreign_volumes: set[str] = set()
+        """The names of the PersistentVolumes that were there before the run."""
+        self._run_id = str(uuid.uuid4())
+        self._created: list[Created] = []
+
+    def last_made(self, ref: Ref) -> Created | None:
+        """The latest object that we have made under this name. It may be gone."""
+        ours = (each for each in reversed(self._created) if each.uid and o.name(each.obj) == ref.name)
+        return next((each for each in ours if identity(Ref.to(each.obj)) == identity(ref)), None)
+
+    async def read(self, created: Created) -> Object | None:
+        """None if it is gone, or if another's object has its name."""
+        found = await api.find(self.client, created.resource, o.name(created.obj), o.namespace(created.obj))
+        if found is None:
+            return None
+        if created.uid:
+            return found if o.uid(found) == created.uid else None
+        is_earlier_one = any(each.uid == o.uid(found) for each in self._created)
+        return found if o.annotations_of(found).get(MADE_BY) == self._run_id and not is_earlier_one else None
+
+    def _marked(self, obj: Object) -> Object:
+        annotations = {**o.annotations_of(obj), MADE_BY: self._run_id}
+        return {**obj, "metadata": {**obj["metadata"], "annotations": annotations}}
+
+    async def create(self, resource: GVR, obj: Object) -> Object:
+        created = Created(resource, self._marked(obj))
+        self._created.append(created)
+        return await api.uninterrupted(self._send(created))
+
+    async def _send(self, created: Created) -> Object:
+        try:
+            stored = await _write(lambda: self.client.create(created.resource.untyped, created.obj))
+        except errors.StatusError as error:
+            own = await self.read(created) if errors.is_already_exists(error) else None
+            if own is None:
+                raise
+            stored = own
+        created.uid = o.uid(stored)
+        return stored
+
+    async def update(self, created: Created, resource: GVR, obj: Object) -> Update | None:
+        """Merge a new manifest into our object. None if that is gone."""
+        old, new = created.obj, self._marked(obj)
+        created.resource = resource
+
+        async def attempt() -> Update | None:
+            live = await self.read(created)
+            if live is None:
+                return None
+            merged = merge.three_way(old, new, live)  # it keeps the UID and the resourceVersion
+            if merged != live:
+                merged = await _write(lambda: self.client.update(resource.untyped, merged))
+            return Update(old, new, live, merged)
+
+        update: Update | None = await retry_on_conflict(attempt, attempts=CONFLICTS)
+        if update:
+            created.obj = new
+        return update
+
+    # -- deleting
+
+    async def delete(self, created: Created, policy: str = "Background") -> None:
+        """Raises StatusError if the API refuses."""
+        own = await self.read(created)
+        if own is None or await self._holds_foreign_volume(created.resource, own):
+            return
+        created.uid = o.uid(own)
+        options = {"preconditions": {"uid": created.uid}, "propagationPolicy": policy}
+        delete = functools.partial(self.client.delete, created.resource, o.name(own), o.namespace(own))
+        try:
+            await _write(lambda: delete(options=options))
+        except errors.StatusError as error:
+            if not errors.is_not_found(error) and not errors.is_conflict(error):
+                raise
+
+    async def _holds_foreign_volume(self, resource: GVR, obj: Object) -> bool:
+        """Somebody may free a volume during the run. If our claim has got it, that claim must stay."""
+        held = [obj] if resource == r.PERSISTENTVOLUMECLAIMS else []
+        if resource == r.NAMESPACES:
+            held = await api.list_all(self.client, r.PERSISTENTVOLUMECLAIMS, o.name(obj))
+        return any(o.spec(claim).get("volumeName") in self.foreign_volumes for claim in held)
+
+    async def wait_until_gone(self, created: Created, give_up_at: float) -> bool:
+        while await self.read(created):
+            if time.monotonic() > give_up_at:
+                return False
+            await asyncio.sleep(POLL)
+        return True
+
+    async def remove_all(self) -> list[Ref]:
+        """Delete all, and wait until it is gone. Returns what may be left."""
+        give_up_at = time.monotonic() + REMOVE_TIMEOUT
+        with contextlib.suppress(*FAILURES):
+            for current in reversed(Stage):
+                batch = [each for each in self._created if stage(each.obj) == current]
+                # In the foreground, an owner stays until its pods are gone.
+                policy = "Foreground" if current == Stage.PODS else "Background"
+                for created in batch:
+                    with contextlib.suppress(errors.StatusError):  # if it stays, the result names it
+                        await self.delete(created, policy)
+                for created in batch:
+                    if await self.wait_until_gone(created, give_up_at):
+                        self._created.remove(created)
+                    await self._add_claims(created)
+        return list(dict.fromkeys(Ref.to(each.obj) for each in self._created))
+
+    async def _add_claims(self, created: Created) -> None:
+        """A StatefulSet leaves its claims behind. `preflight.py` has made sure that none was there before."""
+        if created.resource != r.STATEFULSETS or not created.uid:
+            return
+        for claim in await api.list_all(self.client, r.PERSISTENTVOLUMECLAIMS, o.namespace(created.obj)):
+            labels = o.dig(created.obj, "spec", "selector", "matchLabels") or {}
+            if claims.is_claim_of(o.name(claim), created.obj) and labels.items() <= o.labels(claim).items():
+                self._created.append(Created(r.PERSISTENTVOLUMECLAIMS, claim, o.uid(claim)))
+
+
+async def _write(request: Callable[[], Awaitable[Object]]) -> Object:
+    """Repeat a write for a while. The last attempt raises the API's error, such as that of a webhook."""
+    try:
+        return await insist(request)
+    except TimeoutError:
+        return await request()

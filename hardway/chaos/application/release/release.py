@@ -1,0 +1,216 @@
+"""Installs one version of an application, and replaces it with another, as Helm does without `--wait`.
+
+    1. The hooks `pre-STEP` run, one after the other.
+    2. Each object is created, or gets a three-way merge.
+    3. What the version lacks is deleted.
+    4. The hooks `post-STEP` run.
+
+A failure ends an upgrade or rollback after its part. An installation goes on after a failed hook, so that the
+rest of the application is still tested.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import time
+from collections.abc import Awaitable, Callable, Sequence
+
+from apimachinery import errors
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from componentbase.tasks import deadline
+from hardway.chaos.application.inputs.manifests import Application, Manifest
+from hardway.chaos.application.objects import helm, references
+from hardway.chaos.application.release import jobs, preflight
+from hardway.chaos.application.release.owned import POLL, Owned, identity
+from hardway.chaos.checks.observed import FailedHook, Observed, Refusal, Remark
+from hardway.chaos.running.maintenance import api, workloads
+from hardway.why.chain import Ref
+from kubeclient import resources as r
+
+USABLE_TIMEOUT = 30.0
+
+
+class Release:
+    """`Owned.remove_all` must follow, also after an error."""
+
+    def __init__(self, owned: Owned, observed: Observed) -> None:
+        self.owned = owned
+        self.objects: dict[Ref, Object] = {}
+        """What the release has now. A custom resource without a definition is here as its manifest."""
+        self.on_change: Callable[[Ref, Object | None], None] = lambda ref, stored: None
+        self._client = owned.client
+        self._observed = observed
+        self._step = "install"
+        self._applied: dict[Ref, Manifest] = {}  # by identity; without hooks
+        self._namespaces: set[str] = set()  # those that can take pods
+
+    async def check(self, manifests: Sequence[Manifest]) -> None:
+        """Call this first, with the manifests of all versions. Raises ManifestError."""
+        volumes = await api.list_all(self._client, r.PERSISTENTVOLUMES, "")
+        self.owned.foreign_volumes.update(map(o.name, volumes))
+        await preflight.check(self._client, manifests, volumes)
+
+    async def install(self, version: Application, stand_ins: Sequence[Manifest] = ()) -> None:
+        """Raises ManifestError if the API refuses an object, and the client's errors."""
+        manifests = list(version.manifests.values())
+        # Helm makes its namespace and the folder `crds` before any hook.
+        await self._apply_all([each for each in manifests if helm.stage(each.obj) == helm.Stage.DEFINITIONS])
+        for manifest in stand_ins:  # they belong to no version, so no upgrade deletes them
+            await self._attempt(manifest, self._create(manifest))
+        await self._run_hooks("pre-install", version)
+        await self._apply_all([each for each in manifests if helm.stage(each.obj) != helm.Stage.DEFINITIONS])
+        await self._run_hooks("post-install", version)
+
+    async def replace(self, step: str, version: Application) -> bool:
+        """Upgrade or roll back. False if it has failed; the record then has the cause."""
+        self._step = step
+        manifests = [each for each in version.manifests.values() if not helm.is_installed_once(each.template)]
+        return (
+            await self._run_hooks(f"pre-{step}", version)
+            and await self._apply_all(manifests)
+            and await self._prune(version)
+            and await self._run_hooks(f"post-{step}", version)
+        )
+
+    async def _attempt(self, manifest: Manifest, write: Awaitable[bool | None]) -> bool:
+        """False if the API refuses the write, or if that returns False."""
+        try:
+            return await write is not False
+        except errors.StatusError as error:
+            causes = o.dig(error.status, "details", "causes") or [{}]
+            field = causes[0].get("field", "")
+            if self._step == "install":
+                raise manifest.error(error.message, field) from None
+            self._observed.refusals.append(Refusal(self._step, manifest.obj, error.message, field))
+            return False
+
+    def _note(self, ref: Ref, stored: Object | None) -> None:
+        if stored is None:
+            self.objects.pop(ref, None)
+        else:
+            self.objects[ref] = self._observed.objects[ref] = stored
+        self.on_change(ref, stored)
+
+    # -- ordinary objects
+
+    async def _apply_all(self, manifests: Sequence[Manifest]) -> bool:
+        ordered = sorted(manifests, key=lambda each: helm.stage(each.obj))
+        results = [await self._attempt(manifest, self._apply(manifest)) for manifest in ordered]
+        return all(results)
+
+    async def _apply(self, manifest: Manifest) -> None:
+        earlier = self._applied.get(identity(manifest.ref))
+        if earlier is None or not await self._update(manifest):
+            await self._create(manifest)
+        if earlier and earlier.ref != manifest.ref:  # it has another apiVersion now
+            self.objects.pop(earlier.ref, None)
+        self._applied[identity(manifest.ref)] = manifest
+
+    async def _update(self, manifest: Manifest) -> bool:
+        """False if we have no such object."""
+        ref = manifest.ref
+        created = self.owned.last_made(ref)
+        resource = await preflight.resource_of(self._client, ref.api_version, ref.kind)
+        update = await self.owned.update(created, resource, manifest.obj) if created and resource else None
+        if update is None:
+            return False
+        if self._step == "upgrade" and workloads.is_workload(manifest.obj):
+            self._observed.updates.append(update)
+        await self._note_written(ref, update.after)
+        return True
+
+    async def _create(self, manifest: Manifest) -> None:
+        ref = manifest.ref
+        resource = await preflight.resource_of(self._client, ref.api_version, ref.kind)
+        if resource is None:
+            self.objects[ref] = manifest.obj
+            return
+        if resource == r.NAMESPACES and await api.find(self._client, resource, ref.name, ""):
+            text = "It exists already, so its labels and annotations are not applied."
+            self._observed.notes.append(Remark(ref, text))
+            return
+        if resource.namespaced:
+            await self._provide_namespace(ref.namespace)
+        await self._note_written(ref, await self.owned.create(resource, manifest.obj))
+
+    async def _note_written(self, ref: Ref, stored: Object) -> None:
+        if workloads.is_a(stored, r.CUSTOMRESOURCEDEFINITIONS):
+            await self._wait_until_served(stored)
+        else:
+            self._note(ref, stored)
+
+    async def _provide_namespace(self, name: str) -> None:
+        if name in self._namespaces:
+            return
+        if not await api.find(self._client, r.NAMESPACES, name, ""):
+            namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
+            await self.owned.create(r.NAMESPACES, namespace)
+        async with deadline(USABLE_TIMEOUT, f"the default ServiceAccount of the namespace {name}"):
+            while not await api.find(self._client, r.SERVICEACCOUNTS, "default", name):  # noqa: ASYNC110
+                await asyncio.sleep(POLL)
+        self._namespaces.add(name)
+
+    async def _wait_until_served(self, definition: Object) -> None:
+        spec = definition["spec"]
+        kind = spec["names"]["kind"]
+        versions = [f"{spec['group']}/{each['name']}" for each in spec["versions"] if each["served"]]
+        async with deadline(USABLE_TIMEOUT, f"the discovery of {o.name(definition)}"):
+            for version in versions:
+                while not await preflight.resource_of(self._client, version, kind):  # noqa: ASYNC110
+                    await asyncio.sleep(POLL)
+
+    async def _prune(self, version: Application) -> bool:
+        wanted = set(map(identity, version.manifests))
+        results = []
+        for key, manifest in list(self._applied.items()):
+            if (
+                key not in wanted
+                and not helm.is_kept(manifest.obj)
+                and not helm.is_installed_once(manifest.template)
+            ):
+                results.append(await self._attempt(manifest, self._delete(manifest.ref)))
+        return all(results)
+
+    async def _delete(self, ref: Ref) -> None:
+        if created := self.owned.last_made(ref):
+            await self.owned.delete(created)
+        self._note(ref, None)
+
+    # -- hooks
+
+    async def _run_hooks(self, event: str, version: Application) -> bool:
+        """A hook that has succeeded stays until the last one has ended, since a later one may need it."""
+        hooks = [hook for hook in version.hooks if event in helm.events(hook.obj)]
+        succeeded = []
+        for hook in sorted(hooks, key=lambda each: helm.hook_order(each.obj)):
+            if await self._attempt(hook, self._run_hook(event, hook, version)):
+                succeeded.append(hook)
+            elif self._step != "install":
+                break
+        for hook in reversed(succeeded):
+            await self._delete_hook(hook, helm.ON_SUCCESS)
+        return len(succeeded) == len(hooks)
+
+    async def _run_hook(self, event: str, hook: Manifest, version: Application) -> bool:
+        await self._delete_hook(hook, helm.BEFORE_CREATION)
+        if not workloads.is_a(hook.obj, r.JOBS, r.PODS):
+            await self._create(hook)
+            return True
+        ended = await jobs.run(self._client, hook.obj, functools.partial(self._create, hook))
+        if jobs.has_succeeded(ended):
+            return True
+        needed = dict.fromkeys(need.ref for need in references.needs(hook.obj))
+        absent = tuple(ref for ref in needed if version.find(ref) and ref not in self.objects)
+        chain = await api.why(self._client, ended)
+        self._observed.failed_hooks.append(FailedHook(event, hook.ref, chain, absent))
+        await self._delete_hook(hook, helm.ON_FAILURE)
+        return False
+
+    async def _delete_hook(self, hook: Manifest, policy: str) -> None:
+        created = self.owned.last_made(hook.ref)
+        if created and policy in helm.deletion_policies(hook.obj):
+            await self._delete(hook.ref)
+            # If it stays, the API refuses the next one of its name.
+            await self.owned.wait_until_gone(created, time.monotonic() + helm.TIMEOUT)

@@ -1,0 +1,1 @@
+"""Follows a scenario under load, and records what a client sees."""

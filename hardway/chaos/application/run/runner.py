@@ -1,0 +1,142 @@
+"""Runs a scenario against an application. The steps are the same on a real and a simulated cluster.
+
+Only what works before the first fault is put under load. The rest is recorded, and the run goes on.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+
+from hardway.chaos.application.inputs.manifests import ManifestError
+from hardway.chaos.application.inputs.subject import Subject
+from hardway.chaos.application.objects import helm
+from hardway.chaos.application.release.owned import Owned
+from hardway.chaos.application.release.release import Release
+from hardway.chaos.application.run import traffic, workerloss
+from hardway.chaos.application.run.tracker import Tracker
+from hardway.chaos.application.run.upgrades import Upgrades
+from hardway.chaos.application.verdict import scope
+from hardway.chaos.application.verdict.findings import describe_chain
+from hardway.chaos.checks.observed import Remark
+from hardway.chaos.checks.record import Run, Strike
+from hardway.chaos.running.maintenance import api
+from hardway.chaos.running.maintenance.observer import POLL, Observer
+from hardway.chaos.running.runner import describe_error
+from hardway.chaos.running.schedule import Say, Schedule
+from hardway.chaos.running.testbed import Hosts
+from hardway.chaos.scenarios.schema import Step
+from hardway.why.chain import count
+
+
+class Execution:
+    def __init__(self, owned: Owned, subject: Subject, hosts: Hosts, run: Run, say: Say) -> None:
+        run.workers = hosts.hosts("worker")
+        self._client = owned.client
+        self._subject = subject
+        self._run = run
+        self._say = say
+        self._observed = run.application
+        self._release = Release(owned, self._observed)
+        self._observer = Observer(self._client, run, [manifest.obj for manifest in subject.manifests])
+        self._tracker = Tracker(self._release, self._observer)
+        self._schedule = Schedule(hosts, run, say, self._hold)
+        self._schedule.maintenance = Upgrades(self._tracker, subject)
+        self._schedule.preferred_workers = lambda: {pod.node for pod in self._observer.movable_pods()}
+
+    async def execute(self, sender: traffic.Sender) -> None:
+        """Fill in the run. An error that stops it is recorded there."""
+        try:
+            await self._release.check(self._subject.manifests)
+            async with self._observer.watching():
+                await self._release.install(self._subject.versions[0], self._subject.stand_ins)
+                await self._test(traffic.Traffic(sender, self._run))
+        except* ManifestError as errors:
+            self._run.broken = str(errors.exceptions[0])
+        except* Exception as errors:
+            self._run.broken = describe_error(errors)
+        self._run.end = time.monotonic()
+
+    async def _test(self, requests: traffic.Traffic) -> None:
+        self._note_unused_hooks()
+        await self._tracker.note_zones()
+        async with self._schedule.prepared(), asyncio.TaskGroup() as group:
+            await self._wait_for_start()
+            await self._tracker.take_snapshot("install", 0.0)
+            if not self._observer.workloads:
+                self._observed.unjudged.append(Remark(None, "No workload runs, so no fault was injected."))
+                return
+            chosen = scope.choose_ports(self._run, self._observed.snapshots[0], self._subject.config)
+            self._observed.requests.extend(chosen.ports)
+            sending = group.create_task(requests.run(), name="requests")
+            with requests.uncounted():
+                await self._check_ports(requests)
+                if self._subject.old is None:  # else those of the new version run, after the upgrade
+                    await self._tracker.run_cron_jobs()
+                    await self._tracker.note_stuck_jobs()
+            await self._follow_schedule(requests)
+            await self._recover(requests)
+            sending.cancel()
+
+    # -- before the first fault
+
+    def _note_unused_hooks(self) -> None:
+        for hook in self._subject.new.hooks if self._subject.old is None else ():
+            if helm.events(hook.obj).isdisjoint({"pre-install", "post-install"}):
+                self._observed.notes.append(
+                    Remark(hook.ref, "This hook runs only in the scenario `upgrade`.")
+                )
+
+    async def _wait_for_start(self) -> None:
+        observer = self._observer
+        self._say(f"  set-up  waiting for {count(len(observer.workloads), 'workload')}")
+        stuck = await observer.wait_until(self._tracker.has_settled)
+        for workload in list(observer.workloads):
+            if workload in stuck or (workload.kind == "DaemonSet" and not observer.pods(workload)):
+                await self._tracker.note_stall("start", observer.current(workload))
+                observer.workloads.remove(workload)
+            elif not observer.pods(workload):
+                self._observed.notes.append(Remark(workload, "It has 0 replicas."))
+                observer.workloads.remove(workload)
+
+    async def _check_ports(self, requests: traffic.Traffic) -> None:
+        """A port that loses requests without any fault says nothing about the faults."""
+        for port in await requests.wait_until_steady():
+            cause = describe_chain(await api.why(self._client, dict(port.service)), with_advice=True)
+            text = f"Its port {port.label} lost requests before the first fault. {cause}"
+            self._observed.unjudged.append(Remark(port.ref, text.strip(), "no-requests"))
+            self._observed.requests.remove(port)
+
+    # -- the faults
+
+    async def _follow_schedule(self, requests: traffic.Traffic) -> None:
+        self._run.start = time.monotonic()
+        if workerloss.is_wanted(self._run):
+            await workerloss.WorkerLosses(self._schedule, self._tracker, requests).run()
+            return
+        async with asyncio.TaskGroup() as steps:
+            for index, step in enumerate(self._run.scenario.steps):
+                steps.create_task(self._schedule.follow(index, step), name=f"faults[{index}]")
+            await self._schedule.sleep_until(self._run.scenario.length)
+
+    async def _hold(self, step: Step, strike: Strike) -> bool | None:
+        ends = strike.began + (step.duration or 0.0)
+        while (left := ends - time.monotonic()) > 0:
+            await asyncio.sleep(min(POLL, left))
+            moved = (
+                workerloss.has_left(self._observer, strike.hosts, each) for each in self._observer.workloads
+            )
+            if step.until == "pods-moved" and all(moved):
+                return True
+        return None if step.until is None else False
+
+    async def _recover(self, requests: traffic.Traffic) -> None:
+        """After a power loss, pods look ready until their kubelet is back. So requests are asked first."""
+        await requests.wait_until_steady()
+        stuck = await self._observer.wait_until(self._observer.is_complete)
+        broken = [self._observer.current(workload) for workload in stuck]
+        if not broken:
+            broken = [dict(port.service) for port in await requests.wait_until_steady()]
+        for obj in broken:
+            await self._tracker.note_stall("recovery", obj)
+        self._observed.recovered = not broken

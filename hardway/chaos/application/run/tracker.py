@@ -1,0 +1,113 @@
+"""Keeps the record in step with a release: the workloads to wait for, the ports, and the snapshots."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import functools
+import time
+from typing import cast
+
+from apimachinery import objects as o
+from apimachinery.api import Service
+from apimachinery.objects import Object
+from hardway.chaos.application.objects import helm
+from hardway.chaos.application.options import ZONE
+from hardway.chaos.application.release import jobs
+from hardway.chaos.application.release.release import Release
+from hardway.chaos.checks.observed import NEVER, Remark, Requests, ServiceVersion, Snapshot, Stall
+from hardway.chaos.running.maintenance import api, workloads
+from hardway.chaos.running.maintenance.observer import Observer
+from hardway.why.chain import Ref
+from kubeclient import resources as r
+
+
+class Tracker:
+    def __init__(self, release: Release, observer: Observer) -> None:
+        self.release = release
+        self.observer = observer
+        self.client = release.owned.client
+        self._observed = observer.observed
+        release.on_change = self._follow
+
+    def _follow(self, ref: Ref, stored: Object | None) -> None:
+        judged = self.observer.workloads
+        if stored is None and ref in judged:
+            judged.remove(ref)
+        elif stored and workloads.is_workload(stored) and ref not in (*judged, *self._observed.not_started):
+            judged.append(ref)
+        for port in self._observed.requests:
+            if port.ref == ref and not port.is_removed:
+                _follow_service(port, stored or {})
+
+    def has_settled(self, workload: Ref) -> bool:
+        """A chart with an autoscaler leaves `replicas` out, so its workload begins with one pod."""
+        if not self.observer.is_complete(workload):
+            return False
+        autoscaler = workloads.autoscaler_of(workload, self.release.objects.values())
+        pods = len(self.observer.pods(workload))
+        return autoscaler is None or pods == 0 or pods >= o.spec(autoscaler)["minReplicas"]
+
+    async def note_stall(self, step: str, obj: Object) -> None:
+        chain = await api.why(self.client, obj)
+        self._observed.stalls.append(Stall(step, time.monotonic(), Ref.to(obj), chain))
+
+    async def note_zones(self) -> None:
+        for node in await api.list_all(self.client, r.NODES, ""):
+            if zone := o.labels(node).get(ZONE):
+                self._observed.zones[o.name(node)] = zone
+
+    async def take_snapshot(self, step: str, began: float) -> None:
+        snapshot = Snapshot(step, began, dict(self.release.objects))
+        for ref, obj in self.release.objects.items():
+            if workloads.is_workload(obj):
+                snapshot.objects[ref] = self._observed.objects[ref] = self.observer.current(ref)
+                # The later versions of a pod may have lost its address.
+                snapshot.pods.extend(
+                    copy.copy(pod) for pod in self.observer.pods(ref) if pod.deleted == NEVER
+                )
+        snapshot.namespaces.extend(await api.list_all(self.client, r.NAMESPACES, ""))
+        for namespace in sorted({ref.namespace for ref in self._observed.objects} - {""}):
+            for claim in await api.list_all(self.client, r.PERSISTENTVOLUMECLAIMS, namespace):
+                snapshot.claims[Ref.to(claim)] = claim
+            snapshot.policies.extend(await api.list_all(self.client, r.NETWORKPOLICIES, namespace))
+        self._observed.snapshots.append(snapshot)
+
+    async def run_cron_jobs(self) -> None:
+        """Their pods may join a Service or a budget, or need a volume that another worker has."""
+        async with asyncio.TaskGroup() as group:
+            for ref, obj in self.release.objects.items():
+                if workloads.is_a(obj, r.CRONJOBS):
+                    group.create_task(self._run_cron_job(obj), name=str(ref))
+
+    async def _run_cron_job(self, cron_job: Object) -> None:
+        ref = Ref.to(cron_job)
+        if cron_job["spec"].get("suspend"):
+            self._observed.notes.append(Remark(ref, "It is suspended, so it did not run."))
+            return
+        job = jobs.job_of(cron_job, len(self._observed.snapshots))
+        ended = await jobs.run(self.client, job, functools.partial(self.release.owned.create, r.JOBS, job))
+        if not jobs.has_succeeded(ended):
+            chain = await api.why(self.client, ended)
+            self._observed.stalls.append(Stall("job", time.monotonic(), ref, chain))
+
+    async def note_stuck_jobs(self) -> None:
+        """Nothing waits for a Job that is no hook. But one that cannot run has not been tested."""
+        for obj in self.release.objects.values():
+            created = self.release.owned.last_made(Ref.to(obj))
+            if created and workloads.is_a(obj, r.JOBS) and not helm.events(obj):
+                job = await self.release.owned.read(created)
+                chain = await api.why(self.client, job) if job and not job["spec"].get("suspend") else []
+                if chain and not chain[-1].passing:
+                    self._observed.stalls.append(Stall("job", time.monotonic(), Ref.to(obj), chain))
+
+
+def _follow_service(port: Requests, service: Object) -> None:
+    spec = o.spec(service)
+    same = [each for each in spec.get("ports", ()) if (each["port"], each["protocol"]) == (port.port, "TCP")]
+    if not same or spec.get("clusterIP") != port.address:
+        port.is_removed = True
+        return
+    port.earlier.append(ServiceVersion(time.monotonic(), port.service, port.target_port))
+    port.service = cast("Service", service)
+    port.target_port = same[0]["targetPort"]

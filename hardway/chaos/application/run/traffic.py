@@ -1,0 +1,156 @@
+"""Sends requests to the Services of an application, from each worker in turn, and counts the lost ones.
+
+Requests leave at a steady rate, whether or not earlier ones have a response. None is repeated.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import itertools
+import random
+import time
+from collections.abc import Callable, Iterator, Sequence
+from typing import NamedTuple, Protocol
+
+from apimachinery import objects as o
+from hardway.chaos.application.objects import pods, services
+from hardway.chaos.catalogue import MAINTENANCE
+from hardway.chaos.checks.observed import (
+    BALANCER_DELAY,
+    DNS_DELAY,
+    HEALTH_CHECK_PERIOD,
+    PodHistory,
+    Requests,
+    Via,
+)
+from hardway.chaos.checks.record import Run
+from hardway.chaos.running.maintenance import workloads
+from hardway.chaos.running.maintenance.observer import LONGEST_WAIT, POLL
+
+TIMEOUT = 2.0  # seconds, after which a request is lost
+STEADY = TIMEOUT + 2.0  # seconds without a loss, after which a port counts as working
+STEADY_TIMEOUT = 60.0
+
+
+class Request(NamedTuple):
+    worker: str  # whose kube-proxy handles it
+    address: str
+    port: int
+
+
+class Sender(Protocol):
+    """Makes real or simulated requests."""
+
+    def interval(self, ports: int) -> float:
+        """The seconds between two requests to each of so many ports."""
+
+    def send(self, request: Request, to: Requests, done: Callable[[bool], None]) -> None:
+        """Begin a request. Within TIMEOUT, `done` learns whether it was served."""
+
+
+class Traffic:
+    def __init__(self, sender: Sender, run: Run) -> None:
+        self._sender = sender
+        self._run = run
+        self._observed = run.application
+        self._ports = self._observed.requests
+        self._random = random.Random(run.seed)
+        # A client fails with its worker, which says nothing about the application. So the requests of a
+        # struck worker count again only once one has been served after the fault.
+        self._unreliable: set[str] = set()
+
+    async def run(self) -> None:
+        for worker in itertools.cycle(self._run.workers):
+            struck = self._struck_workers()
+            self._unreliable |= struck
+            if worker in struck and self._has_reliable_worker():
+                continue
+            now = time.monotonic()
+            for port in self._ports:
+                if not port.is_removed:
+                    self._send(worker, port, now)
+            await asyncio.sleep(self._sender.interval(len(self._ports)))
+
+    @contextlib.contextmanager
+    def uncounted(self) -> Iterator[None]:
+        """The requests of this block leave the record at its end."""
+        before = [(port, port.sent, len(port.lost)) for port in self._ports]
+        yield
+        for port, sent, lost in before:
+            port.sent = sent
+            del port.lost[lost:]
+
+    async def wait_until_steady(self) -> Sequence[Requests]:
+        """Returns the ports that still lose requests."""
+        # Without a readiness probe, a pod is ready before it serves.
+        starts = (workloads.start_seconds(each.pod, self._observed.objects) for each in self._observed.pods)
+        give_up_at = time.monotonic() + STEADY_TIMEOUT + min(max(starts), LONGEST_WAIT)
+        await asyncio.sleep(STEADY)
+        while True:
+            now = time.monotonic()
+            failing = [port for port in self._observed.requests if port.lost and port.lost[-1] > now - STEADY]
+            if not failing or now > give_up_at:
+                return failing
+            await asyncio.sleep(POLL)
+
+    # -- one request
+
+    def _send(self, worker: str, port: Requests, now: float) -> None:
+        done = functools.partial(self._count, worker, port, now)
+        if port.via == Via.DNS:
+            choices = self._resolve(worker, port, now)
+        elif port.via == Via.LOAD_BALANCER and (
+            node_port := services.local_node_port(port.service, port.port)
+        ):
+            choices = self._healthy_workers(port, node_port, now)
+        else:
+            self._sender.send(Request(worker, port.address, port.port), port, done)
+            return
+        if choices:
+            self._sender.send(self._random.choice(choices), port, done)
+        else:
+            done(False)
+
+    def _ready_pods(self, port: Requests, start: float, end: float) -> Iterator[PodHistory]:
+        """The pods of a Service that were ready at some time in this period."""
+        for history in self._observed.pods:
+            was_ready = any(period.start <= end and start < period.end for period in history.ready)
+            if was_ready and workloads.selects(port.service, history.pod):
+                yield history
+
+    def _resolve(self, worker: str, port: Requests, now: float) -> list[Request]:
+        """The client of a headless Service gets the addresses of the ready pods."""
+        found = []
+        for history in self._ready_pods(port, now - DNS_DELAY, now - DNS_DELAY):
+            address = o.status(history.pod).get("podIP")
+            number = pods.port_number(history.pod, port.target_port)
+            if address and number:
+                found.append(Request(worker, address, number))
+        return found
+
+    def _healthy_workers(self, port: Requests, node_port: int, now: float) -> list[Request]:
+        """A load balancer learns by its health checks which workers have a ready pod."""
+        ready = self._ready_pods(port, now - BALANCER_DELAY, now - HEALTH_CHECK_PERIOD)
+        return [Request(each.node, each.pod["status"]["hostIP"], node_port) for each in ready]
+
+    # -- counting
+
+    def _struck_workers(self) -> set[str]:
+        in_force = (each for each in self._run.strikes if not each.ended and each.fault not in MAINTENANCE)
+        return {target for strike in in_force for target in strike.targets if target in self._run.workers}
+
+    def _has_reliable_worker(self) -> bool:
+        return len(self._unreliable) < len(self._run.workers)
+
+    def _count(self, worker: str, port: Requests, sent_at: float, is_served: bool) -> None:
+        if port.via == Via.LOAD_BALANCER:  # its client is outside, and fails with no worker
+            worker = ""
+        if is_served:
+            self._unreliable.discard(worker)
+        elif worker in self._unreliable and self._has_reliable_worker():
+            return
+        else:
+            port.lost.append(sent_at)
+        port.sent += 1

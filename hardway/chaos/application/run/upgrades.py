@@ -1,0 +1,64 @@
+"""The faults `upgrade` and `rollback`. Like rollouts and drains, they use only the API."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+
+from hardway.chaos.application.inputs.manifests import Application
+from hardway.chaos.application.inputs.subject import Subject
+from hardway.chaos.application.run.tracker import Tracker
+from hardway.chaos.catalogue import RELEASES
+from hardway.chaos.checks.observed import NEVER, PROXY_DELAY
+from hardway.chaos.faults.fault import FaultError
+from hardway.chaos.running.maintenance import workloads
+from hardway.chaos.running.maintenance.faults import Maintenance, raise_if_stuck
+from hardway.chaos.running.maintenance.observer import LONGEST_WAIT, POLL, PROGRESS_TIMEOUT
+from hardway.chaos.running.testbed import Undo
+from hardway.chaos.scenarios.schema import Step
+
+
+class Upgrades(Maintenance):
+    def __init__(self, tracker: Tracker, subject: Subject) -> None:
+        super().__init__(tracker.client, tracker.observer)
+        self._tracker = tracker
+        self._subject = subject
+        self._has_waited = False
+
+    async def inject(self, step: Step, target: str) -> Undo:
+        self._has_waited = step.fault in RELEASES
+        if step.fault not in RELEASES:
+            return await super().inject(step, target)
+        versions = self._subject.versions
+        await self._replace(step.fault, versions[-1] if step.fault == "upgrade" else versions[0])
+        return contextlib.AsyncExitStack().aclose  # there is nothing to undo
+
+    async def settle(self) -> None:
+        if not self._has_waited:
+            await super().settle()
+
+    async def _replace(self, step: str, version: Application) -> None:
+        tracker = self._tracker
+        began = time.monotonic()
+        has_succeeded = await tracker.release.replace(step, version)
+        stuck = await self._observer.wait_until(tracker.has_settled)
+        for workload in stuck:
+            await tracker.note_stall(step, self._observer.current(workload))
+        await self._wait_for_removed_pods()
+        await asyncio.sleep(PROXY_DELAY)  # so that each lost request belongs to one step
+        if step == "upgrade" and has_succeeded:
+            await tracker.run_cron_jobs()
+            await tracker.note_stuck_jobs()
+        await tracker.take_snapshot(step, began)
+        if not has_succeeded:
+            raise FaultError("the API has refused a change, or a hook has failed")
+        raise_if_stuck(stuck)
+
+    async def _wait_for_removed_pods(self) -> None:
+        """A deleted workload's pods still hold its claims, and the next step may make them again."""
+        removed = [pod for pod in self._observed.pods if pod.workload not in self._tracker.release.objects]
+        grace = max((workloads.grace_seconds(each.pod) for each in removed), default=0)
+        give_up_at = time.monotonic() + min(grace + PROGRESS_TIMEOUT, LONGEST_WAIT)
+        while time.monotonic() < give_up_at and any(pod.gone == NEVER for pod in removed):  # noqa: ASYNC110
+            await asyncio.sleep(POLL)

@@ -1,0 +1,173 @@
+"""The scenario `worker-lost` in a simulation, where time is cheap: each worker and each zone is lost in turn.
+
+1. The workers lose their power.
+2. Their pods are deleted when their tolerations end.
+3. A StatefulSet's pod or a disk waits for a kubelet that never confirms the end. So the run marks the
+   workers as out of service, as an administrator must.
+4. The workers return when all pods have moved, or cannot move.
+5. The moved pods are spread again, so that no loss suffers from the one before.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import time
+from dataclasses import replace
+
+from apimachinery import objects as o
+from apimachinery.api import Pod
+from componentbase.tasks import deadline
+from controllers.runtime import ignore_not_found
+from controllers.taints import OUT_OF_SERVICE, UNREACHABLE
+from hardway.chaos.application.objects import claims
+from hardway.chaos.application.run.tracker import Tracker
+from hardway.chaos.application.run.traffic import Traffic
+from hardway.chaos.checks.observed import NEVER, PROXY_DELAY, PodHistory, Remark, Stall
+from hardway.chaos.checks.record import Run, Strike
+from hardway.chaos.faults.fault import FaultError
+from hardway.chaos.running.maintenance import api
+from hardway.chaos.running.maintenance.observer import LONGEST_WAIT, POLL, Observer
+from hardway.chaos.running.schedule import Schedule
+from hardway.chaos.scenarios.schema import Step
+from hardway.chaos.targets import Target
+from hardway.why.chain import Ref
+from kubeclient.resources import NODES, PODS
+from kubeclient.rest import retry_on_conflict
+
+SCENARIO = "worker-lost"
+NOTICE_TIMEOUT = 90.0  # seconds until a silent node has its taint
+TAINT_INTERVAL = 10.0  # and so much more for each further node
+
+
+def is_wanted(run: Run) -> bool:
+    """A scenario file of that name means what it says."""
+    return run.simulated is not None and run.scenario.name == SCENARIO and not run.scenario.file
+
+
+def has_left(observer: Observer, hosts: set[str], workload: Ref) -> bool:
+    """The pods of a DaemonSet cannot move. They only have to leave their Services."""
+    ready = [pod for pod in observer.pods(workload) if pod.is_ready]
+    if any(pod.node in hosts for pod in ready):
+        return False
+    return workload.kind == "DaemonSet" or len(ready) >= o.replicas(observer.current(workload))
+
+
+def _toleration_seconds(pod: Pod) -> float:
+    """How long a pod stays on an unreachable node. One that stays beyond all our waits is not waited for."""
+    limits = [
+        each["tolerationSeconds"]
+        for each in pod["spec"].get("tolerations", ())
+        if "tolerationSeconds" in each and each.get("key", "") in ("", UNREACHABLE)
+    ]
+    seconds = min(limits, default=0)
+    return seconds if seconds <= LONGEST_WAIT else 0
+
+
+class WorkerLosses:
+    def __init__(self, schedule: Schedule, tracker: Tracker, traffic: Traffic) -> None:
+        self._schedule = replace(schedule, hold=self._hold)
+        self._run = schedule.run
+        self._tracker = tracker
+        self._client = tracker.client
+        self._observer = tracker.observer
+        self._traffic = traffic
+
+    async def run(self) -> None:
+        (step,) = self._run.scenario.steps
+        await self._schedule.sleep_until(step.at)
+        # A worker that gets its first pod during the run would show nothing new.
+        used = {pod.node for pod in self._run.application.newest.pods}
+        for hosts in self._workers_and_zones():
+            if used.isdisjoint(hosts):
+                continue
+            if self._run.strikes:
+                await self._spread_again(self._run.strikes[-1])
+            strike = Strike(0, step.fault, hosts, time.monotonic())
+            self._run.strikes.append(strike)
+            inject = functools.partial(self._schedule.testbed.inject, step, tuple(map(Target, hosts)))
+            await self._schedule.strike(step, strike, inject)
+            await self._wait_until_back(strike.hosts)
+
+    def _workers_and_zones(self) -> list[tuple[str, ...]]:
+        zones: dict[str, list[str]] = {}
+        for worker, zone in self._run.application.zones.items():
+            zones.setdefault(zone, []).append(worker)
+        # No application survives the loss of the only zone.
+        larger = [tuple(hosts) for hosts in zones.values() if len(zones) > 1 and len(hosts) > 1]
+        return [*((worker,) for worker in self._run.workers), *larger]
+
+    async def _hold(self, step: Step, strike: Strike) -> bool | None:
+        observer = self._observer
+        if strike.hosts.issuperset(self._run.workers):
+            raise FaultError("no other worker takes pods, so no application could survive it")
+        pods = [pod for each in observer.workloads for pod in observer.pods(each) if pod.node in strike.hosts]
+        await self._wait_for_evictions(strike, pods)
+        if bound := dict.fromkeys(pod.workload for pod in pods if self._needs_confirmation(pod)):
+            text = f"Its pod stays on a lost worker until the Node is deleted or tainted `{OUT_OF_SERVICE}`."
+            self._run.application.notes.extend(Remark(workload, text) for workload in bound)
+            await self._set_out_of_service(strike.hosts, is_out=True)
+        is_done = functools.partial(has_left, observer, strike.hosts)
+        for workload in await observer.wait_until(is_done, despite_faults=True):
+            await self._note_unmoved(workload, strike)
+        await self._set_out_of_service(strike.hosts, is_out=False)
+        return None
+
+    async def _wait_for_evictions(self, strike: Strike, pods: list[PodHistory]) -> None:
+        tolerated = max((_toleration_seconds(each.pod) for each in pods), default=0)
+        give_up_at = strike.began + NOTICE_TIMEOUT + TAINT_INTERVAL * len(strike.hosts) + tolerated
+
+        def stays(pod: PodHistory) -> bool:
+            return pod.is_ready if pod.workload.kind == "DaemonSet" else pod.deleted == NEVER
+
+        while time.monotonic() < give_up_at and any(map(stays, pods)):  # noqa: ASYNC110
+            await asyncio.sleep(POLL)
+
+    def _needs_confirmation(self, pod: PodHistory) -> bool:
+        has_claim = any(claims.mounts(self._observer.current(pod.workload)))
+        return pod.deleted != NEVER and (pod.workload.kind == "StatefulSet" or has_claim)
+
+    async def _set_out_of_service(self, hosts: set[str], *, is_out: bool) -> None:
+        async def attempt(name: str) -> None:
+            node = await self._client.get(NODES, name)
+            taints = [each for each in node["spec"].get("taints", ()) if each["key"] != OUT_OF_SERVICE]
+            if is_out:
+                taints.append({"key": OUT_OF_SERVICE, "value": "nodeshutdown", "effect": "NoExecute"})
+            await self._client.update(NODES, {**node, "spec": {**node["spec"], "taints": taints}})
+
+        for name in sorted(hosts):
+            await retry_on_conflict(functools.partial(attempt, name))
+
+    async def _note_unmoved(self, workload: Ref, strike: Strike) -> None:
+        """The new pod has the cause. Of the workload, `why` would only say that a node is down."""
+        new = [
+            pod for pod in self._observer.pods(workload) if not pod.is_ready and pod.node not in strike.hosts
+        ]
+        asked = {**new[0].pod, "apiVersion": "v1", "kind": "Pod"} if new else self._observer.current(workload)
+        chain = await api.why(self._client, asked)
+        stall = Stall("move", time.monotonic(), workload, chain, ", ".join(strike.targets))
+        self._run.application.stalls.append(stall)
+
+    async def _wait_until_back(self, hosts: set[str]) -> None:
+        async with deadline(NOTICE_TIMEOUT, "the return of the workers"):
+            for name in sorted(hosts):
+                while (await self._client.get(NODES, name))["spec"].get("taints"):  # noqa: ASYNC110
+                    await asyncio.sleep(POLL)
+        await self._observer.wait_until(self._observer.is_complete)
+        await self._traffic.wait_until_steady()
+
+    async def _spread_again(self, last: Strike) -> None:
+        moved = [
+            pod
+            for pod in self._observer.movable_pods()
+            if pod.created > last.asked and pod.node not in last.hosts
+        ]
+        with self._traffic.uncounted():
+            for each in moved:
+                options = {"preconditions": {"uid": o.uid(each.pod)}}
+                await ignore_not_found(
+                    self._client.delete(PODS, o.name(each.pod), o.namespace(each.pod), options=options)
+                )
+            await asyncio.sleep(PROXY_DELAY)  # until the watch shows it
+            await self._observer.wait_until(self._observer.is_complete)
+            await self._traffic.wait_until_steady()

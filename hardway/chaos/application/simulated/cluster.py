@@ -1,0 +1,141 @@
+"""Runs an application on a simulated cluster.
+
+The judges of the simulation do not watch: this run is about the application, and not about Hardway.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+
+from apimachinery.errors import StatusError
+from componentbase import tasks
+from controllers.options import Options
+from controllers.simulated.loadbalancers import SimulatedLoadBalancers
+from hardway.chaos import targets
+from hardway.chaos.application.inputs.subject import Subject
+from hardway.chaos.application.objects import timing
+from hardway.chaos.application.options import Workers
+from hardway.chaos.application.release.owned import Owned
+from hardway.chaos.application.run import workerloss
+from hardway.chaos.application.run.runner import Execution
+from hardway.chaos.application.simulated.requests import RATE, RATE_IN_LONG_RUNS, SimulatedSender
+from hardway.chaos.application.simulated.standins import StandIns
+from hardway.chaos.application.simulated.webhooks import Webhooks
+from hardway.chaos.catalogue import MAINTENANCE
+from hardway.chaos.checks.observed import Observed
+from hardway.chaos.checks.record import Run, Simulated
+from hardway.chaos.running.runner import describe_error
+from hardway.chaos.running.schedule import Say
+from hardway.chaos.running.testbed import Undo
+from hardway.chaos.scenarios.schema import Scenario, Step
+from hardway.chaos.simulation import etcdadmin
+from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
+from hardway.chaos.simulation.faults import SIMULATED, Faults
+from hardway.chaos.simulation.node import Hardware
+from hardway.chaos.simulation.plan import Plan
+from hardway.chaos.simulation.workers import Worker
+from hardway.chaos.targets import Target, View
+from kubeclient.manager.loops import run_controllers
+from kubeclient.resources import NODES, STORAGECLASSES
+
+# Longer than a container takes to stop. So a pod that can lose its race with kube-proxy does lose it.
+RULE_SECONDS = 0.4
+# A single controller that nothing strikes has no elections. Their timers would be half of its idle work.
+_RARE_RENEWALS = {
+    "leader-elect-lease-duration": "15m",
+    "leader-elect-renew-deadline": "10m",
+    "leader-elect-retry-period": "2m",
+}
+QUIET_CONTROLLER = {
+    "etcdlite": {"heartbeat-interval": "1000", "election-timeout": "5000"},
+    "controllers": _RARE_RENEWALS,
+    "scheduler": _RARE_RENEWALS,
+}
+ASSUMPTIONS = (
+    f"No container ran. Each serves its ports and passes its probes after {timing.ASSUMED_START:g} s, "
+    "or sooner if a probe would kill it. It exits at SIGTERM. "
+    "`times` in the file of `--config` and the annotations `start-seconds` and `stop-seconds` override both.",
+    f"Images exist. Init containers and Jobs succeed; a Job takes {timing.ASSUMED_RUN:g} s. "
+    "A `preStop` hook takes only the time that it sleeps. A webhook admits all while its Service serves.",
+    f"kube-proxy needs {RULE_SECONDS:g} s to change its rules. A request takes no time, and needs one pod.",
+)
+
+
+class _Hosts:
+    """`testbed.Hosts`, which describes the methods."""
+
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        self._cluster = cluster
+        self._faults = Faults(cluster, on_restore=lambda: None, compactable=self._revision)
+
+    async def _revision(self) -> int:
+        return self._cluster.commits.revision
+
+    def hosts(self, role: str) -> tuple[str, ...]:
+        return self._cluster.hosts(role)
+
+    async def view(self, *, leaders: bool) -> View:
+        return self._cluster.view()
+
+    async def inject(self, step: Step, targets: tuple[Target, ...]) -> Undo:
+        fault = SIMULATED[step.fault](self._faults, step.entry.check(self._cluster, targets), step.values)
+        in_force = contextlib.AsyncExitStack()
+        await in_force.enter_async_context(fault)
+        return in_force.aclose
+
+    async def member_lacking(self, host: str) -> str | None:
+        return await etcdadmin.member_lacking(self._cluster, host)
+
+
+def _controllers_needed(scenario: Scenario) -> int:
+    """One controller costs much less CPU than three, and is enough while no fault strikes it."""
+    steps = [step for step in (*scenario.prepare, *scenario.steps) if step.fault not in MAINTENANCE]
+    only_workers = all("worker" in targets.split(step.target)[0] for step in steps)
+    names_controller = any("controller-" in str(step.values.get("from")) for step in steps)
+    return 1 if only_workers and not names_controller else 3
+
+
+def run_scenario(workers: Workers, subject: Subject, scenario: Scenario, seed: int, say: Say) -> Run:
+    """Run one scenario in a process of its own."""
+    observed = Observed(notes=subject.notes, assumptions=[*ASSUMPTIONS, workers.describe()])
+    run = Run(scenario, seed, simulated=Simulated(), application=observed)
+    controllers = _controllers_needed(scenario)
+
+    def work() -> Run:
+        try:
+            simulate(
+                seed,
+                lambda cluster: _run(cluster, workers, subject, run, say),
+                controllers=controllers,
+                flags=QUIET_CONTROLLER if controllers == 1 else None,
+                workers=workers.count,
+                hardware=Hardware(
+                    workers.cpus, workers.memory, RULE_SECONDS, workers.zones or Hardware.zones
+                ),
+            )
+        except Exception as error:
+            run.broken = describe_error(error)
+        return run
+
+    with contextlib.closing(Worker(Plan(scenario, seed), work)) as process:
+        return process.result()
+
+
+async def _run(cluster: SimulatedCluster, workers: Workers, subject: Subject, run: Run, say: Say) -> None:
+    observed = run.application
+    stand_ins = StandIns(observed, local_disks=workers.disks == "local")
+    webhooks = Webhooks(cluster, observed, {manifest.ref for manifest in subject.manifests})
+    subject = stand_ins.adapt(subject).changed(lambda version: version.changed(webhooks.redirect))
+    async with cluster.client() as client, tasks.Background("add-ons") as background:
+        background.spawn("load balancers", run_controllers(client, Options(), [SimulatedLoadBalancers]))
+        background.spawn("webhooks", webhooks.run())
+        for number, name in enumerate(cluster.hosts("worker")):
+            await client.patch(NODES, name, {"metadata": {"labels": workers.labels_of(number)}})
+        for storage_class in stand_ins.missing_storage_classes(subject):
+            with contextlib.suppress(StatusError):  # an invalid name is reported with the line of its claim
+                await client.create(STORAGECLASSES, storage_class)
+        execution = Execution(Owned(client), subject, _Hosts(cluster), run, say)
+        rate = RATE_IN_LONG_RUNS if workerloss.is_wanted(run) else RATE
+        await execution.execute(SimulatedSender(cluster, observed, rate))
+    run.simulated = Simulated(history_hash=cluster.history_hash(), seconds=time.monotonic())

@@ -1,0 +1,103 @@
+"""The causes that several rules share. All advice to run more pods is here, since it can destroy data.
+
+A second pod of a database writes to the same files, or gets an empty disk and serves other data. So a
+workload that writes to a volume is never told to run twice. Any other is told the condition.
+"""
+
+from __future__ import annotations
+
+import math
+
+from apimachinery.objects import Object
+from hardway.chaos.application.objects import claims, pods, timing
+from hardway.chaos.application.verdict.findings import Cause
+from hardway.chaos.checks.observed import Observed, PodHistory, Requests
+from hardway.chaos.checks.record import Run
+from hardway.chaos.running.maintenance import workloads
+from hardway.why.chain import Ref
+
+SLEEP = "`lifecycle: {preStop: {sleep: {seconds: 5}}}`"
+BUDGET = "a PodDisruptionBudget with `maxUnavailable: 1`"
+OR_ALLOW = "Otherwise allow the outage in the file of `--config`."
+IF_STATELESS = "If it keeps no data of its own, and two copies may run side by side,"
+ASSUMED_STOP = "It exits at SIGTERM. If it serves on, give that time as `stop` in the file of `--config`."
+OUTAGE_MARGIN = 1.5  # another run takes a little more or less
+OUTAGE_STEP = 10  # seconds
+
+
+def pods_behind(port: Requests, observed: Observed) -> list[PodHistory]:
+    """The pods that some version of the Service selects."""
+    services = [version.service for version in port.versions]
+    return [pod for pod in observed.pods if any(workloads.selects(each, pod.pod) for each in services)]
+
+
+def outages_to_allow(workload: Ref, observed: Observed) -> dict[Ref, int]:
+    """For each Service of a workload, a limit that its longest outage keeps."""
+    limits: dict[Ref, int] = {}
+    for port in observed.requests:
+        if port.lost and any(pod.workload == workload for pod in pods_behind(port, observed)):
+            limit = OUTAGE_STEP * math.ceil((port.longest_outage * OUTAGE_MARGIN + 1) / OUTAGE_STEP)
+            limits[port.ref] = max(limit, limits.get(port.ref, 0))
+    return limits
+
+
+def assumed_start(run: Run, workload: Ref) -> str:
+    """Empty if a start time is stated, or was seen."""
+    objects = run.application.objects
+    pod = pods.pod_of(objects[workload])
+    unknown = [
+        each
+        for each in pods.lasting_containers(pod)
+        if not timing.is_stated(timing.START, pod, each, objects)
+    ]
+    if not run.simulated or not unknown:
+        return ""
+    seconds = max(map(timing.assumed_start, unknown))
+    return f"A start takes {seconds:g} s. Give the true time as `start` in the file of `--config`."
+
+
+def more_replicas(workload: Object, observed: Observed) -> str:
+    """Empty for a workload that must not run twice."""
+    if claims.writes_data(workload):
+        return ""
+    if workload["kind"] == "DaemonSet":
+        return f"{IF_STATELESS} let it run on a second worker"
+    if autoscaler := workloads.autoscaler_of(Ref.to(workload), observed.objects.values()):
+        return f"{IF_STATELESS} set `minReplicas: 2` in {Ref.to(autoscaler)}"
+    return f"{IF_STATELESS} set `replicas: 2`"
+
+
+def one_replica(run: Run, workload: Object) -> Cause:
+    """The only pod of a Service was away."""
+    ref = Ref.to(workload)
+    if ref.kind == "Pod":
+        return no_controller(workload)
+    assumed = assumed_start(run, ref)
+    limits = outages_to_allow(ref, run.application)
+    entries = ", ".join(f"{{object: {service}, upTo: {seconds}s}}" for service, seconds in limits.items())
+    allow = f"To accept the outage, put `outages: [{entries}]` into the file of `--config`."
+    if workloads.wanted_pods(workload) > 1:
+        text = "A Service had only one of its pods, so nothing served while that pod was replaced."
+        return Cause("one-replica", ref, text, allow, "spec.replicas", assumed)
+    if more := more_replicas(workload, run.application):
+        text = "It has one replica, so nothing serves while that pod is replaced."
+        change = (
+            f"{more}. {OR_ALLOW}" if ref.kind == "DaemonSet" else f"{more}, and give it {BUDGET}. {OR_ALLOW}"
+        )
+        return Cause("one-replica", ref, text, change, "spec.replicas", assumed)
+    text = "Its only pod writes to a volume, so nothing serves while that pod is replaced."
+    change = f"Keep one pod: a second would write to the same files, or serve other data. {allow}"
+    return Cause("single-writer", ref, text, change, "spec.replicas", assumed)
+
+
+def no_controller(pod: Object) -> Cause:
+    text = "It has no controller, so nothing replaces it, and `kubectl drain` refuses to evict it."
+    kind = "a StatefulSet with one replica" if claims.writes_data(pod) else "a Deployment"
+    return Cause("no-controller", Ref.to(pod), text, f"Make it the template of {kind}.")
+
+
+def job_in_service(job: Ref) -> Cause:
+    text = "Its pod has the labels that a Service selects, so it gets a share of the requests while it runs."
+    change = "Give its pod labels that the Service does not select."
+    assumed = "Its program does not serve that port."
+    return Cause("job-in-service", job, text, change, "spec.template.metadata.labels", assumed)

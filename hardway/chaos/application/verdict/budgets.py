@@ -1,0 +1,135 @@
+"""Judges budgets that allow too little or too much, and the fewest ready pods of each workload."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from hardway.chaos.application.objects import pods
+from hardway.chaos.application.verdict import advice, scope
+from hardway.chaos.application.verdict.findings import Cause, Judgement, describe_chain
+from hardway.chaos.checks.observed import Observed, Stall
+from hardway.chaos.checks.record import Run
+from hardway.chaos.running.maintenance import workloads
+from hardway.why.chain import Ref, count
+from kubeclient.resources import PODDISRUPTIONBUDGETS
+
+MAKE_ROOM = "Let its pods fit on the other workers: add a worker, request less, or relax their placement."
+SMALLEST_QUORUM_GROUP = 3  # with fewer members, a majority survives no loss at all
+
+
+class Readiness(NamedTuple):
+    workload: Ref
+    wanted: int
+    fewest: int
+    at: float
+
+
+def readiness(run: Run) -> list[Readiness]:
+    """Each workload counts from the moment at which it has all its pods, until a release removes it."""
+    observed = run.application
+    found = []
+    for ref in dict.fromkeys(pod.workload for pod in observed.pods) if run.start else ():
+        having = [each for each in observed.snapshots if ref in each.objects]
+        if not having or ref in observed.not_started:
+            continue
+        removals = (
+            each.began for each in observed.snapshots if each not in having and each.began > having[0].began
+        )
+        until = min(removals, default=run.end)
+        own = [pod for pod in observed.pods if pod.workload == ref]
+        moments = [period.end for pod in own for period in pod.ready if run.start < period.end < until]
+        fewest, at = min((sum(pod.was_ready(at) for pod in own), at) for at in (*moments, until))
+        wanted = min(workloads.wanted_pods(each.objects[ref]) for each in having)
+        found.append(Readiness(ref, wanted, fewest, at))
+    return found
+
+
+def judge(judgement: Judgement) -> None:
+    for each in readiness(judgement.run):
+        _judge_readiness(judgement, each)
+    if "drain" in judgement.run.scenario.faults:
+        for obj in judgement.observed.newest.objects.values():
+            if workloads.is_a(obj, PODDISRUPTIONBUDGETS):
+                _judge_selector(judgement, obj)
+
+
+def _judge_readiness(judgement: Judgement, ready: Readiness) -> None:
+    strikes = [strike for strike in judgement.run.strikes if strike.asked <= ready.at]
+    during = f" in `{strikes[-1]}`" if strikes else ""
+    seen = f"It had only {ready.fewest} of {count(ready.wanted, 'pod')} ready{during}."
+    demand = judgement.config.min_ready_of(ready.workload, judgement.run.scenario.name)
+    if demand and ready.fewest < demand.pods:
+        text = f"It needs {count(demand.pods, 'ready pod')}."
+        change = (
+            "Let its budget and its `maxUnavailable` keep so many. Spread its pods over workers and zones."
+        )
+        if ready.wanted <= demand.pods:
+            change = "It has no pod to spare. Add one only if its program replicates its data, or keeps none."
+        judgement.add(Cause("too-few-ready", ready.workload, text, change, "spec.replicas"), seen)
+    if demand or ready.workload.kind != "StatefulSet":
+        return
+    if ready.wanted >= SMALLEST_QUORUM_GROUP and 2 * ready.fewest <= ready.wanted:
+        text = "That would break a quorum. Say how many it needs, under `minReady` in the file of `--config`."
+        judgement.cannot_judge("quorum", ready.workload, f"{seen} {text}")
+    if ready.wanted > 1 and o.spec(judgement.observed.objects[ready.workload]).get("volumeClaimTemplates"):
+        text = "replicates its data itself. Each of its pods has its own disk, and any of them may serve."
+        judgement.assumptions.append(f"{ready.workload} {text}")
+
+
+def _judge_selector(judgement: Judgement, budget: Object) -> None:
+    observed = judgement.observed
+    objects = observed.newest.objects.values()
+    templates = [pods.pod_of(obj) for obj in objects if pods.makes_pods(obj)]
+    if any(workloads.selects(budget, pod) for pod in (*templates, *(each.pod for each in observed.pods))):
+        return
+    assumed = "No operator makes such pods." if any(map(scope.may_make_pods, objects)) else ""
+    change = "Give it the selector of its workload."
+    cause = Cause(
+        "budget-selects-nothing", Ref.to(budget), "It protects no pod.", change, "spec.selector", assumed
+    )
+    judgement.add(cause, "No pod of the application had the labels that it selects.")
+
+
+def blocking(stall: Stall, observed: Observed) -> Cause | None:
+    """The cause of a refused eviction."""
+    budget = stall.budgets[0]
+    if len(stall.budgets) > 1:
+        names = " and ".join(map(o.name, stall.budgets))
+        text = f"The budgets {names} select the same pod, and the API evicts no such pod."
+        change = "Keep one budget for each pod."
+        return Cause("overlapping-budgets", Ref.to(budget), text, change, "spec.selector")
+    if o.dig(o.condition(budget, "DisruptionAllowed"), "reason") == "SyncFailed":
+        return _uncountable(budget, observed)
+    expected = o.status(budget).get("expectedPods", 0)
+    if o.status(budget).get("desiredHealthy", 0) < expected:
+        if not stall.chain:  # it waits for the pods of another workload
+            return None
+        text = f"{Ref.to(budget)} waits for a pod that does not become ready. {describe_chain(stall.chain)}"
+        return Cause("no-replacement", stall.workload, text, MAKE_ROOM, "spec.template.spec")
+    key = next((key for key in ("minAvailable", "maxUnavailable") if key in o.spec(budget)), "")
+    if key and not expected:  # its controller cannot count the pods
+        return None
+    setting = f"`{key}: {o.spec(budget)[key]}` and {count(expected, 'pod')}" if key else "no limit set"
+    change = "Give the budget `maxUnavailable: 1` instead."
+    if expected == 1:
+        change += f" A drain then stops {stall.workload} for a while."
+        if more := advice.more_replicas(observed.objects[stall.workload], observed):
+            change += f" {more}."
+    text = f"With {setting}, the budget allows no eviction."
+    return Cause("budget-allows-nothing", Ref.to(budget), text, change, f"spec.{key}")
+
+
+def _uncountable(budget: Object, observed: Observed) -> Cause | None:
+    """`maxUnavailable` and percentages need the `replicas` of each pod's controller. A Job has none."""
+    jobs = dict.fromkeys(
+        str(each.workload) for each in observed.job_pods if workloads.selects(budget, each.pod)
+    )
+    if not jobs:
+        return None
+    text = (
+        f"It also selects a pod of {' and '.join(jobs)}. So it cannot count its pods, and allows no eviction."
+    )
+    change = "Give the Job's pod labels that the budget does not select."
+    return Cause("budget-selects-job", Ref.to(budget), text, change, "spec.selector")

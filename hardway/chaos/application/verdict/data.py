@@ -1,0 +1,167 @@
+"""Judges what happens to data: claims that have two writers, are deleted, or are left behind."""
+
+from __future__ import annotations
+
+import itertools
+import re
+from collections import defaultdict
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from hardway.chaos.application.objects import claims
+from hardway.chaos.application.objects.claims import Mount
+from hardway.chaos.application.verdict.findings import Cause, Judgement
+from hardway.chaos.checks.observed import PodHistory, Snapshot
+from hardway.chaos.running.maintenance import workloads
+from hardway.why.chain import Ref
+
+FOR_ONE_WORKER = {"ReadWriteOnce", "ReadWriteOncePod"}
+_IMAGE = re.compile(r"(?P<program>[^:@]*)(:v?(?P<major>[0-9]+)(?![0-9a-f]))?")
+
+
+def judge(judgement: Judgement) -> None:
+    _judge_sharing(judgement)
+    snapshots = judgement.observed.snapshots
+    for before, after in itertools.pairwise(snapshots):
+        old_mounts, new_mounts = _mounts(before), _mounts(after)
+        for ref, claim in before.claims.items():
+            is_ours = ref in before.objects or ref in old_mounts
+            if not is_ours or o.is_terminating(claim):
+                continue
+            if not _survives(claim, after):
+                _judge_deletion(judgement, claim, before, after)
+            elif after.step == "upgrade" and ref in old_mounts:
+                _judge_mounts(judgement, old_mounts[ref], new_mounts.get(ref, []))
+
+
+# -- two writers
+
+
+def _judge_sharing(judgement: Judgement) -> None:
+    """Chance decides whether two such pods get the same worker. Both outcomes are this finding."""
+    observed = judgement.observed
+    known = {ref: claim for snapshot in observed.snapshots for ref, claim in snapshot.claims.items()}
+    writers: dict[tuple[Ref, Ref], list[PodHistory]] = defaultdict(list)
+    for history in observed.pods:
+        pod = {**history.pod, "apiVersion": "v1", "kind": "Pod"}
+        for claim in dict.fromkeys(mount.claim for mount in claims.mounts(pod) if mount.is_writable):
+            if claim in known and FOR_ONE_WORKER.issuperset(known[claim]["spec"]["accessModes"]):
+                writers[history.workload, claim].append(history)
+    for (ref, claim), histories in writers.items():
+        for first, second in itertools.pairwise(histories):
+            workload = observed.object_at(ref, second.created)
+            if second.created < _end_of_use(first, workload, known[claim]):
+                assumed = (
+                    "The external claim is ReadWriteOnce." if judgement.config.is_external(claim) else ""
+                )
+                cause = _shared_volume(workload)._replace(assumed=assumed)
+                judgement.add(cause, f"Two of its pods wanted {claim} at the same time.")
+
+
+def _end_of_use(history: PodHistory, workload: Object, claim: Object) -> float:
+    """A rolling update starts a pod beside one that is still stopping, even with `maxSurge: 0`."""
+    is_rolling = (
+        workload["kind"] == "Deployment" and workloads.strategy_of(workload).get("type") != "Recreate"
+    )
+    is_guarded = "ReadWriteOncePod" in claim["spec"]["accessModes"]
+    return history.gone if is_rolling and not is_guarded else history.deleted
+
+
+def _shared_volume(workload: Object) -> Cause:
+    ref = Ref.to(workload)
+    text = (
+        "Its claim attaches to one worker. A second pod there can write to the same files. "
+        "On another worker it waits, with a Multi-Attach error."
+    )
+    if workloads.wanted_pods(workload) <= 1:
+        change = "Use the strategy `Recreate`, which stops the old pod first."
+        return Cause("shared-volume", ref, text, change, workloads.strategy_field(workload))
+    change = "Run one pod" + (", with the strategy `Recreate`." if ref.kind == "Deployment" else ".")
+    change += " Several need a program that replicates its data or shares its files, and claims that suit it."
+    return Cause("shared-volume", ref, text, change, "spec.replicas")
+
+
+# -- upgrades and rollbacks
+
+
+def _mounts(snapshot: Snapshot) -> dict[Ref, list[Mount]]:
+    by_claim: dict[Ref, list[Mount]] = {}
+    for obj in snapshot.objects.values():
+        for mount in claims.mounts(obj):
+            by_claim.setdefault(mount.claim, []).append(mount)
+    return by_claim
+
+
+def _survives(claim: Object, snapshot: Snapshot) -> bool:
+    """A deleted claim stays while a pod uses it, but nothing can save it."""
+    later = snapshot.claims.get(Ref.to(claim), {})
+    return o.uid(later) == o.uid(claim) and not o.is_terminating(later)
+
+
+def _judge_deletion(judgement: Judgement, claim: Object, before: Snapshot, after: Snapshot) -> None:
+    ref = Ref.to(claim)
+    if after.step == "rollback" and not _survives(claim, judgement.observed.snapshots[0]):
+        judgement.note(
+            ref, "The upgrade has made it, so the rollback deletes it with all that was written since."
+        )
+        return
+    text = "With the reclaim policy `Delete`, its data is lost. With `Retain`, no new claim gets its volume."
+    change = (
+        "Keep the claim under its name, and not as a hook. "
+        "To retire it, annotate it with `helm.sh/resource-policy: keep` one release earlier."
+    )
+    about, field = ref, "metadata.name"
+    if ref not in before.objects:
+        about, field = _mounts(before)[ref][0].workload, "spec.persistentVolumeClaimRetentionPolicy"
+        change = (
+            "Keep its name and its replicas, or let its retention policy say `Retain` one release earlier."
+        )
+    judgement.add(Cause("claim-deleted", about, text, change, field), f"The {after.step} deleted {ref}.")
+
+
+def _judge_mounts(judgement: Judgement, old: list[Mount], new: list[Mount]) -> None:
+    """A backup Job that still mounts the claim does not count for a server that has left it."""
+    if any(map(_is_of_server, old)):
+        old, new = list(filter(_is_of_server, old)), list(filter(_is_of_server, new))
+    claim = old[0].claim
+    if not new:
+        text = "The claim keeps its data, but the new version does not see it."
+        change = (
+            "Keep the names of the claim, of its template and of its StatefulSet. Or move the data first."
+        )
+        cause = Cause("claim-left-behind", old[0].workload, text, change, "spec.template.spec.volumes")
+        judgement.add(cause, f"After the upgrade, no pod mounts {claim}.")
+        return
+    workload = new[0].workload
+    old_places, new_places = (dict.fromkeys(map(_place, mounts)) for mounts in (old, new))
+    if not old_places.keys() <= new_places.keys():
+        text = f"Its data was mounted at {', '.join(old_places)}, and is now at {', '.join(new_places)}."
+        judgement.cannot_judge(
+            "mount-changed", workload, f"{text} Only its program knows whether it finds it."
+        )
+    old_image, new_image = _main_image(old), _main_image(new)
+    if _generation(old_image) != _generation(new_image):
+        text = (
+            f"{new_image} gets the data of {old_image}. Only its upgrade notes say whether it can read that."
+        )
+        judgement.cannot_judge("data-format", workload, text)
+
+
+def _is_of_server(mount: Mount) -> bool:
+    return mount.workload.kind not in ("Job", "CronJob") and not mount.is_for_init
+
+
+def _place(mount: Mount) -> str:
+    return f"{mount.path} (subPath {mount.sub_path})" if mount.sub_path else mount.path
+
+
+def _main_image(mounts: list[Mount]) -> str:
+    writer = next((mount for mount in mounts if mount.is_writable), mounts[0])
+    return str(writer.container.get("image", ""))
+
+
+def _generation(image: str) -> tuple[str, str | None]:
+    """The program and its major version. The registry does not count, and a commit is no version."""
+    match = _IMAGE.match(image.rpartition("/")[2])
+    assert match is not None  # all its parts are optional
+    return match["program"], match["major"]

@@ -1,0 +1,361 @@
+"""Finds the cause of each lost request. Pure.
+
+A client does not learn which pod has failed it. So the cause comes from what the Service's pods did at that
+moment. The questions are, in this order:
+
+    Had a fault struck the worker of a pod?     Then some loss is unavoidable, but not that of all pods.
+    Did the Service fit its pods?               If not, an upgrade has changed one of them.
+    Was no pod ready?                           Then the rollout or drain took too many.
+    Had a pod just stopped, or just started?    Then it got requests while it did not serve.
+
+A manifest only explains a loss. Without one, it causes no finding.
+"""
+
+from __future__ import annotations
+
+from typing import cast
+
+from apimachinery import objects as o
+from apimachinery.api import Container, Pod
+from apimachinery.objects import AnyObject
+from hardway.chaos.application.objects import claims, helm, pods, timing
+from hardway.chaos.application.options import ZONE
+from hardway.chaos.application.verdict import advice
+from hardway.chaos.application.verdict.advice import BUDGET, SLEEP
+from hardway.chaos.application.verdict.findings import Cause
+from hardway.chaos.catalogue import MAINTENANCE, RELEASES
+from hardway.chaos.checks.observed import (
+    BALANCER_DELAY,
+    HEALTH_CHECK_PERIOD,
+    PROXY_DELAY,
+    PodHistory,
+    Requests,
+    Via,
+)
+from hardway.chaos.checks.record import Run, Strike
+from hardway.chaos.running.maintenance import workloads
+from hardway.why.chain import Ref
+from kubelet.pods.behaviour import serving_container
+
+FOR_ONE_POD = {"statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index"}  # in a selector
+WATCH_DELAY = 0.5  # seconds by which we may see a change later than a kubelet
+SIMULATED_PROXY_DELAY = 1.0  # seconds until a simulated kube-proxy knows, if it is idle
+BUSY_PROXY_DELAY = 15.0  # seconds until kube-proxy knows, if many pods change at once
+START_TIME = 60.0  # seconds that a real program, or a worker after a fault, may need until it serves
+
+
+class Losses:
+    """The lost requests of one port."""
+
+    def __init__(self, run: Run, port: Requests) -> None:
+        self._run = run
+        self._port = port
+        self._observed = run.application
+        self._pods = advice.pods_behind(port, self._observed)
+        self._single_pods: dict[tuple[Ref, int], Cause] = {}
+        deletions = (period.end for pod in self._pods for period in pod.ready if period.end <= run.end)
+        self.without_ready_pod = [at for at in deletions if at >= run.start and not self._ready_pods(at)]
+        """The moments at which the last ready pod went."""
+
+    def last_ready(self) -> list[PodHistory]:
+        """The pods that went while no other was ready."""
+        return [pod for pod in self._pods if pod.deleted in self.without_ready_pod]
+
+    def _ready_pods(self, at: float) -> list[PodHistory]:
+        return [pod for pod in self._pods if pod.was_ready(at)]
+
+    def _container(self, history: PodHistory) -> Container:
+        return serving_container(history.pod, self._port.target_port)
+
+    def last_strike(self, at: float) -> Strike | None:
+        return next((strike for strike in reversed(self._run.strikes) if strike.asked <= at), None)
+
+    def is_in_maintenance(self, at: float) -> bool:
+        steps = (strike for strike in self._run.strikes if strike.fault in MAINTENANCE)
+        return any(step.asked <= at <= step.ended + PROXY_DELAY for step in steps)
+
+    # -- a struck worker
+
+    def worker_fault(self, at: float) -> Strike | None:
+        """The fault that had struck the worker of a pod. A request that was on its way is lost too."""
+        for strike in reversed(self._run.strikes):
+            if (
+                strike.fault in MAINTENANCE
+                or not strike.asked - WATCH_DELAY <= at <= strike.ended + START_TIME
+            ):
+                continue
+            present = (pod for pod in self._pods if pod.scheduled <= strike.ended and strike.asked < pod.gone)
+            if any(pod.node in strike.targets for pod in present):
+                return strike
+        return None
+
+    def cause_in_worker_fault(self, strike: Strike) -> Cause | None:
+        """None if no manifest could have prevented the loss."""
+        present = [pod for pod in self._pods if pod.scheduled <= strike.asked < pod.deleted]
+        nodes = {pod.node for pod in present}
+        if not nodes or not nodes <= strike.hosts or strike.hosts.issuperset(self._run.workers):
+            return None
+        workload = present[0].workload
+        if len(present) == 1:
+            return self._one_replica(workload, strike.asked)
+        if len(nodes) == 1:
+            reason, text, label = "one-node", "All its pods ran on one worker.", "kubernetes.io/hostname"
+        elif len({self._observed.zones.get(node, node) for node in nodes}) == 1:
+            reason, text, label = "one-zone", "All its pods ran in one zone.", ZONE
+        else:
+            return None
+        change = f"Spread them with `topologySpreadConstraints` over `{label}`."
+        return Cause(reason, workload, text, change, "spec.template.spec")
+
+    # -- all else
+
+    def cause(self, at: float) -> Cause | None:
+        """None if the pods show no cause. A busy kube-proxy is assumed only if nothing else explains it."""
+        usual = (PROXY_DELAY, BUSY_PROXY_DELAY)
+        delays = (SIMULATED_PROXY_DELAY, *usual) if self._run.simulated else usual
+        return next(filter(None, (self._cause_within(at, delay) for delay in delays)), None)
+
+    def _cause_within(self, at: float, delay: float) -> Cause | None:
+        """`delay` is the time that kube-proxy may take to follow a change."""
+        return (
+            self._mismatch(at)
+            or self._no_ready_pod(at, delay)
+            or self._job_in_service(at, delay)
+            or self._unready_endpoints()
+            or self._stopped_early(at, delay)
+            or self._ready_early(at)
+            or self._left_balancer(at)
+            or self._restarted(at, delay)
+        )
+
+    def _no_ready_pod(self, at: float, delay: float) -> Cause | None:
+        if self._port.via == Via.LOAD_BALANCER:
+            delay += HEALTH_CHECK_PERIOD
+        since = max((each for each in self.without_ready_pod if each <= at + WATCH_DELAY), default=None)
+        if since is None or self._has_been_ready(since, at - delay):
+            return None
+        last = next((pod for pod in self._pods if pod.deleted == since), None)
+        steps = [each for each in self._run.strikes if each.fault in MAINTENANCE and each.asked <= since]
+        if last is None or not steps:
+            return None
+        if steps[-1].fault != "drain":
+            return self._rollout_took_all(last.workload, since)
+        if len(self._ready_pods(steps[-1].asked)) == 1:
+            return self._one_replica(last.workload, since)
+        text = "All its pods ran on the drained worker, and no budget kept one until another was ready."
+        return Cause(
+            "evicted-together",
+            last.workload,
+            text,
+            f"Give it {BUDGET}.",
+            assumed=advice.assumed_start(self._run, last.workload),
+        )
+
+    def _has_been_ready(self, start: float, end: float) -> bool:
+        return any(start <= period.start <= end for pod in self._pods for period in pod.ready)
+
+    def _rollout_took_all(self, ref: Ref, at: float) -> Cause | None:
+        workload = self._observed.object_at(ref, at)
+        field = workloads.strategy_field(workload)
+        wanted = workloads.wanted_pods(workload)
+        if wanted == 0 or self._is_removed(ref, at):
+            text = "A release has removed it or scaled it to 0, so its pods stopped before others were ready."
+            change = (
+                "Keep its kind and name. Or keep it for one more release, if it may run beside its successor."
+            )
+            return Cause("workload-replaced", ref, text, change, "metadata.name")
+        strike = self.last_strike(at)
+        if helm.events(workload) and strike and strike.fault in RELEASES:
+            text = "It is a hook, so a release deletes it with all its pods, and then makes it again."
+            change = "Make it an ordinary object of the chart."
+            return Cause("workload-replaced", ref, text, change, "metadata.annotations")
+        if wanted == 1 and (ref.kind == "StatefulSet" or claims.writes_data(workload)):
+            return self._one_replica(ref, at)
+        if workloads.strategy_of(workload).get("type") == "Recreate":
+            text = "The strategy `Recreate` stops all old pods before it starts a new one."
+            change = (
+                f"If two versions may run side by side, use the strategy `RollingUpdate`. {advice.OR_ALLOW}"
+            )
+            return Cause("recreate", ref, text, change, field)
+        if workloads.max_unavailable(workload) < wanted:
+            return None
+        text = "Its `maxUnavailable` lets a rollout stop all pods at once."
+        setting = "`maxUnavailable: 1`" if wanted > 1 else "`maxUnavailable: 0` and `maxSurge: 1`"
+        change = f"If two versions may run side by side, set {setting}. {advice.OR_ALLOW}"
+        return Cause("max-unavailable", ref, text, change, field, advice.assumed_start(self._run, ref))
+
+    def _is_removed(self, ref: Ref, at: float) -> bool:
+        begun = [snapshot for snapshot in self._observed.snapshots if snapshot.began <= at]
+        return bool(begun) and ref not in begun[-1].objects
+
+    def _one_replica(self, ref: Ref, at: float) -> Cause:
+        workload = self._observed.object_at(ref, at)
+        key = ref, o.generation(workload)
+        if key not in self._single_pods:  # its advice measures all outages, which is slow
+            self._single_pods[key] = advice.one_replica(self._run, workload)
+        return self._single_pods[key]
+
+    def _mismatch(self, at: float) -> Cause | None:
+        """A Service changes at once, and its pods one by one."""
+        if not self._port.earlier or at < self._port.earlier[0].until - WATCH_DELAY:
+            return None
+        _, service, target_port = self._port.version_at(at + WATCH_DELAY)
+        owners = {pod.workload for pod in self._pods}
+        related = [each for each in self._observed.pods if each.workload in owners]
+        all_versions: list[AnyObject] = [each.pod for each in related]
+        for moment in (at, at - PROXY_DELAY):
+            ready = [each.pod for each in related if each.was_ready(moment)]
+            selected = [pod for pod in ready if workloads.selects(service, pod)]
+            if ready and not selected and FOR_ONE_POD.isdisjoint(o.spec(service).get("selector", ())):
+                text = "Its selector does not match the pods of both versions."
+                change = (
+                    "Select only labels that stay the same. Add a new label one release before you select it."
+                )
+                return Cause("service-mismatch", self._port.ref, text, change, "spec.selector")
+            lacking = [pods.lacks_port(pod, target_port, all_versions) for pod in selected]
+            # A pod that lacks a named port is no endpoint, so it harms only if no other has the port.
+            if any(lacking) and (all(lacking) or isinstance(target_port, int)):
+                text = "Its `targetPort` is not a port of the pods of both versions."
+                change = (
+                    "Give the container's port the same name in both versions, and use that as `targetPort`."
+                )
+                return Cause("service-mismatch", self._port.ref, text, change, "spec.ports")
+        return None
+
+    def _job_in_service(self, at: float, delay: float) -> Cause | None:
+        for history in self._observed.job_pods:
+            was_ready = any(each.start - WATCH_DELAY <= at <= each.end + delay for each in history.ready)
+            if was_ready and workloads.selects(self._port.version_at(at).service, history.pod):
+                return advice.job_in_service(history.workload)
+        return None
+
+    def _left_balancer(self, at: float) -> Cause | None:
+        for history in self._pods if self._port.via == Via.LOAD_BALANCER else ():
+            if history.deleted <= at <= history.deleted + BALANCER_DELAY + WATCH_DELAY:
+                text = (
+                    "With `externalTrafficPolicy: Local`, a worker without a pod drops the requests. "
+                    "The load balancer notices that only by its health checks."
+                )
+                change = (
+                    "Let a `preStop` hook outlast the health checks, within the grace period. "
+                    "Or use the policy `Cluster`, which hides the clients' addresses."
+                )
+                assumed = f"The load balancer needs {BALANCER_DELAY:g} s."
+                return Cause(
+                    "local-traffic-policy",
+                    self._port.ref,
+                    text,
+                    change,
+                    "spec.externalTrafficPolicy",
+                    assumed,
+                )
+        return None
+
+    def _unready_endpoints(self) -> Cause | None:
+        if self._port.via == Via.DNS or not self._port.service["spec"].get("publishNotReadyAddresses"):
+            return None
+        text = "With `publishNotReadyAddresses`, it sends requests to pods that start or have stopped."
+        change = "Remove that field. Peers can find each other through a second, headless Service."
+        return Cause("unready-endpoints", self._port.ref, text, change, "spec.publishNotReadyAddresses")
+
+    def _stopped_early(self, at: float, delay: float) -> Cause | None:
+        for history in self._pods:
+            is_just_deleted = history.deleted - WATCH_DELAY <= at <= history.deleted + delay
+            if history.ready and is_just_deleted and (cause := self._why_stopped_early(history)):
+                return self._unless_cured(cause, history)
+        return None
+
+    def _why_stopped_early(self, history: PodHistory) -> Cause | None:
+        container = self._container(history)
+        grace = workloads.grace_seconds(history.pod)
+        sleep = workloads.hook_seconds(container, "preStop")
+        has_hook = bool(o.dig(container, "lifecycle", "preStop"))
+        text = f"Container {container['name']} stopped while kube-proxy still sent it requests."
+        if grace < PROXY_DELAY:
+            change = "Set `terminationGracePeriodSeconds: 30`"
+            change += "." if sleep >= PROXY_DELAY else f", and give the container {SLEEP}."
+            field = "spec.template.spec.terminationGracePeriodSeconds"
+            text += f" Its grace period is {grace} s."
+            return Cause("short-grace-period", history.workload, text, change, field)
+        if self._serves_on(history, sleep):
+            return None
+        field = pods.field_of(history.pod, container)
+        assumed = ""
+        if self._run.simulated and not timing.is_stated(
+            timing.STOP, history.pod, container, self._observed.objects
+        ):
+            assumed = advice.ASSUMED_STOP
+        if not has_hook:
+            text += " It has no `preStop` hook."
+            change = f"Give it {SLEEP}."
+            return Cause("no-prestop", history.workload, text, change, field, assumed)
+        if self._run.simulated and not sleep:
+            return None  # the hook is a program, which may well wait
+        text += " Its `preStop` hook ends too soon."
+        return Cause(
+            "short-prestop", history.workload, text, f"Let the hook wait, as with {SLEEP}.", field, assumed
+        )
+
+    def _serves_on(self, history: PodHistory, sleep: float) -> bool:
+        """True if a deleted pod has served until every kube-proxy knew."""
+        if self._run.simulated:
+            behaviour = workloads.behaviour_of(history.pod, self._container(history), self._observed.objects)
+            return sleep + behaviour.stop_seconds >= PROXY_DELAY
+        lasted = history.gone - history.deleted
+        has_ignored_sigterm = lasted >= workloads.grace_seconds(history.pod)
+        return has_ignored_sigterm or lasted >= sleep >= PROXY_DELAY
+
+    def _ready_early(self, at: float) -> Cause | None:
+        for history in self._pods:
+            container = self._container(history)
+            if not history.ready or "readinessProbe" in container or "startupProbe" in container:
+                continue
+            needed = START_TIME
+            if self._run.simulated:
+                needed = workloads.behaviour_of(history.pod, container, self._observed.objects).start_seconds
+            ready_at = history.ready[0].start
+            if needed and self._run.start < ready_at and ready_at - WATCH_DELAY <= at <= ready_at + needed:
+                text = f"Container {container['name']} has no readiness probe, so it got requests too early."
+                change = f"Give it a `readinessProbe` for the port {self._port.target_port}."
+                field = pods.field_of(history.pod, container)
+                assumed = advice.assumed_start(self._run, history.workload)
+                cause = Cause("no-readiness-probe", history.workload, text, change, field, assumed)
+                return self._unless_cured(cause, history)
+        return None
+
+    def _unless_cured(self, cause: Cause, history: PodHistory) -> Cause:
+        """No change of the new version can repair the pods of the old one."""
+        path = {"no-prestop": ("lifecycle", "preStop"), "no-readiness-probe": ("readinessProbe",)}.get(
+            cause.reason
+        )
+        newest = self._observed.newest.objects.get(history.workload)
+        if path and newest and self._observed.newest.step == "upgrade":
+            template = cast("Pod", workloads.template_of(newest))
+            if o.dig(serving_container(template, self._port.target_port), *path):
+                return cause._replace(
+                    change="Only the old version lacks it. Accept this finding for one release."
+                )
+        return cause
+
+    def _restarted(self, at: float, delay: float) -> Cause | None:
+        for history in self._pods:
+            statuses = o.status(history.pod).get("containerStatuses") or ()
+            restarted = [status["name"] for status in statuses if status["restartCount"]]
+            failures = (period.end for period in history.ready if period.end < history.deleted)
+            if restarted and any(failure - PROXY_DELAY <= at <= failure + delay for failure in failures):
+                text = f"Container {restarted[0]} exited while it got requests."
+                change = "Find out why it exits: see its log, its liveness probe and its memory limit."
+                return Cause("container-exits", history.workload, text, change)
+        return None
+
+    def hint(self) -> str:
+        """A likely reason for the losses that the pods do not explain."""
+        if not self._run.simulated:
+            return "Its pods show no cause. The machine may be too busy, or the program may need another one."
+        for container in map(self._container, self._pods):
+            if o.dig(container, "lifecycle", "preStop") and not workloads.hook_seconds(container, "preStop"):
+                return (
+                    f"The `preStop` hook of container {container['name']} did not run, so it took no time. "
+                    "Give its time as `stop` in the file of `--config`, or in the annotation `stop-seconds`."
+                )
+        return "Its pods show no cause."

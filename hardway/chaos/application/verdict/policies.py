@@ -1,0 +1,123 @@
+"""Judges NetworkPolicies. kube-proxy's compiler makes their rules, and packets are traced through them.
+
+Nobody has told us the clients of a port. So it is enough if one of those that it may have gets through. If
+none does, the packets are traced again, as if each rule for peers outside the application admitted all.
+If one passes then, the port is not judged. Otherwise no client can exist.
+"""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Sequence
+from typing import Any, cast
+
+from apimachinery import objects as o
+from apimachinery.api import Service
+from apimachinery.objects import Object
+from hardway.chaos.application.objects import pods, references, services
+from hardway.chaos.application.verdict.findings import Cause, Judgement
+from hardway.chaos.checks.observed import Snapshot
+from hardway.chaos.running.maintenance import workloads
+from hardway.why.chain import Ref
+from kubeclient.resources import SERVICES
+from kubeproxy import policy
+from kubeproxy.trace import Packet, Tracer
+
+# These addresses are reserved for documentation (RFC 5737). No packet is sent.
+OUTSIDE, IN_OTHER_NAMESPACE, IN_SAME_NAMESPACE = "203.0.113.1", "203.0.113.2", "203.0.113.3"
+OTHER_NAMESPACE = "(another)"
+DNS_PORT = 53
+# The kinds of peers that can match a client outside the cluster, in another namespace, or anywhere.
+OF_OUTSIDE = ("ipBlock",)
+OF_OTHER_NAMESPACE = (*OF_OUTSIDE, "namespaceSelector")
+OF_ANY_POD = (*OF_OTHER_NAMESPACE, "podSelector")
+
+
+class _Network:
+    """All pods are put on one node, so that one set of rules has both directions."""
+
+    def __init__(self, snapshot: Snapshot, namespace: str) -> None:
+        self._policies = snapshot.policies
+        self._namespaces = {
+            OTHER_NAMESPACE: {},
+            **{o.name(each): o.labels(each) for each in snapshot.namespaces},
+        }
+        own = filter(None, (policy.pod_of(history.pod) for history in snapshot.pods))
+        self.pods = [pod._replace(node="") for pod in own]
+        # These two are on another node, so their own egress is free.
+        self.pods.append(policy.Pod(OTHER_NAMESPACE, "", IN_OTHER_NAMESPACE, {}, "another"))
+        self.pods.append(policy.Pod(namespace, "", IN_SAME_NAMESPACE, {}, "another"))
+        self._tracers: dict[tuple[str, ...], Tracer] = {}
+
+    def passes(self, packets: Sequence[Packet], open_peers: tuple[str, ...] = ()) -> bool:
+        if open_peers not in self._tracers:
+            policies = [_opened(each, open_peers) for each in self._policies]
+            self._tracers[open_peers] = Tracer(
+                policy.compile_policies(policies, self.pods, self._namespaces, "")
+            )
+        return any(self._tracers[open_peers].send(packet).verdict == "accept" for packet in packets)
+
+
+def _opened(network_policy: Object, open_peers: tuple[str, ...]) -> Any:
+    opened = copy.deepcopy(network_policy)
+    for direction, key in (("ingress", "from"), ("egress", "to")):
+        for rule in pods.items(opened, "spec", direction):
+            if any(kind in peer for peer in pods.items(rule, key) for kind in open_peers):
+                del rule[key]
+    return opened
+
+
+def judge(judgement: Judgement) -> None:
+    snapshot = judgement.observed.newest
+    for namespace in sorted(set(map(o.namespace, snapshot.policies))):
+        network = _Network(snapshot, namespace)
+        for ref, obj in snapshot.objects.items():
+            if ref.namespace == namespace and workloads.is_a(obj, SERVICES):
+                for port in pods.items(obj, "spec", "ports"):
+                    if not judgement.config.ignores(ref, port):
+                        _judge_port(judgement, network, obj, port)
+        for history in snapshot.pods:
+            pod = policy.pod_of(history.pod)
+            if pod and pod.namespace == namespace:
+                query = Packet(pod.ip, IN_OTHER_NAMESPACE, DNS_PORT, "udp")
+                if not network.passes([query], OF_OTHER_NAMESPACE):
+                    text = "No NetworkPolicy lets its pods reach DNS (53/UDP). They can look up no name."
+                    judgement.cannot_judge("no-dns", history.workload, text)
+
+
+def _judge_port(judgement: Judgement, network: _Network, service: Object, port: Object) -> None:
+    snapshot, ref = judgement.observed.newest, Ref.to(service)
+    clients, sources, peers = _clients(snapshot, network, service, port)
+    for history in snapshot.pods:
+        pod = policy.pod_of(history.pod)
+        number = pods.port_number(history.pod, port["targetPort"])
+        if pod is None or number is None or not workloads.selects(service, history.pod):
+            continue
+        packets = [Packet(source, pod.ip, number, port["protocol"].lower()) for source in sources]
+        if network.passes(packets):
+            continue
+        seen = (
+            f"The policies' rules dropped the packets from {clients} to port {number} of {history.workload}."
+        )
+        if network.passes(packets, peers):
+            judgement.cannot_judge(
+                "unknown-clients", ref, f"{seen} They admit only clients that the run lacks."
+            )
+        else:
+            text = "A NetworkPolicy isolates its pods, and none admits its clients."
+            change = "Add an ingress rule for them. A rule names the pod's port, not the Service's."
+            judgement.add(Cause("policy-blocks-port", ref, text, change, "spec.ports"), seen)
+
+
+def _clients(
+    snapshot: Snapshot, network: _Network, service: Object, port: Object
+) -> tuple[str, list[str], tuple[str, ...]]:
+    """Who must reach a port: in words, as addresses, and as the kinds of peers that can match."""
+    if services.is_exposed(cast("Service", service)):
+        return "outside the cluster", [OUTSIDE], OF_OUTSIDE
+    backends = [backend for obj in snapshot.objects.values() for backend in references.backends(obj)]
+    if any(
+        each.service == Ref.to(service) and each.port in (port["port"], port.get("name")) for each in backends
+    ):
+        return "an ingress controller in another namespace", [IN_OTHER_NAMESPACE], OF_OTHER_NAMESPACE
+    return "all pods", [pod.ip for pod in network.pods], OF_ANY_POD

@@ -1,0 +1,129 @@
+"""Judges the lost requests of each port. `losses.py` finds the cause of each."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from hardway.chaos.application.objects import helm, pods
+from hardway.chaos.application.verdict import advice
+from hardway.chaos.application.verdict.findings import Cause, Judgement
+from hardway.chaos.application.verdict.losses import Losses
+from hardway.chaos.checks.observed import Requests
+from hardway.chaos.running.maintenance import workloads
+from hardway.why.chain import count
+
+# With an assumption, the run has only seen where these requests went. It has not seen them fail.
+SEEN_GOING = {
+    "no-prestop": "after the container's SIGTERM",
+    "short-prestop": "after the container's SIGTERM",
+    "no-readiness-probe": "just after the container's start",
+    "job-in-service": "to the Job's pod",
+}
+# For pods that share one disk, the advice of these would be wrong.
+SYMPTOMS_OF_SHARING = {"one-node", "one-zone", "evicted-together", "recreate", "max-unavailable"}
+
+
+class _Loss(NamedTuple):
+    at: float
+    during: str  # a fault
+
+
+def judge(judgement: Judgement) -> None:
+    for port in judgement.observed.requests:
+        losses = Losses(judgement.run, port)
+        _judge_losses(judgement, port, losses)
+        _judge_bridged_starts(judgement, port, losses)
+        _judge_jobs(judgement, port)
+
+
+def _sorted_by_cause(port: Requests, losses: Losses) -> tuple[dict[Cause | None, list[_Loss]], list[_Loss]]:
+    """The second result has the losses that no manifest prevents."""
+    by_cause: dict[Cause | None, list[_Loss]] = defaultdict(list)
+    unavoidable: list[_Loss] = []
+    for at in sorted(port.lost):
+        strike = losses.worker_fault(at)
+        # A failed worker does not excuse what a rollout or drain loses meanwhile.
+        if strike and not (losses.is_in_maintenance(at) and losses.cause(at)):
+            cause = losses.cause_in_worker_fault(strike)
+            group = by_cause[cause] if cause else unavoidable
+        else:
+            strike = losses.last_strike(at)
+            group = by_cause[losses.cause(at)]
+        group.append(_Loss(at, f"`{strike}`" if strike else "the time before the first fault"))
+    return by_cause, unavoidable
+
+
+def _judge_losses(judgement: Judgement, port: Requests, losses: Losses) -> None:
+    by_cause, unavoidable = _sorted_by_cause(port, losses)
+    allowance = judgement.config.outage_of(port.ref, judgement.run.scenario.name)
+    if allowance and port.lost and port.longest_outage >= allowance.seconds:
+        text = f"The configuration allows an outage of {allowance.seconds:g} s."
+        cause = Cause(
+            "outage-too-long", port.ref, text, "Let its pods stop and start sooner, or raise `upTo`."
+        )
+        judgement.add(cause, f"Its port {port.label} lost requests for {port.longest_outage:.1f} s.")
+        allowance = None
+    if unavoidable:
+        text = "No manifest prevents that: a failed worker's pods get requests until Kubernetes notices."
+        judgement.note(port.ref, f"It {_lost(port, unavoidable)} {text}")
+    for found, group in by_cause.items():
+        if found is None and allowance:
+            judgement.note(port.ref, f"It {_lost(port, group)} That is within its allowed outage.")
+        elif found is None:
+            judgement.cannot_judge("", port.ref, f"It {_lost(port, group)} {losses.hint()}")
+        elif allowance:
+            judgement.allowed[found, allowance].append(_seen(port, found, group))
+        else:
+            sharing = judgement.known_cause(found.about, "shared-volume")
+            cause = sharing if sharing and found.reason in SYMPTOMS_OF_SHARING else found
+            judgement.add(cause, _seen(port, found, group))
+
+
+def _faults(group: Sequence[_Loss]) -> str:
+    return ", ".join(dict.fromkeys(loss.during for loss in group))
+
+
+def _lost(port: Requests, group: Sequence[_Loss]) -> str:
+    text = f"lost {count(len(group), 'request')} to port {port.label} in {_faults(group)}."
+    longest = replace(port, lost=[loss.at for loss in group]).longest_outage
+    return f"{text} The longest outage took {longest:.0f} s." if longest >= 1 else text
+
+
+def _seen(port: Requests, cause: Cause, group: Sequence[_Loss]) -> str:
+    if cause.assumed and cause.reason in SEEN_GOING:
+        requests = f"{count(len(group), 'request')} for port {port.label}"
+        return f"{port.ref} sent {requests} {SEEN_GOING[cause.reason]}, in {_faults(group)}."
+    return f"{port.ref} {_lost(port, group)}"
+
+
+def _judge_bridged_starts(judgement: Judgement, port: Requests, losses: Losses) -> None:
+    """A pod that stops slowly can serve until its successor is ready. That holds only for a quick start."""
+    if port.lost or port.is_removed:
+        return
+    for history in losses.last_ready():
+        text = f"For a while {port.ref} had no ready pod, and only one that was stopping served."
+        if assumed := advice.assumed_start(judgement.run, history.workload):
+            judgement.cannot_judge(
+                "start-time", history.workload, f"{text} This rests on an assumption: {assumed}"
+            )
+        else:
+            judgement.note(history.workload, f"{text} If a start takes longer, requests are lost.")
+
+
+def _judge_jobs(judgement: Judgement, port: Requests) -> None:
+    """A Job may have run before the requests began. Its next run would get some."""
+    for history in judgement.observed.job_pods:
+        events = helm.events(judgement.observed.objects.get(history.workload, {}))
+        if events and events <= {"pre-install", "post-install"}:  # there is no next run
+            continue
+        is_endpoint = workloads.selects(port.service, history.pod) and pods.port_number(
+            history.pod, port.target_port
+        )
+        is_probed = any("readinessProbe" in each for each in history.pod["spec"]["containers"])
+        if is_endpoint and history.ready and not is_probed:
+            judgement.add(
+                advice.job_in_service(history.workload), f"Its pod was ready, and {port.ref} selects it."
+            )

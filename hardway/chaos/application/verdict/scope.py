@@ -1,0 +1,200 @@
+"""Decides which ports of an application get requests, and names all that a run says nothing about."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import cast
+
+from apimachinery.api import Service
+from apimachinery.objects import Object
+from hardway.chaos.application.inputs.config import Config
+from hardway.chaos.application.objects import pods, references, services
+from hardway.chaos.application.verdict.findings import Cause, Judgement
+from hardway.chaos.checks.observed import DNS_DELAY, Remark, Requests, Snapshot, Via
+from hardway.chaos.checks.record import Run
+from hardway.chaos.running.maintenance import workloads
+from hardway.why.chain import Ref
+from kubeclient.resources import SERVICES
+from kubelet.pods.behaviour import serving_container
+
+# By group, the custom kinds that make no pods and change no requests. A pod shows if it lacks their Secret.
+PASSIVE = {
+    "monitoring.coreos.com": {
+        "ServiceMonitor",
+        "PodMonitor",
+        "PrometheusRule",
+        "Probe",
+        "ScrapeConfig",
+        "AlertmanagerConfig",
+    },
+    "monitoring.googleapis.com": {"PodMonitoring", "Rules"},
+    "operator.victoriametrics.com": {"VMServiceScrape", "VMPodScrape", "VMRule"},
+    "grafana.integreatly.org": {"GrafanaDashboard", "GrafanaDatasource"},
+    "cert-manager.io": {"Certificate", "Issuer", "ClusterIssuer"},
+    "external-secrets.io": {"ExternalSecret", "SecretStore", "ClusterSecretStore"},
+    "bitnami.com": {"SealedSecret"},
+}
+ASSUMED_IN = {
+    "drain": "Each drain waits for the pods of the one before. A drained worker returns at once.",
+    "upgrade": "Each version can read the data that the other has written.",
+}
+
+
+def may_make_pods(obj: Object) -> bool:
+    """True for a custom resource of which we know nothing."""
+    is_passive = obj["kind"] in PASSIVE.get(obj["apiVersion"].rpartition("/")[0], ())
+    return workloads.is_custom(obj) and not is_passive and not references.is_route(obj)
+
+
+@dataclass
+class Chosen:
+    ports: list[Requests] = field(default_factory=list)
+    reached: set[Ref] = field(default_factory=set)
+    """The workloads behind those ports."""
+    skipped: list[tuple[Remark, set[Ref]]] = field(default_factory=list)
+    """What gets no requests, with its workloads."""
+    unjudged: list[Remark] = field(default_factory=list)
+
+
+def choose_ports(run: Run, snapshot: Snapshot, config: Config) -> Chosen:
+    """A headless Service gets requests only if no other has its pods. So these come last."""
+    chosen = Chosen()
+    all_services = [
+        cast("Service", obj) for obj in snapshot.objects.values() if workloads.is_a(obj, SERVICES)
+    ]
+    for service in sorted(all_services, key=services.is_headless):
+        ref = Ref.to(dict(service))
+        ports = pods.items(service, "spec", "ports")
+        if ports and all(config.ignores(ref, port) for port in ports):
+            continue
+        behind = {each.workload for each in snapshot.pods if workloads.selects(service, each.pod)}
+        if service["spec"].get("selector") and (not behind or behind & run.application.not_started):
+            reason = "its pods did not start" if behind else "its selector matches no pod of a workload"
+            chosen.unjudged.append(_no_requests(ref, reason))
+        elif reason := _why_no_requests(service, is_needed=not behind <= chosen.reached):
+            chosen.skipped.append((_no_requests(ref, reason), behind))
+        else:
+            for port in ports:
+                if not config.ignores(ref, port):
+                    _choose_port(chosen, run, service, port, behind)
+    return chosen
+
+
+def _no_requests(service: Ref, reason: str) -> Remark:
+    return Remark(service, f"It got no requests, since {reason}.", "no-requests")
+
+
+def _why_no_requests(service: Service, *, is_needed: bool) -> str:
+    spec = service["spec"]
+    if spec["type"] == "ExternalName" or not spec.get("selector"):
+        return "it leads out of the application"
+    if not spec.get("ports"):
+        return "it has no ports"
+    if services.is_headless(service) and not is_needed:
+        return "it is headless, and another Service has its pods"
+    if spec.get("internalTrafficPolicy") == "Local":
+        return "it serves only the clients on the nodes of its pods"
+    return ""
+
+
+def _choose_port(chosen: Chosen, run: Run, service: Service, port: Object, behind: set[Ref]) -> None:
+    ref = Ref.to(dict(service))
+    if port["protocol"] != "TCP":
+        text = f"Its port {port['port']}/{port['protocol']} got no requests, since they use TCP."
+        chosen.skipped.append((Remark(ref, text, "no-requests"), behind))
+        return
+    via = Via.DNS if services.is_headless(service) else Via.CLUSTER_IP
+    chosen.ports.append(Requests(service, port["port"], port["targetPort"], via=via))
+    chosen.reached |= behind
+    if run.simulated and services.local_node_port(service, port["port"]):
+        chosen.ports.append(Requests(service, port["port"], port["targetPort"], via=Via.LOAD_BALANCER))
+    elif service["spec"].get("externalTrafficPolicy") == "Local":
+        text = (
+            "With `externalTrafficPolicy: Local`, a worker without its pods drops the requests from outside."
+        )
+        chosen.unjudged.append(Remark(ref, f"{text} The run has sent none of those.", "unknown-clients"))
+
+
+def judge(judgement: Judgement) -> None:
+    snapshot = judgement.observed.newest
+    for ref, obj in snapshot.objects.items():
+        if references.is_route(obj):
+            _judge_route(judgement, obj)
+        elif may_make_pods(obj):
+            text = "It is a custom resource. The run does not judge what its operator would make of it."
+            judgement.cannot_judge("custom-resource", ref, text)
+        elif workloads.is_custom(obj):
+            judgement.note(ref, "It makes no pods, so it does not change the result.")
+    if judgement.observed.snapshots:
+        _judge_coverage(judgement, choose_ports(judgement.run, snapshot, judgement.config))
+    for port in judgement.observed.requests:
+        if judgement.run.simulated:
+            _judge_target_port(judgement, port)
+        if port.via == Via.DNS:
+            judgement.assumptions.append(
+                f"The clients of {port.ref} follow its ready pods within {DNS_DELAY:g} s."
+            )
+    judgement.assumptions += [
+        text for fault, text in ASSUMED_IN.items() if fault in judgement.run.scenario.faults
+    ]
+
+
+def _judge_coverage(judgement: Judgement, chosen: Chosen) -> None:
+    """A Service without requests is harmless if its pods are judged in another way."""
+    observed, scenario = judgement.observed, judgement.run.scenario.name
+    running = dict.fromkeys(
+        pod.workload for pod in observed.newest.pods if pod.workload not in observed.not_started
+    )
+    covered = chosen.reached | {ref for ref in running if judgement.config.min_ready_of(ref, scenario)}
+    judgement.unjudged += chosen.unjudged
+    for remark, behind in chosen.skipped:
+        remarks = judgement.notes if behind <= covered else judgement.unjudged
+        remarks.append(remark)
+    for workload in running:
+        if workload not in covered:
+            judgement.note(
+                workload, "No request went to its pods. The run shows only whether they are replaced."
+            )
+    if observed.newest.step == "upgrade":
+        tested = {(port.ref, port.label) for port in observed.requests}
+        for port in chosen.ports:
+            if (port.ref, port.label) not in tested:
+                judgement.note(
+                    port.ref, f"Its port {port.label} got no requests, since it served none before."
+                )
+
+
+def _judge_target_port(judgement: Judgement, port: Requests) -> None:
+    """A simulated container serves any port. If it declares only others, the Service may well be wrong."""
+    for _, service, target_port in port.versions:
+        behind = [each.pod for each in judgement.observed.pods if workloads.selects(service, each.pod)]
+        declared = [
+            each["containerPort"]
+            for pod in behind
+            for each in serving_container(pod, target_port).get("ports", ())
+        ]
+        if declared and isinstance(target_port, int) and target_port not in declared:
+            text = f"No container declares its targetPort {target_port}. Correct it, or declare it."
+            judgement.cannot_judge("undeclared-port", port.ref, text)
+
+
+def _judge_route(judgement: Judgement, route: Object) -> None:
+    ref = Ref.to(route)
+    judgement.assumptions.append(
+        "An ingress controller or gateway follows the pods as quickly as kube-proxy."
+    )
+    for backend in references.backends(route):
+        service = judgement.observed.newest.objects.get(backend.service)
+        ports = [
+            port.get(key) for port in pods.items(service or {}, "spec", "ports") for key in ("port", "name")
+        ]
+        if service is None and not judgement.config.is_external(backend.service):
+            seen = f"The application has no {backend.service}."
+            change = "Correct the name, or list that Service under `external` in the file of `--config`."
+        elif service and service["spec"]["type"] != "ExternalName" and backend.port not in ports:
+            seen = f"{backend.service} has no port {backend.port}."
+            change = "Name a port of the Service, not one of the container."
+        else:
+            continue
+        text = "The requests from outside to one of its backends reach no pod."
+        judgement.add(Cause("broken-route", ref, text, change, "spec.rules"), seen)

@@ -1,0 +1,200 @@
+"""Judges what did not end: a start, Job, rollout, drain, upgrade, move to another worker, or recovery."""
+
+from __future__ import annotations
+
+import re
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from hardway.chaos.application.objects import claims, helm, pods, references
+from hardway.chaos.application.verdict import advice, budgets
+from hardway.chaos.application.verdict.findings import Cause, Judgement, describe_chain
+from hardway.chaos.catalogue import MAINTENANCE, RELEASES
+from hardway.chaos.checks.observed import Observed, Stall
+from hardway.chaos.running.maintenance import workloads
+from hardway.why import components as by
+from hardway.why.chain import Chain, Ref
+
+NO_ROOM = (by.FIT, by.PORTS, by.POD_AFFINITY, by.SPREAD, by.QUOTA, by.VOLUME_BINDING)
+FAILED_WEBHOOK = re.compile(r'failed calling webhook "([^"]+)"')
+IN_USE_ELSEWHERE = re.compile("Multi-Attach|ReadWriteOncePod")
+PINNED = re.compile("volume node affinity|PersistentVolume's node affinity")
+WHAT_STALLED = {
+    "start": "It did not start.",
+    "job": "Its run did not succeed.",
+    "rollout": "Its rollout did not end.",
+    "upgrade": "Its pods were not all ready after the upgrade.",
+    "rollback": "Its pods were not all ready after the rollback.",
+    "drain": "The drain of {node} did not end, because of {workload}.",
+    "move": "Not all its pods were replaced after the loss of {node}.",
+    "recovery": "It did not come back after the last fault.",
+}
+
+
+def judge(judgement: Judgement) -> None:
+    for name in sorted(judgement.observed.self_admitting):
+        if cause := _blocking_webhook(name, judgement.observed):
+            judgement.add(cause, f"The API server asked the webhook {name} to admit one of its own pods.")
+    causes: dict[Ref, Cause] = {}
+    for stall in judgement.observed.stalls:
+        what = WHAT_STALLED[stall.step].format(node=stall.node, workload=stall.workload)
+        earlier = causes.get(stall.workload) if stall.step == "recovery" else None
+        if stall.step == "move" and _others_serve_while_pinned(stall, judgement.observed):
+            judgement.note(
+                stall.workload, "A pod can run only where its volume is. Its other pods serve meanwhile."
+            )
+        elif cause := earlier or _cause(stall, judgement):
+            judgement.add(cause, what)
+            if stall.step in RELEASES or cause.reason == "no-controller":  # it also prevents the recovery
+                causes[stall.workload] = cause
+        elif stall.step in ("start", "job"):
+            judgement.cannot_judge(
+                "not-started",
+                stall.workload,
+                f"{what} {why_not_started(judgement, stall.workload, stall.chain)}",
+            )
+        else:
+            judgement.cannot_judge(
+                "", stall.workload, f"{what} {stall.refusal or describe_chain(stall.chain)}"
+            )
+    _judge_faults(judgement)
+
+
+def why_not_started(judgement: Judgement, ref: Ref, chain: Chain) -> str:
+    return f"{describe_chain(chain, with_advice=True)} {hint_at_external(judgement, ref)}"
+
+
+def hint_at_external(judgement: Judgement, ref: Ref) -> str:
+    objects = judgement.observed.objects
+    needs = references.needs(judgement.observed.newest.objects.get(ref) or objects[ref])
+    missing = dict.fromkeys(str(need.ref) for need in needs if need.ref not in objects)
+    if not missing or not judgement.run.simulated:
+        return ""
+    return f"If {' and '.join(missing)} will exist, say so under `external` in the file of `--config`."
+
+
+def _judge_faults(judgement: Judgement) -> None:
+    run, observed = judgement.run, judgement.observed
+    failed_steps = {refusal.step for refusal in observed.refusals}
+    failed_steps.update(hook.event.partition("-")[2] for hook in observed.failed_hooks)
+    for strike in run.strikes:
+        has_stalled = any(strike.asked <= stall.at <= strike.ended for stall in observed.stalls)
+        is_explained = strike.fault in failed_steps or (has_stalled and strike.fault in MAINTENANCE)
+        if strike.error and not is_explained:
+            judgement.cannot_judge("", None, f"The fault `{strike}` failed: {strike.error}")
+        if strike.met is False and run.scenario.steps[strike.step].until == "pods-moved":
+            text = (
+                f"Not all pods had moved when `{strike}` ended after {strike.ended - strike.began:.0f} s. "
+                "A pod stays on a lost node for its `tolerationSeconds`, by default 300. "
+                "`worker-lost --simulate` waits for that, on each worker."
+            )
+            judgement.note(None, text)
+
+
+def _words(chain: Chain) -> str:
+    return " ".join(step.words for step in chain)
+
+
+def _cause(stall: Stall, judgement: Judgement) -> Cause | None:
+    """None if nothing shows that the application is to blame."""
+    observed, ref = judgement.observed, stall.workload
+    workload = observed.object_at(ref, stall.at)
+    if ref.kind == "Pod" and stall.step in ("drain", "move"):
+        return advice.no_controller(workload)
+    if stall.step != "move" and any(step.silent for step in stall.chain):
+        return None
+    if cause := known_obstacle(judgement, ref, stall.chain):
+        return cause
+    if stall.step in ("start", "job"):
+        return None
+    if stall.step == "move":
+        return _unmoved(stall)
+    if stall.refusal and stall.budgets:
+        return budgets.blocking(stall, observed)
+    if not stall.chain or stall.chain[-1].passing:
+        return None
+    if any(step.by in NO_ROOM for step in stall.chain) and _waits_for_surge(stall, workload, observed):
+        return _no_room_for_surge(stall, workload)
+    change = f"{stall.chain[-1].advice or 'Remove that cause.'} {hint_at_external(judgement, ref)}".strip()
+    if stall.step == "rollback" and ref.kind == "StatefulSet":
+        change += (
+            " A StatefulSet does not replace a pod that never became ready: delete that pod, not its claim."
+        )
+    return Cause(f"{stall.step}-stuck", ref, describe_chain(stall.chain), change)
+
+
+def known_obstacle(judgement: Judgement, ref: Ref, chain: Chain) -> Cause | None:
+    """The flaws that can keep a pod from starting in any step."""
+    words = _words(chain)
+    if webhook := FAILED_WEBHOOK.search(words):
+        return _blocking_webhook(webhook[1], judgement.observed)
+    is_in_use = IN_USE_ELSEWHERE.search(words)
+    if (is_in_use or PINNED.search(words)) and (cause := judgement.known_cause(ref, "shared-volume")):
+        return cause
+    if is_in_use:
+        text = "Its pod needs a volume that another pod has, on another worker or with `ReadWriteOncePod`."
+        change = (
+            "Give it a claim of its own. If both may use the same files, keep them together by `podAffinity`."
+        )
+        return Cause("multi-attach", ref, text, change, "spec.template.spec.volumes")
+    if any(step.by in (by.PROBES, by.RESTARTS) for step in chain):
+        return judgement.known_cause(ref, "probe-port", "probe-kills-start")
+    return None
+
+
+def _blocking_webhook(name: str, observed: Observed) -> Cause | None:
+    for ref, obj in observed.objects.items():
+        webhooks = pods.items(obj, "webhooks") if workloads.is_a(obj, *helm.WEBHOOKS) else []
+        for number, webhook in enumerate(webhooks):
+            if webhook["name"] == name:
+                text = f"While no pod serves the webhook {name}, the API refuses all pods that it matches."
+                change = "Exempt its own pods, and those that they need, by a selector in the webhook."
+                return Cause("webhook-blocks-pods", ref, text, change, f"webhooks[{number}]")
+    return None
+
+
+def _others_serve_while_pinned(stall: Stall, observed: Observed) -> bool:
+    """That is how a StatefulSet with a disk for each member is meant to work."""
+    has_ready_pod = any(pod.workload == stall.workload and pod.was_ready(stall.at) for pod in observed.pods)
+    return has_ready_pod and bool(PINNED.search(_words(stall.chain)))
+
+
+def _unmoved(stall: Stall) -> Cause:
+    if PINNED.search(_words(stall.chain)):
+        text = "Its volume is bound to one worker or zone. The data is away until a worker returns there."
+        change = "Keep a backup elsewhere, and accept this finding. Or copy the data to a replicated disk."
+        return Cause("volume-pinned", stall.workload, text, change)
+    # The text names no pod, so that the losses of all workers make one finding.
+    if step := next((step for step in stall.chain if step.by in (*NO_ROOM, by.NODE_AFFINITY)), None):
+        text = f"Its pods do not fit on the other workers. {step.advice.partition('. ')[0].rstrip('.')}."
+        return Cause("no-replacement", stall.workload, text, budgets.MAKE_ROOM, "spec.template.spec")
+    change = "Let its pods tolerate `node.kubernetes.io/unreachable` only for a while, and run on any worker."
+    return Cause("no-replacement", stall.workload, describe_chain(stall.chain), change, "spec.template.spec")
+
+
+def _waits_for_surge(stall: Stall, workload: Object, observed: Observed) -> bool:
+    if stall.step not in ("rollout", *RELEASES) or workloads.max_unavailable(workload) > 0:
+        return False
+    if stall.step == "rollout":
+        return True
+    # A new version may fit nowhere, even without the old pods. To stop those first would cause an outage.
+    versions = [each.objects.get(stall.workload) for each in observed.snapshots]
+    return all(each and _demands(each) == _demands(workload) for each in versions)
+
+
+def _demands(workload: Object) -> list[object]:
+    template = workloads.template_of(workload)
+    placement = [o.spec(template).get(key) for key in ("affinity", "topologySpreadConstraints")]
+    resources = [each.get("resources") for each in pods.all_containers(template)]
+    return [o.replicas(workload), placement, resources, {mount.claim for mount in claims.mounts(workload)}]
+
+
+def _no_room_for_surge(stall: Stall, workload: Object) -> Cause:
+    text = "No old pod may go before a new one is ready, but there is no room for the surge. "
+    change = "Make room for one more pod"
+    if workloads.wanted_pods(workload) > 1:
+        change += ", or set `maxSurge: 0` and `maxUnavailable: 1`"
+    elif claims.writes_data(workload):
+        change = "Use the strategy `Recreate`, so that only one pod writes to its volume"
+    text += describe_chain(stall.chain)
+    return Cause("no-room-for-surge", stall.workload, text, f"{change}.", workloads.strategy_field(workload))

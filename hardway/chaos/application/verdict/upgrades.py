@@ -1,0 +1,125 @@
+"""Judges the writes of a release: refused changes, failed hooks, reset replicas, and what it removes."""
+
+from __future__ import annotations
+
+from apimachinery import objects as o
+from hardway.chaos.application.objects import helm, references
+from hardway.chaos.application.verdict import stalls
+from hardway.chaos.application.verdict.findings import Cause, Judgement, describe_chain
+from hardway.chaos.checks.observed import FailedHook, Refusal, Update
+from hardway.chaos.running.maintenance import workloads
+from hardway.why.chain import Ref
+
+MAX_MESSAGE = 400  # characters; the API may quote a whole pod template
+KEEP = "Keep the old value."
+# The usual way out is to delete the object. For some kinds that loses data.
+IF_IMMUTABLE = {
+    "PersistentVolumeClaim": f"{KEEP} Never delete the claim for this: its data would go with it.",
+    "PersistentVolume": f"{KEEP} Never delete the volume for this: its data can go with it.",
+    "CustomResourceDefinition": f"{KEEP} Never delete the definition for this: all its objects would go.",
+    "StatefulSet": f"{KEEP} Or delete it before with `--cascade=orphan`, which keeps its pods and claims.",
+    "Job": "Make it a hook, or give it a new name in each release.",
+    "Deployment": f"{KEEP} Or plan an outage, and delete it before.",
+    "DaemonSet": f"{KEEP} Or plan an outage, and delete it before.",
+}
+IMMUTABLE = ("immutable", "Forbidden", "forbidden: only", "may not change", "cannot change")
+
+
+def judge(judgement: Judgement) -> None:
+    observed = judgement.observed
+    for refusal in observed.refusals:
+        _judge_refusal(judgement, refusal)
+    for failed in observed.failed_hooks:
+        _judge_hook(judgement, failed)
+    for update in observed.updates:
+        _judge_replicas(judgement, update)
+        has_new_template = workloads.template_of(update.before) != workloads.template_of(update.after)
+        reason = workloads.why_no_rollout(update.after)
+        if has_new_template and reason and update.after["kind"] != "Pod":
+            text = f"Its pods keep the old version, since {reason}."
+            judgement.cannot_judge("not-rolled-out", Ref.to(update.after), text)
+    if observed.newest.step == "upgrade":
+        _judge_removals(judgement)
+
+
+def _judge_refusal(judgement: Judgement, refusal: Refusal) -> None:
+    ref = Ref.to(refusal.obj)
+    message = " ".join(refusal.message.split())
+    change = "Correct the manifest."
+    if "already exists" in message:
+        change = (
+            f"Give it another name. If it is a hook without data, add the policy `{helm.BEFORE_CREATION}`."
+        )
+    elif stalls.FAILED_WEBHOOK.search(message):
+        change = "Keep a pod of that webhook serving, or exempt this object from it."
+    elif any(word in message for word in IMMUTABLE):
+        change = IF_IMMUTABLE.get(ref.kind, KEEP)
+        if refusal.step == "rollback":
+            change = (
+                "This change cannot be taken back. Give it a release of its own, and accept this finding."
+            )
+    if len(message) > MAX_MESSAGE:
+        message = f"{message[: MAX_MESSAGE // 2]} … {message[-MAX_MESSAGE // 2 :]}"
+    cause = Cause(f"{refusal.step}-refused", ref, message, change, refusal.field)
+    judgement.add(cause, f"The API refused it, so the {refusal.step} failed halfway.")
+
+
+def _judge_hook(judgement: Judgement, failed: FailedHook) -> None:
+    seen = f"As a `{failed.event}` hook, it failed or did not end within {helm.TIMEOUT:g} s."
+    if failed.too_early_for:
+        text = f"It runs before its release has made {' and '.join(map(str, failed.too_early_for))}."
+        change = "Run it later. Or, unless that is a claim, give it a copy that is a hook of lower weight."
+        judgement.add(Cause("hook-failed", failed.hook, text, change, "metadata.annotations"), seen)
+    elif cause := stalls.known_obstacle(judgement, failed.hook, failed.chain):
+        judgement.add(cause, seen)
+    elif failed.event.endswith("install") or any(step.silent for step in failed.chain):
+        why = stalls.why_not_started(judgement, failed.hook, failed.chain)
+        judgement.cannot_judge("not-started", failed.hook, f"{seen} {why}")
+    else:
+        text = describe_chain(failed.chain) or "It was still running."
+        change = stalls.hint_at_external(judgement, failed.hook) or "Let it succeed, or the release fails."
+        judgement.add(Cause("hook-failed", failed.hook, text, change), seen)
+
+
+def _judge_replicas(judgement: Judgement, update: Update) -> None:
+    """The run's autoscaler may be idle. But the same write resets one that has scaled up."""
+    ref = Ref.to(update.after)
+    before, after = o.replicas(update.before), o.replicas(update.after)
+    observed = judgement.observed
+    autoscaler = workloads.autoscaler_of(ref, observed.newest.objects.values())
+    is_scaled = autoscaler is not None and autoscaler["spec"]["maxReplicas"] > after
+    was_scaled = workloads.autoscaler_of(ref, observed.snapshots[0].objects.values()) is not None
+    new_spec = o.spec(update.new_manifest)
+    if autoscaler and is_scaled and "replicas" in new_spec:
+        most = autoscaler["spec"]["maxReplicas"]
+        text = f"Each upgrade overwrites what {Ref.to(autoscaler)} has chosen, up to {most} pods."
+        change = "Leave `replicas` out. That release drops to one pod for a moment, so choose a quiet time."
+    elif (
+        "replicas" not in new_spec
+        and "replicas" in o.spec(update.old_manifest)
+        and (before > after or was_scaled)
+    ):
+        text = "The new manifest lacks `replicas`, so the field gets its default."
+        change = "Keep `replicas`. If an autoscaler takes over, choose a quiet time, and accept this once."
+    else:
+        return
+    seen = f"The upgrade set `replicas` to {after}." + (f" It was {before}." if before != after else "")
+    judgement.add(Cause("replicas-reset", ref, text, change, "spec.replicas"), seen)
+
+
+def _judge_removals(judgement: Judgement) -> None:
+    observed = judgement.observed
+    for port in observed.requests:
+        if port.is_removed:
+            text = "Clients that still use it lose all their requests."
+            cause = Cause(
+                "service-removed", port.ref, text, "Keep it until no client needs it.", "spec.ports"
+            )
+            judgement.add(cause, f"The upgrade removed its port {port.port}.")
+    removed = observed.snapshots[0].objects.keys() - observed.newest.objects.keys()
+    for ref, obj in observed.newest.objects.items():
+        for need in references.needs(obj) if workloads.is_workload(obj) else ():
+            if need.ref in removed and need.ref.kind != "PersistentVolumeClaim":  # `data.py` has those
+                text = "Running pods go on without it, but no new pod can start."
+                cause = Cause("object-removed", need.ref, text, "Keep it, or let the pods do without it.")
+                judgement.add(cause, f"The upgrade deleted it, and {ref} still needs it.")

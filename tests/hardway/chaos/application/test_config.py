@@ -1,0 +1,151 @@
+"""The configuration file, its effect on a verdict, and the formats for CI."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from hardway.chaos.application import reasons
+from hardway.chaos.application.inputs import config, manifests
+from hardway.chaos.application.inputs.config import Config, ConfigError, Pattern
+from hardway.chaos.application.inputs.subject import Subject
+from hardway.chaos.application.output import baseline, junit, sarif, summary
+from hardway.chaos.application.verdict.findings import Cause, Finding
+from hardway.chaos.application.verdict.verdict import PASSED, decide, warnings
+from hardway.chaos.checks.observed import Remark
+from hardway.chaos.checks.record import Run
+from hardway.chaos.running.maintenance import workloads
+from tests.hardway.chaos.application.records import WEB, record
+from tests.hardway.chaos.application.samples import Sample, text_of
+
+ODD_NAME = "<a>&\x1b]]>[x](1){0}: #*'\"\nb"
+
+
+def load(folder: Path, text: str, encoding: str = "utf-8") -> Config:
+    (folder / "chaos.yaml").write_bytes(text.encode(encoding))
+    return config.load(folder / "chaos.yaml")
+
+
+def subject(folder: Path, text: str = "") -> Subject:
+    configured = load(folder, text)
+    (folder / "app.yaml").write_text("# Source: shop/templates/a b.yaml\n" + text_of({"shop": Sample()}))
+    return Subject(manifests.read([str(folder)], "shop", Path(configured.file)), None, configured)
+
+
+def outage_of_three_seconds() -> Run:
+    return record(Sample(replicas=1), "drain", [16, 17, 18, 19])
+
+
+@pytest.mark.parametrize(
+    ("text", "matches"),
+    [
+        ("Deployment shop/web", True),
+        ("deployment/web", True),
+        ("* w*", True),
+        ("*", True),
+        ("Deployment other/web", False),
+        ("Deployment we", False),
+        ("Service web", False),
+    ],
+)
+def test_patterns(text: str, matches: bool) -> None:
+    assert Pattern.parse(text).matches(WEB) == matches
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("version: 2", ":1: version: must be one of 1"),
+        ("\nacept: []", ":2: acept: unknown field; did you mean accept?"),
+        ("accept:\n- {finding: recreate, object: '*'}", ":2: accept[0].reason: required"),
+        ("accept:\n- reason: a\n  object: '*'\n  finding: recreat", ":4: accept[0].finding: no finding"),
+        ("outages:\n- {object: Deployment web, upTo: 1s}", "with the kind Service"),
+        ("outages:\n- {object: Service web, upTo: 30}", ":2: outages[0].upTo: '30' is not a duration"),
+        ("times:\n- {object: Deployment web}", ":2: times[0]: needs `start` or `stop`"),
+    ],
+)
+@pytest.mark.parametrize(("newline", "encoding"), [("\n", "utf-8"), ("\r\n", "utf-8-sig")])
+def test_a_wrong_entry_gets_its_line(
+    tmp_path: Path, text: str, message: str, newline: str, encoding: str
+) -> None:
+    with pytest.raises(ConfigError, match=re.escape(message)):
+        load(tmp_path, text.replace("\n", newline), encoding)
+
+
+@pytest.mark.parametrize(
+    ("text", "found", "unused"),
+    [
+        ("", ["one-replica"], 0),
+        ("accept: [{finding: one-replica, object: Deployment web, reason: a}]", [], 0),
+        ("accept: [{finding: recreate, object: Deployment web, reason: a}]", ["one-replica"], 1),
+        ("accept: [{finding: one-replica, object: '*', reason: a, scenarios: upgrade}]", ["one-replica"], 0),
+        ("outages: [{object: Service web, upTo: 4s}]", [], 0),
+        ("outages: [{object: Service web, upTo: 2s}]", ["outage-too-long", "one-replica"], 0),
+        ("outages: [{object: Service db, upTo: 4s}]", ["one-replica"], 1),
+        ("minReady: [{object: Deployment web, pods: 1}]", ["one-replica", "too-few-ready"], 0),
+        (
+            "ignorePorts: [{object: Service web, port: 81}]\nexternal: [{object: Secret a}]",
+            ["one-replica"],
+            2,
+        ),
+    ],
+)
+def test_the_gate(tmp_path: Path, text: str, found: list[str], unused: int) -> None:
+    tested = subject(tmp_path, text)
+    verdict = decide(outage_of_three_seconds(), tested.config)
+    assert [finding.cause.reason for finding in verdict.findings] == found
+    assert len(warnings([verdict], tested)) == unused
+
+
+def test_times_become_annotations(tmp_path: Path) -> None:
+    tested = subject(tmp_path, "times: [{object: '*', start: 1m}, {object: '*', container: other, stop: 1s}]")
+    pod = tested.with_times().new.manifests[WEB].obj["spec"]["template"]
+    behaviour = workloads.behaviour_of(pod, pod["spec"]["containers"][0], {})
+    assert (behaviour.start_seconds, behaviour.stop_seconds) == (60, 0)
+
+
+def test_a_written_file_accepts_all_but_danger_to_data(tmp_path: Path) -> None:
+    run = outage_of_three_seconds()
+    run.application.unjudged.append(Remark(WEB._replace(name=ODD_NAME), "", "custom-resource"))
+    verdict = decide(run)
+    verdict.findings.append(Finding(Cause("claim-deleted", WEB._replace(name=ODD_NAME), "", ""), ()))
+    written = load(tmp_path, baseline.document([verdict], subject(tmp_path)))
+    assert [entry.finding for entry in written.accept] == ["custom-resource"]
+    assert decide(run, written).result == PASSED
+
+
+def test_junit_and_sarif_keep_names_as_text(tmp_path: Path) -> None:
+    run = outage_of_three_seconds()
+    run.application.unjudged.append(Remark(WEB._replace(name=ODD_NAME), ODD_NAME))
+    tested = subject(tmp_path, "accept: [{finding: one-replica, object: '*', reason: <b>}]")
+    verdicts = [decide(run), decide(run, tested.config)]
+
+    suites = ElementTree.fromstring(junit.document(verdicts, tested))
+    counts = [[suite.get(key) for key in ("failures", "errors", "skipped")] for suite in suites]
+    assert counts == [["1", "1", "0"], ["0", "1", "1"]]
+    assert suites.findtext(".//error") == ODD_NAME.replace("\x1b", "\ufffd")
+
+    finding, unjudged, _, accepted = json.loads(sarif.document(verdicts, tested))["runs"][0]["results"]
+    assert (
+        finding["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] == "shop/templates/a%20b.yaml"
+    )
+    assert r"\[x\](1){{0}}" in unjudged["message"]["text"]
+    assert (finding["suppressions"], accepted["suppressions"][0]["justification"]) == ([], "<b>")
+
+
+def test_equal_findings_share_their_advice(tmp_path: Path) -> None:
+    verdict = decide(outage_of_three_seconds())
+    (finding,) = verdict.findings
+    verdict.findings.append(Finding(finding.cause._replace(about=WEB._replace(name="api")), ()))
+    text = summary.as_text(verdict, subject(tmp_path))
+    assert (text.count("FINDING"), text.count(finding.cause.change)) == (1, 1)
+    assert "Deployment shop/web (shop/templates/a b.yaml)" in text and "Deployment shop/api" in text
+
+
+def test_the_manual_has_each_reason() -> None:
+    page = (Path(__file__).parents[4] / "docs/chaos-findings.md").read_text()
+    assert [reason for reason in reasons.ALL if f"`{reason}`" not in page] == []

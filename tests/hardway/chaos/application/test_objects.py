@@ -1,0 +1,68 @@
+"""The three-way merge, and what a run may not take over."""
+
+from __future__ import annotations
+
+import pytest
+
+from apimachinery.objects import Object
+from hardway.chaos.application.objects import merge
+from hardway.chaos.application.release import preflight
+from tests.hardway.chaos.application import flaws
+from tests.hardway.chaos.application.flaws import manifest
+
+ROLLING = {"strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": "25%"}}}
+RECREATE = {"strategy": {"type": "Recreate"}}
+UDP, TCP = ({"containerPort": 53, "protocol": protocol} for protocol in ("UDP", "TCP"))
+
+
+def containers(**by_name: Object) -> Object:
+    return {"template": {"spec": {"containers": [{"name": name, **rest} for name, rest in by_name.items()]}}}
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "live", "merged"),
+    [
+        ({"replicas": 2}, {"replicas": 2}, {"replicas": 7}, {"replicas": 2}),
+        ({"replicas": 2}, {}, {"replicas": 7}, {}),
+        ({}, {}, {"replicas": 7}, {"replicas": 7}),
+        ({}, {"replicas": None}, {"replicas": 7}, {}),
+        ({}, RECREATE, ROLLING, RECREATE),
+        (
+            containers(a={"args": ["x"]}, b={}),
+            containers(a={"args": ["y"]}),
+            containers(a={"args": ["x"], "tty": True}, b={}, injected={}),
+            containers(a={"args": ["y"], "tty": True}, injected={}),
+        ),
+        (
+            {},
+            containers(a={"ports": [UDP, TCP]}),
+            containers(a={"ports": [UDP]}),
+            containers(a={"ports": [UDP, TCP]}),
+        ),
+    ],
+)
+def test_three_way(old: Object, new: Object, live: Object, merged: Object) -> None:
+    versions = (manifest("apps/v1", "Deployment", "web", spec=spec) for spec in (old, new, live))
+    assert merge.three_way(*versions)["spec"] == merged
+
+
+@pytest.mark.parametrize(
+    ("fields", "binds"),
+    [
+        ({}, True),
+        ({"storageClassName": "other"}, False),
+        ({"capacity": {"storage": "1Ki"}}, False),
+        ({"claimRef": {"namespace": "shop", "name": "another"}}, False),
+        ({"claimRef": {"namespace": "shop", "name": "data-web-7"}, "storageClassName": "other"}, True),
+        ({"claimRef": {"namespace": "shop", "name": "data-web-0", "uid": "1"}}, False),
+    ],
+)
+def test_the_volumes_that_a_claim_could_get(fields: Object, binds: bool) -> None:
+    spec = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "storageClassName": "usual"}
+    volume = manifest("v1", "PersistentVolume", "orders", spec=spec | fields)
+    assert preflight.could_bind(flaws.MEMBERS.objects("shop")[0], volume, {"usual"}) == binds
+
+
+def test_no_pod_may_mount_an_existing_claim() -> None:
+    workload, _, claim = flaws.DATA[0].objects(changed=True)
+    assert preflight.would_take_over(workload, claim)
