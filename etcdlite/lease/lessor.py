@@ -83,13 +83,12 @@ class Lessor:
         lease.expires, lease.renewed = now + lease.ttl, index
         return lease
 
-    def revoke(self, id: int) -> list[bytes]:
-        """Remove a lease. Returns the keys that must be deleted with it, in order. Raises LeaseNotFound."""
+    def revoke(self, id: int) -> None:
+        """Remove a lease. The caller deletes its keys. Raises LeaseNotFound."""
         lease = self.get(id)
         del self._leases[id]
         for key in lease.keys:
             del self._by_key[key]
-        return sorted(lease.keys)
 
     # -- the store's LeaseAttacher
 

@@ -42,8 +42,10 @@ def test_keys_follow_their_latest_lease() -> None:
     lessor.release(b"c")
     lessor.release(b"b")
     lessor.attach(2, b"b")
-    assert lessor.revoke(1) == [b"a"]
-    assert lessor.revoke(2) == [b"b"]
+    assert lessor.keys_of(1) == [b"a"]
+    assert lessor.keys_of(2) == [b"b"]
+    lessor.revoke(1)
+    lessor.revoke(2)
     lessor.release(b"b")  # its lease is gone already
     lessor.attach(1, b"z")  # restored from a key whose lease was revoked
     assert len(lessor) == 0
