@@ -22,7 +22,7 @@ _OLDEST_GENERATION: Final = 2
 
 def set_thresholds() -> None:
     """Look at new objects rarely, and at all of them before too many have gathered for one collection."""
-    gc.set_threshold(10_000, 4, 0)
+    gc.set_threshold(10_000, 2, 0)
 
 
 def freeze_if_large(index: TreeIndex) -> None:
