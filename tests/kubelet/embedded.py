@@ -125,7 +125,7 @@ def in_child(
             _restrict(machine)
             if rootless:
                 _become_user(tmp, subordinate_ids=machine == "subordinate ids")
-            linux.unshare(linux.CLONE_NEWNET | linux.CLONE_NEWPID)
+            linux.unshare(linux.CLONE_NEWNET | linux.CLONE_NEWIPC | linux.CLONE_NEWPID)
             inner = os.fork()  # pid 1: with it, whatever a scenario forgot is gone
             if inner == 0:
                 linux.mount("none", "/", flags=linux.MS_REC | linux.MS_PRIVATE)
