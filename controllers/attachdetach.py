@@ -79,7 +79,7 @@ class AttachDetachController(Controller):
         self.volumes = self.watch(PERSISTENTVOLUMES, self._on_volume)
         self.drivers = self.watch(CSIDRIVERS, self._on_driver)
         self.attachments = ctx.informers.informer(VOLUMEATTACHMENTS)
-        self.attachments.add_handler(self._on_attachment, self._on_attachment_update, self._on_attachment)
+        self.attachments.add_handler(self._on_attachment, self._on_attachment_update, self._on_detached)
 
     async def sync(self, key: str) -> float | None:
         node = self.nodes.store.get(key)
@@ -211,8 +211,7 @@ class AttachDetachController(Controller):
                         await self._detach(record, node_name)
                     case Step.FORGET:
                         del records[record.key]
-                        for waiting in sorted({node_name, *self._blocked}):
-                            self.queue.add(waiting)
+                        self._wake_with_blocked(node_name)
                     case _:
                         self._report_if_overdue(record, node_name)
             except errors.StatusError as error:
@@ -307,6 +306,14 @@ class AttachDetachController(Controller):
 
     def _on_attachment(self, attachment: VolumeAttachment) -> None:
         self.queue.add(str(o.spec(attachment).get("nodeName", "")))
+
+    def _on_detached(self, attachment: VolumeAttachment) -> None:
+        self._wake_with_blocked(str(o.spec(attachment).get("nodeName", "")))
+
+    def _wake_with_blocked(self, node_name: str) -> None:
+        """A disk has left this node, so others may get it now."""
+        for name in (node_name, *sorted(self._blocked)):
+            self.queue.add(name)
 
     def _on_volume(self, volume: PersistentVolume) -> None:
         if claim := o.spec(volume).get("claimRef"):
