@@ -96,10 +96,6 @@ class Reconciler:
                 self._entries[name] = _Entry(disk, self._mounters[plugin_of(name)])
         self._release_unused()
 
-    def uids(self) -> set[str]:
-        """The pods that have a mount, or have asked for one."""
-        return {target.uid for disk in self._disks() for target in disk.mounts}
-
     def _disks(self) -> Iterable[Disk]:
         return (entry.disk for entry in self._entries.values())
 

@@ -37,6 +37,7 @@ class Node:
 
     def __init__(self, root: Path, tasks: Background) -> None:
         self.root, self.tasks = root, tasks
+        self.pods: list[str] = []
         self.failures: dict[str, Failure | StatusCode] = {}
         self.driver = SimulatedDriver({"n": "east"}, call_seconds=0.2)
         self.driver.choose_failure = self._choose_failure
@@ -77,6 +78,7 @@ class Node:
         return claim
 
     async def mount(self, uid: str, handle: str = "disk", name: str = "pv", **how: bool) -> None:
+        self.pods.append(uid)
         source = {"driver": "d", "volumeHandle": handle}
         volume = {"metadata": {"name": name}, "spec": {**self.spec, "csi": source}}
         backing = Backing("csi", source, name, volume=volume, claim=await self._get(None))
@@ -107,7 +109,7 @@ def play(root: Path, scenario: Callable[[Node], Awaitable[None]]) -> None:
                 await node.start()
                 await scenario(node)
                 node.failures.clear()
-                for uid in node.reconciler.uids():
+                for uid in node.pods:
                     await node.reconciler.unmount(uid)
                 await asyncio.sleep(LATER)
             assert node.driver.violations == node.reconciler.in_use() == node.mounted_below(root) == []
