@@ -29,6 +29,7 @@ ACTIONLINT = Conda(
 )
 GO = Conda("go-1.26.3-h1a1113d_0.conda", "79ca91d63d14f0eb151a6e3e199b880e277e8485083f7001321b6c3178f877da")
 ETCD = Debian13(("etcd-server=3.5.16-*",), "etcd-server_*.deb")
+REDIS = Distribution("redis-tools")  # it has the server too, under the name redis-check-rdb
 CLIENT_GO = Debian13(
     (
         "golang-k8s-client-go-dev=0.32.3-*",
@@ -55,6 +56,7 @@ PROGRAMS: Mapping[str, tuple[Source, str]] = {
     "buildah": (Distribution("buildah"), "usr/bin/buildah"),
     "nginx": (Distribution("nginx"), "usr/sbin/nginx"),
     "umoci": (Distribution("umoci"), "usr/bin/umoci"),
+    "redis-cli": (REDIS, "usr/bin/redis-cli"),
     "mmdebstrap": (Distribution("mmdebstrap"), "usr/bin/mmdebstrap"),
 }
 """For each need, the package and the program's path in it. Plain `etcd` is the distribution's."""
