@@ -316,6 +316,13 @@ ONLY_SIMULATED = (
         _refuse,
         (_number("percent", 30, "of all writes", 0.01, 100),),
     ),
+    Entry(
+        "fail-csi",
+        "random calls to the CSI driver fail, or take effect and lose their response",
+        CLUSTER,
+        _refuse,
+        (_number("percent", 30, "of all calls", 0.01, 100),),
+    ),
     Entry("compact", "etcd forgets its history, so watches cannot resume", CLUSTER, _refuse, lasting=False),
     Entry(
         "restore",

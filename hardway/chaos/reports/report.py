@@ -134,7 +134,7 @@ def _checks(run: Run, evaluation: Evaluation) -> str:
     parts = [_check_table(shown)]
     for checks, summary in (
         (held, f"Further promises of Kubernetes that held: {len(held)}"),
-        (idle, f"Rules that judged nothing: {', '.join(check.check for check in idle)}"),
+        (idle, f"Rules that judged nothing: {len(idle)}"),
     ):
         if checks:
             parts.append(f"<details><summary>{escape(summary)}</summary>{_check_table(checks)}</details>")

@@ -26,6 +26,8 @@ class Writer:
     """The last time at which the caches of the sender and of its API server were up to date."""
     has_failed: bool = False
     """The sender has got an error, has given up, or has died. The request may take effect all the same."""
+    server: str = "apiserver"
+    """The API server that has served the request, as `host/unit` if that is known."""
 
     @property
     def unit(self) -> str:

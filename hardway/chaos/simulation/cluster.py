@@ -50,7 +50,8 @@ from hardway.chaos.simulation.machine.processes import Machine, Process
 from hardway.chaos.simulation.node import Hardware
 from hardway.chaos.simulation.runtime import Container
 from hardway.chaos.simulation.storage import sidecars
-from hardway.chaos.simulation.storage.driver import SimulatedDriver
+from hardway.chaos.simulation.storage.disks import Call
+from hardway.chaos.simulation.storage.driver import Failure, Judgement, SimulatedDriver
 from hardway.chaos.simulation.storage.objects import NODE_LABEL, SIDECARS, csi_driver
 from hardway.chaos.simulation.supervisor import Exit, Supervised
 from hardway.chaos.targets import View
@@ -151,7 +152,9 @@ class SimulatedCluster:
         self.storage = SimulatedDriver(
             zones, attach_seconds=hardware.attach_seconds, call_seconds=CSI_CALL_SECONDS
         )
-        # Like the driver's Controller service, they are outside the cluster. No fault kills them.
+        self.storage.on_call = self.storage.on_judgement = self._report
+        self._csi_chance = self.random("failing CSI calls")
+        # Like the driver's Controller service, they are outside the cluster.
         self._sidecars = Process(machine, machine.user.host, SIDECARS)
 
     # -- starting
@@ -203,7 +206,8 @@ class SimulatedCluster:
             async with self.client() as client:
                 await run_controllers(client, Options(), sidecars.builders(self.storage))
         except Exception as error:
-            self._report(Exit(self._sidecars.host.name, SIDECARS, error))
+            if self.machine.current.alive:
+                self._report(Exit(self._sidecars.host.name, SIDECARS, error))
 
     async def _can_run_pods(self, client: RestClient) -> bool:
         workers = self.hosts("worker")
@@ -315,6 +319,22 @@ class SimulatedCluster:
         """Let a share of the API's writes fail without an effect. Reads and watches still work."""
         self._share_of_failing_writes = share
 
+    def fail_csi_calls(self, share: float) -> None:
+        """Let a share of the calls to the CSI driver fail, each in one of the ways of `Failure`."""
+
+        def choose_failure(call: Call) -> Failure | None:
+            if self._csi_chance.random() >= share:
+                return None
+            self.commits.note_failed_call(call.handle)
+            return self._csi_chance.choice(list(Failure))
+
+        self.storage.choose_failure = choose_failure
+
+    def restart_sidecars(self) -> None:
+        self._sidecars.kill()
+        self._sidecars = Process(self.machine, self._sidecars.host, SIDECARS)
+        self._sidecars.start(self._run_sidecars)
+
     def disk(self, host: str) -> Disk:
         return self.machine.hosts[host].disk
 
@@ -385,6 +405,12 @@ class SimulatedCluster:
     def on_commit(self, callback: Callable[[Change], None]) -> None:
         """Each change of an API object, once. `commits.objects` has the state after it."""
         self._observers[Change].append(callback)
+
+    def on_csi_call(self, callback: Callable[[Call], None]) -> None:
+        self._observers[Call].append(callback)
+
+    def on_csi_judgement(self, callback: Callable[[Judgement], None]) -> None:
+        self._observers[Judgement].append(callback)
 
     def on_restore(self, callback: Callable[[Restored], None]) -> None:
         self._observers[Restored].append(callback)

@@ -116,6 +116,12 @@ class Commits:
         current_at = self.traffic_of(process).current_at if has_caches else self.now
         return Writer(str(process), process.pid, sent_at=self.now, current_at=current_at)
 
+    def note_failed_call(self, handle: str) -> None:
+        """A failed call to the CSI driver holds up the current process just as a failed request does."""
+        call = Writer(path=f"disk {handle}", sent_at=self.now, has_failed=True)
+        finished = Finished(call, HTTPStatus.SERVICE_UNAVAILABLE, self.now)
+        self.traffic_of(self._machine.current).finished.append(finished)
+
     # -- the way of a request --------------------------------------------------------------------------------
 
     def on_send(self, request: message.Request) -> Callable[[int], None]:
@@ -145,6 +151,7 @@ class Commits:
         writer = self._requests.get(request.headers.get(HEADER, ""))
         writer = writer or Writer(method=request.method, path=request.info.path)
         writer.current_at = min(writer.current_at, self.traffic_of(self._machine.current).current_at)
+        writer.server = str(self._machine.current)
         _serving.set((request, writer))
 
     def on_swap(self, key: bytes, expected: int, value: bytes | None) -> None:

@@ -1,4 +1,4 @@
-"""Counts the rare situations of a run, and lets a fault wait for the next one of a kind."""
+"""Counts the rare situations of a run, and lets a fault or an action wait for the next one of a kind."""
 
 from __future__ import annotations
 
@@ -13,23 +13,32 @@ from etcdlite.raft.node import RawNode
 from etcdlite.raft.types import Role
 from hardway.chaos.scenarios.schema import Moment
 from hardway.chaos.simulation import situations
+from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.cluster import ApiRequest, SimulatedCluster
+from hardway.chaos.simulation.judges.history import History
 from hardway.chaos.simulation.machine import taps
 from hardway.chaos.simulation.situations import Situation
+from hardway.chaos.simulation.storage.disks import Call
+from hardway.chaos.simulation.user.actions import Action
+
+AIM_TIMEOUT = 12.0  # seconds; enough for a pod that is slow to stop to get its successor
 
 
 class Coverage:
-    def __init__(self, cluster: SimulatedCluster) -> None:
+    def __init__(self, cluster: SimulatedCluster, history: History) -> None:
         self.reached: Counter[str] = Counter()
         self._cluster = cluster
         self._waiting: dict[str, asyncio.Event] = {}
+        self._history = history
+        self._aiming: dict[asyncio.Future[Action], Action] = {}
         self._member_ids: dict[str, int] = {}  # by host
         self._last_won: tuple[int, int] | None = None  # the member and the term
 
     @contextlib.contextmanager
     def counting(self) -> Iterator[None]:
         cluster = self._cluster
-        cluster.on_commit(lambda change: self._note(situations.in_change(change)))
+        cluster.on_commit(self._on_commit)
+        cluster.on_csi_call(self._on_csi_call)
         cluster.on_log(lambda entry: self._note(situations.in_log_message(str(entry.record.msg))))
         cluster.on_restore(lambda _: self._note([Situation.RESTORE]))
         cluster.on_restore(lambda _: self._member_ids.clear())
@@ -45,6 +54,29 @@ class Coverage:
             async with asyncio.timeout(moment.timeout):
                 await self._waiting.setdefault(moment.situation, asyncio.Event()).wait()
         await asyncio.sleep(moment.delay)
+
+    async def wait_for_target(self, action: Action) -> Action | None:
+        """Wait for an action's moment. Returns the action with its target, or None if it never came."""
+        aimed: asyncio.Future[Action] = asyncio.get_running_loop().create_future()
+        self._aiming[aimed] = action
+        try:
+            return await asyncio.wait_for(aimed, AIM_TIMEOUT)
+        except TimeoutError:
+            return None
+        finally:
+            del self._aiming[aimed]
+
+    def _on_commit(self, change: Change) -> None:
+        found = list(situations.in_change(change))
+        self._note(found)
+        for future, action in self._aiming.items():
+            is_due = action.moment in found and not future.done()
+            if is_due and (aimed := situations.aim(action, change.object, self._history)):
+                future.set_result(aimed)
+
+    def _on_csi_call(self, call: Call) -> None:
+        if call.method in situations.BY_CSI_CALL:
+            self._note([situations.BY_CSI_CALL[call.method]])
 
     def _note(self, found: Iterable[Situation]) -> None:
         for situation in found:

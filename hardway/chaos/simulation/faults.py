@@ -234,6 +234,11 @@ class Faults:
             yield
             await asyncio.sleep(START_SECONDS)
 
+    @asynccontextmanager
+    async def fail_csi(self, targets: Targets, values: Values) -> InForce:
+        with self._adding("failing CSI calls", float(values["percent"]) / 100, self._cluster.fail_csi_calls):
+            yield
+
     # -- etcd
 
     @asynccontextmanager
@@ -274,6 +279,8 @@ class Faults:
             with self._down(stopped):
                 await asyncio.sleep(RESTORE_SECONDS)
                 cluster.commits.note_restore()
+                cluster.storage.note_restore()
+                cluster.restart_sidecars()
                 self._on_restore()
                 for member in members:
                     folder = cluster.data_dir(member.name)
@@ -311,6 +318,7 @@ SIMULATED: Mapping[str, Callable[[Faults, Targets, Values], AbstractAsyncContext
     "torn-wal": Faults.torn_wal,
     "replace-member": Faults.replace_member,
     "fail-writes": Faults.fail_writes,
+    "fail-csi": Faults.fail_csi,
     "compact": Faults.compact,
     "restore": Faults.restore,
 }

@@ -13,7 +13,7 @@ from random import Random
 
 from hardway.chaos.scenarios.schema import GENERATED, Scenario, Step, Work
 from hardway.chaos.simulation.options import DEFAULT_LENGTH, format_numbers
-from hardway.chaos.simulation.schedule import generate_faults
+from hardway.chaos.simulation.schedule import generate_failovers, generate_faults
 from hardway.chaos.simulation.settings import Settings, generate_settings
 from hardway.chaos.simulation.user.actions import Action
 from hardway.chaos.simulation.user.generator import generate_actions
@@ -54,7 +54,8 @@ def generate_events(seed: int, length: float) -> dict[int, Event]:
     settings = _settings_of(seed)
     actions = generate_actions(Random(f"{seed}/user"), length, settings.hosts("worker"))
     faults = generate_faults(Random(f"{seed}/faults"), length, settings, actions)
-    events: list[Event] = [*faults, *actions]
+    failovers = generate_failovers(Random(f"{seed}/failovers"), faults, actions)
+    events: list[Event] = [*faults, *actions, *failovers]
     events.sort(key=lambda event: event.at)
     return dict(enumerate(events, start=1))
 

@@ -24,13 +24,16 @@ from hardway.chaos.simulation.frozen import FrozenStore
 from hardway.chaos.simulation.judges.judges import Judges
 from hardway.chaos.simulation.judges.rules.catalogue import RULES
 from hardway.chaos.simulation.machine import patches
+from hardway.chaos.simulation.node import Hardware
 from hardway.chaos.simulation.plan import Plan
 from hardway.chaos.simulation.recorder import Recorder
 from hardway.chaos.simulation.testbed import SimulatedTestbed
+from hardway.chaos.simulation.user.actions import Action
 from hardway.chaos.simulation.user.perform import perform
 from hardway.chaos.simulation.user.webhook import Webhook
 
 POLL = 0.5  # seconds between two looks at the judges
+ZONES = ("a", "a", "b", "b")  # of the workers in turn; even with two of them, a disk can move
 
 
 class Stop(NamedTuple):
@@ -53,6 +56,7 @@ def run_plan(plan: Plan, log: Path, say: Say, stop: Stop | None = None) -> Run:
                     controllers=settings.controllers,
                     workers=settings.workers,
                     flags=settings.flags,
+                    hardware=Hardware(zones=ZONES),
                 )
         except Exception as error:
             traceback.print_exception(error, file=file)
@@ -74,7 +78,7 @@ class _Simulation:
         self._recorder = Recorder(cluster)
         self._simulated = Simulated(plan.options, plan.settings.describe(), cut_short=True)
         self._judges = Judges(cluster)
-        self._coverage = Coverage(cluster)
+        self._coverage = Coverage(cluster, self._judges.history)
         self._webhook = Webhook()
         self._trace = rafttrace.RaftTrace(cluster)
         self._testbed = SimulatedTestbed(cluster, self._judges, self._trace)
@@ -141,10 +145,16 @@ class _Simulation:
         async with asyncio.TaskGroup() as group:
             for action in self._plan.actions:
                 await self._execution.faults.sleep_until(action.at)
-                self._say(f"{self._elapsed()}  {action}")
-                self._recorder.note_action(action)
-                self._simulated.actions.append((time.monotonic(), str(action)))
-                group.create_task(perform(self._client, self._webhook.add_certificate(action)), name="action")
+                group.create_task(self._perform(action), name="action")
+
+    async def _perform(self, planned: Action) -> None:
+        action = await self._coverage.wait_for_target(planned) if planned.moment else planned
+        if action is None:
+            return
+        self._say(f"{self._elapsed()}  {action}")
+        self._recorder.note_action(action)
+        self._simulated.actions.append((time.monotonic(), str(action)))
+        await perform(self._client, self._webhook.add_certificate(action))
 
     def _elapsed(self, at: float = 0.0) -> str:
         start = self._execution.run.start
@@ -189,6 +199,8 @@ class _Simulation:
             line = f"at {when}: {violation.what}"
             if violation.awaited:
                 line += f" ({' or '.join(violation.awaited)} should have acted)"
+            elif violation.daemon not in violation.what:
+                line += f" (by {violation.daemon})"
             by_rule.setdefault(violation.rule, []).append(line)
         cases = self._judges.tally
         return [

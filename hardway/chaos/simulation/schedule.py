@@ -20,6 +20,8 @@ from hardway.chaos.simulation.settings import TWO_TO_SPARE, Settings
 from hardway.chaos.simulation.situations import Situation
 from hardway.chaos.simulation.user.actions import Action
 from hardway.chaos.simulation.user.generator import ROUND
+from hardway.chaos.simulation.user.manifests import OUT_OF_SERVICE
+from hardway.chaos.simulation.user.stories import STORE
 
 # `one-ROLE` becomes the name of one host, and `each-ROLE` a step for every host. They are not left to the
 # selectors of a run. So a fault keeps its target when others are left out.
@@ -50,11 +52,12 @@ MISSED_CHANGE_SECONDS = 12.0
 SHARE_WITH_LOST_NODE = 0.4
 # A later fault would hide the loss: a new manager waits anew, and a new kubelet repairs what was left wrong.
 SHARE_WITH_LOSS_AT_THE_END = 0.5  # of those; it ends its burst
+SHARE_AIMED_AT_DISKS = 0.5  # of the actions on the database
 BURST_STARTS = (8.0, 20.0, 35.0)  # seconds into each of the user's rounds
 BURST = 70.0  # seconds
 CALM_AROUND_RESTORE = 15.0  # seconds
 # Seconds without a Node. Its pods are deleted after 40 to 60.
-NODE_ABSENCES = (1.0, 20.0, 70.0)
+NODE_ABSENCES = (1.0, 20.0, 75.0)
 
 
 @dataclass(frozen=True)
@@ -220,6 +223,15 @@ WATCH_PAIRS = (
         Kind("restart", (MANAGER,), (None,), moments=(Situation.TAKEOVER,)),
     ),
 )
+FAILING_CSI = Kind("fail-csi", ("all",), (8.0, 15.0, 25.0), {"percent": (30, 50)})
+_DISK_MOMENTS = (Situation.ATTACH, Situation.STAGE, Situation.UNPUBLISH, Situation.DETACH)
+ON_DISKS = (
+    *[FAILING_CSI] * 3,
+    replace(FAILING_CSI, durations=_BRIEFLY, parameters={"percent": (100,)}, moments=_DISK_MOMENTS),
+    Kind("kill", KUBELETS, (0.5, 2.0, 10.0), moments=_DISK_MOMENTS),
+    Kind("power-off", WORKERS, _BRIEFLY, moments=_DISK_MOMENTS),
+    Kind("restart", (MANAGER,), (None,), moments=_DISK_MOMENTS),
+)
 RESTORE = Kind("restore", ("all",), (10.0, 25.0), {"revision": ("bumped", "kept", "kept")})
 NEW_MEMBER = Kind("replace-member", ("leader", "one-controller"), (None,))
 
@@ -249,6 +261,7 @@ def generate_faults(
             steps += _missed_change(random, random.choice(times or [at]), settings)
         elif random.random() < SHARE_WITH_NEW_MEMBER and settings.controllers > 1:
             steps += NEW_MEMBER.steps(random, at, settings)
+    steps += _aim_at_disks(random, actions, steps, settings)
     return sorted(steps, key=lambda step: step.at)
 
 
@@ -261,6 +274,32 @@ def _missed_change(random: Random, at: float, settings: Settings) -> list[Step]:
         *absence.steps(random, at, settings),
         *replace(NEW_MEMBER, targets=(replaced,)).steps(random, at + 0.5, settings),
         *election.steps(random, at + MISSED_CHANGE_SECONDS - 2, settings),
+    ]
+
+
+def _aim_at_disks(
+    random: Random, actions: Sequence[Action], others: Sequence[Step], settings: Settings
+) -> list[Step]:
+    """Let faults begin with some of the actions that make a disk move, grow or go."""
+    times = sorted({int(action.at) for action in actions if STORE.name in action.name})
+    chosen = [at for at in times if random.random() < SHARE_AIMED_AT_DISKS]
+    steps = _scatter(random, ON_DISKS, chosen, settings)
+    for restore in (step for step in others if step.fault == RESTORE.fault):
+        steps = [step for step in _with_restore(steps, restore) if step is not restore]
+    return steps
+
+
+def generate_failovers(random: Random, faults: Sequence[Step], actions: Sequence[Action]) -> list[Action]:
+    """An administrator takes a lost worker out of service, so that its disks move without the long wait."""
+    losses = [step for step in faults if step.duration in _LOSSES]
+    if not losses or not any(action.name == STORE.name for action in actions):
+        return []
+    loss = random.choice(losses)
+    node = loss.target.partition("/")[0]
+    taint = {"key": OUT_OF_SERVICE, "effect": "NoExecute"}
+    return [
+        Action(round(loss.at + random.choice((20.0, 45.0)), 2), "taint", "Node", node, body=taint),
+        Action(round(loss.ends, 2), "taint", "Node", node, body={"key": OUT_OF_SERVICE}),
     ]
 
 

@@ -26,6 +26,7 @@ from hardway.chaos.simulation.workers import Worker
 
 SHOWN_EVENTS = 30
 WIDTH = 100
+NAME_WIDTH = max(map(len, RULES))
 PROGRESS_INTERVAL = 10.0  # seconds between two lines, if the output is no terminal
 
 
@@ -98,12 +99,13 @@ class Search:
     def coverage(self) -> str:
         """What the runs have judged and reached. Their success says nothing about the rest."""
         cases = self.cases
-        lines = [f"{'RULE':22}{'JUDGED':>9}{'EXCUSED':>9}   JUDGED DURING FAULTS"]
-        for rule in RULES:
+        lines = [f"{'RULE':{NAME_WIDTH}}{'JUDGED':>9}{'EXCUSED':>9}   JUDGED DURING FAULTS"]
+        # The starved rules come last, where they are seen.
+        for rule in sorted(RULES, key=lambda rule: -cases.judged[rule]):
             share = _share(cases.judged_in_faults[rule], cases.excused_in_faults[rule])
-            lines.append(f"{rule:22}{cases.judged[rule]:9}{cases.excused[rule]:9}   {share}")
+            lines.append(f"{rule:{NAME_WIDTH}}{cases.judged[rule]:9}{cases.excused[rule]:9}   {share}")
         share = _share(cases.judged_in_faults.total(), cases.excused_in_faults.total())
-        lines += [f"{'all':22}{cases.judged.total():9}{cases.excused.total():9}   {share}", ""]
+        lines += [f"{'all':{NAME_WIDTH}}{cases.judged.total():9}{cases.excused.total():9}   {share}", ""]
         lines.append("RUNS   SITUATION")
         lines += [f"{runs:4}   {situation}" for situation, runs in self.situations.most_common()]
         for title, names in (

@@ -29,6 +29,7 @@ faults:
 - {at: 2s, fault: clock, target: worker-0/kubelet, for: 4s, with: {seconds: 30}}
 - {at: 3s, fault: restart, target: leader/etcdlite}
 - {at: 4s, fault: fail-writes, target: all, for: 4s, with: {percent: 50}}
+- {at: 4s, fault: fail-csi, target: all, for: 4s}
 - {at: 9s, fault: compact, target: all}
 - {at: 15s, fault: restore, target: all, for: 5s}
 - {at: 40s, fault: restore, target: all, for: 10s, with: {revision: kept}}
@@ -87,7 +88,7 @@ def test_a_few_seeds_pass(tmp_path: Path) -> None:
     """It has no mark although it is slow, so that `make test` simulates the whole cluster."""
     output = chaos(tmp_path, "search --seeds 3 --length 15s --jobs 1 --shrink 0")
     assert "3 passed, 0 failed" in output
-    assert re.search(r"(?m)^Raft +[1-9]\d+ +0 ", output)
+    assert re.search(r"(?m)^Raft commits +[1-9]\d+ +0 ", output)
     reached, _, not_reached = " ".join(output.split()).partition("Not reached:")
     assert "3 a pod is bound" in reached
     assert "a deleted Node's pod is collected" in not_reached

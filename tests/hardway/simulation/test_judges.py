@@ -23,7 +23,7 @@ from etcdlite.client import EtcdClient
 from etcdlite.raft import reads
 from hardway.chaos.simulation.cluster import simulate
 from hardway.chaos.simulation.judges.judges import MAX_REPEATS, Judges
-from hardway.chaos.simulation.judges.rules.catalogue import LIVENESS, RULES, SAFETY
+from hardway.chaos.simulation.judges.rules.catalogue import LIVENESS, SAFETY
 from hardway.chaos.simulation.runtime import SimulatedRuntime
 from hardway.chaos.simulation.user import manifests
 from hardway.chaos.simulation.user.actions import Action
@@ -71,8 +71,8 @@ def forget_a_creation(patch):
 
 FAULTS = {
     "": lambda patch: None,
-    "garbage collection": keep_the_old_version,
-    "proxy rules": ignore_slices,
+    "garbage is collected": keep_the_old_version,
+    "proxies follow endpoints": ignore_slices,
 }
 
 
@@ -123,6 +123,7 @@ async def broken_during_a_partition(cluster):
             for _ in range(2 * MAX_REPEATS + 1):
                 await client.raw("GET", "/version")
             await asyncio.sleep(25)
+            assert all(violation.daemon or violation.awaited for violation in judges.violations)
             return {violation.rule for violation in judges.violations}
 
 
@@ -155,8 +156,10 @@ LASTING_DAMAGE = {
     "restart: after a restart of all daemons, ConfigMap default/kube-root-ca.crt was created": (
         forget_a_creation
     ),
-    "totals: ResourceQuota default/few counts 1 pods, and there are 0": trust_the_stored_usage,
-    "totals: worker-0 keeps a sandbox of Pod default/old that is not needed": lose_sight_of_sandboxes,
+    "quota adds up: ResourceQuota default/few counts 1 pods, and there are 0": trust_the_stored_usage,
+    "no sandbox is forgotten: worker-0 keeps a sandbox of Pod default/old that is not needed": (
+        lose_sight_of_sandboxes
+    ),
 }
 
 
@@ -205,8 +208,9 @@ async def objections_to_ordinary_manifests(cluster):
 async def delays_of_faults(cluster):
     judges = Judges(cluster)
     async with judges.watching(), cluster.client() as client:
-        await asyncio.sleep(3)
+        await asyncio.sleep(3.1)
         with judges.during_fault():
+            cluster.terminate("controller-0", "controllers")
             cluster.pause("worker-0", "kubelet")
             cluster.network.stall("worker-1", "kubeproxy")
             cluster.stop("controller-0", "scheduler")
@@ -228,9 +232,12 @@ def test_a_fault_breaks_its_rule(rule):
 
 @pytest.mark.slow
 def test_the_checks_of_responses_and_caches_fail_during_a_fault():
-    """The other rules fail in test_rules.py and test_liveness.py, or in the next test."""
-    others = {rule.name for rule in (*SAFETY, *LIVENESS)} | {"restart", "totals"}
-    assert set(in_new_process("partition").splitlines()) - others == RULES.keys() - others
+    """The rules of the catalogue fail in test_rules.py and test_liveness.py."""
+    others = {rule.name for rule in (*SAFETY, *LIVENESS)}
+    assert set(in_new_process("partition").splitlines()) - others == {
+        *("Raft reads", "etcd reads", "etcd leases", "API writes", "API reads", "API watches"),
+        *("watch caches", "informers", "exceptions", "back-off"),
+    }
 
 
 @pytest.mark.slow
@@ -242,6 +249,7 @@ def test_the_last_checks_find_damage_that_was_done_during_a_fault(violation):
 @pytest.mark.slow
 def test_only_the_daemons_that_a_fault_holds_up_have_an_excuse():
     assert in_new_process("delays").splitlines() == [
+        "controllers: it has just taken over",
         "scheduler: it has no leader",
         "worker-0/kubelet: it is paused",
         "worker-1/kubeproxy: its cache is behind",

@@ -7,9 +7,15 @@ import pytest
 from apimachinery.objects import format_time
 from hardway.chaos.simulation.judges import restart
 from hardway.chaos.simulation.judges.history import Delay
-from hardway.chaos.simulation.judges.rules.catalogue import LIVENESS
+from hardway.chaos.simulation.judges.judges import STATE_INTERVAL
+from hardway.chaos.simulation.judges.rules import disks, nodes
+from hardway.chaos.simulation.judges.rules.catalogue import AFTER_A_RETRY, AT_ONCE, LIVENESS
 from hardway.chaos.simulation.judges.rules.jobs import TRACKING
 from hardway.chaos.simulation.judges.verdicts import Verdicts
+from hardway.chaos.simulation.schedule import LOST_NODE, NODE_ABSENCES
+from hardway.chaos.simulation.storage.objects import DRIVER
+from hardway.chaos.simulation.user.manifests import OUT_OF_SERVICE
+from hardway.chaos.simulation.user.script import DELAYS
 from kubeproxy.rules import Chain, DnatSpread, Hook, Rule, RuleSet, Target
 from tests.hardway.simulation.examples import (
     AGENT,
@@ -60,6 +66,15 @@ ENDPOINTS = make(
 BY_EXPRESSION = {"matchExpressions": [{"key": "app", "operator": "In", "values": ["web"]}]}
 RELATIVE_BUDGET = make("PodDisruptionBudget", "b", spec={"maxUnavailable": "50%", "selector": BY_EXPRESSION})
 BOUND = merged(CLAIM, spec={"volumeName": "disk"}, status={"phase": "Bound"})
+DISK = merged(VOLUME, spec={"csi": {"driver": DRIVER, "volumeHandle": "disk"}})
+RELEASED = merged(DISK, spec={"persistentVolumeReclaimPolicy": "Delete"}, status={"phase": "Released"})
+ON_DISK = merged(BOUND, status={"capacity": CLAIM["spec"]["resources"]["requests"]})
+ATTACHMENT = make(
+    "VolumeAttachment", "csi-1", spec={"nodeName": "a", "source": {"persistentVolumeName": "disk"}}
+)
+WRITER = pod("p", None, "claim")
+CLASS = make("StorageClass", "disks", provisioner=DRIVER, volumeBindingMode="Immediate")
+GIVEN_UP = node(taints=[{"key": OUT_OF_SERVICE, "effect": "NoExecute"}])
 WORK_QUEUE = workload("Job", parallelism=3, backoffLimit=0)
 
 
@@ -133,6 +148,18 @@ STATES = {
     "former pod": ([container("p")], [POD]),
     "instead of server:1": ([POD], [container("p")]),
     "is not evicted": ([TAINTED, POD], [pod("p", None, "toleration")]),
+    "reports no usage": ([make("ResourceQuota", "few")], [make("ResourceQuota", "few", status={"used": {}})]),
+    "does not agree with spec.unschedulable": ([node(unschedulable=True)], [node()]),
+    "still Ready on the unreachable node": ([SILENT, POD], [node()]),
+    "gets no disk": (
+        [CLASS, merged(CLAIM, spec={"storageClassName": "disks"})],
+        [merged(CLASS, volumeBindingMode="WaitForFirstConsumer")],
+    ),
+    "which no other node has": ([WRITER, ON_DISK, DISK], [merged(ATTACHMENT, spec={"nodeName": "b"})]),
+    "which does not need it": ([ATTACHMENT, ON_DISK], [WRITER]),
+    "not detached by force": ([ATTACHMENT, GIVEN_UP], [node()]),
+    "has 1Mi instead": ([WRITER, DISK, merged(ON_DISK, status={"capacity": {"storage": "1Mi"}})], [ON_DISK]),
+    "released and detached, but stays": ([RELEASED], [ATTACHMENT]),
 }
 
 
@@ -189,8 +216,62 @@ def test_patience_begins_anew_when_the_responsible_daemon_is_held_up(finding, da
     verdicts = Verdicts(history_of(*STATES[finding][0]))
     overdue(verdicts, 0)
     verdicts.history.delays[daemon] = Delay(NOW, NOW + 100, "it is down")
-    found = [any(finding in text for text in overdue(verdicts, seconds)) for seconds in (100, 139, 141)]
+    ends = 100 + (AT_ONCE if finding == "former pod" else AFTER_A_RETRY)
+    found = [any(finding in text for text in overdue(verdicts, at)) for at in (100, ends - 1, ends + 1)]
     assert found == [not is_excused, not is_excused, True]
+
+
+def test_a_rule_has_a_case_only_when_a_daemon_had_its_work_to_do():
+    verdicts = Verdicts(history_of(POD))
+    verdicts.judge_state()
+    assert not verdicts.tally.judged
+    verdicts.judge_change(Write(POD, terminating(POD), "node-controller").after(verdicts.history))
+    assert [rule.name for rule in LIVENESS if verdicts.tally.judged[rule.name]] == [
+        "intolerant pods are evicted"
+    ]
+
+
+@pytest.mark.parametrize(("allowed", "cases"), [("1", 1), ("2", 0)])
+def test_a_refusal_is_a_case_only_under_a_full_quota(allowed, cases):
+    verdicts = Verdicts(history_of(merged(QUOTA, status={"hard": {"configmaps": allowed}})))
+    verdicts.count_refusal("ConfigMap", "default")
+    assert verdicts.tally.judged.total() == verdicts.tally.judged["quota is enforced"] == cases
+
+
+LONGEST_SILENCE = max(LOST_NODE[0].durations)
+
+
+@pytest.mark.parametrize(
+    ("name", "lasts"),
+    [
+        ("intolerant pods are evicted", max(DELAYS)),
+        ("taints follow conditions", max(DELAYS)),
+        ("silent nodes are marked", LONGEST_SILENCE - nodes.HEARTBEAT),
+        ("unreachable pods are marked", LONGEST_SILENCE - nodes.NODE_GRACE - nodes.HEARTBEAT),
+        ("pods of deleted nodes go", max(NODE_ABSENCES)),
+    ],
+)
+def test_a_generated_state_outlasts_the_patience_of_its_rule(name, lasts):
+    (rule,) = (rule for rule in LIVENESS if rule.name == name)
+    assert rule.patience + 2 * STATE_INTERVAL < lasts
+
+
+@pytest.mark.parametrize(
+    ("state", "pod_left_ago", "is_allowed"),
+    [
+        (node(), 400, False),
+        (SILENT, 300, False),
+        (SILENT, 400, True),
+        (None, 300, False),
+        (None, 400, True),
+        (GIVEN_UP, 1, True),
+    ],
+)
+def test_a_detach_may_be_forced_only_as_in_kubernetes(state, pod_left_ago, is_allowed):
+    history = history_of(
+        ATTACHMENT, ON_DISK, WRITER, Write(node(), state, ago=500), Write(WRITER, None, ago=pod_left_ago)
+    )
+    assert disks.may_be_forced(ATTACHMENT, history) == is_allowed
 
 
 @pytest.mark.parametrize(

@@ -30,7 +30,8 @@ SCHEDULES = [generate_faults(Random(seed), 120, Settings()) for seed in range(20
 def test_all_faults_occur_but_never_in_one_schedule() -> None:
     # These three only prepare or end another fault.
     wanted = faults.SIMULATED.keys() - {"small-disk", "watched-disk", "power-on"}
-    used = [{step.fault for step in steps} for steps in SCHEDULES]
+    with_actions = [generate_plan(seed, 120).scenario.steps for seed in range(10)]
+    used = [{step.fault for step in steps} for steps in (*SCHEDULES, *with_actions)]
     assert set().union(*used) == wanted
     assert not any(wanted <= each for each in used)
     assert set() in used

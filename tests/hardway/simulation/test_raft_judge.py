@@ -32,7 +32,8 @@ class Members:
 
     def send(self, number, *messages, reads=()):
         ready = Ready(list(messages), None, [], reads, [])
-        self.found += self.judge.judge_ready(self.rafts[number], ready, is_ahead=self.is_ahead)
+        problems = self.judge.judge_ready(self.rafts[number], ready, is_ahead=self.is_ahead)
+        self.found += [text for _, text in problems]
         return self
 
     def lead(self, number, term=2):

@@ -68,4 +68,4 @@ def test_the_effects_of_a_restart(changes, effects):
 
 def test_a_restart_leaves_containers_alone():
     effects = restart.containers_by_restart([container("p"), container("q")], history_of(container("q")))
-    assert list(effects) == ["a stopped the container main of default/p"]
+    assert list(effects) == [("a", "stopped the container main of default/p")]

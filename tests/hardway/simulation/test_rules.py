@@ -371,7 +371,8 @@ LOST = FIRST.with_request(has_failed=True)
 def test_a_surplus_pod_is_excused_only_if_its_controller_could_not_know(earlier, change, is_excused):
     verdicts = during_a_fault(change, [SET, earlier])
     assert len(objections(change, [], verdicts)) == (not is_excused)
-    counts = verdicts.tally.judged_in_faults["ReplicaSets"], verdicts.tally.excused_in_faults["ReplicaSets"]
+    rule = "replicas are not overshot"
+    counts = verdicts.tally.judged_in_faults[rule], verdicts.tally.excused_in_faults[rule]
     assert counts == (not is_excused, is_excused)
 
 
@@ -399,7 +400,7 @@ def test_a_power_loss_excuses_the_restart_only_of_the_pods_that_it_struck(host, 
 def test_a_violation_names_its_object_and_its_write():
     verdicts = during_a_fault(SURPLUS, [SET, FIRST])
     (found,) = verdicts.judge_change(SURPLUS.after(verdicts.history))
-    assert (found.objects, found.revision) == (("Pod default/q",), 3)
+    assert (found.objects, found.revision, found.daemon) == (("Pod default/q",), 3, "a/controllers")
 
 
 def test_the_history_forgets():
@@ -409,5 +410,6 @@ def test_the_history_forgets():
     assert max(len(part) for part in vars(history).values() if isinstance(part, dict)) <= 3
 
 
-def test_every_rule_is_explained():
-    assert {rule.name for rule in (*SAFETY, *LIVENESS)} <= RULES.keys()
+def test_every_rule_has_a_name_and_a_promise_of_its_own():
+    rules = (*SAFETY, *LIVENESS)
+    assert len({RULES[rule.name] for rule in rules}) == len(rules)

@@ -7,8 +7,12 @@ import json
 import typing
 from random import Random
 
+import pytest
+
+from hardway.chaos.simulation.situations import aim
 from hardway.chaos.simulation.user.actions import Action, Verb
 from hardway.chaos.simulation.user.generator import BUSY, ROUND, WORKLOADS, generate_actions
+from tests.hardway.simulation.states import history_of, make, pod
 
 
 def test_a_seed_decides_the_actions():
@@ -37,3 +41,17 @@ def test_ten_hours_use_few_names():
     actions = generate_actions(Random(3), 36_000)
     assert len(actions) > 10_000 * BUSY / ROUND
     assert len({(action.kind, action.namespace, action.name) for action in actions}) < 70
+
+
+WRITER = pod("p", None, "claim")
+CLAIM = make("PersistentVolumeClaim", "files")
+VOLUME = make("PersistentVolume", "disk", spec={"claimRef": CLAIM["metadata"]})
+ATTACHMENT = make("VolumeAttachment", "csi-1", spec={"source": {"persistentVolumeName": "disk"}})
+
+
+@pytest.mark.parametrize("changed", [WRITER, CLAIM, ATTACHMENT], ids=lambda obj: obj["kind"])
+@pytest.mark.parametrize(("kind", "name"), [("Pod", "p"), (CLAIM["kind"], "files"), ("StatefulSet", "web")])
+def test_an_action_is_aimed_at_what_changes_in_its_workload(changed, kind, name):
+    history = history_of(WRITER, CLAIM, VOLUME)
+    assert aim(Action(0, "delete", kind, "web", "default"), changed, history).name == name
+    assert aim(Action(0, "delete", kind, "other", "default"), changed, history) is None

@@ -33,6 +33,8 @@ class Violation:
     """The monotonic time at which a running check found it."""
     awaited: tuple[str, ...] = field(default=(), compare=False)
     """If something has failed to happen: the daemons, as `host/unit`, of which one should have acted."""
+    daemon: str = field(default="", compare=False)
+    """If something wrong has happened: the daemon that did it."""
 
     def __str__(self) -> str:
         return "\n".join([f"{self.rule}: {self.what}", *(f"    {format_call(call)}" for call in self.calls)])

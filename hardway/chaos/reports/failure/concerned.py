@@ -83,11 +83,22 @@ class Concerned:
             yield from (name_of(pod) for pod in self._all("Pod") if _selects(obj, pod))
         elif kind == "PersistentVolumeClaim":
             yield f"PersistentVolume {spec.get('volumeName')}"
+        elif kind == "PersistentVolume":
+            yield from self._users_of_volume(obj)
         if kind in ("Service", "Endpoints"):
             yield from (f"Service {o.key(obj)}", f"Endpoints {o.key(obj)}")
         for field in ("claimRef", "scaleTargetRef"):
             if field in spec:
                 yield name_in(spec[field], namespace)
+
+    def _users_of_volume(self, volume: Object) -> Iterator[str]:
+        for attachment in self._all("VolumeAttachment"):
+            if o.dig(attachment, "spec", "source", "persistentVolumeName") == o.name(volume):
+                yield name_of(attachment)
+        claim = o.spec(volume).get("claimRef") or {}
+        for pod in self._all("Pod"):
+            if o.namespace(pod) == claim.get("namespace") and claim.get("name") in volumes.claim_names(pod):
+                yield name_of(pod)
 
     def _all(self, kind: str) -> list[Object]:
         objects = (write.object for write in self.latest.values())

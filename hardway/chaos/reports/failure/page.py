@@ -87,6 +87,8 @@ def _verdict(run: Run, explanation: Explanation, promise: str) -> Iterator[str]:
         if offending.who == "user":  # who may ask for anything
             writer = "the user, and <strong>an API server</strong> accepted it"
         yield f'<p class="writer">The write that broke it came from {writer}.</p>'
+    elif violation.daemon:
+        yield f'<p class="writer">It was broken by <strong>{escape(violation.daemon)}</strong>.</p>'
     if violation.awaited:
         daemons = " or ".join(f"<strong>{escape(daemon)}</strong>" for daemon in violation.awaited)
         yield f'<p class="awaited">The daemon that should have acted is {daemons}.</p>'

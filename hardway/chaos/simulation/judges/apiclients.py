@@ -7,7 +7,7 @@ import contextlib
 import itertools
 import re
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from http import HTTPStatus
 from random import Random
 
@@ -19,9 +19,9 @@ from apimachinery.objects import Object
 from hardway.chaos.checks.etcd.violation import Violation
 from hardway.chaos.load.api import FAILURES
 from hardway.chaos.simulation.judges.etcdclients import Listener
-from hardway.chaos.simulation.judges.history import History
+from hardway.chaos.simulation.judges.history import History, describe
 from hardway.chaos.simulation.judges.responses import Query, Read, Response, WatchStep, Write
-from hardway.chaos.simulation.judges.rules.lifecycle import PROBE, served_versions
+from hardway.chaos.simulation.judges.rules.lifecycle import DEFINITION, PROBE, served_versions
 from hardway.chaos.simulation.user.actions import RESOURCES, WIDGETS
 from hardway.chaos.simulation.user.manifests import WIDGET_VERSIONS
 from kubeclient.resources import CONFIGMAPS, GVR
@@ -99,7 +99,11 @@ class ApiClients:
             elif response.since >= self._history.oldest_revision:
                 self._listener.count(response.rule)
                 for problem in response.problems(self._history):
-                    self._listener.report(Violation(response.rule, f"{response.server}: {problem}"))
+                    self._report(response.rule, response.server, problem, response.objects(self._history))
+
+    def _report(self, rule: str, server: str, problem: str, objects: Iterable[str] = ()) -> None:
+        daemon = f"{server}/apiserver"
+        self._listener.report(Violation(rule, f"{daemon}: {problem}", objects=tuple(objects), daemon=daemon))
 
     @property
     def _floor(self) -> int:
@@ -154,7 +158,7 @@ class ApiClients:
                     what = (
                         f"showed revision {response.revision}, and a later write got {o.revision_of(result)}"
                     )
-                    self._listener.report(Violation(response.rule, f"{response.server} {what}"))
+                    self._report(response.rule, response.server, what, [describe(probe)])
 
     async def _try_to_destroy(self, client: RestClient) -> None:
         """Send a request that must have no effect. The safety rules notice if it has one."""
@@ -294,8 +298,8 @@ class ApiClients:
         for path in (f"/apis/{resource.api_version}", resource.path()):
             response = await self._servers[server].raw("GET", path)
             if response.status == (404 if is_served else 200):
-                what = f"{server}: {path} returns {response.status}, which contradicts the CRD"
-                self._listener.report(Violation(Read.rule, what))
+                what = f"{path} returns {response.status}, which contradicts the CRD"
+                self._report(Read.rule, server, what, [f"{DEFINITION} {WIDGETS.qualified}"])
         if is_served:
             await self._list(server, Query(WIDGETS.kind), resource=resource)
 

@@ -23,6 +23,7 @@ from hardway.chaos.simulation.judges.rules.catalogue import NODE_AGENTS
 from hardway.chaos.simulation.judges.rules.common import DAEMONS, POD_CONTROLLERS
 from hardway.chaos.simulation.machine.processes import Process
 from hardway.chaos.simulation.machine.taps import CANCELLED
+from hardway.chaos.simulation.storage.objects import SIDECARS
 from kubeclient.reflector import Reflector
 
 INTERVAL = 1.0
@@ -60,6 +61,7 @@ class Delays:
         self._cluster = cluster
         self._history = history
         self._earlier_revision = 0
+        self._measured_at = -math.inf
         self._refusals: dict[str, int] = {}  # in a row, by the UID of a workload
 
     def measure(self, *, had_fault: bool) -> None:
@@ -73,8 +75,12 @@ class Delays:
             leader = history.leaders.get(process.unit)
             if process.unit in NODE_AGENTS:
                 reasons[str(process)] = reason
+            elif process.unit == SIDECARS:
+                reasons[SIDECARS] = reason
             elif leader and leader.pid == process.pid and history.now < leader.renewed_at + RENEWAL:
-                reasons[process.unit] = reason
+                # A restart may fit between two measurements. The new leader's timers begin anew all the same.
+                is_new = leader.since > self._measured_at
+                reasons[process.unit] = "it has just taken over" if is_new else reason
         for daemon, reason in reasons.items():
             if reason and had_fault:
                 last = history.delays.get(daemon)
@@ -82,6 +88,7 @@ class Delays:
                 since = last.since if last and goes_on else history.now - RENEWAL
                 history.delays[daemon] = Delay(since, history.now, reason)
         self._earlier_revision = history.revision
+        self._measured_at = history.now
 
     def _look_at(self, process: Process, had_fault: bool) -> str:
         """What holds the process up, or the empty string."""

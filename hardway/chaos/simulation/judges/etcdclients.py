@@ -11,6 +11,7 @@ from typing import Protocol
 
 from etcdlite.client import EtcdClient, EtcdError, prefix_end
 from etcdlite.pb.kv_pb2 import Event, KeyValue
+from hardway.chaos.checks.cases import JUDGED, Case
 from hardway.chaos.checks.etcd.violation import Violation
 from hardway.chaos.simulation.commits import PREFIX
 
@@ -23,7 +24,7 @@ READ_INTERVAL = 4.0  # seconds
 
 class Listener(Protocol):
     def report(self, *violations: Violation) -> None: ...
-    def count(self, rule: str) -> None: ...
+    def count(self, rule: str, case: Case = JUDGED) -> None: ...
 
 
 class EtcdClients:
@@ -63,7 +64,7 @@ class EtcdClients:
                     self._revision = batch.events[-1].kv.mod_revision
 
     def _apply(self, host: str, event: Event) -> None:
-        self._listener.count("etcd members")
+        self._listener.count("etcd watches")
         key, revision = event.kv.key, event.kv.mod_revision
         old = self._stored.pop(key, None)
         if event.type == Event.DELETE:
@@ -73,7 +74,7 @@ class EtcdClients:
             self._stored[key] = event.kv
         if not follows or revision <= self._revision:
             what = f"{host} sent a change of {key.decode()} at {revision} that does not follow the one before"
-            self._listener.report(Violation("etcd members", what))
+            self._report("etcd watches", what, host)
 
     async def compare_members(self) -> None:
         """Check that each member has what the watch has shown. Raises EtcdError."""
@@ -82,9 +83,11 @@ class EtcdClients:
             response = await member.range(PREFIX, prefix_end(PREFIX), revision=revision)
             found = {stored.key: stored for stored in response.kvs}
             different = [key for key in found.keys() | expected.keys() if found.get(key) != expected.get(key)]
+            if revision:
+                self._listener.count("etcd members")
             if different and revision:
                 what = f"{host} differs from the watch in {min(different).decode()} at revision {revision}"
-                self._listener.report(Violation("etcd members", what))
+                self._report("etcd members", what, host)
 
     async def keep_reading(self, host: str, is_calm: Callable[[], bool]) -> None:
         """A linearizable read must include all that the watch has shown before it.
@@ -96,10 +99,10 @@ class EtcdClients:
             try:
                 if not is_calm():
                     response = await self._members[host].range(LEASED_KEY, timeout=SILENCE)
-                    self._listener.count("etcd members")
+                    self._listener.count("etcd reads")
                     if response.header.revision < floor:
                         what = f"{host} served a read at {response.header.revision}, after revision {floor}"
-                        self._listener.report(Violation("etcd members", what))
+                        self._report("etcd reads", what, host)
             except EtcdError:
                 await asyncio.sleep(RETRY)
             else:
@@ -117,9 +120,10 @@ class EtcdClients:
                     await asyncio.sleep(1.0)
                     # Each new leader gives every lease its whole time again.
                     if is_calm() and time.monotonic() > expiry + LEASE_SECONDS:
-                        self._listener.report(Violation("etcd leases", "a key outlives its lease"))
+                        self._report("etcd leases", "a key outlives its lease")
                 self._listener.count("etcd leases")
                 if time.monotonic() < expiry:
-                    self._listener.report(
-                        Violation("etcd leases", "a key was deleted before its lease ended")
-                    )
+                    self._report("etcd leases", "a key was deleted before its lease ended")
+
+    def _report(self, rule: str, what: str, host: str = "") -> None:
+        self._listener.report(Violation(rule, what, daemon=f"{host}/etcdlite" if host else "etcdlite"))

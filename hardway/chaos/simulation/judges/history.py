@@ -176,6 +176,10 @@ class History:
     def controlled_by(self, owner: AnyObject, kind: str = "Pod") -> list[Any]:
         return [obj for obj in self.all(kind) if o.is_controlled_by(obj, owner)]
 
+    def daemon_of(self, unit: str) -> str:
+        """The name in the log of the process that works for a unit. Of an elected one, that is its leader."""
+        return self.leaders[unit].daemon if unit in self.leaders else unit
+
     # -- the past --------------------------------------------------------------------------------------------
 
     def unchanged_for(self, obj: AnyObject) -> float:

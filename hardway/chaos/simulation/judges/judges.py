@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import logging
 import math
 import time
 import traceback
 from collections import Counter
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Sequence
 from dataclasses import replace
+from http import HTTPStatus
 from pathlib import Path
 
 from apimachinery import objects as o
@@ -30,16 +32,18 @@ from hardway.chaos.simulation.judges import delays, informers, restart
 from hardway.chaos.simulation.judges.apiclients import IDLE_INTERVAL, ApiClients
 from hardway.chaos.simulation.judges.etcdclients import EtcdClients
 from hardway.chaos.simulation.judges.history import ELECTIONS, Container, History, describe
-from hardway.chaos.simulation.judges.raft import RaftJudge
+from hardway.chaos.simulation.judges.raft import Problems, RaftJudge
 from hardway.chaos.simulation.judges.rules import budgets, placement
 from hardway.chaos.simulation.judges.rules.common import DAEMONS, is_finished
 from hardway.chaos.simulation.judges.rules.cronjobs import cron_jobs_converge
 from hardway.chaos.simulation.judges.rules.excuses import RESTORED
 from hardway.chaos.simulation.judges.rules.lifecycle import is_custom
+from hardway.chaos.simulation.judges.storage import StorageJudge
 from hardway.chaos.simulation.judges.verdicts import Verdicts
 from hardway.chaos.simulation.machine import taps
 from hardway.chaos.simulation.machine.processes import Process
 from hardway.chaos.simulation.user import manifests
+from hardway.chaos.simulation.user.actions import RESOURCES
 from kubeclient.reflector import Reflector, Selection
 from kubeclient.resources import CRONJOBS, GVR, PODS
 from kubeclient.rest import RestClient
@@ -54,6 +58,7 @@ MAX_VIOLATIONS = 20
 CALM = 40.0  # seconds after a fault, by which etcd has long had a leader again
 EXPECTED_ERRORS = (Exit, OSError, EtcdError, *FAILURES)
 """Faults cause these. Any other exception that is logged or ends a daemon is a bug."""
+_KINDS = {resource.resource: kind for kind, resource in RESOURCES.items()}
 
 
 def _caches_of(process: Process) -> Iterator[informers.Cache]:
@@ -81,7 +86,8 @@ class Judges:
         self._verdicts = Verdicts(self.history)
         self.tally = self._verdicts.tally
         self._delays = delays.Delays(cluster, self.history)
-        self._raft = RaftJudge()
+        self._raft = RaftJudge(self.count)
+        self._storage = StorageJudge(cluster, self.history, self)
         self._raft_processes: dict[NodeId, Process] = {}
         self._random = cluster.random("judges")
         self._members: dict[str, EtcdClient] = {}
@@ -101,6 +107,8 @@ class Judges:
         cluster.on_commit(self._on_commit)
         cluster.on_restore(lambda _: self._on_restore())
         cluster.on_divergence(self._on_divergence)
+        cluster.on_csi_call(self._storage.judge_unmount)
+        cluster.on_csi_judgement(self._storage.note_judgement)
         async with contextlib.AsyncExitStack() as stack:
             for host in cluster.hosts("controller"):
                 self._members[host] = await stack.enter_async_context(cluster.etcd_client([host]))
@@ -147,8 +155,6 @@ class Judges:
                     self._advance()
                     self._delays.measure(had_fault=self._verdicts.had_fault_within())
                 self._requests.clear()
-                self.count("quiet")
-                self.count("exceptions")
                 self._look_at_nodes()
                 self._api.judge_responses()
                 self.report(*self._verdicts.judge_state())
@@ -190,7 +196,7 @@ class Judges:
                 # The informer of a version that is served again is still in its back-off.
                 has_floor = not is_custom(cache.selection.gvr.api_version)
                 if problem := informers.find_stale_object(cache, history, floor if has_floor else 0):
-                    yield Violation(rule, f"{process} {problem}")
+                    yield Violation(rule, f"{process} {problem}", daemon=str(process))
 
     # -- what the run tells the judges -----------------------------------------------------------------------
 
@@ -206,7 +212,7 @@ class Judges:
     def note_restore(self) -> None:
         """Call this while all members of etcd are down. What the clients remember is void from here on."""
         self._stop()
-        self._raft = RaftJudge()
+        self._raft = RaftJudge(self.count)
 
     def _on_restore(self) -> None:
         self.history.restored_at = time.time()
@@ -229,17 +235,16 @@ class Judges:
             self._look_at_nodes()
         else:
             self._advance()
+        self._storage.note_change(change)
         self.report(*self._verdicts.judge_change(change))
         if restart.breaks_quiet(change, self._restless):
             self._last_write = change
 
     def _on_divergence(self, member: Diverged) -> None:
         what = f"{member.host} has applied other changes at revision {member.revision} than another member"
-        self.report(Violation("etcd members", what))
+        self.report(Violation("etcd members", what, daemon=f"{member.host}/etcdlite"))
 
     def _on_ready(self, node: RawNode, ready: Ready) -> None:
-        if ready.write:
-            self.count("Raft")
         for member, process in self._raft_processes.items():
             if process.died_while_ahead:
                 self._raft.note_death_while_ahead(member)
@@ -255,10 +260,10 @@ class Judges:
         if index is not None:
             self._report_of_member(self._raft.judge_read(index))
 
-    def _report_of_member(self, problems: Iterator[str]) -> None:
+    def _report_of_member(self, problems: Problems) -> None:
         process = self._cluster.machine.current
-        for problem in problems if process.alive else ():
-            self.report(Violation("Raft", f"{process} {problem}"))
+        for rule, problem in problems if process.alive else ():
+            self.report(Violation(rule, f"{process} {problem}", daemon=str(process)))
 
     def _advance(self) -> None:
         """Bring the history to the present."""
@@ -282,10 +287,27 @@ class Judges:
         what = f"{request.user} asks to {request.info.verb} {request.info.path}"
         if request.info.verb != "create":  # these have one path for all objects
             self._requests[what] += 1
+        elif request.code == HTTPStatus.FORBIDDEN and request.info.namespace and not request.info.subresource:
+            self._advance()
+            self._verdicts.count_refusal(_KINDS.get(request.info.resource, ""), request.info.namespace)
+        if self._requests[what] == 2:  # its first repetition
+            self.count("back-off")
         if self._requests[what] > MAX_REPEATS:
-            self.report(Violation("quiet", f"{what} over {MAX_REPEATS} times in {STATE_INTERVAL:g} s"))
+            problem = f"{what} over {MAX_REPEATS} times in {STATE_INTERVAL:g} s"
+            self.report(Violation("back-off", problem, daemon=self._sender_of(request)))
+
+    def _sender_of(self, request: ApiRequest) -> str:
+        """The daemon that has lately sent the most requests with this path."""
+        senders: Counter[str] = Counter()
+        for process in self._cluster.processes(*DAEMONS):
+            traffic = self._cluster.commits.traffic_of(process)
+            sent = [*traffic.pending, *(each.request for each in traffic.finished)]
+            senders.update(each.daemon for each in sent if each.path == request.info.path)
+        return senders.most_common(1)[0][0] if senders else request.user
 
     def _on_log(self, entry: LogEntry) -> None:
+        if entry.record.levelno >= logging.WARNING:  # the daemon has met some error
+            self.count("exceptions")
         if entry.record.exc_info:
             self._on_exception(f"{entry.host}/{entry.unit}", entry.record.exc_info[1])
 
@@ -296,7 +318,7 @@ class Judges:
         elif isinstance(error, Exception) and not isinstance(error, EXPECTED_ERRORS):
             frames = traceback.extract_tb(error.__traceback__)[-1:]
             place = "".join(f" in {Path(frame.filename).name}:{frame.lineno}" for frame in frames)
-            self.report(Violation("exceptions", f"{daemon} met {error!r}{place}"))
+            self.report(Violation("exceptions", f"{daemon} met {error!r}{place}", daemon=daemon))
 
     # -- the end of a run ------------------------------------------------------------------------------------
 
@@ -317,6 +339,7 @@ class Judges:
                 or await self._read_all()
             )
             if obstacle is None:
+                self.count("quiet")
                 return
             if time.time() > began + CONVERGENCE_TIMEOUT:
                 self.report(obstacle)
@@ -348,14 +371,13 @@ class Judges:
         for lease, unit in ELECTIONS.items():
             leader = self.history.leaders.get(unit)
             if leader is None or leader.renewed_at - max(leader.since, began) < QUIET - STATE_INTERVAL:
-                return Violation("leader election", f"nobody renews the lease {lease}", awaited=(unit,))
+                return Violation("quiet", f"nobody renews the lease {lease}", awaited=(unit,))
         for host in self._cluster.hosts("worker"):
             if self.history.get("Node", host) is None:
-                return Violation("nodes", f"{host} does not register its Node", awaited=(f"{host}/kubelet",))
+                return Violation("quiet", f"{host} does not register its Node", awaited=(f"{host}/kubelet",))
         if self._last_write is not None and time.time() - self._last_write.at < QUIET:
-            return Violation(
-                "quiet", f"the writes do not end; the last was of {describe(self._last_write.object)}"
-            )
+            what = f"the writes do not end; the last was of {describe(self._last_write.object)}"
+            return Violation("quiet", what, daemon=self._last_write.writer.daemon)
         return None
 
     async def _read_all(self) -> Violation | None:
@@ -364,9 +386,9 @@ class Judges:
             await self._etcd.compare_members()
             await self._api.read_everything()
         except EtcdError as error:
-            return Violation("etcd members", f"a member does not respond: {error}")
+            return Violation("etcd members", f"a member does not respond: {error}", awaited=("etcdlite",))
         except FAILURES as error:
-            return Violation("API reads", f"an API server does not respond: {error}")
+            return Violation("API reads", f"an API server does not respond: {error}", awaited=("apiserver",))
         self._advance()
         self._api.judge_responses()
         return None
@@ -382,7 +404,6 @@ class Judges:
                 pod = manifests.filler(o.name(node), free["cpu"] + cpu_beyond, free["memory"] // 1000)
                 with contextlib.suppress(*FAILURES):
                     await self._random.choice(list(self._servers.values())).create(PODS, pod, "kube-public")
-                    self.count("totals")
             deadline = time.time() + CONVERGENCE_TIMEOUT
             await asyncio.sleep(1.0)
             while not self.violations and (finding := self._verdicts.first_finding()):
@@ -396,6 +417,7 @@ class Judges:
             return
         cluster, history = self._cluster, self.history
         self._find_leftovers()
+        self._storage.find_leftovers()
         # The controller of a budget does not follow the replicas of workloads, but a new one reads them.
         unseen = [each for each in history.all(budgets.BUDGET) if budgets.has_unseen_replicas(each, history)]
         objects = [obj for obj in history.everything() if obj not in unseen]
@@ -405,6 +427,7 @@ class Judges:
             for host in (*cluster.hosts("controller"), *cluster.hosts("worker")):
                 for unit in cluster.units(host):
                     cluster.kill(host, unit)
+            cluster.restart_sidecars()
             await asyncio.sleep(1.0)
         await self.check_convergence()
         if self.violations:
@@ -413,23 +436,30 @@ class Judges:
         changes = [change for change in history.changes if change.revision > revision]
         case = restart.unless_backoff_ended(changes, refused)
         self.count("restart", case)
-        if case.excuse:
-            return
+        if not case.excuse:
+            self._report_effects(objects, containers, changes)
+
+    def _report_effects(
+        self, objects: list[Object], containers: Sequence[Container], changes: list[Change]
+    ) -> None:
+        history = self.history
+        writers = {o.uid(change.object): change.writer.daemon for change in changes}
         for obj, effect in restart.changes_by_restart(objects, changes, history):
             what = f"after a restart of all daemons, {describe(obj)} {effect}"
-            self.report(Violation("restart", what, objects=(describe(obj),)))
-        for effect in restart.containers_by_restart(containers, history):
-            self.report(Violation("restart", f"after a restart of all daemons, {effect}"))
+            self.report(Violation("restart", what, objects=(describe(obj),), daemon=writers[o.uid(obj)]))
+        for host, effect in restart.containers_by_restart(containers, history):
+            what = f"after a restart of all daemons, {host} {effect}"
+            self.report(Violation("restart", what, daemon=f"{host}/kubelet"))
 
     def _find_leftovers(self) -> None:
         """A sandbox holds an address for as long as it is ready."""
         for host in self._cluster.hosts("worker"):
-            self.count("totals")
             for uid, count in Counter(self._cluster.sandboxes(host)).items():
+                self.count("no sandbox is forgotten")
                 pod = self.history.by_uid(uid)
                 if pod is None or is_finished(pod) or count > 1:
                     what = f"{host} keeps a sandbox of {self._name_pod(uid)} that is not needed"
-                    self.report(Violation("totals", what, awaited=(f"{host}/kubelet",)))
+                    self.report(Violation("no sandbox is forgotten", what, awaited=(f"{host}/kubelet",)))
 
     def _name_pod(self, uid: str) -> str:
         """The report finds the changes of a pod by its name, also if the pod is gone."""

@@ -8,7 +8,7 @@ steps have never happened, and no message of them has left. So the judge takes t
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
 from etcdlite.raft import messages as m
@@ -17,6 +17,9 @@ from etcdlite.raft.state import Raft
 from etcdlite.raft.types import Index, NodeId, Role
 
 KEPT = 5000  # entries, terms, votes and reads
+
+Problems = Iterator[tuple[str, str]]
+"""Each is a rule, and the rest of a sentence about the member."""
 
 
 @dataclass
@@ -47,9 +50,10 @@ def _has_entry(raft: Raft, index: int, term: int | None) -> bool:
 
 
 class RaftJudge:
-    """Each method yields the rest of sentences about the member. A restore needs a new judge."""
+    """`count` gets the rule of each case. A restore needs a new judge."""
 
-    def __init__(self) -> None:
+    def __init__(self, count: Callable[[str], None] = lambda rule: None) -> None:
+        self._count = count
         self.leaders: dict[int, NodeId] = {}
         """By term."""
         self._members: dict[NodeId, _Member] = {}
@@ -58,11 +62,11 @@ class RaftJudge:
         self._committed = 0
         self._committed_in = 0  # the term of the member that first knew of that commit
 
-    def judge_ready(self, raft: Raft, ready: Ready, *, is_ahead: bool = False) -> Iterator[str]:
+    def judge_ready(self, raft: Raft, ready: Ready, *, is_ahead: bool = False) -> Problems:
         member = self._members.get(raft.id)
         if member is None or member.raft is not raft:
             if member is not None:
-                yield from self._judge_restart(member, raft)
+                yield from self._case("Raft restarts", self._judge_restart(member, raft))
             member = self._members[raft.id] = _Member(raft, checked=raft.log.committed)
         if not is_ahead:
             member.before_blocking = None
@@ -71,16 +75,22 @@ class RaftJudge:
             member.before_blocking = _BeforeBlocking(member.term, member.acknowledged, commit)
         member.term = raft.durable.term
         if raft.role is Role.LEADER and self.leaders.get(raft.term) != raft.id:
-            yield from self._judge_election(raft)
+            yield from self._case("Raft elections", self._judge_election(raft))
         if raft.log.committed > member.checked:
-            yield from self._judge_commit(member)
+            yield from self._case("Raft commits", self._judge_commit(member))
         for message in ready.messages:
-            if isinstance(message, m.AppendReply):
-                yield from self._judge_acknowledgement(member, message)
-            elif isinstance(message, m.VoteRequest | m.VoteReply):
-                yield from self._judge_vote(member, message)
+            if isinstance(message, m.AppendReply) and not message.rejected and message.term == raft.term:
+                yield from self._case("Raft appends", self._judge_acknowledgement(member, message))
+            elif isinstance(message, m.VoteRequest) or (
+                isinstance(message, m.VoteReply) and not message.rejected
+            ):
+                yield from self._case("Raft votes", self._judge_vote(member, message))
         for read in ready.reads:
             yield from self.judge_read(read.index, member.reads.pop(read.context, 0))
+
+    def _case(self, rule: str, problems: Iterable[str]) -> Problems:
+        self._count(rule)
+        return ((rule, problem) for problem in problems)
 
     def note_death_while_ahead(self, node: NodeId) -> None:
         member = self._members.get(node)
@@ -103,11 +113,13 @@ class RaftJudge:
         if member is not None and len(member.reads) < KEPT:
             member.reads.setdefault(context, self._committed)
 
-    def judge_read(self, index: int, committed: int | None = None) -> Iterator[str]:
+    def judge_read(self, index: int, committed: int | None = None) -> Problems:
         """`committed` is the cluster's commit index when the read began. By default it begins now."""
         committed = self._committed if committed is None else committed
+        self._count("Raft reads")
         if index < committed:
-            yield f"serves a linearizable read at entry {index}, after entry {committed} was committed"
+            problem = f"serves a linearizable read at entry {index}, after entry {committed} was committed"
+            yield "Raft reads", problem
 
     def _judge_restart(self, member: _Member, raft: Raft) -> Iterator[str]:
         before = member.raft
@@ -155,15 +167,11 @@ class RaftJudge:
 
     def _judge_acknowledgement(self, member: _Member, reply: m.AppendReply) -> Iterator[str]:
         raft = member.raft
-        if reply.rejected or reply.term != raft.term:
-            return
         member.acknowledged = reply.index
         if reply.index > raft.log.stable:
             yield f"acknowledges entry {reply.index}, and has only {raft.log.stable} on disk"
 
     def _judge_vote(self, member: _Member, message: m.VoteRequest | m.VoteReply) -> Iterator[str]:
-        if isinstance(message, m.VoteReply) and message.rejected:
-            return
         raft = member.raft
         if member.before_blocking and raft.id not in self._votes.get(message.term, {}):
             member.before_blocking.later_votes.append(message.term)

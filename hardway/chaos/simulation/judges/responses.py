@@ -84,6 +84,14 @@ class Read:
         if difference := _first_difference(self.items, stored):
             yield f"a read of {self.query}, not older than revision {self.floor}, returned {difference}"
 
+    def objects(self, history: History) -> list[str]:
+        """The names of those that differ."""
+        stored = self.query.select(history, self.since)
+        ours, theirs = ({o.key(obj): _content(obj) for obj in each} for each in (self.items, stored))
+        return [
+            f"{self.query.kind} {key}" for key in sorted(ours | theirs) if ours.get(key) != theirs.get(key)
+        ]
+
 
 @dataclass(frozen=True)
 class Write:
@@ -115,6 +123,9 @@ class Write:
         elif self.result.get("data") != {**old.get("data", {}), **self.data}:
             yield f"{what} turned {old.get('data')} and {self.data} into {self.result.get('data')}"
 
+    def objects(self, history: History) -> list[str]:
+        return [f"ConfigMap {o.key(self.result)}"]
+
 
 @dataclass(frozen=True)
 class WatchStep:
@@ -141,6 +152,12 @@ class WatchStep:
             yield f"{what} with {shown} instead of {expected[:3]}"
         elif self.type in ("ADDED", "MODIFIED") and _content(self.object) != _content(changes[0].new):
             yield f"{what} with another {o.key(self.object)} than etcd has"
+
+    def objects(self, history: History) -> list[str]:
+        """The names of those that it should have shown, and of the one that it has."""
+        changes = history.changes_between(self.query.kind, self.since, self.revision)
+        expected = [change.object for change in changes if self._event_type(change)]
+        return [f"{self.query.kind} {o.key(obj)}" for obj in (*expected[:3], self.object) if o.name(obj)]
 
     def _event_type(self, change: Change) -> str:
         """An object that begins to match is added, and one that ceases to match is deleted."""

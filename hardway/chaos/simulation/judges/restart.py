@@ -117,9 +117,10 @@ def changes_by_restart(
             yield obj, f"changed {difference}"
 
 
-def containers_by_restart(before: Sequence[Container], history: History) -> Iterator[str]:
+def containers_by_restart(before: Sequence[Container], history: History) -> Iterator[tuple[str, str]]:
+    """Each node that has stopped or started a container, and the rest of a sentence about it."""
     restless = set(map(o.uid, restless_pods(history)))
     for container in sorted(set(before) ^ set(history.containers)):
         if container.pod_uid not in restless:
             verb = "stopped" if container in before else "started"
-            yield f"{container.node} {verb} the container {container.name} of {container.pod_key}"
+            yield container.node, f"{verb} the container {container.name} of {container.pod_key}"

@@ -24,6 +24,7 @@ from hardway.chaos.simulation.judges.rules.catalogue import (
     LivenessRule,
     SafetyRule,
 )
+from hardway.chaos.simulation.judges.rules.common import is_by_user
 from hardway.chaos.simulation.judges.rules.excuses import RESTORED, WRONG_CLOCK
 from hardway.chaos.simulation.judges.rules.lifecycle import DEFINITION
 
@@ -32,8 +33,15 @@ RECOVERY = 90.0
 _JUST_NOW = 1.5  # seconds; the delays are renewed every second
 
 
-def _violation(rule: str, obj: AnyObject, problem: str, revision: int = 0) -> Violation:
-    return Violation(rule, f"{describe(obj)} {problem}", objects=(describe(obj),), revision=revision)
+def _violation(rule: str, obj: AnyObject, problem: str) -> Violation:
+    return Violation(rule, f"{describe(obj)} {problem}", objects=(describe(obj),))
+
+
+def _wrong_write(rule: str, change: Change, problem: str) -> Violation:
+    """The user may ask for anything. It is then the API server that should have refused."""
+    daemon = change.writer.server if is_by_user(change) else change.writer.daemon
+    violation = _violation(rule, change.object, f"{problem} (revision {change.revision})")
+    return replace(violation, revision=change.revision, daemon=daemon)
 
 
 class Verdicts:
@@ -67,14 +75,22 @@ class Verdicts:
         history = self.history
         history.lag = LAG + max(history.now - change.writer.current_at, 0.0)
         violations = [
-            _violation(rule.name, change.object, f"{problem} (revision {change.revision})", change.revision)
+            _wrong_write(rule.name, change, problem)
             for rule in SAFETY
             if not rule.kinds or change.kind in rule.kinds
             for problem in self._find_problems(rule, change)
         ]
         history.lag = LAG
+        self._count_progress(change)
         history.apply(change)
         return violations
+
+    def count_refusal(self, kind: str, namespace: str) -> None:
+        """An API server has forbidden the creation of an object."""
+        for rule in SAFETY:
+            is_concerned = not rule.kinds or kind in rule.kinds
+            if is_concerned and rule.must_refuse and rule.must_refuse(kind, namespace, self.history):
+                self.count(rule.name)
 
     def _find_problems(self, rule: SafetyRule, change: Change) -> Iterator[str]:
         for outcome in rule.check(change, self.history):
@@ -96,7 +112,6 @@ class Verdicts:
         earlier, self._found_at = self._found_at, {}
         overdue = []
         for rule in LIVENESS:
-            self._count_look(rule)
             for obj, problem in rule.check(history):
                 finding = _violation(rule.name, obj, problem)
                 key = (finding, o.uid(obj), o.generation(obj))
@@ -104,6 +119,7 @@ class Verdicts:
                 delay = self._last_delay(rule, _daemons_for(rule, obj))
                 waited = history.now - max(self._found_at[key], delay.at)
                 if waited > rule.patience + rule.more_patience(obj, history):
+                    self.count(rule.name)
                     overdue.append(replace(finding, awaited=self._awaited(rule, obj)))
         return overdue
 
@@ -111,15 +127,15 @@ class Verdicts:
         """The daemons that must act on an object, by their names in the log. An elected one is its leader."""
         if obj["kind"] == DEFINITION and o.is_terminating(obj):
             return ("apiserver",)  # no controller deletes the objects of a CRD
-        leaders = self.history.leaders
-        return tuple(leaders[name].daemon if name in leaders else name for name in _daemons_for(rule, obj))
+        return tuple(map(self.history.daemon_of, _daemons_for(rule, obj)))
 
-    def _count_look(self, rule: LivenessRule) -> None:
-        """A look at the work of one daemon is one case, however many objects it has."""
-        objects = (obj for kind in rule.kinds for obj in self.history.all(kind))
-        for daemons in {_daemons_for(rule, obj) for obj in objects}:
-            delay = self._last_delay(rule, daemons)
-            self.count(rule.name, Case(delay.reason) if self.history.now < delay.at + _JUST_NOW else JUDGED)
+    def _count_progress(self, change: Change) -> None:
+        """The work of a daemon that is held up has had no deadline, so it is an excused case."""
+        history = self.history
+        for rule in LIVENESS:
+            if (not rule.kinds or change.kind in rule.kinds) and rule.is_case(change, history):
+                delay = self._last_delay(rule, _daemons_for(rule, change.object))
+                self.count(rule.name, Case(delay.reason) if history.now < delay.at + _JUST_NOW else JUDGED)
 
     def _last_delay(self, rule: LivenessRule, daemons: tuple[str, ...]) -> Delay:
         history = self.history
@@ -138,11 +154,12 @@ class Verdicts:
 
     def judge_totals(self) -> Iterator[Violation]:
         """Check the sums of a cluster that has converged after a restart."""
-        for kind, check in TOTALS.items():
-            for obj in self.history.living(kind):
-                self.count("totals")
-                for problem in check(obj, self.history):
-                    yield _violation("totals", obj, problem)
+        for rule in TOTALS:
+            awaited = (self.history.daemon_of(rule.unit),)
+            for obj in self.history.living(rule.kind):
+                self.count(rule.name)
+                for problem in rule.check(obj, self.history):
+                    yield replace(_violation(rule.name, obj, problem), awaited=awaited)
 
 
 def _daemons_for(rule: LivenessRule, obj: AnyObject) -> tuple[str, ...]:

@@ -51,6 +51,8 @@ class Disk:
     """Each node and path."""
     given_up: set[str] = field(default_factory=set)
     """Kubernetes may detach it from these nodes by force. What they still do with it is not judged."""
+    is_unknown: bool = False
+    """A restore of etcd may have taken back what Kubernetes knew of it. No call is judged or refused."""
 
     def targets_on(self, node: str) -> list[str]:
         return sorted(path for where, path in self.published if where == node)

@@ -64,6 +64,7 @@ class SimulatedDriver(Services):
         self.calls: deque[Call] = deque(maxlen=REMEMBERED)
         self.violations: list[str] = []
         self.choose_failure: Callable[[Call], Failure | None] = lambda call: None
+        self.on_call: Callable[[Call], None] = lambda call: None
         self.on_judgement: Callable[[Judgement], None] = lambda judgement: None
 
     def channel(self, node: str = "") -> Channel:
@@ -74,6 +75,13 @@ class SimulatedDriver(Services):
         """Kubernetes has rightly given up waiting for this node to unmount the disk."""
         if handle in self.disks:
             self.disks[handle].given_up.add(node)
+
+    def note_restore(self) -> None:
+        """Do the work of an administrator who has restored etcd: bring back the disks that it may list."""
+        self.disks |= self.deleted
+        self.deleted.clear()
+        for disk in self.disks.values():
+            disk.is_unknown = True
 
     async def call(self, node: str, method: str, request: Any) -> Any:
         """Send a request, and wait for its response. Raises AioRpcError."""
@@ -90,6 +98,7 @@ class SimulatedDriver(Services):
         if serve is None:
             raise rpc_error(StatusCode.UNIMPLEMENTED, f"{call.method} is not supported")
         self.calls.append(call)
+        self.on_call(call)
         problems = self._judge(call)
         # A cloud cannot see the mounts inside a machine, so it refuses no detach.
         if problems and call.method != DETACH:
@@ -105,13 +114,13 @@ class SimulatedDriver(Services):
         disk = self.disks.get(call.handle)
         if disk is None:
             return []
-        is_excused = call.node in disk.given_up and call.method != ATTACH
+        is_excused = disk.is_unknown or (call.node in disk.given_up and call.method != ATTACH)
         judgements = [Judgement(rule, call, problem, is_excused) for rule, problem in judge(call, disk)]
         for judgement in judgements:
             self.on_judgement(judgement)
             if judgement.problem and not is_excused and len(self.violations) < REMEMBERED:
                 self.violations.append(str(judgement))
-        return [judgement.problem for judgement in judgements if judgement.problem]
+        return [judgement.problem for judgement in judgements if judgement.problem and not disk.is_unknown]
 
     def _seconds_for(self, call: Call) -> float:
         disk = self.disks.get(call.handle)

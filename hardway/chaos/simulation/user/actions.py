@@ -14,7 +14,9 @@ from apimachinery.objects import Object
 from kubeclient import resources
 from kubeclient.resources import GVR
 
-Verb = Literal["create", "patch", "scale", "own", "delete", "evict", "drain", "taint", "prune"]
+Verb = Literal[
+    "create", "patch", "scale", "own", "delete", "evict", "drain", "taint", "prune", "remove volume"
+]
 
 WIDGETS = GVR("example.com", "v1", "widgets", True, "Widget")
 METRICS = GVR("external.metrics.k8s.io", "v1beta1", "queuelengths", True, "QueueLength")
@@ -47,6 +49,11 @@ class Action:
     pod: int | None = None
     """With a number, `name` is a workload, and the action is about that one of its pods."""
     comment: str = ""
+    moment: str = ""
+    """A `Situation`. The action waits for it at a pod of the workload `name`, and is dropped if none comes.
+
+    If its kind is Pod or PersistentVolumeClaim, it is then about that pod or its claim.
+    """
 
     @property
     def is_forced(self) -> bool:
@@ -60,6 +67,8 @@ class Action:
             words.append(f"-n {self.namespace}")
         if self.comment:
             words.append(f" # {self.comment}")
+        if self.moment:
+            words.append(f" # just when {self.moment}")
         return " ".join(words)
 
     def _format_command(self, target: str) -> str:
@@ -81,6 +90,8 @@ class Action:
                 return f"make {self.body['kind'].lower()} {self.body['name']} an owner of {target}"
             case "evict":
                 return f"evict {target}"
+            case "remove volume":
+                return f"delete the volume of {target}, and remove its finalizers"
             case "prune":
                 return "delete the orphans of all workloads"
         return f"kubectl {self.verb} {target}"

@@ -11,10 +11,9 @@ import itertools
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from random import Random
-from typing import NamedTuple
 
 from apimachinery.objects import Object
-from hardway.chaos.simulation.user import manifests
+from hardway.chaos.simulation.user import manifests, stories
 from hardway.chaos.simulation.user.actions import (
     FINALIZER,
     METRICS,
@@ -23,6 +22,8 @@ from hardway.chaos.simulation.user.actions import (
     Action,
     Verb,
 )
+from hardway.chaos.simulation.user.manifests import SCALABLE
+from hardway.chaos.simulation.user.script import BETWEEN_REQUESTS, Script, Target
 
 NODES = ("worker-0", "worker-1", "worker-2")
 WORKLOADS = {
@@ -36,7 +37,6 @@ WORKLOADS = {
     "Pod": "single",
 }
 COMMON_WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet", "Job")
-SCALABLE = ("Deployment", "StatefulSet", "ReplicaSet")
 TEAM = "team"  # the namespace that the user may delete
 VOLUMES = 6
 # Seconds. The user rests at the end of each round, since a new spec would begin a new wait of the judges.
@@ -49,15 +49,8 @@ REPEATS = (1, 2, 3)
 ROLLOUTS = (8.0, 15.0, 25.0)  # seconds; three pods may or may not become available meanwhile
 HEALTHY_IMAGES = ("server:1", "server:2", "server:3")
 BUDGET_SETTLES = 5.0  # seconds
-BETWEEN_REQUESTS = 0.1  # seconds
-
-
-class Target(NamedTuple):
-    kind: str
-    name: str
-    namespace: str = ""
-
-
+SHARE_WITH_DISKS = 0.6
+SHARE_INTERFERED_WITH = 0.2  # of the changes to workloads
 DEFINITION = Target("CustomResourceDefinition", WIDGETS.qualified)
 
 
@@ -74,20 +67,19 @@ def generate_actions(random: Random, seconds: float, nodes: Sequence[str] = NODE
         if since_start_of_round > BUSY:
             user.now += ROUND - since_start_of_round
     user.add_single_actions(min(seconds, BUSY))
+    user.interfere_with_changes()
+    user.add_stories(seconds)
     for turn in range(1, int(seconds / ROUND) + 1):
         user.actions.append(Action(turn * ROUND, "prune", "Pod"))
     in_time = [action for action in user.actions if action.at < seconds]
     return sorted(in_time, key=lambda action: action.at)
 
 
-class _User:
+class _User(Script):
     """Each activity appends a few actions. The user never learns whether they succeeded."""
 
     def __init__(self, random: Random, nodes: Sequence[str]) -> None:
-        self.random = random
-        self.nodes = nodes
-        self.now = 0.0
-        self.actions: list[Action] = []
+        super().__init__(random, nodes)
         self.namespace = random.choice(("default", "default", TEAM))
         kinds = dict.fromkeys([*random.sample(COMMON_WORKLOADS, 2), *random.sample(list(WORKLOADS), 2)])
         self.workloads = [Target(kind, WORKLOADS[kind], self.namespace) for kind in kinds]
@@ -163,18 +155,27 @@ class _User:
             if self.chance(share):
                 story()
 
+    def interfere_with_changes(self) -> None:
+        """Before some changes of workloads, begin to wait for their effect on a pod."""
+        changes = [action for action in self.actions if action.kind in WORKLOADS and action.verb != "delete"]
+        for change in changes:
+            if change.kind != "Pod" and change.at > 0 and self.chance(SHARE_INTERFERED_WITH):
+                self.now = max(change.at - BETWEEN_REQUESTS, 0.0)
+                stories.interfere(self, Target(change.kind, change.name, change.namespace))
+
+    def add_stories(self, seconds: float) -> None:
+        if self.chance(0.25):
+            self.now = self.random.uniform(0, BUSY / 2)
+            stories.exceed_limits(self)
+        if self.chance(SHARE_WITH_DISKS):
+            database = stories.DatabaseStory(self)
+            self.now = 2.0
+            database.install()
+            for turn in range(int(seconds / ROUND) + 1):
+                self.now = turn * ROUND + self.random.uniform(10, BUSY / 4)
+                database.tend()
+
     # -- single actions --------------------------------------------------------------------------------------
-
-    def chance(self, probability: float) -> bool:
-        return self.random.random() < probability
-
-    def pick_node(self) -> Target:
-        return Target("Node", self.random.choice(self.nodes))
-
-    def add(self, verb: Verb, target: Target, body: Object, *, later: float = 0.0, comment: str = "") -> None:
-        """Append an action. The user goes on with other things while one waits for `later`."""
-        self.actions.append(Action(round(self.now + later, 2), verb, *target, body, comment=comment))
-        self.now += BETWEEN_REQUESTS
 
     def add_for_pod(self, verb: Verb, body: Object) -> None:
         _, name, namespace = self.random.choice(self.workloads)
@@ -188,9 +189,6 @@ class _User:
             # This update races with the deletion.
             patch = {"metadata": {"annotations": {"touched": f"{self.now:.0f}"}}}
             self.actions.append(replace(self.actions[-1], verb="patch", body=patch))
-
-    def pick_delay(self) -> float:
-        return self.random.choice((0.0, 1.0, 8.0, 20.0))
 
     # -- workloads -------------------------------------------------------------------------------------------
 

@@ -20,6 +20,8 @@ ZONES = ("east", "west")
 SETTINGS = "settings"  # the name of a ConfigMap, and of a Secret
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 TAINT = "maintenance"
+OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
+SCALABLE = ("Deployment", "StatefulSet", "ReplicaSet")
 PRIORITY_CLASS = "urgent"
 STORAGE_CLASSES = {"standard": "Immediate", "local": "WaitForFirstConsumer"}
 CLAIMS = ("files", "cache")
@@ -159,6 +161,29 @@ def _stateful_set_fields(random: Random, name: str, traits: Sequence[str]) -> Ob
             "whenScaled": random.choice(("Retain", "Delete")),
         }
     return fields
+
+
+def database(random: Random, name: str, storage_class: str, replicas: int) -> Object:
+    """A StatefulSet whose pods fit on any node, and mount a disk each."""
+    traits = ["claim template", *random.sample(("quick failover", "hooks", "readiness probe"), 1)]
+    spec = workload(random, "StatefulSet", name, traits)["spec"]
+    spec["replicas"] = replicas
+    container = spec["template"]["spec"]["containers"][0]
+    container["image"] = random.choice(("server:1", "server:1", images.SLOW_TO_STOP))
+    container["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
+    spec["template"]["metadata"]["labels"]["tier"] = "data"
+    spec["volumeClaimTemplates"][0]["spec"] = {
+        "storageClassName": storage_class,
+        "accessModes": [random.choice(("ReadWriteOnce", "ReadWriteOnce", "ReadWriteOncePod"))],
+        "resources": {"requests": {"storage": "1Gi"}},
+    }
+    return {"spec": spec}
+
+
+def pod_on_node(node: str, cpus: int) -> Object:
+    """No scheduler checks whether it fits. It is slow to stop, and so holds up its namespace's deletion."""
+    container = {"name": "main", "image": images.SLOW_TO_STOP, "resources": {"requests": {"cpu": str(cpus)}}}
+    return {"spec": {"nodeName": node, "containers": [container], "terminationGracePeriodSeconds": 10}}
 
 
 def _job_spec(random: Random, name: str, traits: Sequence[str]) -> Object:

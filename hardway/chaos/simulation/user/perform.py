@@ -18,7 +18,7 @@ from hardway.chaos.simulation.user.actions import (
     WIDGETS,
     Action,
 )
-from kubeclient.resources import CUSTOMRESOURCEDEFINITIONS, GVR, NAMESPACES, NODES, PODS
+from kubeclient.resources import CUSTOMRESOURCEDEFINITIONS, GVR, NAMESPACES, NODES, PERSISTENTVOLUMES, PODS
 from kubeclient.rest import MERGE, STRATEGIC, RestClient
 
 TIMEOUT = 10.0  # seconds for all requests of an action
@@ -57,6 +57,8 @@ async def _send_requests(client: RestClient, action: Action) -> None:
             await _taint(client, name, action.body)
         case "prune":
             await _prune(client)
+        case "remove volume":
+            await _remove_volume(client, await client.get(resource, name, action.namespace))
 
 
 async def _find_resource(client: RestClient, kind: str) -> GVR:
@@ -129,6 +131,12 @@ async def _taint(client: RestClient, name: str, taint: Object) -> None:
         "spec": {"taints": [*others, taint] if "effect" in taint else others},
     }
     await client.patch(NODES, name, patch)
+
+
+async def _remove_volume(client: RestClient, claim: Object) -> None:
+    if name := claim["spec"].get("volumeName"):
+        await client.delete(PERSISTENTVOLUMES, name)
+        await client.patch(PERSISTENTVOLUMES, name, {"metadata": {"finalizers": None}})
 
 
 async def _prune(client: RestClient) -> None:

@@ -40,12 +40,16 @@ def namespace_is_emptied(change: Change, history: History) -> Objections:
         yield f"was removed while it contained {describe(obj)}"
 
 
+def is_closed(kind: str, namespace: str, history: History) -> bool:
+    versions = history.recent_namesakes("Namespace", namespace)
+    return all(version is None or o.is_terminating(version) for version in versions)
+
+
 def deleted_namespace_admits_nothing(change: Change, history: History) -> Objections:
     if change.old is not None or not o.namespace(change.new):
         return
-    yield JUDGED
-    versions = history.recent_namesakes("Namespace", o.namespace(change.new))
-    if all(version is None or o.is_terminating(version) for version in versions):
+    if is_closed(change.kind, o.namespace(change.new), history):
+        yield JUDGED
         yield "was created in a namespace that is deleted"
 
 
@@ -53,6 +57,9 @@ def namespaces_are_equipped(history: History) -> Findings:
     for namespace in history.living("Namespace"):
         if history.get("ServiceAccount", "default", o.name(namespace)) is None:
             yield namespace, "has no default ServiceAccount"
+
+
+def quotas_report_usage(history: History) -> Findings:
     for quota in history.living("ResourceQuota"):
         if "used" not in o.status(quota):
             yield quota, "reports no usage"
@@ -66,16 +73,21 @@ def _usage(quota: ResourceQuota, kind: str) -> tuple[int, int] | None:
     return quantity.parse(used).milli() // 1000, quantity.parse(hard).milli() // 1000
 
 
+def full_quotas(kind: str, namespace: str, history: History) -> list[tuple[int, int]]:
+    """The usage of each quota that has long been full. Admission charges a creation before it is stored."""
+    steady = [
+        each for each in history.all("ResourceQuota", namespace) if history.unchanged_for(each) > history.lag
+    ]
+    usages = filter(None, (_usage(quota, kind) for quota in steady))
+    return [(used, hard) for used, hard in usages if used >= hard]
+
+
 def quota_is_enforced(change: Change, history: History) -> Objections:
-    """Admission charges a creation before it is stored. So a quota that has long been full admits nothing."""
     if change.old is not None:
         return
-    for quota in history.all("ResourceQuota", o.namespace(change.new)):
-        if usage := _usage(quota, change.kind):
-            yield JUDGED
-            used, hard = usage
-            if used >= hard and history.unchanged_for(quota) > history.lag:
-                yield f"was created, although the quota has {used} of {hard} {COUNTED[change.kind]} in use"
+    for used, hard in full_quotas(change.kind, o.namespace(change.new), history):
+        yield JUDGED
+        yield f"was created, although the quota has {used} of {hard} {COUNTED[change.kind]} in use"
 
 
 def quota_adds_up(quota: ResourceQuota, history: History) -> Iterator[str]:

@@ -1,13 +1,13 @@
-"""All rules, with their names, the kinds that they look at, and the daemons that they wait for."""
+"""All rules, with their promises. Each is counted by itself, and has the name of its function."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
 from apimachinery.objects import AnyObject
 from hardway.chaos.simulation.changes import Change
-from hardway.chaos.simulation.judges.history import History
+from hardway.chaos.simulation.judges.history import LAG, History
 from hardway.chaos.simulation.judges.rules import (
     admission,
     autoscalers,
@@ -15,11 +15,13 @@ from hardway.chaos.simulation.judges.rules import (
     containers,
     cronjobs,
     daemonsets,
+    disks,
     jobs,
     leaders,
     lifecycle,
     nodes,
     programs,
+    progress,
     replicas,
     scheduling,
     services,
@@ -27,54 +29,26 @@ from hardway.chaos.simulation.judges.rules import (
     volumes,
 )
 from hardway.chaos.simulation.judges.rules.common import Findings, Objections, min_ready_seconds
+from hardway.chaos.simulation.storage.disks import Rule
+from hardway.chaos.simulation.storage.objects import SIDECARS
 
-RULES = {
-    "Raft": "a term has one leader, a member keeps its promises, and a committed entry is never lost",
-    "etcd members": "all members hold the same keys, no read is stale, and a watch shows each change once",
-    "etcd leases": "a key lives as long as its lease",
-    "API writes": "an acknowledged write is in etcd, and overwrites no other",
-    "API reads": "each API server returns what etcd holds",
-    "API watches": "a watch shows each selected change once and in order, also when it is resumed",
-    "watch caches": "an API server's cache is the state of etcd at its revision, and catches up",
-    "informers": "a daemon's cache is the state of etcd at its resourceVersion, and catches up",
-    "objects": "an object keeps its identity, its generation follows its spec, and finalizers hold it",
-    "deletions": "nothing is deleted without a cause, and no owner or namespace goes too early",
-    "garbage collection": "the dependents of a deleted owner go, and deletions finish",
-    "namespaces": "a namespace gets its ServiceAccount, and a full quota admits nothing",
-    "webhooks": "no pod gets past a webhook whose failure policy is Fail",
-    "leader election": "a lease is not taken from its holder before it expires, and only its holder writes",
-    "adoption": "a workload owns what its selector matches",
-    "ReplicaSets": "a ReplicaSet reaches its replicas, and does not overshoot",
-    "Deployments": "a rollout finishes, within maxSurge and maxUnavailable",
-    "autoscalers": "an autoscaler scales towards its metric, within its limits",
-    "disruption budgets": "an eviction leaves enough healthy pods",
-    "StatefulSets": "pods are created, updated and deleted in their order",
-    "one pod for a name": "a pod is removed only after its containers, so an ordinal never runs twice",
-    "DaemonSets": "each fitting node has one pod, and an update stays within maxUnavailable",
-    "Jobs": "a Job keeps its parallelism, counts each pod once, and finishes",
-    "CronJobs": "Jobs start on schedule, within the concurrency policy and the history limits",
-    "scheduling": "a pod is bound once, to a node where it fits, and waits only if there is none",
-    "volumes": "a volume is bound to one claim that it satisfies, and neither goes while it is in use",
-    "Service addresses": "no two Services share an address or a node port",
-    "endpoints": "a Service's endpoints are the pods that it selects",
-    "proxy rules": "each node sends a Service's packets to its usable endpoints",
-    "containers": "a node runs the containers of its pods and no others, and reports them truly",
-    "nodes": "heartbeats decide a node's readiness, and taints evict the pods that do not tolerate them",
-    "undisturbed": "a fault touches no healthy container, endpoint or node, and none of the user's settings",
-    "totals": "at the end, the counts of Jobs and quotas are true, and no address or sandbox is lost",
-    "exceptions": "no daemon meets an exception that it does not expect",
-    "quiet": "no daemon repeats a request without a pause, and a cluster that has converged stops writing",
-    "restart": "a restart of all daemons changes nothing",
-}
-"""The name that a violation has, and the promise that it breaks."""
+
+def _name_of(check: Callable[..., object]) -> str:
+    return check.__name__.replace("_", " ")
 
 
 class SafetyRule(NamedTuple):
     """Something that must not happen. It is checked for each change of `kinds`, or of any kind."""
 
-    name: str
     check: Callable[[Change, History], Objections]
+    promise: str
     kinds: tuple[str, ...] = ()
+    must_refuse: Callable[[str, str, History], object] | None = None
+    """Whether it forbids a new object of a kind in a namespace. A refusal is a case that leaves no change."""
+
+    @property
+    def name(self) -> str:
+        return _name_of(self.check)
 
 
 def _no_more(obj: AnyObject, history: History) -> float:
@@ -82,12 +56,16 @@ def _no_more(obj: AnyObject, history: History) -> float:
 
 
 class LivenessRule(NamedTuple):
-    """Something that must happen. The same finding may last for `patience` seconds, while `units` work."""
+    """Something that must happen. The same finding may last for `patience` seconds, while `units` work.
 
-    name: str
+    The patience must be shorter than the state that the rule is to catch, or that state ends first.
+    """
+
     check: Callable[[History], Findings]
+    promise: str
     kinds: tuple[str, ...]
-    """Without an object of these kinds, the rule has no case."""
+    is_case: progress.IsCase
+    """It is asked for each change of `kinds`, or of any kind."""
     patience: float
     units: tuple[str, ...] = ("controllers",)
     more_patience: Callable[[AnyObject, History], float] = _no_more
@@ -95,66 +73,126 @@ class LivenessRule(NamedTuple):
     reads_clocks: bool = False
     """The daemon compares timestamps, so a wrong clock holds it up."""
 
+    @property
+    def name(self) -> str:
+        return _name_of(self.check)
+
+
+class TotalRule(NamedTuple):
+    """It is checked for each object of `kind`, at the end of a run."""
+
+    check: Callable[[Any, History], Iterator[str]]
+    promise: str
+    kind: str
+    unit: str = "controllers"
+
+    @property
+    def name(self) -> str:
+        return _name_of(self.check)
+
 
 NODE_AGENTS = ("kubelet", "kubeproxy")
 """Of these units, a rule waits only for the one on the object's node."""
 KUBELET = ("kubelet",)
 POD = ("Pod",)
 NODE = ("Node",)
+CLAIM = (volumes.CLAIM,)
+ATTACHMENT = (disks.ATTACHMENT,)
+ANY_KIND = ()
 STORAGE = (volumes.VOLUME, volumes.CLAIM)
 SET_BY_USER = ("Node", "Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob", "ReplicationController")
 
 SAFETY = (
-    SafetyRule("objects", lifecycle.metadata_is_kept),
-    SafetyRule("objects", lifecycle.deletion_is_final),
-    SafetyRule("objects", lifecycle.finalizers_hold),
-    SafetyRule("deletions", lifecycle.deletion_has_a_cause),
-    SafetyRule("deletions", lifecycle.ownerless_pods_stay, POD),
-    SafetyRule("deletions", lifecycle.propagation_is_obeyed),
-    SafetyRule("deletions", admission.namespace_is_emptied, ("Namespace",)),
-    SafetyRule("deletions", cronjobs.unfinished_jobs_stay, ("Job",)),
-    SafetyRule("deletions", nodes.pods_of_existing_nodes_stay, POD),
-    SafetyRule("namespaces", admission.deleted_namespace_admits_nothing),
-    SafetyRule("namespaces", admission.quota_is_enforced, tuple(admission.COUNTED)),
-    SafetyRule("webhooks", admission.webhook_is_called, POD),
-    SafetyRule("leader election", leaders.lease_is_respected, ("Lease",)),
-    SafetyRule("leader election", leaders.only_the_leader_writes),
-    SafetyRule("adoption", replicas.adoption_is_allowed, ("Pod", "ReplicaSet")),
-    SafetyRule("ReplicaSets", replicas.replicas_are_not_overshot, POD),
-    SafetyRule("ReplicaSets", replicas.availability_takes_time, replicas.REPLICA_KINDS),
-    SafetyRule("Deployments", replicas.replica_sets_are_kept, ("ReplicaSet",)),
-    SafetyRule("Deployments", replicas.rollout_stays_in_bounds, ("ReplicaSet",)),
-    SafetyRule("autoscalers", autoscalers.scaling_follows_the_metric, budgets.SCALABLE),
-    SafetyRule("disruption budgets", budgets.evictions_respect_budgets, POD),
-    SafetyRule("StatefulSets", statefulsets.order_is_kept, POD),
-    SafetyRule("StatefulSets", statefulsets.claims_are_retained, (volumes.CLAIM,)),
-    SafetyRule("StatefulSets", statefulsets.revisions_in_use_stay, ("ControllerRevision",)),
-    SafetyRule("DaemonSets", daemonsets.one_pod_for_each_node, POD),
-    SafetyRule("DaemonSets", daemonsets.update_spares_enough_pods, POD),
-    SafetyRule("Jobs", jobs.pods_are_counted_once, ("Job",)),
-    SafetyRule("Jobs", jobs.result_is_recorded_first, POD),
-    SafetyRule("Jobs", jobs.parallelism_is_kept, POD),
-    SafetyRule("Jobs", jobs.working_pods_stay, POD),
-    SafetyRule("Jobs", jobs.deadline_is_honoured, ("Job",)),
-    SafetyRule("CronJobs", cronjobs.concurrency_policy_is_kept, ("Job",)),
-    SafetyRule("scheduling", scheduling.pod_stays_on_its_node, POD),
-    SafetyRule("scheduling", scheduling.binding_is_feasible, POD),
-    SafetyRule("scheduling", scheduling.preemption_needs_priority, POD),
-    SafetyRule("volumes", volumes.volume_is_bound_once, STORAGE),
-    SafetyRule("volumes", volumes.storage_in_use_stays, STORAGE),
-    SafetyRule("Service addresses", services.addresses_are_unique, ("Service",)),
-    SafetyRule("Service addresses", services.addresses_stay_allocated, ("IPAddress",)),
-    SafetyRule("one pod for a name", containers.pod_outlives_its_containers, POD),
-    SafetyRule("containers", containers.pod_runs_once, POD),
-    SafetyRule("containers", containers.pod_status_is_true, POD),
-    SafetyRule("containers", containers.grace_period_is_honoured, POD),
-    SafetyRule("containers", containers.rejection_has_a_cause, POD),
-    SafetyRule("nodes", nodes.heartbeats_are_honoured, NODE),
-    SafetyRule("nodes", nodes.taint_eviction_has_a_cause, POD),
-    SafetyRule("undisturbed", containers.running_containers_stay, POD),
-    SafetyRule("undisturbed", services.healthy_endpoints_stay, ("EndpointSlice",)),
-    SafetyRule("undisturbed", nodes.ready_nodes_are_left_alone, ("Node", "Pod")),
-    SafetyRule("undisturbed", lifecycle.settings_of_user_stay, SET_BY_USER),
+    SafetyRule(
+        lifecycle.metadata_is_kept, "an object keeps its identity, and its generation follows its spec"
+    ),
+    SafetyRule(lifecycle.deletion_is_final, "a deleted object does not come back"),
+    SafetyRule(lifecycle.finalizers_hold, "only the user removes the user's finalizers"),
+    SafetyRule(lifecycle.deletion_has_a_cause, "nothing is deleted without a cause"),
+    SafetyRule(lifecycle.only_garbage_is_collected, "an object with a living owner is not collected"),
+    SafetyRule(lifecycle.ownerless_pods_stay, "a controller deletes no pod without an owner", POD),
+    SafetyRule(lifecycle.propagation_is_obeyed, "an owner stays until its dependents are orphaned or gone"),
+    SafetyRule(admission.namespace_is_emptied, "a namespace goes after its content", ("Namespace",)),
+    SafetyRule(cronjobs.unfinished_jobs_stay, "only finished Jobs are cleaned up", ("Job",)),
+    SafetyRule(nodes.pods_of_existing_nodes_stay, "a pod is collected only well after its Node", POD),
+    SafetyRule(
+        admission.deleted_namespace_admits_nothing,
+        "nothing is created in a deleted namespace",
+        must_refuse=admission.is_closed,
+    ),
+    SafetyRule(
+        admission.quota_is_enforced,
+        "a full quota admits nothing",
+        tuple(admission.COUNTED),
+        must_refuse=admission.full_quotas,
+    ),
+    SafetyRule(admission.webhook_is_called, "no pod gets past a webhook whose failure policy is Fail", POD),
+    SafetyRule(leaders.lease_is_respected, "a lease is not taken over before it expires", ("Lease",)),
+    SafetyRule(leaders.only_the_leader_writes, "a scheduler or manager writes only while it leads"),
+    SafetyRule(
+        replicas.adoption_is_allowed,
+        "a workload adopts and releases only by its selector",
+        ("Pod", "ReplicaSet"),
+    ),
+    SafetyRule(replicas.replicas_are_not_overshot, "a ReplicaSet scales no further than it must", POD),
+    SafetyRule(
+        replicas.availability_takes_time, "a pod counts as available only when it is", replicas.REPLICA_KINDS
+    ),
+    SafetyRule(
+        replicas.replica_sets_are_kept,
+        "a Deployment keeps one ReplicaSet for each template in use",
+        ("ReplicaSet",),
+    ),
+    SafetyRule(
+        replicas.rollout_stays_in_bounds, "a rollout stays within the limits of its strategy", ("ReplicaSet",)
+    ),
+    SafetyRule(
+        autoscalers.scaling_follows_the_metric,
+        "an autoscaler scales towards its metric, within its limits",
+        budgets.SCALABLE,
+    ),
+    SafetyRule(budgets.evictions_respect_budgets, "an eviction leaves enough healthy pods", POD),
+    SafetyRule(statefulsets.order_is_kept, "a StatefulSet changes its pods in their order", POD),
+    SafetyRule(statefulsets.claims_are_retained, "a StatefulSet obeys its retention policy", CLAIM),
+    SafetyRule(
+        statefulsets.revisions_in_use_stay,
+        "a StatefulSet keeps the revisions of its pods",
+        ("ControllerRevision",),
+    ),
+    SafetyRule(daemonsets.one_pod_for_each_node, "a DaemonSet creates one pod for each fitting node", POD),
+    SafetyRule(daemonsets.update_spares_enough_pods, "a DaemonSet deletes only pods that it can spare", POD),
+    SafetyRule(jobs.pods_are_counted_once, "a Job counts each pod once", ("Job",)),
+    SafetyRule(jobs.result_is_recorded_first, "a Job records a pod's result before it lets the pod go", POD),
+    SafetyRule(jobs.parallelism_is_kept, "a Job creates no more pods than it needs", POD),
+    SafetyRule(jobs.working_pods_stay, "a Job deletes no pod that it needs", POD),
+    SafetyRule(jobs.deadline_is_honoured, "a Job gets all the time of its deadline", ("Job",)),
+    SafetyRule(cronjobs.concurrency_policy_is_kept, "a CronJob starts a Job only when it may", ("Job",)),
+    SafetyRule(scheduling.pod_stays_on_its_node, "a pod is bound once", POD),
+    SafetyRule(scheduling.binding_is_feasible, "a pod is bound to a node where it fits", POD),
+    SafetyRule(scheduling.preemption_needs_priority, "only a more important pod preempts", POD),
+    SafetyRule(volumes.volume_is_bound_once, "a volume is bound to one claim that it satisfies", STORAGE),
+    SafetyRule(volumes.storage_in_use_stays, "no volume or claim goes while it is in use", STORAGE),
+    SafetyRule(
+        services.addresses_are_unique, "no two Services share an address or a node port", ("Service",)
+    ),
+    SafetyRule(
+        services.addresses_stay_allocated, "an address is not released while a Service has it", ("IPAddress",)
+    ),
+    SafetyRule(containers.pod_outlives_its_containers, "a pod is removed only after its containers", POD),
+    SafetyRule(containers.pod_runs_once, "no container runs twice, or out of its turn", POD),
+    SafetyRule(containers.pod_status_is_true, "a kubelet reports its containers truly", POD),
+    SafetyRule(containers.grace_period_is_honoured, "a terminating pod gets its grace period", POD),
+    SafetyRule(containers.rejection_has_a_cause, "a kubelet rejects no pod that fits", POD),
+    SafetyRule(nodes.heartbeats_are_honoured, "a node with heartbeats is not given up", NODE),
+    SafetyRule(nodes.taint_eviction_has_a_cause, "no pod is evicted while it tolerates the taint", POD),
+    SafetyRule(containers.running_containers_stay, "a healthy container is left alone", POD),
+    SafetyRule(services.healthy_endpoints_stay, "a healthy pod stays in its Service", ("EndpointSlice",)),
+    SafetyRule(
+        nodes.ready_nodes_are_left_alone,
+        "a ready node and its pods are not marked as failed",
+        ("Node", "Pod"),
+    ),
+    SafetyRule(lifecycle.settings_of_user_stay, "no daemon undoes the user's settings", SET_BY_USER),
 )
 
 AT_THE_NEXT_SYNC = 3.0
@@ -165,104 +203,313 @@ AFTER_A_BACKOFF = 13.0
 """The scheduler's longest back-off is 10 seconds."""
 AT_ONCE = 12.0
 """For what follows from an event. A longer wait would let the next event hide a missed one."""
+BEFORE_A_TAINT_GOES = 5.0
+"""A taint may last only for seconds, and its removal would hide a missed eviction."""
 AFTER_A_RETRY = 40.0
 """For what may wait for a heartbeat, for discovery, or for the back-off after a sync that could not act."""
 AFTER_A_TIMER = 90.0
 """For what may wait for a periodic sync."""
 
 LIVENESS = (
-    LivenessRule("garbage collection", lifecycle.garbage_is_collected, ("Namespace",), AFTER_A_RETRY),
     LivenessRule(
-        "garbage collection",
+        lifecycle.garbage_is_collected,
+        "the dependents of a deleted owner go",
+        ANY_KIND,
+        progress.deletion_by(lifecycle.COLLECTOR),
+        AFTER_A_RETRY,
+    ),
+    LivenessRule(
         lifecycle.deletions_finish,
-        ("Namespace",),
+        "a terminating object goes once nothing holds it",
+        ANY_KIND,
+        progress.end_of_deletion,
         AFTER_A_TIMER,
         units=("controllers", "kubelet"),
         more_patience=lifecycle.grace_period,
     ),
-    LivenessRule("garbage collection", nodes.pods_of_deleted_nodes_go, POD, AFTER_A_TIMER),
-    LivenessRule("namespaces", admission.namespaces_are_equipped, ("Namespace",), AT_ONCE),
-    LivenessRule("adoption", replicas.selectors_decide_ownership, replicas.ADOPTING_KINDS, AT_ONCE),
-    LivenessRule("ReplicaSets", replicas.replica_sets_converge, replicas.REPLICA_KINDS, AT_ONCE),
     LivenessRule(
-        "ReplicaSets",
-        replicas.ready_pods_become_available,
+        nodes.pods_of_deleted_nodes_go,
+        "the pods of a deleted Node are collected",
+        POD,
+        progress.collection_of_pod,
+        nodes.QUARANTINE + nodes.COLLECTOR_PERIOD + 2 * LAG,
+    ),
+    LivenessRule(
+        admission.namespaces_are_equipped,
+        "a namespace gets its ServiceAccount",
+        ("ServiceAccount",),
+        progress.write_by("service-account-controller"),
+        AT_ONCE,
+    ),
+    LivenessRule(
+        admission.quotas_report_usage,
+        "a new quota gets its status",
+        ("ResourceQuota",),
+        progress.update_of("status", "hard"),
+        AT_ONCE,
+    ),
+    LivenessRule(
+        replicas.selectors_decide_ownership,
+        "a workload comes to own what its selector matches",
+        ("Pod", "ReplicaSet"),
+        progress.adoption_or_release,
+        AT_ONCE,
+    ),
+    LivenessRule(
+        replicas.replica_sets_converge,
+        "a ReplicaSet reaches its replicas",
         replicas.REPLICA_KINDS,
+        progress.update_of("status"),
+        AT_ONCE,
+    ),
+    LivenessRule(
+        replicas.ready_pods_become_available,
+        "a ReplicaSet comes to count its ready pods as available",
+        replicas.REPLICA_KINDS,
+        progress.update_of("status", "availableReplicas"),
         AT_ONCE,
         more_patience=min_ready_seconds,
         reads_clocks=True,
     ),
-    LivenessRule("Deployments", replicas.deployments_converge, ("Deployment",), AT_ONCE),
     LivenessRule(
-        "autoscalers",
+        replicas.deployments_converge,
+        "a rollout finishes",
+        ("Deployment",),
+        progress.update_of("status"),
+        AT_ONCE,
+    ),
+    LivenessRule(
         autoscalers.autoscalers_converge,
-        (autoscalers.AUTOSCALER,),
+        "an autoscaler reaches the replicas for its metric",
+        budgets.SCALABLE,
+        progress.write_by("horizontal-pod-autoscaler"),
         AFTER_A_TIMER,
         more_patience=autoscalers.stabilization_window,
     ),
-    LivenessRule("disruption budgets", budgets.budgets_converge, (budgets.BUDGET,), AT_ONCE),
     LivenessRule(
-        "StatefulSets",
+        budgets.budgets_converge,
+        "a disruption budget counts its healthy pods",
+        (budgets.BUDGET,),
+        progress.update_of("status"),
+        AT_ONCE,
+    ),
+    LivenessRule(
         statefulsets.stateful_sets_converge,
+        "a StatefulSet reaches its spec",
         ("StatefulSet",),
+        progress.update_of("status"),
         AFTER_A_RETRY,
         more_patience=min_ready_seconds,
         reads_clocks=True,
     ),
     LivenessRule(
-        "DaemonSets",
         daemonsets.daemon_sets_converge,
+        "a DaemonSet reaches its spec",
         ("DaemonSet",),
+        progress.update_of("status"),
         AFTER_A_RETRY,
         more_patience=min_ready_seconds,
         reads_clocks=True,
     ),
     LivenessRule(
-        "Jobs",
         jobs.jobs_converge,
+        "a Job runs its pods, and finishes",
         ("Job",),
+        progress.update_of("status"),
         AFTER_A_RETRY,
         more_patience=jobs.longest_wait,
         reads_clocks=True,
     ),
-    LivenessRule("CronJobs", cronjobs.cron_jobs_converge, ("CronJob",), AFTER_A_TIMER, reads_clocks=True),
-    LivenessRule("scheduling", scheduling.pods_are_scheduled, POD, AFTER_A_BACKOFF, ("scheduler",)),
     LivenessRule(
-        "scheduling",
-        scheduling.pods_with_claims_are_scheduled,
-        (volumes.CLAIM,),
-        AFTER_A_BACKOFF,
-        units=("scheduler", "controllers"),
+        cronjobs.cron_jobs_converge,
+        "a CronJob starts and cleans up its Jobs",
+        ("Job",),
+        progress.write_by(cronjobs.CONTROLLER),
+        AFTER_A_TIMER,
+        reads_clocks=True,
     ),
-    LivenessRule("volumes", volumes.volumes_converge, STORAGE, AFTER_A_TIMER),
-    LivenessRule("endpoints", services.endpoints_follow_pods, ("Service",), BEFORE_A_POD_STOPS),
-    LivenessRule("proxy rules", services.proxies_follow_endpoints, NODE, AT_THE_NEXT_SYNC, ("kubeproxy",)),
     LivenessRule(
-        "containers",
-        containers.former_pods_are_stopped,
-        NODE,
+        scheduling.pods_are_scheduled,
+        "a pod waits only if it fits nowhere",
+        POD,
+        progress.binding_without_claims,
+        AFTER_A_BACKOFF,
+        units=("scheduler",),
+    ),
+    LivenessRule(
+        scheduling.pods_with_claims_are_scheduled,
+        "a pod gets a node that can have its volumes",
+        POD,
+        progress.binding_with_claims,
+        AFTER_A_BACKOFF,
+        units=("scheduler", "controllers", SIDECARS),
+    ),
+    LivenessRule(
+        volumes.volumes_converge,
+        "volumes and claims find each other, and show their true phase",
+        STORAGE,
+        progress.update_of("status", "phase"),
+        AFTER_A_TIMER,
+    ),
+    LivenessRule(
+        disks.disks_are_provisioned,
+        "a claim of the driver's class gets a disk",
+        (volumes.VOLUME,),
+        progress.creation,
         AFTER_A_RETRY,
+        units=("controllers", SIDECARS),
+    ),
+    LivenessRule(
+        disks.disks_are_attached,
+        "a free disk is attached to the node of its pod",
+        ATTACHMENT,
+        progress.update_of("status", "attached"),
+        AT_ONCE,
+        units=("controllers", SIDECARS),
+    ),
+    LivenessRule(
+        disks.disks_are_detached,
+        "a disk leaves a node that does not need it",
+        ATTACHMENT,
+        progress.end_of_deletion,
+        AFTER_A_RETRY,
+        units=("controllers", "kubelet", SIDECARS),
+    ),
+    LivenessRule(
+        disks.disks_leave_lost_nodes,
+        "a disk is detached by force from a node that is given up",
+        ATTACHMENT,
+        progress.forced_detach,
+        BEFORE_A_TAINT_GOES,
+        more_patience=disks.wait_of_new_manager,
+    ),
+    LivenessRule(
+        disks.disks_are_expanded,
+        "a disk in use grows with its claim",
+        CLAIM,
+        progress.expansion,
+        AFTER_A_TIMER,
+        units=("kubelet", SIDECARS),
+    ),
+    LivenessRule(
+        disks.released_disks_go,
+        "a disk goes after its claim, if its policy says so",
+        (volumes.VOLUME,),
+        progress.deletion_by(SIDECARS),
+        AFTER_A_RETRY,
+        units=("controllers", SIDECARS),
+    ),
+    LivenessRule(
+        services.endpoints_follow_pods,
+        "a Service's endpoints are the pods that it selects",
+        ("EndpointSlice",),
+        progress.write_by("endpointslice-controller"),
+        BEFORE_A_POD_STOPS,
+    ),
+    LivenessRule(
+        services.proxies_follow_endpoints,
+        "each node sends a Service's packets to its usable endpoints",
+        ("EndpointSlice",),
+        progress.update_of("endpoints"),
+        AT_THE_NEXT_SYNC,
+        units=("kubeproxy",),
+    ),
+    LivenessRule(
+        containers.former_pods_are_stopped,
+        "the containers of a removed pod are stopped",
+        POD,
+        progress.removal_of_running_pod,
+        AT_ONCE,
         units=KUBELET,
         more_patience=containers.longest_grace,
     ),
     LivenessRule(
-        "containers",
         containers.containers_follow_pods,
-        NODE,
+        "a node runs the containers of its pods",
+        POD,
+        progress.update_of("status", "containerStatuses"),
         AFTER_A_RETRY,
         units=KUBELET,
         more_patience=programs.stated_seconds,
         reads_clocks=True,
     ),
-    LivenessRule("nodes", nodes.nodes_are_ready, NODE, 2 * nodes.HEARTBEAT, KUBELET),
-    LivenessRule("nodes", nodes.node_failures_are_noticed, NODE, AFTER_A_RETRY),
+    LivenessRule(
+        nodes.nodes_are_ready,
+        "a node whose kubelet works becomes ready",
+        NODE,
+        progress.return_of_node,
+        2 * nodes.HEARTBEAT,
+        units=KUBELET,
+    ),
+    LivenessRule(
+        nodes.taints_follow_conditions,
+        "a node's taints follow its state",
+        NODE,
+        progress.update_of("spec", "taints"),
+        AT_ONCE,
+    ),
+    LivenessRule(
+        nodes.intolerant_pods_are_evicted,
+        "taints evict the pods that do not tolerate them",
+        POD,
+        progress.deletion_by(nodes.CONTROLLER),
+        BEFORE_A_TAINT_GOES,
+        more_patience=nodes.toleration,
+        reads_clocks=True,
+    ),
+    LivenessRule(
+        nodes.unreachable_pods_are_marked,
+        "the pods of an unreachable node are not ready",
+        POD,
+        progress.marking_of_pod,
+        AT_ONCE,
+    ),
     # A new leader gives each node the whole grace period.
-    LivenessRule("nodes", nodes.silent_nodes_are_marked, NODE, nodes.NODE_GRACE + 2 * nodes.HEARTBEAT),
+    LivenessRule(
+        nodes.silent_nodes_are_marked,
+        "a node without heartbeats is given up",
+        NODE,
+        progress.loss_of_node,
+        nodes.NODE_GRACE + nodes.HEARTBEAT,
+    ),
 )
 
-TOTALS: Mapping[str, Callable[[Any, History], Iterator[str]]] = {
-    "Job": jobs.successes_add_up,
-    "ResourceQuota": admission.quota_adds_up,
-    "Service": services.address_is_allocated,
+TOTALS = (
+    TotalRule(jobs.successes_add_up, "at the end, a Job has lost no result", "Job"),
+    TotalRule(admission.quota_adds_up, "at the end, a quota's usage is true", "ResourceQuota"),
+    TotalRule(
+        services.address_is_allocated, "at the end, a Service owns its address", "Service", "apiserver"
+    ),
+)
+
+RULES = {
+    "Raft votes": "a member votes once in a term, and only when the vote is on disk",
+    "Raft elections": "a term has one leader, which has all committed entries",
+    "Raft appends": "a member acknowledges only what it has on disk",
+    "Raft commits": "a committed entry is on a majority of disks, and the same everywhere",
+    "Raft reads": "a linearizable read includes every earlier commit",
+    "Raft restarts": "a member keeps its promises through a restart",
+    "etcd members": "all members hold the same keys",
+    "etcd reads": "no member serves a stale read",
+    "etcd watches": "a watch of etcd shows each change once",
+    "etcd leases": "a key lives as long as its lease",
+    "API writes": "an acknowledged write is in etcd, and overwrites no other",
+    "API reads": "each API server returns what etcd holds",
+    "API watches": "a watch shows each selected change once and in order, also when it is resumed",
+    "watch caches": "an API server's cache is the state of etcd at its revision, and catches up",
+    "informers": "a daemon's cache is the state of etcd at its resourceVersion, and catches up",
+    **{rule.name: rule.promise for rule in SAFETY},
+    Rule.ORDER.value: "a disk is attached, staged and published in this order, and undone in reverse",
+    Rule.ONE_WRITER.value: "a disk has no more nodes and pods than its access mode allows",
+    Rule.DELETION.value: "no disk is deleted while a node has it",
+    "containers keep their disks": "no disk is unmounted under a running container",
+    **{rule.name: rule.promise for rule in LIVENESS},
+    **{rule.name: rule.promise for rule in TOTALS},
+    "no sandbox is forgotten": "at the end, each sandbox belongs to a running pod",
+    "no disk is forgotten": "at the end, a disk is attached or mounted only where the API says so",
+    "exceptions": "no daemon meets an exception that it does not expect",
+    "back-off": "no daemon repeats a request without a pause",
+    "quiet": "after the last fault, the daemons return to work, and then stop writing",
+    "restart": "a restart of all daemons changes nothing",
 }
-"""The checks of each object of a kind, at the end of a run."""
+"""The name that a violation has, and the promise that it breaks."""

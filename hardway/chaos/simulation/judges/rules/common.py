@@ -11,6 +11,7 @@ from apimachinery.objects import AnyObject
 from hardway.chaos.checks.cases import Case
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import History
+from hardway.chaos.simulation.storage.objects import SIDECARS
 
 Objections = Iterator[Case | str]
 """What a safety rule yields: its case, and then the rest of each sentence about the changed object."""
@@ -25,7 +26,7 @@ POD_CONTROLLERS = {
     "Job": "job-controller",
 }
 """The kinds that own pods, and the service accounts of their controllers."""
-DAEMONS = ("apiserver", "controllers", "scheduler", "kubelet", "kubeproxy")
+DAEMONS = ("apiserver", "controllers", "scheduler", "kubelet", "kubeproxy", SIDECARS)
 REVISION_HASH = "controller-revision-hash"
 
 

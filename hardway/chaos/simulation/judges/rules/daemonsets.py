@@ -31,6 +31,7 @@ from hardway.chaos.simulation.judges.rules.common import (
     scaling_owner,
     working,
 )
+from hardway.chaos.simulation.judges.rules.nodes import NOT_READY, UNREACHABLE
 from hardway.chaos.simulation.judges.rules.placement import REQUIRED, selects_node, untolerated_taints
 
 
@@ -48,7 +49,7 @@ def _belongs_on(node: Node, owner: DaemonSet, *effects: str) -> bool:
         taint
         for taint in untolerated_taints(spec, node, *effects)
         if taint["key"] != "node.kubernetes.io/unschedulable"
-        and not (taint["key"].startswith("node.kubernetes.io/") and taint["effect"] == "NoExecute")
+        and not (taint["key"] in (NOT_READY, UNREACHABLE) and taint["effect"] == "NoExecute")
     ]
     return not taints and selects_node(spec, node)
 

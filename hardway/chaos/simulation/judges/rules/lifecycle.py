@@ -9,7 +9,7 @@ from apimachinery.objects import AnyObject
 from hardway.chaos.checks.cases import JUDGED, Case
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.judges.history import History, describe
-from hardway.chaos.simulation.judges.rules import excuses
+from hardway.chaos.simulation.judges.rules import disks, excuses
 from hardway.chaos.simulation.judges.rules.common import (
     POD_CONTROLLERS,
     Findings,
@@ -18,7 +18,7 @@ from hardway.chaos.simulation.judges.rules.common import (
     is_by_user,
     node_of,
 )
-from hardway.chaos.simulation.storage.objects import DRIVER
+from hardway.chaos.simulation.storage.objects import DRIVER, SIDECARS
 from hardway.chaos.simulation.user.actions import CUSTOM_RESOURCES, RESOURCES, WIDGETS
 
 DEFINITION = "CustomResourceDefinition"
@@ -60,7 +60,10 @@ def metadata_is_kept(change: Change, history: History) -> Objections:
 def deletion_is_final(change: Change, history: History) -> Objections:
     if change.old is not None:
         return
-    earlier = history.recent_changes_of(change.new, history.lag + REQUEST_TIMEOUT)
+    seconds = history.lag + REQUEST_TIMEOUT
+    if not any(history.recent_namesakes(change.kind, o.key(change.new), seconds)):
+        return
+    earlier = history.recent_changes_of(change.new, seconds)
     # After a lost response of etcd, the API server repeats a creation. The deletion may come in between.
     is_repeated = any(each.old is None and each.writer is change.writer for each in earlier)
     yield excuses.LATE_REQUEST if is_repeated else JUDGED
@@ -70,7 +73,7 @@ def deletion_is_final(change: Change, history: History) -> Objections:
 
 def _finalizers_of_user(obj: AnyObject) -> set[str]:
     domains = {name: name.partition("/")[0] for name in o.finalizers(obj)}
-    ours = ("kubernetes.io", "k8s.io", FOREGROUND, "orphan")
+    ours = ("kubernetes.io", "k8s.io", FOREGROUND, "orphan", "external-attacher")
     return {name for name, domain in domains.items() if not domain.endswith(ours)}
 
 
@@ -159,11 +162,13 @@ def _unless_definition_changed(kinds: Sequence[str], history: History) -> Case:
 
 def deletion_has_a_cause(change: Change, history: History) -> Objections:
     """The rules of the workloads, the nodes and the scheduler judge the other deletions of pods."""
-    if not change.begins_deletion:
-        return
     obj, deleter = change.old, change.writer.name
-    if deleter == COLLECTOR:
-        yield from _owners_are_gone(obj, history)
+    if not change.begins_deletion or deleter == COLLECTOR:
+        return
+    if deleter == SIDECARS:
+        yield JUDGED
+        if not disks.is_disposable(obj):
+            yield "was deleted by its provisioner, although it is bound or retained"
     elif deleter == "namespace-controller":
         yield JUDGED
         if all(map(_lives, history.recent_namesakes("Namespace", o.namespace(obj) or o.name(obj)))):
@@ -185,7 +190,10 @@ def _lives(obj: AnyObject | None) -> bool:
     return obj is not None and not o.is_terminating(obj)
 
 
-def _owners_are_gone(obj: AnyObject, history: History) -> Objections:
+def only_garbage_is_collected(change: Change, history: History) -> Objections:
+    if not change.begins_deletion or change.writer.name != COLLECTOR:
+        return
+    obj = change.old
     references = o.owner_references(obj)
     yield _unless_definition_changed([reference["kind"] for reference in references], history)
     if not references:
@@ -262,6 +270,8 @@ def _is_held(obj: AnyObject, history: History) -> bool:
         in_namespace = history.all("Pod", o.name(obj)) or in_namespace
         content = in_namespace if obj["kind"] == "Namespace" else history.all(obj["spec"]["names"]["kind"])
         return bool(content) and all(o.is_terminating(other) for other in content)
+    if obj["kind"] == disks.ATTACHMENT or o.dig(obj, "spec", "csi", "driver") == DRIVER:
+        return True  # `disks.py` judges the work of the sidecars
     if obj["kind"] == "PersistentVolume":
         return o.status(obj).get("phase") == "Bound"
     if obj["kind"] == "PersistentVolumeClaim":

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from typing import Any
 
 from apimachinery import objects as o
 from apimachinery.api import (
@@ -27,6 +28,7 @@ POD_COLLECTOR = "pod-garbage-collector"
 HEARTBEAT = 10.0  # seconds between two renewals of a node's lease
 NODE_GRACE = 50.0  # seconds without a heartbeat after which a node counts as unreachable
 QUARANTINE = 40.0  # seconds for which a Node is missing before its pods are deleted
+COLLECTOR_PERIOD = 20.0  # seconds
 UNREACHABLE = "node.kubernetes.io/unreachable"
 NOT_READY = "node.kubernetes.io/not-ready"
 LONG_TOLERATION = 20  # seconds; the judges do not wait for a longer one to end
@@ -67,7 +69,7 @@ def ready_nodes_are_left_alone(change: Change, history: History) -> Objections:
         is_marked = is_ready(change.old) and not is_ready(change.new)
     else:
         name = o.name(change.new)
-        is_marked = bool((_taint_keys(change.new) - _taint_keys(change.old)) & {UNREACHABLE, NOT_READY})
+        is_marked = bool((taint_keys(change.new) - taint_keys(change.old)) & {UNREACHABLE, NOT_READY})
     if not is_marked:
         return
     yield JUDGED
@@ -77,7 +79,7 @@ def ready_nodes_are_left_alone(change: Change, history: History) -> Objections:
         yield f"was marked by the node controller, although {name} is Ready"
 
 
-def _taint_keys(node: Node) -> set[str]:
+def taint_keys(node: Node) -> set[str]:
     return {taint["key"] for taint in o.spec(node).get("taints", [])}
 
 
@@ -97,19 +99,31 @@ def silent_nodes_are_marked(history: History) -> Findings:
             yield node, f"is still Ready without heartbeats; its last status is from {last}"
 
 
-def node_failures_are_noticed(history: History) -> Findings:
+def taints_follow_conditions(history: History) -> Findings:
     for node in history.all("Node"):
-        taints = _taint_keys(node)
+        taints = taint_keys(node)
         if o.condition_status(node, "Ready") == "Unknown" and UNREACHABLE not in taints:
             yield node, "is unreachable, but lacks the taint for that"
         if is_ready(node) and taints & {UNREACHABLE, NOT_READY}:
             yield node, f"is Ready, but has the taints {sorted(taints)}"
         if ("node.kubernetes.io/unschedulable" in taints) != bool(o.spec(node).get("unschedulable")):
             yield node, "has a taint that does not agree with spec.unschedulable"
+
+
+def intolerant_pods_are_evicted(history: History) -> Findings:
     for pod in history.living("Pod"):
         node = history.get("Node", node_of(pod))
         if node is not None and is_active(pod) and _tolerated_seconds(pod, node) < LONG_TOLERATION:
             yield pod, f"is not evicted from {o.name(node)}, which has a NoExecute taint"
+
+
+def toleration(pod: Any, history: History) -> float:
+    return _tolerated_seconds(pod, history.get("Node", node_of(pod)))
+
+
+def unreachable_pods_are_marked(history: History) -> Findings:
+    for pod in history.living("Pod"):
+        node = history.get("Node", node_of(pod))
         if node is not None and is_ready(pod) and o.condition_status(node, "Ready") == "Unknown":
             yield pod, f"is still Ready on the unreachable node {o.name(node)}"
 

@@ -23,6 +23,7 @@ from hardway.chaos.simulation.judges.rules.common import (
     is_active,
     node_of,
 )
+from hardway.chaos.simulation.judges.rules.disks import missing_disks
 from kubelet.pods.behaviour import Behaviour, hook_seconds
 
 MANY_RESTARTS = 10**9
@@ -160,7 +161,9 @@ def lacks_something(pod: Pod, history: History) -> bool:
             return True
     for name in claim_names(pod):
         claim = history.get("PersistentVolumeClaim", name, namespace)
-        if claim is None or o.is_terminating(claim) or o.status(claim).get("phase") != "Bound":
+        if claim is None or o.status(claim).get("phase") != "Bound":
             return True
+    if any(missing_disks(pod, history)):
+        return True
     account = pod["spec"].get("serviceAccountName")
     return account is not None and history.get("ServiceAccount", account, namespace) is None

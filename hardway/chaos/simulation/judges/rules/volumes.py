@@ -1,4 +1,4 @@
-"""Rules for PersistentVolumes and their claims. No provisioner runs, so the user makes all volumes."""
+"""Rules for PersistentVolumes and their claims. `disks.py` has those for the volumes of the CSI driver."""
 
 from __future__ import annotations
 
@@ -19,13 +19,16 @@ from hardway.chaos.simulation.judges.rules.common import (
     Findings,
     Objections,
     claim_names,
+    is_by_user,
     matches,
     matches_node,
     node_of,
 )
+from hardway.chaos.simulation.storage.objects import DRIVER
 
 VOLUME = "PersistentVolume"
 CLAIM = "PersistentVolumeClaim"
+SELECTED_NODE = "volume.kubernetes.io/selected-node"
 
 
 def _claim_uid(volume: PersistentVolume) -> str:
@@ -57,9 +60,14 @@ def _is_reachable(volume: PersistentVolume, node: Node) -> bool:
     return matches_node(o.dig(volume, "spec", "nodeAffinity", "required"), node)
 
 
-def _waits_for_pod(claim: PersistentVolumeClaim, history: History) -> bool:
+def waits_for_pod(claim: PersistentVolumeClaim, history: History) -> bool:
     storage_class = history.get("StorageClass", claim["spec"].get("storageClassName", ""))
     return bool(storage_class and storage_class["volumeBindingMode"] == "WaitForFirstConsumer")
+
+
+def is_dynamic(claim: PersistentVolumeClaim, history: History) -> bool:
+    storage_class = history.get("StorageClass", claim["spec"].get("storageClassName", ""))
+    return bool(storage_class and storage_class.get("provisioner") == DRIVER)
 
 
 def binding_objection(pod: Pod, node: Node, history: History) -> str:
@@ -95,8 +103,11 @@ def can_serve(pod: Pod, node: Node, history: History) -> bool:
         phase = o.status(claim).get("phase")
         if phase == "Bound":
             candidates = [history.get(VOLUME, claim["spec"]["volumeName"])]
-        elif phase == "Pending" and _waits_for_pod(claim, history):
+        elif phase == "Pending" and waits_for_pod(claim, history):
             candidates = _free_volumes(claim, history)
+            is_open = o.annotations_of(claim).get(SELECTED_NODE) in (None, o.name(node))
+            if not candidates and is_open and is_dynamic(claim, history):
+                continue
         else:
             return False
         choices.append([o.name(volume) for volume in candidates if volume and _is_reachable(volume, node)])
@@ -106,7 +117,10 @@ def can_serve(pod: Pod, node: Node, history: History) -> bool:
 def volume_is_bound_once(change: Change, history: History) -> Objections:
     if not change.is_update:
         return
-    yield JUDGED
+    if any(
+        change.old["spec"].get(field) != change.new["spec"].get(field) for field in ("volumeName", "claimRef")
+    ):
+        yield JUDGED
     if change.kind == CLAIM:
         before, after = (claim["spec"].get("volumeName") for claim in (change.old, change.new))
         if before and before != after:
@@ -123,7 +137,8 @@ def volume_is_bound_once(change: Change, history: History) -> Objections:
 
 
 def storage_in_use_stays(change: Change, history: History) -> Objections:
-    if change.new is not None:
+    is_forced = is_by_user(change) and b"finalizers" in change.writer.body
+    if change.new is not None or is_forced:
         return
     yield JUDGED
     if change.kind == VOLUME:
@@ -141,7 +156,7 @@ def volumes_converge(history: History) -> Findings:
         volume = history.get(VOLUME, claim["spec"].get("volumeName", ""))
         if phase == "Bound" and (volume is None or _claim_uid(volume) != o.uid(claim)):
             yield claim, f"is Bound to the volume {claim['spec']['volumeName']}, which is not bound to it"
-        if phase == "Pending" and not _waits_for_pod(claim, history) and _free_volumes(claim, history):
+        if phase == "Pending" and not waits_for_pod(claim, history) and _free_volumes(claim, history):
             yield claim, "is Pending, although a volume for it is free"
     for volume in history.all(VOLUME):
         claim = history.by_uid(_claim_uid(volume))
@@ -150,7 +165,7 @@ def volumes_converge(history: History) -> Findings:
             expected == "Released"
             and volume["spec"].get("persistentVolumeReclaimPolicy", "Retain") != "Retain"
         ):
-            continue  # no plugin can delete it
+            continue  # only the driver's volumes can be deleted, which `released_disks_go` judges
         if o.status(volume).get("phase") != expected:
             yield volume, f"is {o.status(volume).get('phase')} instead of {expected}"
         if claim and not o.is_terminating(volume) and claim["spec"].get("volumeName") != o.name(volume):

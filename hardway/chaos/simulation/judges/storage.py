@@ -1,0 +1,76 @@
+"""Connects the simulated driver with the judges. The driver knows the disks, and only they know the API."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from apimachinery import objects as o
+from hardway.chaos.checks.cases import JUDGED, Case
+from hardway.chaos.checks.etcd.violation import Violation
+from hardway.chaos.simulation.changes import Change
+from hardway.chaos.simulation.cluster import SimulatedCluster
+from hardway.chaos.simulation.judges.etcdclients import Listener
+from hardway.chaos.simulation.judges.history import History
+from hardway.chaos.simulation.judges.rules import disks, progress
+from hardway.chaos.simulation.judges.rules.volumes import VOLUME
+from hardway.chaos.simulation.storage.disks import Call
+from hardway.chaos.simulation.storage.driver import ATTACH, DETACH, Judgement
+from hardway.chaos.simulation.storage.objects import SIDECARS
+
+GIVEN_UP = Case("the disk was detached by force, or a restore of etcd has lost track of it")
+
+
+class StorageJudge:
+    def __init__(self, cluster: SimulatedCluster, history: History, listener: Listener) -> None:
+        self._cluster = cluster
+        self._history = history
+        self._listener = listener
+
+    def note_change(self, change: Change) -> None:
+        """Call this before the history has the change."""
+        if change.kind == disks.ATTACHMENT and progress.forced_detach(change, self._history):
+            self._cluster.storage.excuse_detach(disks.volume_of(change.old), change.old["spec"]["nodeName"])
+
+    def note_judgement(self, judgement: Judgement) -> None:
+        rule = judgement.rule.value
+        self._listener.count(rule, GIVEN_UP if judgement.is_excused else JUDGED)
+        if judgement.problem and not judgement.is_excused:
+            self._report(rule, str(judgement), judgement.call.handle, self._daemon_behind(judgement.call))
+
+    def _daemon_behind(self, call: Call) -> str:
+        """The attacher only obeys the manager, which in turn believes the kubelet's `volumesInUse`."""
+        node = self._history.get("Node", call.node)
+        in_use = o.dig(node, "status", "volumesInUse") or []
+        is_released = node is not None and not any(name.endswith(f"^{call.handle}") for name in in_use)
+        if call.method.startswith("Node") or (call.method == DETACH and is_released):
+            return f"{call.node}/kubelet"
+        return self._history.daemon_of("controllers" if call.method in (ATTACH, DETACH) else SIDECARS)
+
+    def judge_unmount(self, call: Call) -> None:
+        if call.method != "NodeUnpublishVolume":
+            return
+        rule = "containers keep their disks"
+        self._listener.count(rule)
+        for container in self._cluster.containers(call.node):
+            if container.pod_uid in Path(call.request.target_path).parts:
+                what = f"the disk {call.handle} is unmounted under Pod {container.namespace}/{container.pod}"
+                self._report(rule, what, call.handle, f"{call.node}/kubelet")
+
+    def find_leftovers(self) -> None:
+        """The cluster must have converged. It then has only those VolumeAttachments that pods need."""
+        rule = "no disk is forgotten"
+        for handle, disk in self._cluster.storage.disks.items():
+            self._listener.count(rule, GIVEN_UP if disk.is_unknown else JUDGED)
+            if disk.is_unknown:
+                continue
+            known = disks.attachments_of(handle, self._history)
+            for node in sorted(set(self._cluster.hosts("worker")) - known.keys()):
+                if disk.mounts_on(node):
+                    self._report(
+                        rule, f"the disk {handle} stays mounted on {node}", handle, f"{node}/kubelet"
+                    )
+                elif node in disk.attached:
+                    self._report(rule, f"the disk {handle} stays attached to {node}", handle, SIDECARS)
+
+    def _report(self, rule: str, what: str, handle: str, daemon: str) -> None:
+        self._listener.report(Violation(rule, what, objects=(f"{VOLUME} {handle}",), daemon=daemon))
