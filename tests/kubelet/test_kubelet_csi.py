@@ -5,23 +5,28 @@ from __future__ import annotations
 import asyncio
 import os
 import tempfile
+import threading
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
+import grpc
 import orjson
 import pytest
 
-from componentbase.csi.pb import csi_pb2 as pb
 from componentbase.csi.volumes import attachment_name
 from componentbase.mountinfo import mounted_below, unmount
 from controllers.csidriver.app import offered
 from controllers.csidriver.store import Store
+from hardway.chaos.simulation.storage.disks import Call
+from hardway.chaos.simulation.storage.objects import NODE_LABEL, ZONE_LABEL
+from hardway.chaos.simulation.storage.services import rpc_error
 from kubelet.base import pluginmanager
 from kubelet.server.stats import summary
 from kubelet.volumes import attachments, expansion, reconciler
 from kubelet.volumes.csi import registration
-from tests.kubelet.csidriver import NAME, MemoryDriver
+from tests.kubelet.csidriver import NAME, NODE_ID, SocketDriver
 from tests.kubelet.world import NODE, World
 
 CSI_NODE = "/apis/storage.k8s.io/v1/csinodes/worker-0"
@@ -47,16 +52,17 @@ def often(play: object, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-def play_csi(often: None) -> Callable[[Callable[[World, MemoryDriver], Awaitable[None]]], None]:
+def play_csi(often: None) -> Callable[[Callable[[World, SocketDriver], Awaitable[None]]], None]:
     """Play a scenario with a kubelet and a registered driver."""
 
-    def run(scenario: Callable[[World, MemoryDriver], Awaitable[None]]) -> None:
+    def run(scenario: Callable[[World, SocketDriver], Awaitable[None]]) -> None:
         async def whole(world: World) -> None:
-            driver = MemoryDriver(world.root)
+            driver = SocketDriver(world.root)
             driver.start()
             try:
                 await world.api.until(lambda: registered(world))
                 await scenario(world, driver)
+                assert driver.violations == []
             finally:
                 driver.stop()
 
@@ -108,12 +114,12 @@ async def gone(world: World, name: str) -> None:
 
 
 def test_a_registered_driver_is_in_the_api(play_csi: Callable[..., None]) -> None:
-    async def scenario(world: World, driver: MemoryDriver) -> None:
-        keys = ["example.com/rack"]
+    async def scenario(world: World, driver: SocketDriver) -> None:
+        keys = [NODE_LABEL, ZONE_LABEL]
         entry = {"name": NAME, "nodeID": "node-7", "topologyKeys": keys, "allocatable": {"count": 9}}
         assert registered(world) == [entry]
         metadata = world.api.objects[NODE]["metadata"]
-        assert metadata["labels"]["example.com/rack"] == "r1"
+        assert metadata["labels"][ZONE_LABEL] == "east"
         assert orjson.loads(metadata["annotations"]["csi.volume.kubernetes.io/nodeid"]) == {NAME: "node-7"}
         driver.stop()
         await world.api.until(lambda: not registered(world))
@@ -126,7 +132,7 @@ def volume_limit(world: World) -> int:
 
 
 def test_the_limit_of_volumes_is_read_again_each_period(play_csi: Callable[..., None]) -> None:
-    async def scenario(world: World, driver: MemoryDriver) -> None:
+    async def scenario(world: World, driver: SocketDriver) -> None:
         await provide(world, nodeAllocatableUpdatePeriodSeconds=0.05)
         for limit in (5, 7):
             driver.max_volumes = limit
@@ -136,7 +142,7 @@ def test_the_limit_of_volumes_is_read_again_each_period(play_csi: Callable[..., 
 
 
 def test_a_pod_is_rejected_when_no_more_volumes_can_be_attached(play_csi: Callable[..., None]) -> None:
-    async def scenario(world: World, driver: MemoryDriver) -> None:
+    async def scenario(world: World, driver: SocketDriver) -> None:
         await provide(world, attachRequired=True, nodeAllocatableUpdatePeriodSeconds=3600)
         name = attachment_name(UNIQUE, "worker-0")
         status = {"attached": False, "attachError": {"errorCode": 8}}
@@ -151,7 +157,7 @@ def test_a_pod_is_rejected_when_no_more_volumes_can_be_attached(play_csi: Callab
 
 
 def test_the_claim_of_a_local_directory_follows_its_volume(play_csi: Callable[..., None]) -> None:
-    async def scenario(world: World, driver: MemoryDriver) -> None:
+    async def scenario(world: World, driver: SocketDriver) -> None:
         await provide(world)
         volume = world.api.objects[PV]
         spec = {"local": {"path": str(world.root)}, "claimRef": volume["spec"]["claimRef"]}
@@ -163,40 +169,45 @@ def test_the_claim_of_a_local_directory_follows_its_volume(play_csi: Callable[..
 
 
 def test_a_volume_grows_in_use_and_outlives_kubelet_and_driver(play_csi: Callable[..., None]) -> None:
-    async def scenario(world: World, driver: MemoryDriver) -> None:
+    async def scenario(world: World, driver: SocketDriver) -> None:
         await provide(world)
         await world.pod("p", volumes=[BY_CLAIM], containers=[CONTAINER])
         await world.until_ready("p")
         (running,) = world.living()
         mounts = {m.container_path: m.host_path for m in world.runtime.config_of(running).mounts}
-        assert driver.published == {mounts["/data"]: "disk-1"}
+        assert driver.disk.published == {(NODE_ID, mounts["/data"])}
+        driver.disk.size = 2048
         await expand(world, "2Ki")
         await world.api.until(lambda: claim_status(world)["capacity"] == {"storage": "2Ki"})
         assert claim_status(world) == {"phase": "Bound", "capacity": {"storage": "2Ki"}}
-        assert driver.sizes == {"disk-1": 2048}
+        assert driver.requests("NodeExpandVolume")[-1].capacity_range.required_bytes == 2048
 
         driver.stop()
         await world.kill()
         await world.start()
         driver.start()
         await world.api.until(lambda: registered(world))
+        driver.disk.size = 3072
         await expand(world, "3Ki")
         await world.api.until(lambda: claim_status(world)["capacity"] == {"storage": "3Ki"})
         assert world.living() == [running]
 
         await gone(world, "p")
-        assert (driver.published, driver.staged) == ({}, {})
+        assert (driver.disk.published, driver.disk.staged) == (set(), {})
         assert not list(world.root.rglob("vol_data.json"))
 
     play_csi(scenario)
 
 
 def test_a_volume_that_cannot_grow_reports_it(play_csi: Callable[..., None]) -> None:
-    async def scenario(world: World, driver: MemoryDriver) -> None:
+    async def scenario(world: World, driver: SocketDriver) -> None:
         await provide(world)
-        driver.expandable = False
+        driver.NodeExpandVolume = Mock(
+            side_effect=rpc_error(grpc.StatusCode.OUT_OF_RANGE, "the disk is full")
+        )
         await world.pod("p", volumes=[BY_CLAIM], containers=[CONTAINER])
         await world.until_ready("p")
+        driver.disk.size = 2048
         await expand(world, "2Ki")
         await world.api.until(lambda: world.api.events("VolumeResizeFailed"))
         (event,) = world.api.events("VolumeResizeFailed")
@@ -209,26 +220,26 @@ def test_a_volume_that_cannot_grow_reports_it(play_csi: Callable[..., None]) -> 
 
 
 def test_two_pods_share_one_staged_volume(play_csi: Callable[..., None]) -> None:
-    async def scenario(world: World, driver: MemoryDriver) -> None:
+    async def scenario(world: World, driver: SocketDriver) -> None:
         await provide(world)
         for name in ("a", "b"):
             await world.pod(name, volumes=[BY_CLAIM], containers=[CONTAINER])
             await world.until_ready(name)
-        assert len(driver.published) == 2
+        assert len(driver.disk.published) == 2
         await gone(world, "a")
-        assert (len(driver.published), list(driver.staged)) == (1, ["disk-1"])
+        assert (len(driver.disk.published), list(driver.disk.staged)) == (1, [NODE_ID])
         await gone(world, "b")
-        assert not driver.staged
+        assert not driver.disk.staged
 
     play_csi(scenario)
 
 
 def test_a_volume_is_mounted_only_when_it_is_attached(play_csi: Callable[..., None]) -> None:
-    async def scenario(world: World, driver: MemoryDriver) -> None:
+    async def scenario(world: World, driver: SocketDriver) -> None:
         await provide(world, attachRequired=True)
         await world.pod("p", volumes=[BY_CLAIM], containers=[CONTAINER])
         await world.api.until(lambda: world.api.objects[NODE]["status"].get("volumesInUse") == [UNIQUE])
-        assert not driver.staged
+        assert not driver.disk.staged
         name = attachment_name(UNIQUE, "worker-0")
         status = {"attached": True, "attachmentMetadata": {"device": "vdb"}}
         await world.api.write(f"{ATTACHMENTS}/{name}", {"metadata": {"name": name}, "status": status})
@@ -236,7 +247,7 @@ def test_a_volume_is_mounted_only_when_it_is_attached(play_csi: Callable[..., No
         attached = [{"name": UNIQUE, "devicePath": ""}]
         await world.api.write(NODE, {**node, "status": {**node["status"], "volumesAttached": attached}})
         await world.until_ready("p")
-        assert dict(driver.last(pb.NodeStageVolumeRequest).publish_context) == {"device": "vdb"}
+        assert dict(driver.requests("NodeStageVolume")[-1].publish_context) == {"device": "vdb"}
         assert world.api.objects[NODE]["status"]["volumesInUse"] == [UNIQUE]
         await gone(world, "p")
         await world.api.until(lambda: not world.api.objects[NODE]["status"].get("volumesInUse"))
@@ -250,7 +261,7 @@ def test_an_inline_volume_lives_as_long_as_its_pod(
     monkeypatch.setattr(reconciler, "REPUBLISH", 0.0)
     volume = {"name": "v", "csi": {"driver": NAME, "volumeAttributes": {"colour": "blue"}}}
 
-    async def scenario(world: World, driver: MemoryDriver) -> None:
+    async def scenario(world: World, driver: SocketDriver) -> None:
         tokens = [{"audience": "vault", "expirationSeconds": 600}]
         rules = {"podInfoOnMount": True, "requiresRepublish": True, "tokenRequests": tokens}
         await provide(world, volumeLifecycleModes=["Ephemeral"], **rules)
@@ -262,7 +273,7 @@ def test_an_inline_volume_lives_as_long_as_its_pod(
             securityContext={"fsGroup": os.getgid()},
         )
         await world.until_ready("p")
-        context = dict(driver.last(pb.NodePublishVolumeRequest).volume_context)
+        context = dict(driver.requests("NodePublishVolume")[-1].volume_context)
         given = orjson.loads(context.pop("csi.storage.k8s.io/serviceAccount.tokens"))
         assert {audience: each["token"] for audience, each in given.items()} == {"vault": "token-for-robot"}
         assert context.pop("csi.storage.k8s.io/pod.uid") == world.api.pod("p")["metadata"]["uid"]  # type: ignore[index]
@@ -274,13 +285,13 @@ def test_an_inline_volume_lives_as_long_as_its_pod(
             "csi.storage.k8s.io/ephemeral": "true",
         }
         assert world.kubelet is not None
-        first = driver.last(pb.NodePublishVolumeRequest)
+        first = driver.requests("NodePublishVolume")[-1]
         await world.kubelet.volumes.refresh(world.api.pod("p") or {})  # as whenever the pod is checked
-        assert driver.calls["NodePublishVolume"] > 1
-        assert driver.last(pb.NodePublishVolumeRequest) == first
-        assert not driver.staged
+        assert len(driver.requests("NodePublishVolume")) > 1
+        assert driver.requests("NodePublishVolume")[-1] == first
+        assert not driver.requests("NodeStageVolume")
         await gone(world, "p")
-        assert not driver.published
+        assert not driver.mount_points(NODE_ID)
 
     play_csi(scenario)
 
@@ -289,22 +300,28 @@ def test_a_pod_that_is_deleted_while_its_volume_is_mounted_leaves_nothing(
     play_csi: Callable[..., None],
 ) -> None:
     """The driver finishes a call although the kubelet has given up waiting for it."""
+    publishing, may_publish = threading.Event(), threading.Event()
 
-    async def scenario(world: World, driver: MemoryDriver) -> None:
+    def hold_back(call: Call) -> None:
+        if call.method == "NodePublishVolume":
+            publishing.set()
+            may_publish.wait(60)
+
+    async def scenario(world: World, driver: SocketDriver) -> None:
         await provide(world)
-        driver.may_publish.clear()
+        driver.on_call = hold_back
         await world.pod("p", volumes=[BY_CLAIM], containers=[CONTAINER])
-        assert await asyncio.to_thread(driver.publishing.wait, 40)
+        assert await asyncio.to_thread(publishing.wait, 40)
         await world.api.delete_pod("p", grace=0)
-        driver.may_publish.set()
+        may_publish.set()
         await world.api.until(lambda: world.api.pod("p") is None)
-        assert (driver.published, driver.staged) == ({}, {})
+        assert (driver.disk.published, driver.disk.staged) == (set(), {})
 
     play_csi(scenario)
 
 
 def test_usage_is_in_the_summary(play_csi: Callable[..., None]) -> None:
-    async def scenario(world: World, driver: MemoryDriver) -> None:
+    async def scenario(world: World, driver: SocketDriver) -> None:
         await provide(world)
         await world.pod("p", volumes=[BY_CLAIM], containers=[CONTAINER])
         await world.until_ready("p")
@@ -315,12 +332,12 @@ def test_usage_is_in_the_summary(play_csi: Callable[..., None]) -> None:
         assert volume == {
             "name": "v",
             "pvcRef": {"name": "data", "namespace": "default"},
-            "capacityBytes": 100,
-            "usedBytes": 30,
-            "availableBytes": 70,
-            "inodes": 8,
-            "inodesUsed": 2,
-            "inodesFree": 6,
+            "capacityBytes": 1024,
+            "usedBytes": 64,
+            "availableBytes": 960,
+            "inodes": 1000,
+            "inodesUsed": 1,
+            "inodesFree": 999,
         }
 
     play_csi(scenario)

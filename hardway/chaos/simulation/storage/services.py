@@ -24,6 +24,7 @@ CAPABILITIES = (
     Capability.SINGLE_NODE_MULTI_WRITER,
 )
 DEFAULT_SIZE = 1 << 30
+INODES = 1000
 REMEMBERED = 1000  # deleted disks, calls and violations
 EPHEMERAL = "csi.storage.k8s.io/ephemeral"
 
@@ -171,8 +172,10 @@ class Services:
 
     def NodeGetVolumeStats(self, call: Call) -> pb.NodeGetVolumeStatsResponse:
         size = self._find(call).file_system_size
-        usage = pb.VolumeUsage(total=size, available=size, unit=pb.VolumeUsage.BYTES)
-        return pb.NodeGetVolumeStatsResponse(usage=[usage])
+        used = size // 16  # by the file system itself, which has only its root folder
+        space = pb.VolumeUsage(total=size, used=used, available=size - used, unit=pb.VolumeUsage.BYTES)
+        inodes = pb.VolumeUsage(total=INODES, used=1, available=INODES - 1, unit=pb.VolumeUsage.INODES)
+        return pb.NodeGetVolumeStatsResponse(usage=[space, inodes])
 
 
 def _choose_topology(request: pb.CreateVolumeRequest) -> dict[str, str]:
