@@ -41,7 +41,7 @@ class Situation(enum.StrEnum):
     UNREACHABLE = "a node becomes unreachable"
     TAINT_EVICTION = "a taint evicts a pod"
     NEW_NODE = "a deleted Node registers again"
-    ORPHANED_POD = "a deleted Node's pod is collected"
+    ORPHANED_POD = "a lost node's pod is collected"
     REJECTION = "a kubelet rejects a pod"
     FAILED_LIVENESS = "a liveness probe fails"
     FAILURE_POLICY = "a failure policy ends a Job"

@@ -91,7 +91,7 @@ def test_a_few_seeds_pass(tmp_path: Path) -> None:
     assert re.search(r"(?m)^Raft commits +[1-9]\d+ +0 ", output)
     reached, _, not_reached = " ".join(output.split()).partition("Not reached:")
     assert "3 a pod is bound" in reached
-    assert "a deleted Node's pod is collected" in not_reached
+    assert "a disk waits for its node to expand it" in not_reached  # the user expands none so early
     assert list(tmp_path.iterdir()) == []
 
 
