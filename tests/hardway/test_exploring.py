@@ -179,6 +179,21 @@ def test_harm_is_told_from_chance(tmp_path: Path, script: str, trial: str, code:
 
 
 @pytest.mark.needs("kubectl")
+def test_a_finding_is_withdrawn_if_it_turns_out_to_be_variable(tmp_path: Path) -> None:
+    """The third start is the first trial. The fourth is the run without faults that checks its finding."""
+    command = ["sh", "-c", f"{LOOKS}{COUNTED}$((n > 2 && n != 4)); sleep 600"]
+    runs: list[str] = []
+    found = explore(
+        command,
+        QUICK | {"steps": [{"apply": SECRET}]},
+        faults=["lose", "restart"],
+        env={"HOME": tmp_path},
+        report=lambda outcome: runs.append(reports.line(outcome).split()[0]),
+    )
+    assert (found.code, runs) == (0, ["ok", "difference", "ok", "ok"])
+
+
+@pytest.mark.needs("kubectl")
 def test_a_step_that_needs_the_operator_is_no_finding_while_it_is_down(tmp_path: Path) -> None:
     def needs_operator(namespace: Namespace) -> None:
         (operator,) = namespace.clients

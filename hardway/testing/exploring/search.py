@@ -197,3 +197,17 @@ def _try(
         report(outcome)
         if stop and outcome.findings:
             return
+    # The baseline may have grown since a trial was judged.
+    for index, (trial, outcome) in enumerate(zip(chosen, found.trials, strict=True)):
+        if outcome.findings:
+            outcome.findings = _unexplained(outcome, runner.baseline)
+            if not outcome.findings:  # it has stopped at that step, so the later ones are untried
+                found.trials[index] = runner.try_fault(trial)
+                report(found.trials[index])
+
+
+def _unexplained(outcome: Outcome, baseline: Baseline) -> list[Finding]:
+    """The findings of a trial, without those about objects that differ only in what is variable."""
+    wrong = {each.subject for each in baseline.judge(len(outcome.steps) - 1, outcome.steps[-1])}
+    explained = {each.subject for each in outcome.noticed if each.subject} - wrong
+    return [each for each in outcome.findings if each.subject not in explained]
