@@ -264,6 +264,8 @@ class Consensus:
         """Catch up with the leader, and publish this member's name and client URLs. Every start does it."""
         index: int | None = None
         while self._stop_reason is None:
+            with contextlib.suppress(Stopped):
+                await self.wait_leader()  # reads that nobody can serve would pile up
             deadline = asyncio.get_running_loop().time() + _JOIN_RETRY_SECONDS
             with contextlib.suppress(ConsensusError, ProposalRefused):
                 if index is None:  # it is kept, since under writes a new one could always be ahead

@@ -150,6 +150,8 @@ class EtcdServer:
     async def _open_client_ports(self, server: Server) -> None:
         for port in self._ports.clients:
             port.listen()
+            if port.url.endswith(":0"):
+                log.info("the system has chosen a client port", extra={"port": port.sock.getsockname()[1]})
         self.member.readiness.phase = Phase.SERVING
         for port in self._ports.clients:
             if port.also_plain and port.tls is not None:
