@@ -12,6 +12,7 @@ import httpx
 
 from apiserver.storage import transform
 from apiserver.storage.etcd import EtcdStore
+from componentbase import virtualtime
 from componentbase.clock import RealClock
 from controllers import app as controllers
 from controllers import registry
@@ -76,7 +77,7 @@ def test_the_death_of_a_leader_runs_its_trail(tmp_path: Path) -> None:
                 await cluster.put(follower, b"a", seconds=60)
         return ran
 
-    assert not_run("The leader dies", asyncio.run(main())) == []
+    assert not_run("The leader dies", virtualtime.run(main())) == []
 
 
 def test_a_get_and_a_put_run_their_trails(tmp_path: Path) -> None:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from etcdlite.consensus.engine import WAL_FOLDER
 from etcdlite.consensus.statemachine import Entry as Applied
+from etcdlite.raft import messages as m
 from etcdlite.raft.node import Write
 from etcdlite.raft.types import Entry, Role
 
@@ -68,6 +69,14 @@ class Rules:
         hard = write.hard_state
         if hard.vote and self.votes.setdefault((member.id, hard.term), hard.vote) != hard.vote:
             raise Violation(f"member {member.id} votes twice in term {hard.term}")
+
+    def sent(self, member: SimMember, message: m.Message) -> None:
+        """Check that a vote leaves only when the disk rules out a second one in its term."""
+        assert member.engine is not None
+        if type(message) is m.VoteReply and not message.rejected:
+            durable = member.engine.node.raft.durable
+            if durable.term <= message.term and (durable.term, durable.vote) != (message.term, message.to):
+                raise Violation(f"member {member.id} sends a vote of term {message.term} that it may forget")
 
     def _match(self, entry: Entry, before: int | None) -> None:
         known = self.entries.setdefault((entry.index, entry.term), (entry.data, before))

@@ -177,7 +177,7 @@ def a_snapshot_is_taken_for_a_loss(patch: pytest.MonkeyPatch) -> None:
 # (Figure 3.7) takes a coincidence that random faults have not found; a dialogue in the core's tests plays it.
 BROKEN = [
     (half_is_a_majority, 0, False),
-    (vote_is_not_written, 304, True),
+    (vote_is_not_written, 0, True),
     (acknowledged_before_the_disk, 2, False),
     (disk_does_not_sync, 0, False),
     (the_page_cache_is_taken_for_the_disk, 0, False),
@@ -186,7 +186,7 @@ BROKEN = [
     (logs_are_not_compared, 100, False),
     (anyone_may_lead, 5, False),
     (entries_are_not_written, 0, False),
-    (proposals_of_another_term_are_taken, 30, False),
+    (proposals_of_another_term_are_taken, 162, False),
     (a_new_leader_is_taken_for_a_loss, 0, False),
     (a_snapshot_is_taken_for_a_loss, 9, False),
 ]

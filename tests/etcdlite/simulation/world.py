@@ -152,6 +152,7 @@ class SimMember:
                 self, response.context, response.index, self.reads.pop(response.context, 0)
             )
         for message in effects.messages:
+            self.world.rules.sent(self, message)
             self.world.send(self, message)
         if effects.job is not None:
             if effects.job.write is not None:
