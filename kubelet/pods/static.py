@@ -112,7 +112,8 @@ def mirror_of(pod: Pod, node: Mapping[str, Any]) -> Pod:
 def can_show_another_run(mirror: Pod) -> bool:
     """False if the mirror's phase, or the exit of a container, is final. Neither may be taken back."""
     spec = mirror["spec"]
-    policies = {owner.get("restartPolicy", "Always") for owner in (spec, *spec["containers"])}
+    policies = {container.get("restartPolicy", "Always") for container in spec["containers"]}
+    policies.add(spec.get("restartPolicy", "Always"))
     return policies == {"Always"} and o.status(mirror).get("phase") not in TERMINAL_PHASES
 
 

@@ -3,7 +3,7 @@
 The directory decides; mirror pods only show the state. A mirror that someone deletes or changes is created
 again. One without a manifest is deleted when its pod has stopped. Static pods run without an apiserver too.
 
-A manifest that leaves the directory stops its pod, however soon it is back. People restart static pods so.
+A manifest that leaves the directory stops its pod, however soon it is back. That is how users restart one.
 """
 
 from __future__ import annotations
@@ -65,9 +65,8 @@ class Manifests:
         self._watch_error = ""
         self._pods: dict[Name, Pod] = {}
         self._mirrors: dict[Name, Pod] = {}
-        self._outdated_mirrors: dict[
-            Name, str
-        ] = {}  # the uids of those that show an earlier run of their pod
+        # The uids of the mirrors that show an earlier run of their pod.
+        self._outdated_mirrors: dict[Name, str] = {}
         self._files: dict[Path, tuple[bytes | str, Pod | None]] = {}  # as last read
         self._refused: dict[str, int] = {}  # uid -> passes since the API first refused its mirror
         self.mirrors_known = False
