@@ -251,7 +251,7 @@ def _instances(items: Sequence[Mapping[str, Any]], where: str) -> dict[str, Plug
         if name not in made:
             raise ConfigError(f"{here}.name: unknown plugin {name!r}")
         if any(earlier.get("name") == name for earlier in items[:index]):
-            raise ConfigError(f"{here}.name: repeated config for plugin {name!r}")
+            pluginargs.tolerate(f"{here}.name: repeated config for plugin {name!r}")
         try:
             made[name] = pluginargs.make(name, item.get("args") or {})
         except pluginargs.ArgsError as error:

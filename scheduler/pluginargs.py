@@ -5,6 +5,7 @@ Unknown arguments are refused by name. Upstream: apis/config/validation/validati
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Mapping
 from itertools import pairwise
 from typing import Any, cast
@@ -31,6 +32,8 @@ from scheduler.plugins.topology_spread import SYSTEM_DEFAULTS, TopologySpread
 from scheduler.plugins.volume_binding import VolumeBinding
 
 API_VERSION = "kubescheduler.config.k8s.io/v1"
+log = logging.getLogger(__name__)
+
 Args = Mapping[str, Any]
 
 
@@ -51,16 +54,16 @@ def integer(args: Args, name: str, default: int, low: int, high: int, where: str
     return value
 
 
+def tolerate(problem: str) -> None:
+    """Warn of a harmless mistake. Earlier releases accepted it, and their files must keep working."""
+    log.warning("kube-scheduler would refuse this configuration: %s", problem)
+
+
 def _texts(args: Args, name: str, where: str = "") -> list[str]:
     value = args.get(name) or []
     if not isinstance(value, list) or not all(isinstance(item, str) for item in value):
         raise ArgsError(f"{where}{name}: must be a list of texts")
     return value
-
-
-def _check_label_name(value: str, where: str) -> None:
-    for problem in meta.qualified_name(value):
-        raise ArgsError(f"{where}: {problem}")
 
 
 def _seconds(args: Args, name: str, least: float) -> float | None:
@@ -113,12 +116,13 @@ def _fit(args: Args) -> Plugin:
     if kind not in strategies:
         raise ArgsError(f"scoringStrategy.type: unknown strategy {kind!r}")
     if kind != "RequestedToCapacityRatio" and wanted.get("requestedToCapacityRatio") is not None:
-        raise ArgsError(f"scoringStrategy.requestedToCapacityRatio: cannot be set with the type {kind}")
+        tolerate(f"scoringStrategy.requestedToCapacityRatio: cannot be set with the type {kind}")
     for field in ("ignoredResources", "ignoredResourceGroups"):
         for index, name in enumerate(_texts(args, field)):
-            _check_label_name(name, f"{field}[{index}]")
+            for problem in meta.qualified_name(name):
+                tolerate(f"{field}[{index}]: {problem}")
             if field == "ignoredResourceGroups" and "/" in name:
-                raise ArgsError(f"{field}[{index}]: a group is only the part of a name before the '/'")
+                tolerate(f"{field}[{index}]: a group is only the part of a name before the '/'")
     default = [{"name": "cpu"}, {"name": "memory"}]
     return ResourcesFit(
         strategies[kind](),
@@ -134,9 +138,9 @@ def _balanced(args: Args) -> Plugin:
     names: list[str] = []
     for index, (name, weight) in enumerate(_resources(items, "resources")):
         if name in names:
-            raise ArgsError(f"resources[{index}].name: {name!r} is repeated")
+            tolerate(f"resources[{index}].name: {name!r} is repeated")
         if weight != 1:
-            raise ArgsError(f"resources[{index}].weight: must be 1")
+            tolerate(f"resources[{index}].weight: must be 1")
         names.append(name)
     return BalancedAllocation(tuple(names))
 
@@ -199,7 +203,7 @@ def _topology_spread(args: Args) -> Plugin:
     pairs = [(item.get("topologyKey"), item.get("whenUnsatisfiable")) for item in given]
     for index, pair in enumerate(pairs):
         if pair in pairs[:index]:
-            raise ArgsError(f"defaultConstraints[{index}]: topologyKey and whenUnsatisfiable are repeated")
+            tolerate(f"defaultConstraints[{index}]: topologyKey and whenUnsatisfiable are repeated")
     return TopologySpread(tuple(_default(item, i) for i, item in enumerate(given)), system=False)
 
 
@@ -209,7 +213,8 @@ def _default(item: Args, index: int) -> Spread:
     _only(item, where, "maxSkew", "topologyKey", "whenUnsatisfiable", "minDomains", *policies)
     if not item.get("topologyKey"):
         raise ArgsError(f"{where}topologyKey: required")
-    _check_label_name(item["topologyKey"], f"{where}topologyKey")
+    for problem in meta.qualified_name(item["topologyKey"]):
+        raise ArgsError(f"{where}topologyKey: {problem}")
     mode = item.get("whenUnsatisfiable")
     if mode not in ("DoNotSchedule", "ScheduleAnyway"):
         raise ArgsError(f"{where}whenUnsatisfiable: unknown value {mode!r}")
@@ -224,7 +229,7 @@ def _preemption(args: Args) -> Plugin:
     percentage = integer(args, "minCandidateNodesPercentage", usual.percentage, 0, 100)
     absolute = integer(args, "minCandidateNodesAbsolute", usual.absolute, 0, 2**31 - 1)
     if percentage == absolute == 0:
-        raise ArgsError("minCandidateNodesPercentage: cannot be 0 if minCandidateNodesAbsolute is 0 too")
+        tolerate("minCandidateNodesPercentage: cannot be 0 if minCandidateNodesAbsolute is 0 too")
     return DefaultPreemption(percentage, absolute)
 
 
@@ -236,7 +241,10 @@ def _volume_binding(args: Args) -> Plugin:
 def _dynamic_resources(args: Args) -> Plugin:
     # The second is for devices with `bindingConditions`, which are refused by name.
     _only(args, "", "filterTimeout", "bindingTimeout")
-    _seconds(args, "bindingTimeout", least=1)
+    try:
+        _seconds(args, "bindingTimeout", least=1)
+    except ArgsError as error:
+        tolerate(str(error))
     seconds = _seconds(args, "filterTimeout", least=0)
     return DynamicResources() if seconds is None else DynamicResources(seconds)
 

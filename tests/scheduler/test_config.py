@@ -57,7 +57,6 @@ def test_profiles_choose_plugins_and_weights() -> None:
         ({"profiles": [{"plugins": {"filter": {"enabled": [{"name": "Nope"}]}}}]}, "unknown plugin 'Nope'"),
         ({"profiles": [{}, {}]}, "unique"),
         ({"profiles": [{"schedulerName": ""}]}, "profiles[0].schedulerName: required"),
-        ({"profiles": [{"pluginConfig": [{"name": "NodeAffinity"}] * 2}]}, "pluginConfig[1].name: repeated"),
         ({"profiles": [{"plugins": {"placementScore": {"enabled": [{"name": "X"}]}}}]}, "groups of pods"),
         ({"clientConnection": {"burst": -1}}, "clientConnection.burst"),
         ({"leaderElection": {"retryPeriod": "-1s"}}, "leaderElection.retryPeriod"),
@@ -80,6 +79,7 @@ def test_what_is_not_supported_is_named(change: dict[str, Any], named: str, tmp_
         {"percentageOfNodesToScore": 50, "delayCacheUntilActive": False},
         {"enableProfiling": True, "enableContentionProfiling": True},
         {"profiles": [{"plugins": {"placementGenerate": {}, "placementScore": {}}}]},
+        {"profiles": [{"pluginConfig": [{"name": "NodeAffinity"}] * 2}]},
         {"leaderElection": {"resourceLock": "", "leaseDuration": "0s"}},
         {"podInitialBackoffSeconds": 1, "podMaxBackoffSeconds": 10},
         {

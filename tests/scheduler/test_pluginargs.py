@@ -8,6 +8,7 @@ from typing import Any
 import numpy as np
 import pytest
 
+from scheduler import pluginargs
 from scheduler.columns import Columns
 from scheduler.config import API_VERSION, ConfigError, parse
 from scheduler.core import decide, explain
@@ -169,17 +170,9 @@ def test_default_constraints_may_be_hard_or_absent() -> None:
         ("NodeAffinity", added(operator="In", values="a"), "matchExpressions[0].values"),
         ("NodeAffinity", added(operator="Gt", values=["a"]), "need an integer"),
         ("NodeAffinity", added(operator="Exists", value="a"), "matchExpressions[0].value: not"),
-        ("DefaultPreemption", {"minCandidateNodesPercentage": 0, "minCandidateNodesAbsolute": 0}, "0 too"),
         ("NodeResourcesFit", {"ignoredResources": "a"}, "ignoredResources: must be a list"),
-        ("NodeResourcesFit", {"ignoredResources": ["a b"]}, "ignoredResources[0]"),
-        ("NodeResourcesFit", {"ignoredResourceGroups": ["a.io/b"]}, "ignoredResourceGroups[0]"),
-        ("NodeResourcesFit", {"scoringStrategy": {"requestedToCapacityRatio": {}}}, "cannot be set"),
-        ("NodeResourcesBalancedAllocation", {"resources": [{"name": "cpu"}] * 2}, "resources[1].name"),
-        ("NodeResourcesBalancedAllocation", {"resources": [{"name": "cpu", "weight": 2}]}, "must be 1"),
-        ("PodTopologySpread", spread_over("zone", "zone"), "defaultConstraints[1]"),
         ("PodTopologySpread", spread_over("a zone"), "defaultConstraints[0].topologyKey"),
         ("InterPodAffinity", {"ignorePreferredTermsOfExistingPods": "false"}, "true or false"),
-        ("DynamicResources", {"bindingTimeout": "10ms"}, "bindingTimeout"),
         ("VolumeBinding", {"shape": []}, "shape: not supported"),
         ("DefaultPreemption", {"kind": "OtherArgs"}, "kind"),
     ],
@@ -189,3 +182,23 @@ def test_what_is_wrong_is_named(name: str, args: dict[str, Any], named: str) -> 
         profile(name, **args)
     assert named in str(refused.value)
     assert name in str(refused.value)
+
+
+@pytest.mark.parametrize(
+    ("plugin", "args", "named"),
+    [
+        ("DefaultPreemption", {"minCandidateNodesPercentage": 0, "minCandidateNodesAbsolute": 0}, "0 too"),
+        ("NodeResourcesFit", {"ignoredResources": ["a b"]}, "ignoredResources[0]"),
+        ("NodeResourcesFit", {"ignoredResourceGroups": ["a.io/b"]}, "ignoredResourceGroups[0]"),
+        ("NodeResourcesFit", {"scoringStrategy": {"requestedToCapacityRatio": {}}}, "cannot be set"),
+        ("NodeResourcesBalancedAllocation", {"resources": [{"name": "cpu"}] * 2}, "resources[1].name"),
+        ("NodeResourcesBalancedAllocation", {"resources": [{"name": "cpu", "weight": 2}]}, "must be 1"),
+        ("PodTopologySpread", spread_over("zone", "zone"), "defaultConstraints[1]"),
+        ("DynamicResources", {"bindingTimeout": "10ms"}, "bindingTimeout"),
+    ],
+)
+def test_a_harmless_mistake_that_a_release_accepted_gets_a_warning(
+    plugin: str, args: dict[str, Any], named: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    assert pluginargs.make(plugin, args).name == plugin
+    assert named in caplog.text
