@@ -12,7 +12,7 @@ from etcdlite.raft.log import Log
 from etcdlite.raft.node import RawNode
 from etcdlite.raft.types import Role
 from hardway.chaos.scenarios.schema import Moment
-from hardway.chaos.simulation import situations
+from hardway.chaos.simulation import detection
 from hardway.chaos.simulation.changes import Change
 from hardway.chaos.simulation.cluster import ApiRequest, SimulatedCluster
 from hardway.chaos.simulation.judges.history import History
@@ -39,7 +39,7 @@ class Coverage:
         cluster = self._cluster
         cluster.on_commit(self._on_commit)
         cluster.on_csi_call(self._on_csi_call)
-        cluster.on_log(lambda entry: self._note(situations.in_log_message(str(entry.record.msg))))
+        cluster.on_log(lambda entry: self._note(detection.in_log_message(str(entry.record.msg))))
         cluster.on_restore(lambda _: self._note([Situation.RESTORE]))
         cluster.on_restore(lambda _: self._member_ids.clear())
         cluster.on_request(self._on_request)
@@ -67,16 +67,16 @@ class Coverage:
             del self._aiming[aimed]
 
     def _on_commit(self, change: Change) -> None:
-        found = list(situations.in_change(change))
+        found = list(detection.in_change(change))
         self._note(found)
         for future, action in self._aiming.items():
             is_due = action.moment in found and not future.done()
-            if is_due and (aimed := situations.aim(action, change.object, self._history)):
+            if is_due and (aimed := detection.aim(action, change.object, self._history)):
                 future.set_result(aimed)
 
     def _on_csi_call(self, call: Call) -> None:
-        if call.method in situations.BY_CSI_CALL:
-            self._note([situations.BY_CSI_CALL[call.method]])
+        if call.method in detection.BY_CSI_CALL:
+            self._note([detection.BY_CSI_CALL[call.method]])
 
     def _note(self, found: Iterable[Situation]) -> None:
         for situation in found:
@@ -85,7 +85,7 @@ class Coverage:
                 self._cluster.machine.call_as_user(self._waiting.pop(situation).set)
 
     def _on_request(self, request: ApiRequest) -> None:
-        if situation := situations.BY_RESPONSE.get(
+        if situation := detection.BY_RESPONSE.get(
             (request.info.verb, request.info.subresource, request.code)
         ):
             self._note([situation])

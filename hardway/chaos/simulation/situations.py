@@ -3,18 +3,6 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterator
-from dataclasses import replace
-from typing import Any
-
-from apimachinery import objects as o
-from apimachinery.objects import Object
-from hardway.chaos.simulation.changes import Change
-from hardway.chaos.simulation.judges.history import History
-from hardway.chaos.simulation.judges.rules import disks, leaders, nodes, scheduling
-from hardway.chaos.simulation.judges.rules.common import POD_CONTROLLERS, claim_names, is_finished
-from hardway.chaos.simulation.judges.rules.volumes import CLAIM, VOLUME
-from hardway.chaos.simulation.user.actions import ADMITTED, ORIGIN, Action
 
 
 class Situation(enum.StrEnum):
@@ -54,89 +42,3 @@ class Situation(enum.StrEnum):
     UNPUBLISH = "a disk is unpublished"
     DETACH = "a disk is to be detached"
     MULTI_ATTACH = "a pod waits for another node's disk"
-
-
-_BY_LOG_MESSAGE = {
-    "compacted etcd up to": Situation.COMPACTION,
-    "etcd compacted what the cache had not seen": Situation.CACHE_RELOAD,
-    "Watch expired": Situation.EXPIRED_WATCH,
-}
-_BY_EVENT = {"Liveness probe failed": Situation.FAILED_LIVENESS, "Multi-Attach": Situation.MULTI_ATTACH}
-_BY_DELETER = {
-    "scheduler": Situation.PREEMPTION,
-    nodes.CONTROLLER: Situation.TAINT_EVICTION,
-    nodes.POD_COLLECTOR: Situation.ORPHANED_POD,
-}
-BY_RESPONSE = {
-    ("list", "", 410): Situation.EXPIRED_PAGE,
-    ("create", "eviction", 429): Situation.BLOCKED_EVICTION,
-}
-"""By the verb, the subresource and the code."""
-BY_CSI_CALL = {"NodeStageVolume": Situation.STAGE, "NodeUnpublishVolume": Situation.UNPUBLISH}
-
-
-def in_log_message(message: str) -> list[Situation]:
-    return [situation for start, situation in _BY_LOG_MESSAGE.items() if message.startswith(start)]
-
-
-def in_change(change: Change) -> Iterator[Situation]:
-    old, new = change.old or {}, change.new or {}
-    if change.kind == "Event":
-        yield from (found for start, found in _BY_EVENT.items() if new.get("message", "").startswith(start))
-        return
-    reasons = [o.dig(o.condition(job, "Failed"), "reason") for job in (old, new) if change.kind == "Job"]
-    phases = [o.dig(obj, "status", "phase") for obj in (old, new)]
-    found = {
-        Situation.LATE_WRITE: change.writer.has_failed and new,
-        Situation.TAKEOVER: leaders.is_takeover(change),
-        Situation.ADOPTION: change.is_update and not o.controller_of(old) and o.controller_of(new),
-        Situation.UNREACHABLE: nodes.is_given_up(change),
-        Situation.NEW_NODE: change.kind == "Node" and not old,
-        Situation.FAILURE_POLICY: reasons == [None, "PodFailurePolicy"],
-        Situation.AUTOSCALING: change.writer.path.endswith("/scale") and change.writer.unit == "controllers",
-        Situation.RELEASED_VOLUME: phases == ["Bound", "Released"],
-        Situation.ATTACH: change.kind == disks.ATTACHMENT and not old,
-        Situation.DETACH: change.kind == disks.ATTACHMENT and change.begins_deletion,
-        Situation.EXPANSION: change.kind == CLAIM and _waits_for_node(new) and not _waits_for_node(old),
-    }
-    if change.kind == "Pod":
-        has_ended = is_finished(change.object) and not (change.old and is_finished(change.old))
-        found |= {
-            Situation.POD_CREATION: not old and change.writer.name in POD_CONTROLLERS.values(),
-            Situation.WEBHOOK: not old and ADMITTED in o.annotations_of(new),
-            Situation.BINDING: scheduling.is_binding(change),
-            Situation.POD_START: phases == ["Pending", "Running"],
-            Situation.POD_DELETION: change.begins_deletion,
-            Situation.POD_END: has_ended,
-            Situation.REJECTION: has_ended and "rejected" in o.status(new).get("message", ""),
-        }
-        if change.begins_deletion and change.writer.name in _BY_DELETER:
-            yield _BY_DELETER[change.writer.name]
-    yield from (situation for situation, is_reached in found.items() if is_reached)
-
-
-def _waits_for_node(claim: Object) -> bool:
-    return o.condition_status(claim, "FileSystemResizePending") == "True"
-
-
-def aim(action: Action, changed: Object, history: History) -> Action | None:
-    """The action with its final target, or None if the changed object is not of the action's workload."""
-    for pod in _pods_behind(changed, history):
-        if (o.namespace(pod), o.labels(pod).get(ORIGIN)) == (action.namespace, action.name):
-            names = {"Pod": o.name(pod), CLAIM: next(iter(claim_names(pod)), action.name)}
-            name = names.get(action.kind, action.name)
-            return replace(action, name=name)
-    return None
-
-
-def _pods_behind(obj: Any, history: History) -> list[Any]:
-    """A pod itself, or the pods that use a claim or the disk of an attachment."""
-    if obj["kind"] == "Pod":
-        return [obj]
-    claim = obj["metadata"]
-    if obj["kind"] == disks.ATTACHMENT:
-        volume = history.get(VOLUME, disks.volume_of(obj))
-        claim = o.dig(volume, "spec", "claimRef") or {}
-    return [
-        pod for pod in history.all("Pod", claim.get("namespace")) if claim.get("name") in claim_names(pod)
-    ]
