@@ -68,6 +68,7 @@ NOT_JUDGED: Mapping[str, str] = {
     "left-out": "No program of the simulation serves this object.",
     "undeclared-port": "No container declares a port that is used.",
     "start-time": "The result depends on a start time that nobody has stated.",
+    "stop-time": "The result depends on the time of a preStop hook that is a program.",
     "sidecar-stops-first": "A container stops while the server of its pod still gets requests.",
     "quorum": "Less than a majority of a StatefulSet is ready.",
     "unknown-clients": "The result depends on clients outside the application.",

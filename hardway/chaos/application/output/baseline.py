@@ -77,7 +77,10 @@ def document(verdicts: Sequence[Verdict], subject: Subject) -> str:
                 }
             )
         found = [(cause.reason, cause.about) for cause in causes if cause.reason not in OUTAGES]
-        found += [(each.reason, each.about) for each in verdict.unjudged if each.reason and each.about]
+        for remark in verdict.unjudged:
+            is_within_limit = remark.reason == "stop-time" and remark.about in limits
+            if remark.reason and remark.about and not is_within_limit:
+                found.append((remark.reason, remark.about))
         for key in dict.fromkeys(found):
             scenarios.setdefault(key, []).append(name)
     accept: list[Object] = [

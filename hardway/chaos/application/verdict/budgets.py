@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.chaos.application.objects import pods
+from hardway.chaos.application.objects import claims, pods
 from hardway.chaos.application.verdict import advice, scope
 from hardway.chaos.application.verdict.findings import Cause, Judgement, describe_chain
 from hardway.chaos.checks.observed import Observed, Stall
@@ -65,7 +65,9 @@ def _judge_readiness(judgement: Judgement, ready: Readiness) -> None:
         change = (
             "Let its budget and its `maxUnavailable` keep so many. Spread its pods over workers and zones."
         )
-        if ready.wanted <= demand.pods:
+        if ready.wanted == 1 and claims.writes_data(judgement.observed.objects[ready.workload]):
+            change = "A single writer cannot keep that. Limit its outage instead, under `outages`."
+        elif ready.wanted <= demand.pods:
             change = "It has no pod to spare. Add one only if its program replicates its data, or keeps none."
         judgement.add(Cause("too-few-ready", ready.workload, text, change, "spec.replicas"), seen)
     if demand or ready.workload.kind != "StatefulSet":

@@ -53,6 +53,8 @@ class Losses:
         self._observed = run.application
         self._pods = advice.pods_behind(port, self._observed)
         self._single_pods: dict[tuple[Ref, int], Cause] = {}
+        starts = (workloads.start_seconds(each.pod, self._observed.objects) for each in self._pods)
+        self._recovery_seconds = START_TIME + max(starts, default=0.0)
         deletions = (period.end for pod in self._pods for period in pod.ready if period.end <= run.end)
         self.without_ready_pod = [at for at in deletions if at >= run.start and not self._ready_pods(at)]
         """The moments at which the last ready pod went."""
@@ -81,7 +83,7 @@ class Losses:
         for strike in reversed(self._run.strikes):
             if (
                 strike.fault in MAINTENANCE
-                or not strike.asked - WATCH_DELAY <= at <= strike.ended + START_TIME
+                or not strike.asked - WATCH_DELAY <= at <= strike.ended + self._recovery_seconds
             ):
                 continue
             present = (pod for pod in self._pods if pod.scheduled <= strike.ended and strike.asked < pod.gone)
@@ -348,14 +350,14 @@ class Losses:
                 return Cause("container-exits", history.workload, text, change)
         return None
 
-    def hint(self) -> str:
-        """A likely reason for the losses that the pods do not explain."""
+    def hint(self) -> tuple[str, str]:
+        """The reason, if any, and a likely cause for the losses that the pods do not explain."""
         if not self._run.simulated:
-            return "Its pods show no cause. The machine may be too busy, or the program may need another one."
+            return "", "Its pods show no cause. The machine may be too busy, or the program may need another."
         for container in map(self._container, self._pods):
             if o.dig(container, "lifecycle", "preStop") and not workloads.hook_seconds(container, "preStop"):
-                return (
+                return "stop-time", (
                     f"The `preStop` hook of container {container['name']} did not run, so it took no time. "
                     "Give its time as `stop` in the file of `--config`, or in the annotation `stop-seconds`."
                 )
-        return "Its pods show no cause."
+        return "", "Its pods show no cause."

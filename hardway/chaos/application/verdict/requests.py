@@ -73,7 +73,8 @@ def _judge_losses(judgement: Judgement, port: Requests, losses: Losses) -> None:
         if found is None and allowance:
             judgement.note(port.ref, f"It {_lost(port, group)} That is within its allowed outage.")
         elif found is None:
-            judgement.cannot_judge("", port.ref, f"It {_lost(port, group)} {losses.hint()}")
+            reason, hint = losses.hint()
+            judgement.cannot_judge(reason, port.ref, f"It {_lost(port, group)} {hint}")
         elif allowance:
             judgement.allowed[found, allowance].append(_seen(port, found, group))
         else:

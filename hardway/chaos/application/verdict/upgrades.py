@@ -17,7 +17,8 @@ IF_IMMUTABLE = {
     "PersistentVolumeClaim": f"{KEEP} Never delete the claim for this: its data would go with it.",
     "PersistentVolume": f"{KEEP} Never delete the volume for this: its data can go with it.",
     "CustomResourceDefinition": f"{KEEP} Never delete the definition for this: all its objects would go.",
-    "StatefulSet": f"{KEEP} Or delete it before with `--cascade=orphan`, which keeps its pods and claims.",
+    "StatefulSet": f"{KEEP} Or delete it before with `--cascade=orphan`, which keeps its pods and claims. "
+    "Its claim templates must keep their names, or the new pods get empty disks.",
     "Job": "Make it a hook, or give it a new name in each release.",
     "Deployment": f"{KEEP} Or plan an outage, and delete it before.",
     "DaemonSet": f"{KEEP} Or plan an outage, and delete it before.",

@@ -18,6 +18,8 @@ def record(sample: Sample, fault: str, lost: list[float], *, together: bool = Fa
     """The pods on worker-0 are deleted at second 10, and a new one is ready at 20."""
     objects: list[Any] = sample.objects("shop")
     workload, service = objects[:2]
+    if sample.has_probe:  # the API's default
+        workload["spec"]["template"]["spec"]["containers"][0]["readinessProbe"]["successThreshold"] = 1
     run = Run(MAINTENANCE, 1, 1.0, 60.0, workers=("worker-0", "worker-1"), simulated=Simulated())
     run.strikes.append(Strike(0, fault, ("worker-0",), 9.9, 10.0, 30.0))
 

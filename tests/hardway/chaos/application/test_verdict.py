@@ -32,6 +32,7 @@ def reasons(run: Run) -> list[str]:
         (Sample(has_probe=False, start=3), "rollout", False, 21, "no-readiness-probe"),
         (Sample(replicas=1), "drain", False, 17, "one-replica"),
         (Sample(replicas=1, kind="StatefulSet"), "rollout", False, 17, "one-replica"),
+        (Sample(replicas=1, start=90), "power-off", False, 120, "one-replica"),
         (Sample(replicas=1), "power-off", False, 17, "one-replica"),
         (UNSOUND["recreate"], "rollout", True, 17, "recreate"),
         (UNSOUND["max-unavailable"], "rollout", True, 17, "max-unavailable"),
@@ -60,6 +61,7 @@ def test_a_hook_that_cannot_be_simulated_gives_no_conclusion() -> None:
     }
     verdict = decide(run)
     assert verdict.result == INCONCLUSIVE
+    assert verdict.unjudged[0].reason == "stop-time"
     assert "stop-seconds" in verdict.unjudged[0].text
 
 
