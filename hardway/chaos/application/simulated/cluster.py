@@ -34,6 +34,7 @@ from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
 from hardway.chaos.simulation.faults import SIMULATED, Faults
 from hardway.chaos.simulation.node import Hardware
 from hardway.chaos.simulation.plan import Plan
+from hardway.chaos.simulation.storage.disks import DETACH, Call
 from hardway.chaos.simulation.workers import Worker
 from hardway.chaos.targets import Target, View
 from kubeclient.manager.loops import run_controllers
@@ -122,8 +123,19 @@ def run_scenario(workers: Workers, subject: Subject, scenario: Scenario, seed: i
         return process.result()
 
 
+def _allow_forced_detaches(cluster: SimulatedCluster) -> None:
+    """A cloud attaches a detached disk anywhere. Our driver waits for a judge to excuse the old mount."""
+
+    def excuse(call: Call) -> None:
+        if call.method == DETACH:
+            cluster.storage.excuse_detach(call.handle, call.node)
+
+    cluster.storage.on_call = excuse
+
+
 async def _run(cluster: SimulatedCluster, workers: Workers, subject: Subject, run: Run, say: Say) -> None:
     observed = run.application
+    _allow_forced_detaches(cluster)
     stand_ins = StandIns(observed, local_disks=workers.disks == "local")
     webhooks = Webhooks(cluster, observed, {manifest.ref for manifest in subject.manifests})
     subject = stand_ins.adapt(subject).changed(lambda version: version.changed(webhooks.redirect))

@@ -18,6 +18,7 @@ from hardway.why.chain import Chain, Ref
 NO_ROOM = (by.FIT, by.PORTS, by.POD_AFFINITY, by.SPREAD, by.QUOTA, by.VOLUME_BINDING)
 FAILED_WEBHOOK = re.compile(r'failed calling webhook "([^"]+)"')
 IN_USE_ELSEWHERE = re.compile("Multi-Attach|ReadWriteOncePod")
+NOT_ATTACHED = "to be attached"
 PINNED = re.compile("volume node affinity|PersistentVolume's node affinity")
 WHAT_STALLED = {
     "start": "It did not start.",
@@ -128,7 +129,8 @@ def known_obstacle(judgement: Judgement, ref: Ref, chain: Chain) -> Cause | None
     words = _words(chain)
     if webhook := FAILED_WEBHOOK.search(words):
         return _blocking_webhook(webhook[1], judgement.observed)
-    is_in_use = IN_USE_ELSEWHERE.search(words)
+    # The kubelet's timeout may be the newest event. A simulated attacher never fails, so it means the same.
+    is_in_use = IN_USE_ELSEWHERE.search(words) or (judgement.run.simulated and NOT_ATTACHED in words)
     if (is_in_use or PINNED.search(words)) and (cause := judgement.known_cause(ref, "shared-volume")):
         return cause
     if is_in_use:
@@ -159,7 +161,7 @@ def _others_serve_while_pinned(stall: Stall, observed: Observed) -> bool:
     return has_ready_pod and bool(PINNED.search(_words(stall.chain)))
 
 
-def _unmoved(stall: Stall) -> Cause:
+def _unmoved(stall: Stall) -> Cause | None:
     if PINNED.search(_words(stall.chain)):
         text = "Its volume is bound to one worker or zone. The data is away until a worker returns there."
         change = "Keep a backup elsewhere, and accept this finding. Or copy the data to a replicated disk."
@@ -168,6 +170,8 @@ def _unmoved(stall: Stall) -> Cause:
     if step := next((step for step in stall.chain if step.by in (*NO_ROOM, by.NODE_AFFINITY)), None):
         text = f"Its pods do not fit on the other workers. {step.advice.partition('. ')[0].rstrip('.')}."
         return Cause("no-replacement", stall.workload, text, budgets.MAKE_ROOM, "spec.template.spec")
+    if not any(step.by == by.NODE_HEALTH for step in stall.chain):
+        return None
     change = "Let its pods tolerate `node.kubernetes.io/unreachable` only for a while, and run on any worker."
     return Cause("no-replacement", stall.workload, describe_chain(stall.chain), change, "spec.template.spec")
 
