@@ -17,6 +17,7 @@ CLUSTER_DOMAIN = "cluster.local"
 CLUSTER_NAME = "kubernetes"
 KUBELET_ROOT = "/var/lib/kubelet"
 CONTAINERD_SOCKET = "/run/containerd/containerd.sock"
+EMBEDDED_ROOT = "/var/lib/embedded"
 FLEX_VOLUME_PLUGINS = "/usr/libexec/kubernetes/kubelet-plugins/volume/exec/"
 OTLP_PORT = 4317
 

@@ -416,6 +416,13 @@ def parser() -> Parser:
     return made
 
 
+def _default_socket() -> Path:
+    """The first socket that exists. A stopped runtime has none, so its directory tells which one is meant."""
+    of_containerd, of_embedded = SOCKETS
+    is_embedded = Path(wellknown.EMBEDDED_ROOT).exists() and not of_containerd.parent.exists()
+    return next((path for path in SOCKETS if path.exists()), of_embedded if is_embedded else of_containerd)
+
+
 def _open_runtime(args: Arguments) -> CriRuntime:
     """Flags and variables count more than the file. Without either, the first socket that exists is used."""
 
@@ -423,8 +430,7 @@ def _open_runtime(args: Arguments) -> CriRuntime:
         return endpoint if "://" in endpoint else f"unix://{endpoint}"
 
     stored = settings.read_settings(Path(args.config))
-    default = next((path for path in SOCKETS if path.exists()), SOCKETS[0])
-    endpoint = args.runtime_endpoint or stored["runtime-endpoint"] or str(default)
+    endpoint = args.runtime_endpoint or stored["runtime-endpoint"] or str(_default_socket())
     image_endpoint = args.image_endpoint or stored["image-endpoint"] or endpoint
     timeout = args.call_timeout or stored["timeout"] or defaults.RUNTIME_TIMEOUT
     return CriRuntime(as_url(endpoint), image_endpoint=as_url(image_endpoint), timeout=timeout)

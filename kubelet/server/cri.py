@@ -64,7 +64,10 @@ def services(runtime: Runtime) -> list[grpc.GenericRpcHandler]:
         "Version": (lambda _: runtime.version(), None),
         "Status": (lambda _: runtime.status(), "status"),
         "ListPodSandbox": (lambda _: runtime.list_sandboxes(), "items"),
-        "PodSandboxStatus": (lambda request: runtime.sandbox_status(request.pod_sandbox_id), None),
+        "PodSandboxStatus": (
+            lambda request: runtime.sandbox_status(request.pod_sandbox_id, verbose=request.verbose),
+            None,
+        ),
         "StopPodSandbox": (lambda request: runtime.stop_sandbox(request.pod_sandbox_id), ""),
         "RemovePodSandbox": (lambda request: runtime.remove_sandbox(request.pod_sandbox_id), ""),
         "ListContainers": (lambda _: runtime.list_containers(), "containers"),

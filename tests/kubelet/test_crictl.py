@@ -142,6 +142,15 @@ def test_any_template_gives_text_or_a_value_error() -> None:
             )
 
 
+def test_a_stopped_embedded_runtime_is_named(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(commands, "SOCKETS", (tmp_path / "containerd/socket", tmp_path / cri.SOCKET))
+    monkeypatch.setattr("componentbase.wellknown.EMBEDDED_ROOT", str(tmp_path))
+    assert commands.main([f"--config={tmp_path}/absent.yaml", "ps"]) == 1
+    assert "Does the kubelet, which contains it, run?" in capsys.readouterr().err
+
+
 def test_config_stores_the_endpoint_for_later_commands(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
