@@ -14,7 +14,8 @@ A table is a YAML file that maps names to scenarios. The name is also that of th
     varies   parts that depend on timing, each with a pattern that both results must match as a whole
     ignore   reasons of warnings that come or not, depending on timing
     embedded the embedded runtime's result where it is not containerd's, and `why`: the parts in `result`,
-             and for the others the record of the scenario `like`. It may have `steps` and `varies` of its own
+             and for the others the record of the scenario `like`. It may replace `pod`, `mount`, `steps` and
+             `varies`. With `refused`, that runtime cannot take the steps
     quick    true if a simulated runtime can play it
 
 The scenarios of a table `*-down` share one outage, so each has the steps `stop` and `start`.
@@ -115,7 +116,11 @@ def scenarios() -> list[Scenario]:
 
 def on_embedded(chosen: Sequence[Scenario]) -> list[Scenario]:
     """The scenarios for the embedded runtime. It is part of the kubelet, so it has no outage of its own."""
-    return [_on_embedded(each) for each in chosen if each.table != "runtime-down"]
+    return [
+        _on_embedded(each)
+        for each in chosen
+        if each.table != "runtime-down" and not each.given.get("embedded", {}).get("refused")
+    ]
 
 
 def _on_embedded(scenario: Scenario) -> Scenario:
@@ -129,7 +134,7 @@ def _on_embedded(scenario: Scenario) -> Scenario:
     for part in real | ours:
         if ours.get(part) != real.get(part):
             differs[part] = {"ours": ours.get(part), "why": own["why"]}
-    replaced = {key: own[key] for key in ("steps", "varies") if key in own}
+    replaced = {key: own[key] for key in ("pod", "mount", "steps", "varies") if key in own}
     return Scenario(scenario.table, scenario.name, {**scenario.given, **replaced, "differs": differs})
 
 

@@ -64,7 +64,11 @@ sandbox-killed:
   init: [{name: i, sh: echo init >> /d/n}]
   steps:
   - ready
-  - &kill {host: "ctr -n k8s.io tasks kill -s KILL `crictl pods --namespace {namespace} --name '^{name}$' -q`"}
+  - &kill
+    host: |
+      id=`crictl pods --namespace {namespace} --name '^{name}$' -q`
+      if [ -S /run/containerd/containerd.sock ]; then ctr -n k8s.io tasks kill -s KILL $id
+      else runc --root /var/lib/embedded/sandboxes/$id/runc kill $id KILL; fi
   - container c running; 1 restarts; ready
   - logs: init
   differs: {i.last: {ours: terminated 0 Completed, why: *older}}

@@ -48,10 +48,12 @@ configmap-changes-unseen:
   steps: [ready, *stop, {change: {configmaps: {k: new}}}, *start, ended]
 configmap-deleted-unseen: {objects: *map, mount: *own, steps: [ready, *stop, {change: {configmaps: null}}, *start, event FailedMount]}
 init-removed:
+  embedded: &refused {refused: true, why: crictl reaches it only while the kubelet runs}
   init: [{name: i, sh: exit 0}]
   steps: [ready, *stop, {host: "crictl rm `crictl ps -aq --name '^i$' --label io.kubernetes.pod.name={name}`"}, *start, {pause: 5}]
   differs: {i.log: {ours: null, why: we respond with an error}}
 container-removed:
+  embedded: *refused
   pod: *always
   steps: [ready, *stop, {host: "crictl rm -f `crictl ps -q --label io.kubernetes.pod.name={name}`"}, *start, container c running; 1 restarts; ready]
   differs: &last
@@ -59,10 +61,12 @@ container-removed:
       ours: terminated 137 ContainerStatusUnknown The container could not be located when the pod was deleted.  The container used to be Running
       why: we keep the end of a container that was removed
 pod-removed:
+  embedded: *refused
   pod: *always
   steps: [ready, *stop, &remove {host: "crictl rmp -f `crictl pods -q --label io.kubernetes.pod.name={name}`"}, *start, container c running; 1 restarts; ready]
   differs: *last
 pod-removed-never:
+  embedded: *refused
   steps: [ready, *stop, *remove, *start, ended, {pause: 5}]
   differs:
     has: *address

@@ -152,7 +152,13 @@ deleted-before-sidecar-starts:
   mount: *j
   meta: *kept
   steps: [event Unhealthy, {delete: null}, ended, {look: null}, *release, gone]
-deleted-without-sandbox: {pod: {hostUsers: false}, meta: *kept, steps: [event FailedCreatePodSandBox, {delete: null}, ended, {look: null}, *release, gone]}
+deleted-without-sandbox:
+  pod: {hostUsers: false}
+  meta: *kept
+  steps: [event FailedCreatePodSandBox, {delete: null}, ended, {look: null}, *release, gone]
+  embedded:
+    why: it has user namespaces, so something else must fail
+    pod: {securityContext: {sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: none}]}}
 deleted-without-secret: {c: {envFrom: [{secretRef: {name: none}}]}, meta: *kept, steps: [container c ConfigError, {delete: null}, ended, {look: null}, *release, gone]}
 deleted-in-pull-back-off: {c: {image: "localhost:1/absent:2"}, meta: *kept, steps: [event BackOff, {delete: null}, ended, {look: null}, *release, gone]}
 deleted-after-rejection: {pod: {nodeSelector: {disk: tape}}, steps: [ended, {delete: null}, gone]}

@@ -98,7 +98,10 @@ host-path-file-created: {sh: stat -c '%F %a %u' /v, mount: {v: {hostPath: {path:
 host-path-unchecked: {sh: stat -c '%F %a %u' /v, mount: {v: {hostPath: {path: "/tmp/{namespace}-unchecked"}}}}
 host-path-file: {sh: cat /v, mount: {v: {hostPath: {path: /etc/hostname, type: File}}}}
 host-path-device: {sh: stat -c %F /v, mount: {v: {hostPath: {path: /dev/null, type: CharDevice}}}}
-host-path-socket: {sh: stat -c %F /v, mount: {v: {hostPath: {path: /run/containerd/containerd.sock, type: Socket}}}}
+host-path-socket:
+  sh: stat -c %F /v
+  mount: {v: {hostPath: {path: /run/containerd/containerd.sock, type: Socket}}}
+  embedded: {why: it has another socket, mount: {v: {hostPath: {path: /var/lib/kubelet/embedded.sock, type: Socket}}}}
 host-path-absent: {mount: {v: {hostPath: {path: /tmp/absent, type: Directory}}}, steps: [event FailedMount]}
 host-path-wrong-type: {mount: {v: {hostPath: {path: /etc, type: File}}}, steps: [event FailedMount], quick: true}
 host-path-no-group: {sh: stat -c '%a %g' /v, mount: {v: {hostPath: {path: "/tmp/{namespace}-group", type: DirectoryOrCreate}}}, pod: *group}
