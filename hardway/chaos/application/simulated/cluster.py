@@ -34,7 +34,8 @@ from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
 from hardway.chaos.simulation.faults import SIMULATED, Faults
 from hardway.chaos.simulation.node import Hardware
 from hardway.chaos.simulation.plan import Plan
-from hardway.chaos.simulation.storage.disks import DETACH, Call
+from hardway.chaos.simulation.storage.disks import Call
+from hardway.chaos.simulation.storage.driver import DETACH
 from hardway.chaos.simulation.workers import Worker
 from hardway.chaos.targets import Target, View
 from kubeclient.manager.loops import run_controllers
