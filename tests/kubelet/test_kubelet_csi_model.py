@@ -139,3 +139,9 @@ def test_a_directory_with_data_is_never_removed(tmp_path: Path) -> None:
     for _ in range(2):
         clear(directory)
     assert not directory.exists()
+
+
+def test_topology_labels_have_one_order_in_every_process() -> None:
+    info = pb.NodeGetInfoResponse(accessible_topology=pb.Topology(segments=dict.fromkeys("hgfedcba", "1")))
+    patch = csinode.node_patch({"metadata": {}}, {"driver": info}, ())
+    assert "".join(patch["metadata"]["labels"]) == "abcdefgh"

@@ -69,7 +69,8 @@ def node_patch(node: Object, present: Infos, gone: Collection[str]) -> dict[str,
     labels, held = metadata.get("labels") or {}, metadata.get("annotations") or {}
     wanted: dict[str, str] = {}
     for name, info in present.items():
-        for key, value in info.accessible_topology.segments.items():
+        # A map of protobuf has another order in each process.
+        for key, value in sorted(info.accessible_topology.segments.items()):
             if labels.get(key, value) != value or wanted.get(key, value) != value:
                 raise TopologyConflict(
                     f"detected topology value collision: driver {name} reported {key!r}:{value!r} but "
