@@ -201,11 +201,13 @@ class Losses:
         """A Service changes at once, and its pods one by one."""
         if not self._port.earlier or at < self._port.earlier[0].until - WATCH_DELAY:
             return None
-        _, service, target_port = self._port.version_at(at + WATCH_DELAY)
         owners = {pod.workload for pod in self._pods}
         related = [each for each in self._observed.pods if each.workload in owners]
         all_versions: list[AnyObject] = [each.pod for each in related]
-        for moment in (at, at - PROXY_DELAY):
+        # kube-proxy may still have the earlier pods, or also the earlier Service.
+        latest, earlier = at + WATCH_DELAY, at - PROXY_DELAY
+        for moment, service_at in ((at, latest), (earlier, latest), (earlier, earlier)):
+            _, service, target_port = self._port.version_at(service_at)
             ready = [each.pod for each in related if each.was_ready(moment)]
             selected = [pod for pod in ready if workloads.selects(service, pod)]
             if ready and not selected and FOR_ONE_POD.isdisjoint(o.spec(service).get("selector", ())):

@@ -10,7 +10,7 @@ from hardway.chaos.application.inputs.manifests import Application
 from hardway.chaos.application.inputs.subject import Subject
 from hardway.chaos.application.output import page, summary
 from hardway.chaos.application.verdict.verdict import FAILED, INCONCLUSIVE, PASSED, decide
-from hardway.chaos.checks.observed import Remark, Stall
+from hardway.chaos.checks.observed import Remark, ServiceVersion, Stall
 from hardway.chaos.checks.record import Run, Simulated, Strike
 from hardway.why import components
 from hardway.why.chain import Ref, Step
@@ -179,3 +179,12 @@ def test_a_policy_must_admit_the_clients_of_a_port(rule: Any, way: str, found: l
         run.application.newest.objects[Ref.to(obj)] = obj
     run.application.newest.policies.append(added[0])
     assert reasons(run) + [remark.reason for remark in decide(run).unjudged] == found
+
+
+@pytest.mark.parametrize("lost_at", [35, 41])
+def test_a_wrong_selector_loses_requests_until_kube_proxy_has_the_rollback(lost_at: float) -> None:
+    run = record(Sample(), "upgrade", [lost_at])
+    (port,) = run.application.requests
+    wrong: Any = {**port.service, "spec": {"selector": {"app": "other"}}}
+    port.earlier = [ServiceVersion(30, port.service, "http"), ServiceVersion(40, wrong, "http")]
+    assert reasons(run) == ["service-mismatch"]
