@@ -320,9 +320,11 @@ class Engine:
         changed = recovery.membership_after(self.membership, entry)
         if changed is None:
             return
+        changes_voters = entry.kind is EntryKind.CONF_CHANGE
+        if changes_voters:
+            self.node.save_commit(entry.index)  # first, since the listener asks about it
         self._set_membership(entry.index, changed)
-        if entry.kind is EntryKind.CONF_CHANGE:
-            self.node.save_commit(entry.index)
+        if changes_voters:
             self._pass_membership_to_raft()
 
     def _set_membership(self, index: int, membership: Membership) -> None:

@@ -83,6 +83,7 @@ class Consensus:
         self._state_machine = state_machine
         self._identity = Identity(0, NOBODY)  # until `open`
         self._members_at_start = Membership({})  # may be newer than the applied ones
+        self._turned_away: frozenset[int] = frozenset()
         self._disk = PosixDisk(config.data_dir)
         self._transport = TcpTransport(self._identity, config.peer_client_tls)
         self.hasher: Callable[[int], Awaitable[pb.Hash]] | None = None  # of the data up to a revision
@@ -217,6 +218,7 @@ class Consensus:
         self._waiters.applied(self._state_machine.applied_index)
         if self._saving_change != engine.node.is_saving_commit():
             self._saving_change = not self._saving_change
+            self._connect_peers(engine.membership)
             self._waiters.changed()
         raft = engine.node.raft
         if (raft.leader, raft.role, raft.term) == self._announced:
@@ -240,13 +242,22 @@ class Consensus:
         assert self._ready_loop is not None, "only the loop applies entries"
         self._connect_peers(membership)
         if self.member_id in membership.removed and self._leaving is None:
-            self._leaving = spawn(self._ready_loop.tasks, self._leave_cluster(), "leave the cluster")
+            self._leaving = spawn(
+                self._ready_loop.tasks, self._leave_cluster(membership), "leave the cluster"
+            )
         self._announce_change()
 
-    async def _leave_cluster(self) -> None:
+    async def _leave_cluster(self, membership: Membership) -> None:
         """Stop after two election timeouts: members that have not seen the removal may need this vote."""
+        if self._last_voter_must_confirm(membership):
+            log.warning("this member was removed, and stops when the last voter confirms that")
+            return
         await asyncio.sleep(2 * self.config.election_timeout)
         self.on_removed()
+
+    def _last_voter_must_confirm(self, membership: Membership) -> bool:
+        """True if this member is removed, and one voter is left. That one may still need this vote."""
+        return self.member_id in membership.removed and len(membership.conf_state().voters) == 1
 
     def _connect_peers(self, membership: Membership) -> None:
         """Tell the transport whom to connect to, and whom to turn away."""
@@ -256,7 +267,10 @@ class Consensus:
             if not self.joined.is_set() or member.id == self.member_id:
                 node = NodeId(member.id)
                 peer_urls[node] = (*member.peer_urls, *peer_urls.get(node, ()))
-        self._transport.set_peers(peer_urls, membership.removed)
+        # A peer exits when it is turned away. So no restart of this member may need its vote any more.
+        if self._engine is not None and not self._engine.node.is_saving_commit():
+            self._turned_away = membership.removed
+        self._transport.set_peers(peer_urls, self._turned_away)
 
     # -- joining ---------------------------------------------------------------------------------------------
 
@@ -500,10 +514,15 @@ class Consensus:
                 await self._wait_change(min(deadline, loop.time() + _CHANGE_RETRY_SECONDS))
             if loop.time() >= deadline:
                 raise DeadlineExceeded("the membership change was not applied in time")
-        # After the response, the operator may destroy a removed member. No restart here may need it then.
-        while self._saving_change and self._leaving is None:
-            await self._wait_change(deadline)
-        return self._running_engine.membership.members
+        membership = self._running_engine.membership
+        await self._wait_saved(membership, deadline)
+        return membership.members
+
+    async def _wait_saved(self, membership: Membership, deadline: float) -> None:
+        """After the response, the operator may destroy a removed member. No restart may need it then."""
+        with contextlib.suppress(Removed):  # this is a peer's confirmation
+            while self._saving_change or self._last_voter_must_confirm(membership):
+                await self._wait_change(deadline)
 
     # -- waiting ---------------------------------------------------------------------------------------------
 

@@ -59,12 +59,15 @@ def test_a_member_follows_a_leader_whose_address_it_has_missed(change: str) -> N
     run(0, script)
 
 
-def test_the_last_member_remembers_a_removal_that_it_has_acknowledged() -> None:
+@pytest.mark.parametrize("asked", [0, 1], ids=["by itself", "by the removed leader"])
+def test_the_last_member_remembers_an_acknowledged_removal(asked: int) -> None:
     async def script(operator: Operator) -> None:
         await operator.found(2)
         last, removed = operator.members
         removed.is_removed = True
-        await last.call("Cluster/MemberRemove", ID=removed.id)
+        await operator.move_leader(removed)
+        operator.machine.hosts[last.name].disk.slow = 0.1
+        await operator.members[asked].call("Cluster/MemberRemove", ID=removed.id)
         removed.kill()
         last.lose_power()
         last.start()
