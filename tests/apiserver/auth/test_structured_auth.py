@@ -221,7 +221,7 @@ def test_what_the_responses_of_a_webhook_mean(
         calls.append(review["spec"])
         if status is None:
             raise Unusable("gone")
-        return decode_review(orjson.dumps({"status": status}), ACCESS_REVIEW, review)
+        return await decode_review(orjson.dumps({"status": status}), ACCESS_REVIEW, review)
 
     conditions = ("has(request.resourceAttributes)", "request.user != 'quiet'")
     known = WebhookAuthorizer(Settings("w", denies=denies, conditions=conditions), post)
