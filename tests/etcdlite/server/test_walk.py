@@ -314,7 +314,7 @@ def walk_membership(ctl: Walker, kind: str, now: list[MemberProcess]) -> None:
     ctl("member", "update", id, f"--peer-urls={learner.peer_url},http://127.0.0.1:{free_port()}")
     ctl("member", "remove", id)
     assert learner.process is not None
-    ctl.transcript.append(f"removed member exits with {learner.process.wait(30) != 0 or kind == 'etcd'}")
+    ctl.transcript.append(f"removed member exits with {learner.process.wait(30)}")
     learner.process = None
     ctl("member", "remove", id)
     ctl("member", "list", ordered=False)
