@@ -196,6 +196,21 @@ def test_health(path: str, healthy: bool, eligible: bool, status: int) -> None:
     assert sent[0]["status"] == status
 
 
+@pytest.mark.parametrize(("in_force", "statuses"), [(True, [200, 200]), (False, [503, 500])])
+def test_both_health_ports_show_lost_policy_rules(in_force: bool, statuses: list[int]) -> None:
+    proxy: Any = SimpleNamespace(last_synced=1000.0, lag=0.0, drifted=[], healthy=True, node_eligible=True)
+    policies: Any = SimpleNamespace(healthy=in_force)
+    sent: list[Any] = []
+
+    async def send(message: Any) -> None:
+        sent.append(message)
+
+    scope = {"type": "http", "path": "/healthz", "query_string": b"", "method": "GET"}
+    for app in (Healthz(proxy, policies), Metrics("nftables", proxy, policies)):
+        asyncio.run(app(scope, None, send))
+    assert [message["status"] for message in sent if "status" in message] == statuses
+
+
 def test_health_turns_bad_when_a_change_waits_too_long() -> None:
     async def test() -> None:
         async with proxying() as (_, nft, proxy):
