@@ -37,6 +37,7 @@ _PROTOCOL_NAME = re.compile(r"(?<= )(tcp|udp|sctp)(?= )")
 _LISTED_OBJECT = re.compile(r"^\t(chain|set|map) (\S+) \{\n(.*?)^\t\}", re.MULTILINE | re.DOTALL)
 _LISTED_ELEMENTS = re.compile(r"elements = (\{.*?\})", re.DOTALL)
 _ADDRESS_MATCH = re.compile(r"([sd]addr (?:!= )?)(\{[^}]*\}|\d[\d./-]+)")
+_MARK_OPERATION = re.compile(r"mark ([&|^]) (0x[0-9a-f]+)( [=!]=)?")
 _NFT_TERM = re.compile(
     r"""
       (?:jump|goto|hook|priority|policy|state|l4proto|mod)\ [^\s,;]+
@@ -88,6 +89,8 @@ def _nft_elements(text: str) -> Terms:
 
 def _nft_rule(text: str) -> Terms:
     terms = set(_NFT_TERM.findall(_with_protocol_numbers(text)))
+    for operator, bits, comparison in _MARK_OPERATION.findall(text):
+        terms.add(f"mark {operator} {int(bits, 16):#x}{comparison}")
     for field, addresses in _ADDRESS_MATCH.findall(text):
         try:
             networks = ipaddress.collapse_addresses(_networks(addresses))
@@ -110,10 +113,8 @@ def _networks(addresses: str) -> Iterator[ipaddress.IPv4Network]:
 # -- iptables ------------------------------------------------------------------------------------------------
 
 _OPTION = re.compile(r'(! )?(-[-\w]+)(?: ("(?:[^"\\]|\\.)*"|[^-!\s]\S*))?')
-# These say nothing of a packet, or iptables-save adds them or prints them in another form.
-_SKIPPED_OPTIONS = frozenset(
-    ["-m", "--comment", "--reject-with", "--mask", "--rsource", "--or-mark", "--xor-mark", "--set-xmark"]
-)
+# These say nothing of a packet, or iptables-save adds them.
+_SKIPPED_OPTIONS = frozenset(["-m", "--comment", "--reject-with", "--mask", "--rsource"])
 
 
 def iptables_chains(lines: Iterable[str]) -> Contents:
@@ -131,6 +132,9 @@ def iptables_chains(lines: Iterable[str]) -> Contents:
 
 def iptables_rules(text: str) -> list[Terms]:
     """The kernel's rules for one line. It gets a rule for each address of a list."""
+    # iptables-save prints both operations on a mark in their general form.
+    text = re.sub(r"--or-mark (\S+)", r"--set-xmark \1/\1", text)
+    text = re.sub(r"--xor-mark (\S+)", r"--set-xmark \1/0x0", text)
     alternatives: list[list[str]] = []
     for negation, option, value in _OPTION.findall(text):
         if option in _SKIPPED_OPTIONS:

@@ -390,6 +390,9 @@ class Nft:
         """
         if old is None:
             present = await self.inventory()
+            if present is not None:
+                # This wakes a dormant table. The kernel cannot do that in a transaction that replaces hooks.
+                await self.apply(f"add table {self._table}\n")
             transaction = full(new, present, table=self._table)
             before = present.chains if present is not None else frozenset()
         else:
@@ -429,14 +432,10 @@ class Nft:
             return None
 
     async def differences(self, programmed: RuleSet) -> list[str]:
-        """What another program has changed in our table. Raises NftError, OSError, TimeoutError."""
+        """What another program has changed in our table. Raises OSError, TimeoutError."""
         status, output, _ = await capture("nft", "--numeric-priority", "list", "table", *self._table.split())
         listing = output.decode("utf-8", "replace")
-        if status:
-            return [f"table {self._table}"]
-        if "\n\tflags dormant" in listing:
-            # No rule is in force. The kernel cannot wake a table and replace its hooks in one transaction.
-            await self.remove()
+        if status or "\n\tflags dormant" in listing:
             return [f"table {self._table}"]
         return await asyncio.to_thread(self._compare, programmed, listing)
 

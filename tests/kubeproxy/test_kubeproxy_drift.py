@@ -121,6 +121,10 @@ def test_our_own_changes_are_no_drift(node: Network, mode: str) -> None:
         "nft flush map ip kube-proxy service-endpoints-udp",
         "nft add element ip kube-proxy cluster-ips { 10.32.0.99 }",
         "nft flush chain ip kube-proxy reject-chain; add rule ip kube-proxy reject-chain accept",
+        "nft flush chain ip kube-proxy mark-for-masquerade;"
+        " add rule ip kube-proxy mark-for-masquerade meta mark set meta mark | 0x8000",
+        "iptables -t nat -R KUBE-MARK-MASQ 1 -j MARK --or-mark 0x8000",
+        "iptables -t nat -R KUBE-MARK-MASQ 1 -j MARK --xor-mark 0x4000",
         "iptables -t nat -F KUBE-SERVICES",
         "iptables -t nat -F PREROUTING",
         "iptables -D FORWARD 1",
@@ -137,6 +141,14 @@ def test_a_change_is_found_and_repaired(node: Network, command: str) -> None:
     assert node.on_node(backend.differences(rules))
     node.on_node(backend.program(None, rules))
     assert node.on_node(backend.differences(rules)) == []
+
+
+def test_a_new_proxy_wakes_a_dormant_table(node: Network) -> None:
+    rules = service_rules("nftables", compiled(ONE), SETTINGS)
+    node.on_node(Nft().program(None, rules))
+    node.inside("node", "nft", "add table ip kube-proxy { flags dormant; }")
+    node.on_node(Nft().program(None, rules))
+    assert node.on_node(Nft().differences(rules)) == []
 
 
 def test_the_rules_of_other_programs_are_no_drift(node: Network) -> None:
