@@ -12,11 +12,13 @@ from functools import lru_cache
 from typing import Literal, NamedTuple
 
 from apimachinery import api
-from apimachinery.api import EndpointHints, EndpointSlice, Service, ServiceSpec
+from apimachinery.api import EndpointHints, EndpointSlice, Node, Service, ServiceCIDR, ServiceSpec
+from apimachinery.nodenetwork import internal_ip
 
 SERVICE_NAME_LABEL = "kubernetes.io/service-name"
 PROXY_NAME_LABEL = "service.kubernetes.io/service-proxy-name"
 HEADLESS_LABEL = "service.kubernetes.io/headless"
+ZONE_LABEL = "topology.kubernetes.io/zone"
 DEFAULT_AFFINITY_SECONDS = 10800
 
 
@@ -83,6 +85,11 @@ class Location(NamedTuple):
     node: str
     zone: str = ""
     address: str = ""
+
+
+def location_of(node: Node) -> Location:
+    zone = (node["metadata"].get("labels") or {}).get(ZONE_LABEL, "")
+    return Location(node["metadata"]["name"], zone, internal_ip(node, 4) or "")
 
 
 class _Candidate(NamedTuple):
@@ -212,6 +219,11 @@ def _source_ranges(spec: ServiceSpec, balancer_ips: tuple[str, ...], here: Locat
         # Some load balancers give their address to the node. Its own requests then have that source.
         return ipv4_ranges([*ranges, *balancer_ips])
     return ranges
+
+
+def service_ranges(service_cidrs: Iterable[ServiceCIDR]) -> tuple[str, ...]:
+    """The ranges from which Services get their ClusterIPs."""
+    return ipv4_ranges(cidr for each in service_cidrs for cidr in each["spec"].get("cidrs") or ())
 
 
 def ipv4_ranges(texts: Iterable[str]) -> tuple[str, ...]:

@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterable
 from typing import Any, Protocol
 
 from apimachinery.api import EndpointSlice, Node, Service, ServiceCIDR
-from apimachinery.nodenetwork import internal_ip
 from apimachinery.objects import key
 from componentbase.clock import RealClock
 from componentbase.failures import Contained
@@ -29,15 +28,15 @@ from kubeproxy.model import (
     Location,
     ServicePort,
     health_checks,
-    ipv4_ranges,
+    location_of,
     service_ports,
+    service_ranges,
 )
 from kubeproxy.reconcile import Reconciler
 
 log = logging.getLogger(__name__)
 
 Signature = tuple[Location, Service, list[EndpointSlice]]  # what rules are made from
-ZONE_LABEL = "topology.kubernetes.io/zone"
 UNSYNCED_IS_SICK = 60.0
 """Seconds a change may wait for its rules before the proxy reports unhealthy (twice the sync period)."""
 AUTOSCALER_TAINT = "ToBeDeletedByClusterAutoscaler"
@@ -130,8 +129,8 @@ class Proxy:
         """Drop packets to the unallocated addresses of these ranges."""
 
         def update(*_: ServiceCIDR) -> None:
-            cidrs = [cidr for each in informer.store.list() for cidr in each["spec"].get("cidrs") or ()]
-            self._settings = dataclasses.replace(self._settings, service_cidrs=ipv4_ranges(cidrs))
+            ranges = service_ranges(informer.store.list())
+            self._settings = dataclasses.replace(self._settings, service_cidrs=ranges)
             self._touch()
 
         informer.add_handler(update, update, update)
@@ -148,7 +147,7 @@ class Proxy:
 
     def _on_node_update(self, old: Node, new: Node) -> None:
         """Rules depend only on the node's zone and address, so the reports of its kubelet need no sync."""
-        if _location(old) != _location(new):
+        if location_of(old) != location_of(new):
             self._touch()
 
     def _touch(self) -> None:
@@ -249,7 +248,7 @@ class Proxy:
             if name := (metadata.get("labels") or {}).get(SERVICE_NAME_LABEL):
                 slices[f"{metadata['namespace']}/{name}"].append(each)
         node = self._nodes.store.get(self._node)
-        here = _location(node) if node else Location(self._node)
+        here = location_of(node) if node else Location(self._node)
         cache: dict[str, tuple[Signature, list[tuple[ServicePort, Fragment]]]] = {}
         # If two services claim one address, the older one gets it.
         services = sorted(self._services.store.list(), key=_age)
@@ -297,11 +296,6 @@ def _informers(
         factory.informer(ENDPOINTSLICES, label_selector=f"!{PROXY_NAME_LABEL},!{HEADLESS_LABEL}"),
         factory.informer(NODES, field_selector=f"metadata.name={node}"),
     )
-
-
-def _location(node: Node) -> Location:
-    zone = (node["metadata"].get("labels") or {}).get(ZONE_LABEL, "")
-    return Location(node["metadata"]["name"], zone, internal_ip(node, 4) or "")
 
 
 def _age(service: Service) -> tuple[str, str]:

@@ -29,7 +29,7 @@ from hardway.trace.snapshot import Snapshot, snapshot
 from kubeproxy import iptables_compiler, policy
 from kubeproxy.compiler import Settings, compile_rules
 from kubeproxy.ipvs import compiler as ipvs
-from kubeproxy.model import Location, ServicePort, service_ports
+from kubeproxy.model import Location, ServicePort, location_of, service_ports, service_ranges
 from kubeproxy.overlay.plan import DEVICE, PORT
 from kubeproxy.rules import RuleSet
 from kubeproxy.trace import Outcome, Packet, Tracer
@@ -39,7 +39,6 @@ Resolve = Callable[[str], str]
 MAX_HOPS = 8
 """A packet that passes more nodes than this is in a loop."""
 PROXY_CONFIG = "etc/kubernetes/kube-proxy-config.yaml"
-ZONE_LABEL = "topology.kubernetes.io/zone"
 
 
 class TraceError(Exception):
@@ -189,7 +188,11 @@ class _Follower:
         """The rules that the proxy of this node programs."""
         if self.relays(node):
             return RuleSet()
-        settings, ports = Settings(cluster_cidrs=(str(self.topology.network.pods),)), self.ports(node)
+        settings = Settings(
+            cluster_cidrs=(str(self.topology.network.pods),),
+            service_cidrs=service_ranges(self.objects.service_cidrs),
+        )
+        ports = self.ports(node)
         if self.mode(node) == "iptables":
             pieces = [iptables_compiler.compile_port(each, settings) for each in ports]
             return iptables_compiler.assemble(pieces, settings)
@@ -200,8 +203,8 @@ class _Follower:
 
     def ports(self, node: str) -> list[ServicePort]:
         """The ports of all services, as this node sees them."""
-        labels = (self.objects.node(node) or {"metadata": {}})["metadata"].get("labels") or {}
-        place = Location(node, labels.get(ZONE_LABEL, ""))
+        registered = self.objects.node(node)
+        place = location_of(registered) if registered else Location(node)
         return [
             port
             for service in self.objects.services

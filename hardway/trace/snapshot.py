@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from apimachinery.api import EndpointSlice, Namespace, NetworkPolicy, Node, Pod, Service
+from apimachinery.api import EndpointSlice, Namespace, NetworkPolicy, Node, Pod, Service, ServiceCIDR
 from apimachinery.objects import Object, ObjectT
 from deploy.access.api import Api, APIError
 
@@ -18,6 +18,7 @@ PATHS = {
     "services": "/api/v1/services",
     "slices": "/apis/discovery.k8s.io/v1/endpointslices",
     "policies": "/apis/networking.k8s.io/v1/networkpolicies",
+    "service_cidrs": "/apis/networking.k8s.io/v1/servicecidrs",
 }
 
 
@@ -31,6 +32,7 @@ class Snapshot:
     services: list[Service] = field(default_factory=list)
     endpoint_slices: list[EndpointSlice] = field(default_factory=list)
     policies: list[NetworkPolicy] = field(default_factory=list)
+    service_cidrs: list[ServiceCIDR] = field(default_factory=list)
 
     def service(self, namespace: str, name: str) -> Service | None:
         return _named(self.services, namespace, name)
@@ -82,6 +84,7 @@ def snapshot(api: Api) -> Snapshot:
         services=found["services"],
         endpoint_slices=found["slices"],
         policies=found["policies"],
+        service_cidrs=found["service_cidrs"],
     )
 
 

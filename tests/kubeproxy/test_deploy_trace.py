@@ -312,3 +312,10 @@ def test_modes_are_read_from_the_hosts(tmp_path: Path) -> None:
         file.parent.mkdir(parents=True)
         file.write_text(text)
     assert proxy_modes(state, TOPOLOGY) == {NODE_0: "userspace"}
+
+
+@pytest.mark.parametrize(("mode", "ends_at"), [("nftables", NODE_0), ("iptables", "router")])
+def test_only_nftables_drops_a_cluster_ip_that_no_service_has(mode: str, ends_at: str) -> None:
+    objects = replace(world(), service_cidrs=[{"spec": {"cidrs": ["10.32.0.0/24", "fd00::/108"]}}])
+    found = follow(objects, TOPOLOGY, "client", "10.32.0.99", {NODE_0: mode})
+    assert found.hops[-1].where == ends_at
