@@ -143,22 +143,30 @@ def rescue(state: State) -> None:
         broken.rename(exported.unused_path(state.root / broken.name))
     if not file.is_file():
         return
+    if file.is_symlink():
+        _leave_linked_file(state)
+        return
     kept = exported.unused_path(state.root / RESCUED)
     try:
         found = exported.read(file)
     except ValueError:  # nobody can tell what it has
-        if not file.is_symlink():
-            file.rename(kept)
+        file.rename(kept)
         return
     try:
         rest = exported.without_cluster(found, state.name, kubeconfig.load(state.kubeconfig))
     except OSError:  # without our keys, only the name tells which cluster is ours
         rest = exported.without_entries(found, "cluster", [state.name])
-    if not file.is_symlink():
-        # A context may refer to a cluster in another file of $KUBECONFIG.
-        in_contexts = [context.get("cluster") for context in entries(rest, "context").values()]
-        if entries(rest, "cluster") or any(name and name != state.name for name in in_contexts):
-            exported.write(kept, rest)
-    elif rest != found and state.kubeconfig.exists():
-        with contextlib.suppress(OSError):  # the link's target stays, so nothing is lost
-            exported.write(file, rest)
+    # A context may refer to a cluster in another file of $KUBECONFIG.
+    in_contexts = [context.get("cluster") for context in entries(rest, "context").values()]
+    if entries(rest, "cluster") or any(name and name != state.name for name in in_contexts):
+        exported.write(kept, rest)
+
+
+def _leave_linked_file(state: State) -> None:
+    """Take our entries out of the link's target. That file stays, so nothing is lost if this fails."""
+    target = state.exported_kubeconfig.resolve()
+    with contextlib.suppress(ValueError, OSError), exported.locked(target):
+        found = exported.read(target)
+        rest = exported.without_cluster(found, state.name, kubeconfig.load(state.kubeconfig))
+        if rest != found:
+            exported.write(target, rest)

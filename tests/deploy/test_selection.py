@@ -153,6 +153,18 @@ def test_clean_keeps_the_users_other_clusters(file: Path, is_link: bool) -> None
     assert exported.read(kept)["users"] == [] and not theirs.parent.exists()
 
 
+def test_clean_leaves_a_linked_file_that_kubectl_has_locked(
+    file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(exported, "LOCK_RETRIES", ())
+    state, target = with_keys(file), file.with_name("config")
+    state.exported_kubeconfig.symlink_to(shutil.move(state.exported_kubeconfig, target))
+    target.with_suffix(".lock").touch()
+    before = target.read_text()
+    down.clean(state)
+    assert target.read_text() == before
+
+
 def test_clean_keeps_the_credentials_for_a_cluster_of_another_file(file: Path) -> None:
     state = with_keys(file)
     document = exported.with_entry(exported.read(state.exported_kubeconfig), "user", "jane", {"token": "t"})
