@@ -18,6 +18,7 @@ FINDINGS: Mapping[str, str] = {
     "rollback-refused": "The API refuses a change of the rollback.",
     "hook-failed": "A hook fails, or does not end.",
     "replicas-reset": "An upgrade overwrites the number of replicas.",
+    "duplicate-merge-key": "An upgrade changes one of several list items that a patch cannot tell apart.",
     "service-removed": "An upgrade removes a Service, or one of its ports.",
     "service-mismatch": "A Service does not fit the pods that run.",
     "workload-replaced": "A workload goes before its successor is ready.",

@@ -5,11 +5,13 @@
     a field of only the live object       stays: it is a default, or a controller has set it
 
 Those tools send the difference as a strategic merge patch. We compute its result, and send an update.
+A patch cannot say which of two list items with one key it means. `ambiguous_items` finds such changes.
 """
 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator
 from typing import Any
 
 from apimachinery.objects import Object
@@ -18,8 +20,12 @@ from apimachinery.schema.table import Field
 
 
 def three_way(old: Object, new: Object, live: Object) -> Object:
-    group, _, version = new["apiVersion"].rpartition("/")
-    return _merge_mapping(old, new, live, table.load().definition_of(group, version, new["kind"]))
+    return _merge_mapping(old, new, live, _definition_of(new))
+
+
+def _definition_of(obj: Object) -> str | None:
+    group, _, version = obj["apiVersion"].rpartition("/")
+    return table.load().definition_of(group, version, obj["kind"])
 
 
 def _merge_mapping(old: Object, new: Object, live: Object, definition: str | None) -> Object:
@@ -59,3 +65,34 @@ def _by_key(items: list[Any], field: Field) -> dict[tuple[object, int], Any]:
         found[key, seen[key]] = item
         seen[key] += 1
     return found
+
+
+def ambiguous_items(old: Object, new: Object) -> list[tuple[str, str]]:
+    """The list and the key of each changed item that comes after another with the same key.
+
+    A patch for it goes to the first of them, and its deletion deletes them all.
+    """
+    return list(dict.fromkeys(_ambiguous_in_mapping(old, new, _definition_of(new), "")))
+
+
+def _ambiguous_in_mapping(
+    old: Any, new: Any, definition: str | None, prefix: str
+) -> Iterator[tuple[str, str]]:
+    if not definition or not isinstance(old, dict) or not isinstance(new, dict):
+        return
+    for name, field in table.load()[definition].fields.items():
+        before, after = old.get(name), new.get(name)
+        if field.merge_key and isinstance(before, list) and isinstance(after, list):
+            yield from _ambiguous_in_list(before, after, field, prefix + name)
+        else:
+            yield from _ambiguous_in_mapping(before, after, table.ref_of(field.type), f"{prefix}{name}.")
+
+
+def _ambiguous_in_list(old: list[Any], new: list[Any], field: Field, path: str) -> Iterator[tuple[str, str]]:
+    old_items, new_items = _by_key(old, field), _by_key(new, field)
+    for index, (key, number) in enumerate(new_items | old_items):
+        before, after = old_items.get((key, number)), new_items.get((key, number))
+        if number == 0:
+            yield from _ambiguous_in_mapping(before, after, table.ref_of(field.type), f"{path}[{index}].")
+        elif before != after and (key, 0) in new_items:
+            yield path, f"{field.merge_key} {key}"

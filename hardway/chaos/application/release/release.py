@@ -116,7 +116,7 @@ class Release:
         update = await self.owned.update(created, resource, manifest.obj) if created and resource else None
         if update is None:
             return False
-        if self._step == "upgrade" and workloads.is_workload(manifest.obj):
+        if self._step == "upgrade":
             self._observed.updates.append(update)
         await self._note_written(ref, update.after)
         return True

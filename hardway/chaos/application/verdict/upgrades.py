@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from apimachinery import objects as o
-from hardway.chaos.application.objects import helm, references
+from hardway.chaos.application.objects import helm, merge, references
 from hardway.chaos.application.verdict import stalls
 from hardway.chaos.application.verdict.findings import Cause, Judgement, describe_chain
 from hardway.chaos.checks.observed import FailedHook, Refusal, Update
@@ -33,12 +33,10 @@ def judge(judgement: Judgement) -> None:
     for failed in observed.failed_hooks:
         _judge_hook(judgement, failed)
     for update in observed.updates:
-        _judge_replicas(judgement, update)
-        has_new_template = workloads.template_of(update.before) != workloads.template_of(update.after)
-        reason = workloads.why_no_rollout(update.after)
-        if has_new_template and reason and update.after["kind"] != "Pod":
-            text = f"Its pods keep the old version, since {reason}."
-            judgement.cannot_judge("not-rolled-out", Ref.to(update.after), text)
+        _judge_patch(judgement, update)
+        if workloads.is_workload(update.after):
+            _judge_replicas(judgement, update)
+            _judge_rollout(judgement, update)
     if observed.newest.step == "upgrade":
         _judge_removals(judgement)
 
@@ -80,6 +78,23 @@ def _judge_hook(judgement: Judgement, failed: FailedHook) -> None:
         text = describe_chain(failed.chain) or "It was still running."
         change = stalls.hint_at_external(judgement, failed.hook) or "Let it succeed, or the release fails."
         judgement.add(Cause("hook-failed", failed.hook, text, change), seen)
+
+
+def _judge_patch(judgement: Judgement, update: Update) -> None:
+    for field, key in merge.ambiguous_items(update.old_manifest, update.new_manifest):
+        text = f"Several items have the {key}. A patch cannot tell them apart, so it loses or mixes them."
+        change = "Set this list with `kubectl patch --type=json` after the upgrade, and accept this once."
+        assumed = "Helm 3 or a client-side `kubectl apply` makes the upgrade."
+        cause = Cause("duplicate-merge-key", Ref.to(update.after), text, change, field, assumed)
+        judgement.add(cause, "The upgrade added, changed or removed one of them.")
+
+
+def _judge_rollout(judgement: Judgement, update: Update) -> None:
+    has_new_template = workloads.template_of(update.before) != workloads.template_of(update.after)
+    reason = workloads.why_no_rollout(update.after)
+    if has_new_template and reason and update.after["kind"] != "Pod":
+        text = f"Its pods keep the old version, since {reason}."
+        judgement.cannot_judge("not-rolled-out", Ref.to(update.after), text)
 
 
 def _judge_replicas(judgement: Judgement, update: Update) -> None:

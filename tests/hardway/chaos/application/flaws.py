@@ -270,6 +270,13 @@ def migration(objects: Objects) -> None:
     objects.append(job("migrate", LABELS, hook="pre-upgrade"))
 
 
+@UPGRADES.add("duplicate-merge-key")
+def second_protocol(objects: Objects) -> None:
+    ports = objects[1]["spec"]["ports"]
+    ports[0].setdefault("name", "http")
+    ports.append({**ports[0], "name": "quic", "protocol": "UDP"})
+
+
 def add_autoscaler(objects: Objects) -> None:
     target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
     spec = {"scaleTargetRef": target, "minReplicas": 3, "maxReplicas": 9}

@@ -47,6 +47,23 @@ def test_three_way(old: Object, new: Object, live: Object, merged: Object) -> No
 
 
 @pytest.mark.parametrize(
+    ("old", "new", "is_ambiguous"),
+    [
+        ([TCP], [TCP, UDP], True),
+        ([TCP, UDP], [TCP], True),
+        ([TCP, UDP], [TCP, UDP], False),
+        ([TCP, UDP], [], False),
+    ],
+)
+def test_a_patch_cannot_name_the_second_port_53(
+    old: list[Object], new: list[Object], is_ambiguous: bool
+) -> None:
+    specs = (containers(a={}, b={"ports": ports}) for ports in (old, new))
+    found = merge.ambiguous_items(*(manifest("apps/v1", "Deployment", "web", spec=spec) for spec in specs))
+    assert found == [("spec.template.spec.containers[1].ports", "containerPort 53")] * is_ambiguous
+
+
+@pytest.mark.parametrize(
     ("fields", "binds"),
     [
         ({}, True),
