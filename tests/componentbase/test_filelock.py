@@ -11,6 +11,7 @@ import pytest
 from componentbase import filelock
 from controllers.csidriver.app import offered
 from controllers.ingress import app as ingress
+from deploy.gateway import app as gateway
 from kubelet import app as kubelet
 
 
@@ -31,3 +32,12 @@ def test_a_second_kubelet_does_nothing(tmp_path: Path) -> None:
 def test_a_second_ingress_controller_does_nothing(tmp_path: Path) -> None:
     with filelock.locked(tmp_path), pytest.raises(filelock.InUse):
         asyncio.run(ingress.run(Mock(spec=["folder"], folder=tmp_path)))
+
+
+def test_a_second_gateway_leaves_the_report(tmp_path: Path) -> None:
+    report = tmp_path / "report.json"
+    report.write_text("{}")
+    values = gateway.declare_flags().parse([f"--report={report}", f"--netns={tmp_path}/absent"])
+    with filelock.locked(tmp_path), pytest.raises(filelock.InUse):
+        asyncio.run(gateway.run(values))
+    assert report.read_text() == "{}"

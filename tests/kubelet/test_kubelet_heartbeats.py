@@ -45,6 +45,35 @@ def test_a_request_without_a_response_is_followed_by_another(
     virtualtime.run(world.play(scenario))
 
 
+def test_a_slow_report_does_not_undo_a_later_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    send = RestClient.patch
+    is_delayed = asyncio.Event()
+    disks = ["first"]
+
+    async def delay_once(client: RestClient, *arguments: Any, **options: Any) -> Any:
+        if not is_delayed.is_set():
+            is_delayed.set()
+            await asyncio.sleep(1)
+        return await send(client, *arguments, **options)
+
+    async def scenario(world: World) -> None:
+        await world.api.until(lambda: "/api/v1/nodes/worker-0" in world.api.objects)
+        node = world.kubelet.node
+        await asyncio.sleep(2)  # the reports of the start are over then
+        monkeypatch.setattr(node, "_volumes_in_use", disks.copy)
+        monkeypatch.setattr(RestClient, "patch", delay_once)
+        async with asyncio.TaskGroup() as reports:
+            reports.create_task(node.report())
+            await is_delayed.wait()
+            disks.append("second")
+            reports.create_task(node.report())
+        assert world.api.objects["/api/v1/nodes/worker-0"]["status"]["volumesInUse"] == disks
+
+    world = World(tmp_path)
+    world.config = replace(world.config, node_status_update=10)
+    virtualtime.run(world.play(scenario))
+
+
 def test_in_a_long_outage_the_lease_is_tried_at_least_once_a_period() -> None:
     clock = VirtualClock()
     attempts: list[float] = []
