@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import logging
 import sys
 import time
 import traceback
@@ -15,6 +16,7 @@ from tests.etcdlite.simulation.scenario import Outcome, Scenario
 
 def run(seed: int) -> list[Outcome] | str:
     """The outcomes of a seed, or what led to its failure and the traceback."""
+    logging.disable(logging.WARNING)  # most seeds tear a write, and those warnings would bury the result
     outcomes = []
     for kind in (Scenario, LeaseScenario):
         scenario = None
