@@ -20,6 +20,8 @@ EVERYWHERE = {("ConfigMap", "kube-root-ca.crt"), ("ServiceAccount", "default")}
 NOT_SHOWN = {"Event", "Endpoints", "PodMetrics"}
 PLAIN_COLUMNS = {"Name", "Age", "Created At"}
 STATUS_CHARACTERS = 300
+PROTECTIONS = {"kubernetes.io/pvc-protection", "kubernetes.io/pv-protection"}
+"""These finalizers only wait for other objects, which go slowly on a busy machine. No test is to blame."""
 
 
 class LeftOver(UserWarning):
@@ -111,7 +113,7 @@ def _status(found: Object) -> str:
 
 
 def release(api: Api, namespace: str) -> list[str]:
-    """Remove the finalizers of all deleted objects of a namespace. Returns a text about each."""
+    """Remove the finalizers of all deleted objects of a namespace. Returns a text about each left-over."""
     return _release(api, [found for found in objects(api, namespace) if found.held])
 
 
@@ -119,7 +121,8 @@ def _release(api: Api, held: list[Found]) -> list[str]:
     for found in held:
         with _unless_gone():
             api.request("PATCH", found.path, {"metadata": {"finalizers": None}}, MERGE)
-    return [f"{found.title} was {found.held}" for found in held]
+    left_over = [found for found in held if set(found.object["metadata"]["finalizers"]) - PROTECTIONS]
+    return [f"{found.title} was {found.held}" for found in left_over]
 
 
 def remove(api: Api, path: str, patience: float) -> list[str]:

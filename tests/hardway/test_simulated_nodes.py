@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
-from hardway.testing import Cluster, Namespace, eventually, start
+from hardway.testing import Cluster, Namespace, eventually, leftovers, start
 from hardway.testing.exploring.baseline import Baseline, StepRecord
 from hardway.testing.exploring.environment import Environment
 from hardway.testing.exploring.scenario import Scenario
@@ -77,6 +77,15 @@ def test_a_database_gets_volumes_that_can_grow(namespace: Namespace) -> None:
     claim = namespace.get("v1", "PersistentVolumeClaim", "data-db-0")
     namespace.patch(claim, {"spec": {"resources": {"requests": {"storage": "2Gi"}}}})
     namespace.wait_for(claim, {"status": {"capacity": {"storage": "2Gi"}}})
+
+
+def test_a_claim_that_waits_for_its_pod_is_no_left_over(namespace: Namespace) -> None:
+    namespace.add_nodes()
+    namespace.wait_for(namespace.apply(DATABASE), {"status": {"readyReplicas": 2}})
+    path = f"/api/v1/namespaces/{namespace.name}/persistentvolumeclaims/data-db-0"
+    assert namespace.api.request("DELETE", path)["metadata"]["finalizers"]
+    assert leftovers.release(namespace.api, namespace.name) == []
+    assert namespace.api.find(path) is None
 
 
 def test_load_balancers_without_a_class_get_addresses(namespace: Namespace) -> None:

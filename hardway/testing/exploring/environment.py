@@ -25,7 +25,7 @@ from hardway.testing.nodes import has_started
 NAMESPACE = "default"
 START_SECONDS = 120.0
 CALM_SECONDS = 0.1  # without a write, before the stage counts as clean
-CLEAN_SECONDS = 10.0
+CLEAN_ROUNDS = 80  # about 10 s; a busy machine takes longer, and would be slower still to start a new API
 DERIVED = ("componentstatuses", "ipaddresses", "flowschemas", "prioritylevelconfigurations", "servicecidrs")
 """The API server's own bookkeeping."""
 MANAGED = {
@@ -142,8 +142,7 @@ class Environment:
 
     def clean(self) -> bool:
         """Undo a run. Returns False if that is not possible."""
-        deadline = time.monotonic() + CLEAN_SECONDS
-        while time.monotonic() < deadline:
+        for _ in range(CLEAN_ROUNDS):
             self.wait_for_calm(CALM_SECONDS, 1.0)
             if not (changes := self._changes()):
                 self._uids.clear()
