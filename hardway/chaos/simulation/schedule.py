@@ -20,8 +20,8 @@ from hardway.chaos.simulation.settings import TWO_TO_SPARE, Settings
 from hardway.chaos.simulation.situations import Situation
 from hardway.chaos.simulation.user.actions import Action
 from hardway.chaos.simulation.user.generator import ROUND
-from hardway.chaos.simulation.user.manifests import OUT_OF_SERVICE
-from hardway.chaos.simulation.user.stories import STORE
+from hardway.chaos.simulation.user.script import Script
+from hardway.chaos.simulation.user.stories import STORE, fail_over
 
 # `one-ROLE` becomes the name of one host, and `each-ROLE` a step for every host. They are not left to the
 # selectors of a run. So a fault keeps its target when others are left out.
@@ -296,11 +296,9 @@ def generate_failovers(random: Random, faults: Sequence[Step], actions: Sequence
         return []
     loss = random.choice(losses)
     node = loss.target.partition("/")[0]
-    taint = {"key": OUT_OF_SERVICE, "effect": "NoExecute"}
-    return [
-        Action(round(loss.at + random.choice((20.0, 45.0)), 2), "taint", "Node", node, body=taint),
-        Action(round(loss.ends, 2), "taint", "Node", node, body={"key": OUT_OF_SERVICE}),
-    ]
+    script = Script(random, [node])
+    fail_over(script, loss.at, loss.ends)
+    return script.actions
 
 
 def _choose_kinds(random: Random, settings: Settings) -> list[Kind | Pair]:

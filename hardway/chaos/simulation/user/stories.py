@@ -117,6 +117,26 @@ class DatabaseStory:
         self._script.add("delete", self._script.pick_node(), {})
 
 
+def fail_over(script: Script, lost_at: float, back_at: float) -> None:
+    """Put a disk on the script's only node. While that is lost, free the disk as an administrator would."""
+    node = script.pick_node()
+    ledger = STORE._replace(name="ledger")
+    manifest = manifests.database(script.random, ledger.name, DISKS.name, replicas=1)
+    is_the_node = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node.name]}
+    preferred = [{"weight": 100, "preference": {"matchExpressions": [is_the_node]}}]
+    affinity = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}
+    manifest["spec"]["template"]["spec"]["affinity"] = affinity
+    script.now = max(lost_at - max(BETWEEN_STEPS), 0.0)
+    script.add("create", ledger, manifest, comment=f"prefers {node.name}")
+
+    script.now = lost_at + script.random.choice((20.0, 45.0))
+    script.add("taint", node, {"key": manifests.OUT_OF_SERVICE, "effect": "NoExecute"})
+    # The pod collector would do this too, but most losses end before its turn.
+    script.add("delete", Target("Pod", f"{ledger.name}-0", ledger.namespace), FORCE, later=1.0)
+    script.now = back_at
+    script.add("taint", node, {"key": manifests.OUT_OF_SERVICE})
+
+
 def exceed_limits(script: Script) -> None:
     """Ask for what must be refused: by a full quota, by a kubelet, and by a deleted namespace."""
     namespace = "trial"
