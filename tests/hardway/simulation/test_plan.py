@@ -22,6 +22,7 @@ from hardway.chaos.simulation.plan import generate_events, generate_plan
 from hardway.chaos.simulation.schedule import generate_faults
 from hardway.chaos.simulation.settings import Settings
 from hardway.chaos.simulation.shrink import Numbers, Shrinker
+from hardway.chaos.simulation.user.manifests import OUT_OF_SERVICE
 from hardway.cli import app
 
 SCHEDULES = [generate_faults(Random(seed), 120, Settings()) for seed in range(200)]
@@ -146,3 +147,16 @@ def test_shrinking_keeps_what_the_failure_needs(needed: set[int], runs: int, job
     )
     assert len(tried) <= runs
     assert kept == needed if runs == 500 else kept >= needed
+
+
+def test_a_node_that_is_taken_out_of_service_has_been_given_a_disk() -> None:
+    failovers = 0
+    for seed in range(1, 21):
+        actions = generate_plan(seed, 120.0).actions
+        taints = [action for action in actions if action.body.get("key") == OUT_OF_SERVICE]
+        if taints:
+            creation, deletion = (action for action in actions if action.name.startswith("ledger"))
+            assert creation.at < taints[0].at < deletion.at < taints[1].at
+            assert taints[0].name in str(creation.body)
+            failovers += 1
+    assert failovers >= 2
