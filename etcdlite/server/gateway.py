@@ -28,6 +28,7 @@ from google.protobuf.message_factory import GetMessageClass
 from componentbase.grpcwire.rpc import Metadata
 from componentbase.grpcwire.server import Method, Streaming, Unary
 from componentbase.grpcwire.status import Code, RpcError
+from etcdlite.mvcc.wire import read_varint
 from etcdlite.pb import rpc_pb2, v3election_pb2, v3lock_pb2
 from etcdlite.steps import LARGE_BYTES
 
@@ -39,6 +40,7 @@ T = TypeVar("T")
 
 _HIGH_WATER: Final = 64 << 10  # bytes that wait for a slow client
 _SMALL_BYTES: Final = 32 << 10  # a larger response becomes JSON on a thread, so that Raft goes on
+_LENGTH_DELIMITED: Final = 2  # a wire type of protobuf
 _JSON: Final = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False)
 
 PREFIXES: Final = ("/v3/", "/v3beta/")  # clients of etcd 3.3 use the second
@@ -137,11 +139,34 @@ async def encode(message: bytes, kind: type[Message]) -> bytes:
 
 
 def _to_json(message: bytes, kind: type[Message]) -> bytes:
-    value = json_format.MessageToDict(kind.FromString(message), preserving_proto_field_name=True)
+    decoded = kind()
+    _merge_in_pieces(decoded, memoryview(message))
+    value = json_format.MessageToDict(decoded, preserving_proto_field_name=True)
     text = io.BytesIO()
     for piece in _JSON.iterencode(value):  # `json.dumps` would let no other thread run until its end
         text.write(piece.encode())
     return text.getvalue()
+
+
+def _merge_in_pieces(target: Message, encoded: memoryview) -> None:
+    """Decode a large response field by field. During one call for all, no other thread would run."""
+    if len(encoded) <= LARGE_BYTES:
+        target.MergeFromString(bytes(encoded))
+        return
+    start = 0
+    while start < len(encoded):
+        # etcd has no fields of a fixed width, so each tag is followed by a number or a length.
+        tag, after_tag = read_varint(encoded, start)
+        number, content = read_varint(encoded, after_tag)
+        length = number if tag & 7 == _LENGTH_DELIMITED else 0
+        end = content + length
+        field = target.DESCRIPTOR.fields_by_number[tag >> 3]
+        if length > LARGE_BYTES and field.message_type is not None:
+            inner = getattr(target, field.name)
+            _merge_in_pieces(inner if isinstance(inner, Message) else inner.add(), encoded[content:end])
+        else:
+            target.MergeFromString(bytes(encoded[start:end]))
+        start = end
 
 
 def decode(value: Any, kind: type[Message]) -> bytes:
@@ -391,12 +416,16 @@ async def _plain(send: Send, status: HTTPStatus) -> None:
 async def _respond(send: Send, status: int, body: bytes, kind: bytes = b"application/json") -> None:
     headers = [(b"content-type", kind), (b"content-length", b"%d" % len(body))]
     await send({"type": "http.response.start", "status": status, "headers": headers})
+    await _send_body(send, body, last=True)
+
+
+async def _send_body(send: Send, body: bytes, *, last: bool) -> None:
     sent = 0
     while len(body) - sent > LARGE_BYTES:
         await send({"type": "http.response.body", "body": body[sent : sent + LARGE_BYTES], "more_body": True})
         sent += LARGE_BYTES
         await asyncio.sleep(0)
-    await send({"type": "http.response.body", "body": body[sent:]})
+    await send({"type": "http.response.body", "body": body[sent:], "more_body": not last})
 
 
 async def _attempt(work: Awaitable[T]) -> T | RpcError:
@@ -469,7 +498,7 @@ class _Lines:
             self.begun = True
             headers = [(b"content-type", b"application/json")]
             await self._send({"type": "http.response.start", "status": 200, "headers": headers})
-        await self._send({"type": "http.response.body", "body": line, "more_body": not last})
+        await _send_body(self._send, line, last=last)
 
     async def end(self) -> None:
         """Finish the response."""

@@ -21,6 +21,8 @@ import httpx
 import pytest
 
 from etcdlite.client import EtcdClient
+from etcdlite.pb import rpc_pb2 as rpc
+from etcdlite.server import gateway
 from etcdlite.server.gateway import PATHS, _types
 from tests.etcdlite.server import members
 from tests.etcdlite.server.certificates import make_pki, server_flags
@@ -284,3 +286,16 @@ def test_both_protocols_on_one_port_with_mutual_tls(tmp_path: Path) -> None:
 def test_every_path_leads_to_a_method_there_is() -> None:
     for method in PATHS.values():
         assert len(_types(method)) == 2
+
+
+@pytest.mark.parametrize("piece", [1, 40, 500])
+def test_a_response_is_the_same_if_it_is_decoded_in_pieces(
+    monkeypatch: pytest.MonkeyPatch, piece: int
+) -> None:
+    kvs = [{"key": b"k", "value": b"v" * size, "lease": -1} for size in (0, 30, 300, 3000)]
+    read = {"response_range": {"kvs": kvs, "more": True, "count": 1 << 40}}
+    operations = [read, {"response_put": {}}, {"response_txn": {"responses": [read]}}]
+    encoded = rpc.TxnResponse(header={"revision": 7}, responses=operations).SerializeToString()
+    whole = asyncio.run(gateway.encode(encoded, rpc.TxnResponse))
+    monkeypatch.setattr(gateway, "LARGE_BYTES", piece)
+    assert asyncio.run(gateway.encode(encoded, rpc.TxnResponse)) == whole
