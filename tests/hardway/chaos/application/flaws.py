@@ -270,10 +270,13 @@ def migration(objects: Objects) -> None:
     objects.append(job("migrate", LABELS, hook="pre-upgrade"))
 
 
-@UPGRADES.add("duplicate-merge-key")
+def name_the_port(objects: Objects) -> None:
+    objects[1]["spec"]["ports"][0]["name"] = "http"
+
+
+@UPGRADES.add("duplicate-merge-key", prepare=name_the_port)
 def second_protocol(objects: Objects) -> None:
     ports = objects[1]["spec"]["ports"]
-    ports[0].setdefault("name", "http")
     ports.append({**ports[0], "name": "quic", "protocol": "UDP"})
 
 
