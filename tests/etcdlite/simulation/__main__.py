@@ -16,7 +16,6 @@ from tests.etcdlite.simulation.scenario import Outcome, Scenario
 
 def run(seed: int) -> list[Outcome] | str:
     """The outcomes of a seed, or what led to its failure and the traceback."""
-    logging.disable(logging.WARNING)  # most seeds tear a write, and those warnings would bury the result
     outcomes = []
     for kind in (Scenario, LeaseScenario):
         scenario = None
@@ -37,7 +36,8 @@ def main() -> int:
     options = parser.parse_args()
     began, outcomes = time.monotonic(), []
     seeds = range(options.start, options.start + options.seeds)
-    with ProcessPoolExecutor() as pool:
+    # Most seeds tear a write, and the warnings about that would bury the result.
+    with ProcessPoolExecutor(initializer=logging.disable, initargs=(logging.WARNING,)) as pool:
         for seed, result in zip(seeds, pool.map(run, seeds), strict=True):
             if isinstance(result, str):
                 print(result, file=sys.stderr)
