@@ -432,7 +432,7 @@ class Nft:
             return None
 
     async def differences(self, programmed: RuleSet) -> list[str]:
-        """What another program has changed in our table. Raises OSError, TimeoutError."""
+        """Name the parts of our table that another program has changed. Raises OSError, TimeoutError."""
         status, output, _ = await capture("nft", "--numeric-priority", "list", "table", *self._table.split())
         listing = output.decode("utf-8", "replace")
         if status or "\n\tflags dormant" in listing:

@@ -43,7 +43,7 @@ def fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
         at += size
 
 
-def read_varint(data: bytes, at: int) -> tuple[int, int]:
+def read_varint(data: bytes | memoryview, at: int) -> tuple[int, int]:
     """The number at an offset, and the offset after it. Raises Malformed."""
     if at < len(data) and (first := data[at]) < 0x80:  # most tags and lengths
         return first, at + 1

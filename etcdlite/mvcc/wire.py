@@ -30,16 +30,6 @@ def varint_bytes(data: bytes) -> int:
     return next((n for n, byte in enumerate(data[:10], 1) if byte < 0x80), 10)
 
 
-def read_varint(data: memoryview, start: int) -> tuple[int, int]:
-    """The varint at `start`, and the position after it."""
-    value = 0
-    for count, byte in enumerate(data[start : start + 10]):
-        value |= (byte & 0x7F) << 7 * count
-        if byte < 0x80:
-            return value, start + count + 1
-    raise ValueError("a varint has no end")
-
-
 def number(field: int, value: int) -> bytes:
     """A varint field. Zero gives no bytes, as in proto3."""
     return _SHORT[field << 3] + varint(value) if value else b""

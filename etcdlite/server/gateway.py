@@ -25,10 +25,10 @@ from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 
+from apimachinery.protobuf.wire import read_varint
 from componentbase.grpcwire.rpc import Metadata
 from componentbase.grpcwire.server import Method, Streaming, Unary
 from componentbase.grpcwire.status import Code, RpcError
-from etcdlite.mvcc.wire import read_varint
 from etcdlite.pb import rpc_pb2, v3election_pb2, v3lock_pb2
 from etcdlite.steps import LARGE_BYTES
 
@@ -149,7 +149,7 @@ def _to_json(message: bytes, kind: type[Message]) -> bytes:
 
 
 def _merge_in_pieces(target: Message, encoded: memoryview) -> None:
-    """Decode a large response field by field. During one call for all, no other thread would run."""
+    """Decode a large response field by field. A single call would stop all other threads."""
     if len(encoded) <= LARGE_BYTES:
         target.MergeFromString(bytes(encoded))
         return

@@ -319,3 +319,14 @@ def test_only_nftables_drops_a_cluster_ip_that_no_service_has(mode: str, ends_at
     objects = replace(world(), service_cidrs=[{"spec": {"cidrs": ["10.32.0.0/24", "fd00::/108"]}}])
     found = follow(objects, TOPOLOGY, "client", "10.32.0.99", {NODE_0: mode})
     assert found.hops[-1].where == ends_at
+
+
+@pytest.mark.parametrize("name", ["near", "far"])
+def test_the_zone_of_the_node_chooses_among_hinted_endpoints(name: str) -> None:
+    both = endpoints("near", ("10.200.0.3", NODE_0), ("10.200.1.4", NODE_1))
+    for endpoint, zone in zip(both["endpoints"], ("near", "far"), strict=True):
+        endpoint["hints"] = {"forZones": [{"name": zone}]}
+    objects = replace(world(), endpoint_slices=[both])
+    objects.nodes[0]["metadata"]["labels"] = {"topology.kubernetes.io/zone": name}
+    hops, _ = steps("client", "svc/near", objects)
+    assert hops[-1] == f"pod default/{name} arrive"
