@@ -310,10 +310,10 @@ class Consensus:
 
     # -- calls from the transport (`transport.Receiver`) -----------------------------------------------------
 
-    def on_message(self, message: m.Message) -> None:
-        """Queue a message from a peer."""
+    def on_messages(self, messages: list[m.Message]) -> None:
+        """Act on messages from a peer."""
         if self._ready_loop is not None:
-            self._ready_loop.queue_message(message)
+            self._ready_loop.receive(messages)
 
     def on_connect(self, node: NodeId) -> None:
         """Messages reach `node` again. Repeat soon what it has missed: a heartbeat, or a campaign."""
@@ -447,7 +447,8 @@ class Consensus:
         full_disk = self._full_disk
         if full_disk is not None and full_disk.blocks_snapshot:
             raise DiskFull(full_disk.reason)
-        future = self._reads.add()
+        future: asyncio.Future[int] = self._read_deadlines.loop.create_future()
+        self._reads.add(future)
         self._schedule_turn()
         self._read_deadlines.add(future, timeout)
         try:

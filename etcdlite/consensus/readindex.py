@@ -31,11 +31,9 @@ class PendingReads:
         self._round_id = random.getrandbits(63)
         self._round_ticks = 0  # since the round began
 
-    def add(self) -> asyncio.Future[int]:
-        """Queue a read. The result is the index that must be applied before it is served."""
-        read: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+    def add(self, read: asyncio.Future[int]) -> None:
+        """Queue a read. Its result will be the index that must be applied before it is served."""
         self._queued.append(read)
-        return read
 
     def has_queued(self) -> bool:
         """True if reads wait for the next round."""
@@ -46,7 +44,8 @@ class PendingReads:
         if self._in_round:
             if self._round_ticks < _RETRY_TICKS:
                 return
-            self._queued = self._in_round + self._queued
+            still_wanted = [read for read in self._in_round if not read.done()]
+            self._queued = still_wanted + self._queued
             self._in_round = []
         if not self._queued:
             return
@@ -70,6 +69,8 @@ class PendingReads:
     def tick(self) -> None:
         """Let one tick of time pass."""
         self._round_ticks += 1
+        # Without a majority no round ends, and the reads whose callers have given up would pile up.
+        self._queued = [read for read in self._queued if not read.done()]
 
     def abandon_round(self) -> bool:
         """Count the round as overdue, because a deposed leader does not reply. True if one was under way."""

@@ -1,8 +1,8 @@
 """The loop that gives a member's `Engine` a real clock, network and disk.
 
 It works in *turns*. A turn feeds the engine all inputs that have arrived, sends the resulting messages,
-starts the next write, and wakes the callers whose wait is over. Each input only asks for a turn. The busier
-a member is, the more inputs share one turn, one message to each peer and one fsync.
+starts the next write, and wakes the callers whose wait is over. A client's request only asks for a turn. The
+busier a member is, the more requests share one turn, one message to each peer and one fsync.
 
 Invariants:
 
@@ -112,18 +112,22 @@ class ReadyLoop:
             self._state = LoopState.TURN_SCHEDULED
             self._event_loop.call_soon(self._run_turn)
 
-    def queue_message(self, message: m.Message) -> None:
-        """Keep a peer's message for the next turn."""
-        self._inbox.append(message)
-        self.schedule_turn()
+    def receive(self, messages: list[m.Message]) -> None:
+        """Act on a peer's messages. The peer has batched them already, so they wait for no others."""
+        self._inbox += messages
+        self._run_turn_unless_scheduled()
+
+    def _run_turn_unless_scheduled(self) -> None:
+        if self._state is LoopState.IDLE:
+            self._run_turn()
 
     async def install_snapshot(self, header: m.InstallSnapshot) -> None:
         """Give Raft a snapshot whose file is complete. Wait until it is installed, ignored, or out of space.
 
         The leader waits for this. Otherwise it would go on sending to a member that cannot acknowledge.
         """
-        self.queue_message(header)
-        await asyncio.sleep(0)  # the turn
+        self.receive([header])
+        await asyncio.sleep(0)  # its turn may be one that was scheduled before
         while self._engine.is_installing and self.full_disk is None:  # noqa: ASYNC110
             await asyncio.sleep(self._tick_seconds)
 
@@ -265,8 +269,7 @@ class ReadyLoop:
             spawn(self.tasks, self._retry_on_full_disk(job, reason), "wait for space")
         except Exception as reason:
             self.abort(reason)  # after a failed fsync, nobody knows what the disk has
-        if self._state is LoopState.IDLE:
-            self._run_turn()  # at once, because acknowledgements and commits have waited for this write
+        self._run_turn_unless_scheduled()  # acknowledgements and commits have waited for this write
 
     async def _retry_on_full_disk(self, job: DiskJob, reason: OutOfSpace) -> None:
         """Hand leadership to a member that can write, and run the job again after a while."""

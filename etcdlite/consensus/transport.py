@@ -50,8 +50,8 @@ log = logging.getLogger(__name__)
 class Receiver(Protocol):
     """Receiver of messages, snapshots and questions from a transport. Called on the loop."""
 
-    def on_message(self, message: m.Message) -> None:
-        """Take a message from a peer."""
+    def on_messages(self, messages: list[m.Message]) -> None:
+        """Take the messages that have arrived together from one peer."""
 
     def on_connect(self, node: NodeId) -> None:
         """Messages to `node` arrive from now on."""
@@ -89,6 +89,7 @@ class _Inbound(FramedConnection):
         self._hello: pb.Hello | None = None
         self._snapshot: asyncio.Queue[bytes | None] | None = None  # None in it: the connection has closed
         self._has_echoed = False  # since the last check
+        self._arrived: list[m.Message] = []  # in the data that is being read
         self._timer = asyncio.get_running_loop().call_later(HANDSHAKE_SECONDS, self.close)
 
     @property
@@ -130,6 +131,13 @@ class _Inbound(FramedConnection):
         if self._snapshot is None and self._hello is not None:
             self._owner.lost(NodeId(self._hello.sender))
 
+    def data_received(self, data: bytes) -> None:
+        """Pass on the messages of one read together, so that they share a reply and an fsync."""
+        super().data_received(data)
+        if self._arrived:
+            messages, self._arrived = self._arrived, []
+            self._owner.deliver(messages)
+
     def on_frame(self, payload: bytes) -> None:
         if self._hello is None:
             self._handshake(pb.Hello.FromString(payload))
@@ -145,7 +153,7 @@ class _Inbound(FramedConnection):
             message = wire.decode_message(payload)
             if message.sender != self._hello.sender or message.to != self._owner.identity.member_id:
                 raise ValueError("message with a wrong address")
-            self._owner.deliver(message)
+            self._arrived.append(message)
 
     def _handshake(self, hello: pb.Hello) -> None:
         self._timer.cancel()
@@ -338,10 +346,10 @@ class TcpTransport:
             return f"member {hello.sender:x} is no peer"
         return ""
 
-    def deliver(self, message: m.Message) -> None:
-        """Pass a message on to the receiver."""
+    def deliver(self, messages: list[m.Message]) -> None:
+        """Pass messages on to the receiver."""
         if self._receiver is not None:
-            self._receiver.on_message(message)
+            self._receiver.on_messages(messages)
 
     def met(self, node: NodeId) -> None:
         """A peer has connected to this member."""

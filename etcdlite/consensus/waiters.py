@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import heapq
-import itertools
 
+from componentbase.deadlines import Deadlines
 from etcdlite.consensus.errors import DeadlineExceeded
 
 
@@ -14,8 +13,9 @@ class Waiters:
 
     def __init__(self) -> None:
         self._for_change: list[asyncio.Future[None]] = []
-        self._for_index: list[tuple[int, int, asyncio.Future[None]]] = []  # heap by index
-        self._order = itertools.count()
+        self._for_index: dict[asyncio.Future[None], int] = {}
+        self._index_deadlines = Deadlines(TimeoutError)
+        self._applied_index = 0
 
     async def change(self, deadline: float | None) -> None:
         """Wait for the next call of `changed`. Raises DeadlineExceeded at `deadline`."""
@@ -29,13 +29,16 @@ class Waiters:
 
     async def index(self, index: int, timeout: float) -> None:
         """Wait until `applied` reports `index`. Raises DeadlineExceeded."""
-        future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        heapq.heappush(self._for_index, (index, next(self._order), future))
+        future: asyncio.Future[None] = self._index_deadlines.loop.create_future()
+        self._for_index[future] = index
+        self._index_deadlines.add(future, timeout)
         try:
-            async with asyncio.timeout(timeout):
-                await future
+            await future
         except TimeoutError:
             raise DeadlineExceeded(f"index {index} was not applied in time") from None
+        finally:
+            self._index_deadlines.remove(future)
+            del self._for_index[future]
 
     def changed(self) -> None:
         """Report a change of leader, term, role or membership."""
@@ -46,11 +49,13 @@ class Waiters:
 
     def applied(self, index: int) -> None:
         """Report that the state machine has applied all entries up to `index`."""
-        while self._for_index and self._for_index[0][0] <= index:
-            _, _, future = heapq.heappop(self._for_index)
-            if not future.done():
+        if index == self._applied_index:
+            return
+        self._applied_index = index
+        for future, wanted_index in self._for_index.items():
+            if wanted_index <= index and not future.done():
                 future.set_result(None)
 
     def waiting(self) -> list[asyncio.Future[None]]:
         """The futures of all callers."""
-        return [*self._for_change, *(future for _, _, future in self._for_index)]
+        return [*self._for_change, *self._for_index]

@@ -6,12 +6,12 @@ import asyncio
 import itertools
 import time
 from collections.abc import Callable, Mapping
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
 from componentbase import tracing
 from componentbase.deadlines import Deadlines
 from etcdlite.auth.store import NOBODY, Caller
-from etcdlite.consensus.errors import ConsensusError, ProposalDropped
+from etcdlite.consensus.errors import ConsensusError, NoLeader, ProposalDropped
 from etcdlite.consensus.membership import Member, MemberChange
 from etcdlite.consensus.status import ConsensusStatus
 from etcdlite.pb import internal_pb2
@@ -73,8 +73,6 @@ class Requests:
         self._ids: RequestIds | None = None
         self._started_ms = 0
         self.failed = 0  # proposals whose outcome did not arrive
-        self._readers: list[asyncio.Future[None]] = []
-        self._wanted = asyncio.Event()
 
     def bind(self, consensus: Consensus, started_ms: int | None = None) -> None:
         """Set the consensus that gets the proposals. Call this before the first request."""
@@ -160,51 +158,24 @@ class Requests:
     async def confirm(self) -> None:
         """Wait until this member has applied everything that was committed when this was called.
 
-        A leader with a lease need not wait. Otherwise concurrent callers share one round of ReadIndex. Raises
-        NoLeader, RequestTimeout, Stopped.
+        A leader with a lease need not wait. Otherwise concurrent callers share one round of ReadIndex
+        (`consensus/readindex.py`). Raises RequestTimeout, DiskFull, Stopped.
         """
         if self.consensus.read_at_once():
             return
-        loop = asyncio.get_running_loop()
-        future: asyncio.Future[None] = loop.create_future()
-        self._readers.append(future)
-        self._wanted.set()
-        self._deadlines.add(future, self._timeout)
-        try:
-            await future
-        finally:
-            self._deadlines.remove(future)
-
-    async def run(self) -> None:
-        """Serve `confirm` until cancelled.
-
-        A round serves the callers that came before it began. Later callers wait for the next round, because a
-        write may have been acknowledged in between.
-        """
-        try:
-            while True:
-                await self._wanted.wait()
-                self._wanted.clear()
-                readers, self._readers = self._readers, []
-                await self._confirm_round(readers)
-        finally:
-            waiting: list[asyncio.Future[Any]] = [*self._readers, *self._waiting.values()]
-            for future in waiting:
-                if not future.done():
-                    future.set_exception(errors.Stopped())
-                    future.exception()  # marks it as retrieved, or asyncio warns when nobody awaits it
-
-    async def _confirm_round(self, readers: list[asyncio.Future[None]]) -> None:
-        failure: Exception | None = None
+        loop = self._deadlines.loop
+        deadline = loop.time() + self._timeout
         try:
             index = await self.consensus.read_index(timeout=self._timeout)
-            await self.consensus.wait_applied(index, timeout=self._timeout)
+            await self.consensus.wait_applied(index, timeout=deadline - loop.time())
+        except NoLeader as error:
+            raise errors.RequestTimeout from error  # etcd's reads do not tell why their time ran out
         except ConsensusError as error:
-            failure = errors.from_consensus(error)
-        for future in readers:
-            if future.done():
-                continue
-            if failure is None:
-                future.set_result(None)
-            else:
-                future.set_exception(failure)
+            raise errors.from_consensus(error) from error
+
+    def stop(self) -> None:
+        """Fail the proposals that still wait, since this member applies nothing more."""
+        for future in self._waiting.values():
+            if not future.done():
+                future.set_exception(errors.Stopped())
+                future.exception()  # marks it as retrieved, or asyncio warns when nobody awaits it

@@ -99,7 +99,10 @@ class EtcdServer:
             outer.create_task(self.state_machine.run(), name="state machine")
             async with asyncio.TaskGroup() as tasks:
                 self._start_tasks(tasks)
-                await self._serve_clients()
+                try:
+                    await self._serve_clients()
+                finally:
+                    self.requests.stop()
 
     async def _open_log(self) -> None:
         """The last step that can refuse the data. Whatever writes starts after it."""
@@ -114,7 +117,6 @@ class EtcdServer:
 
     def _start_tasks(self, tasks: asyncio.TaskGroup) -> None:
         tasks.create_task(self.consensus.run(self._ports.peers), name="consensus")
-        tasks.create_task(self.requests.run(), name="reads")
         tasks.create_task(self.watch.run(), name="watch")
         tasks.create_task(self._expire_leases(), name="leases")
         tasks.create_task(self._guard_quota(), name="quota")

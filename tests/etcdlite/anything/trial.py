@@ -173,7 +173,6 @@ class Trial:
                 parts = (
                     state_machine._flush_forever(),
                     state_machine._compact_forever(),
-                    self.requests.run(),
                     self.watch.run(),
                 )
                 background = [tasks.create_task(part) for part in parts]

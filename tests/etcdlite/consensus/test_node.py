@@ -129,6 +129,37 @@ def test_without_a_majority_nothing_is_promised(tmp_path: Path) -> None:
     run(test)
 
 
+def test_concurrent_reads_share_a_round(tmp_path: Path) -> None:
+    async def test() -> None:
+        async with running(tmp_path, 1) as cluster:
+            member = cluster.members[await cluster.leader()]
+            await member.joined.wait()
+            rounds_before = member._reads._round_id
+            await asyncio.gather(*(member.read_index() for _ in range(100)))
+            assert member._reads._round_id == rounds_before + 1
+
+    run(test)
+
+
+def test_reads_that_have_timed_out_are_forgotten(tmp_path: Path) -> None:
+    """Clients go on reading for as long as a member is cut off."""
+
+    async def test() -> None:
+        async with running(tmp_path, 3) as cluster:
+            name, _ = await cluster.followers()
+            member = cluster.members[name]
+            await member.joined.wait()
+            cut_off(member)
+            reads = [member.read_index(timeout=0.01) for _ in range(10)]
+            waits = [member.wait_applied(10**9, timeout=0.01) for _ in range(10)]
+            outcomes = await asyncio.gather(*reads, *waits, return_exceptions=True)
+            assert all(isinstance(outcome, NoLeader | DeadlineExceeded) for outcome in outcomes)
+            assert not member._waiters._for_index
+            await cluster.until(lambda: not member._reads.waiting())
+
+    run(test)
+
+
 def test_a_write_that_was_lost_with_the_leader_is_made_again(tmp_path: Path) -> None:
     """The leader is disconnected while a follower forwards a write to it. Neither gets an error."""
 
@@ -146,7 +177,7 @@ def test_a_write_that_was_lost_with_the_leader_is_made_again(tmp_path: Path) -> 
 
 def cut_off(member: Consensus) -> None:
     """Drop all messages in both directions, but keep the connections open."""
-    member.on_message = lambda message: None  # type: ignore[method-assign]
+    member.on_messages = lambda messages: None  # type: ignore[method-assign]
     member._transport.send = lambda messages: []  # type: ignore[method-assign]
 
 

@@ -13,7 +13,7 @@ import pytest
 
 from componentbase import tlsutil
 from componentbase.backoff import Backoff
-from etcdlite.consensus import peerport
+from etcdlite.consensus import peerport, wire
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.frames import frame
 from etcdlite.consensus.transport import REMOVED, Identity, TcpTransport, _Inbound, query
@@ -30,13 +30,15 @@ class Inbox:
 
     def __init__(self) -> None:
         self.messages: list[m.Message] = []
+        self.batches: list[list[m.Message]] = []
         self.lost: list[int] = []
         self.reached = asyncio.Event()
         self.removed = False
         self.snapshot = b""
 
-    def on_message(self, message: m.Message) -> None:
-        self.messages.append(message)
+    def on_messages(self, messages: list[m.Message]) -> None:
+        self.messages += messages
+        self.batches.append(messages)
 
     def on_question(self, hello: pb.Hello) -> pb.Welcome:
         return pb.Welcome(cluster_id=7)
@@ -121,6 +123,18 @@ def test_strangers_are_refused(other: Identity) -> None:
     async def test() -> None:
         async with up(Pair(ME, other)) as pair:
             assert not await pair.connected()
+
+    run(test)
+
+
+def test_messages_of_one_read_are_passed_on_together() -> None:
+    async def test() -> None:
+        async with up(Pair(ME, YOU)) as pair:
+            await pair.deliver()
+            (connection,) = pair.other.accepted
+            messages = [m.TimeoutNow(NodeId(1), NodeId(2), Term(term)) for term in (2, 3)]
+            connection.data_received(b"".join(frame(wire.encode_message(each)) for each in messages))
+            assert pair.other_inbox.batches[-1] == messages
 
     run(test)
 

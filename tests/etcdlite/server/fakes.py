@@ -18,7 +18,6 @@ class FakeConsensus:
         self.auto = auto
         self.log: list[bytes] = []
         self.index = 0
-        self.reads = 0
         self.failure: ConsensusError | None = None
 
     async def propose(self, data: bytes, settled: Callable[[], bool], *, timeout: float = 5.0) -> None:
@@ -38,7 +37,6 @@ class FakeConsensus:
         return False
 
     async def read_index(self, *, timeout: float = 5.0) -> int:
-        self.reads += 1
         if self.failure is not None:
             raise self.failure
         return self.index

@@ -55,10 +55,9 @@ def play(path: Path, act: Act) -> None:
         fake = FakeConsensus(lambda committed: without_pauses(state_machine.apply(committed)))
         requests.bind(fake, started_ms=1)
         async with asyncio.TaskGroup() as tasks:
-            background = [tasks.create_task(state_machine.run()), tasks.create_task(requests.run())]
+            flushing = tasks.create_task(state_machine.run())
             await act(requests, state_machine, fake)
-            for task in background:
-                task.cancel()
+            flushing.cancel()
 
     asyncio.run(main())
 
@@ -257,17 +256,20 @@ def test_outcomes_reach_their_requests(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("failure", "wanted"),
-    [(consensus.NoLeader(), errors.NoLeader), (consensus.Stopped(), errors.Stopped)],
+    ("failure", "of_write", "of_read"),
+    [
+        (consensus.NoLeader(), errors.NoLeader, errors.RequestTimeout),
+        (consensus.Stopped(), errors.Stopped, errors.Stopped),
+    ],
 )
 def test_what_consensus_cannot_do(
-    tmp_path: Path, failure: consensus.ConsensusError, wanted: type[StoreError]
+    tmp_path: Path, failure: consensus.ConsensusError, of_write: type[StoreError], of_read: type[StoreError]
 ) -> None:
     async def act(requests: Requests, state_machine: EtcdStateMachine, fake: FakeConsensus) -> None:
         fake.failure = failure
-        with pytest.raises(wanted):
+        with pytest.raises(of_write):
             await requests.submit(put(b"k"))
-        with pytest.raises(wanted):
+        with pytest.raises(of_read):
             await requests.confirm()
         with pytest.raises(errors.RequestTooLarge):
             await requests.submit(put(b"k", bytes(20_000)))
@@ -276,10 +278,13 @@ def test_what_consensus_cannot_do(
     play(tmp_path, act)
 
 
-def test_concurrent_reads_share_rounds(tmp_path: Path) -> None:
+def test_a_stop_fails_the_writes_that_wait(tmp_path: Path) -> None:
     async def act(requests: Requests, state_machine: EtcdStateMachine, fake: FakeConsensus) -> None:
-        await asyncio.gather(*(requests.confirm() for _ in range(100)))
-        assert fake.reads <= 2
+        fake.auto = False
+        asyncio.get_running_loop().call_soon(requests.stop)
+        with pytest.raises(errors.Stopped):
+            await requests.submit(put(b"k"))
+        assert requests.waiting == 0
 
     play(tmp_path, act)
 

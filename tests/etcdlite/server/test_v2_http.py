@@ -71,13 +71,7 @@ class Client:
         async def send(event: Any) -> None:
             sent.append(event)
 
-        async def serve() -> None:
-            async with asyncio.TaskGroup() as tasks:
-                proposing = tasks.create_task(self.trial.requests.run())
-                await V2(self.trial.member)(scope, receive, send)
-                proposing.cancel()
-
-        self.runner.run(serve())
+        self.runner.run(V2(self.trial.member)(scope, receive, send))
         start, *body = sent
         assert [each["more_body"] for each in body] == [True] * (len(body) - 1) + [False]
         content = b"".join(each["body"] for each in body)
