@@ -141,10 +141,7 @@ def rescue(state: State) -> None:
     file = state.exported_kubeconfig
     for broken in sorted(file.parent.glob(f"{file.name}.broken*")):  # `up` has moved them aside
         broken.rename(exported.unused_path(state.root / broken.name))
-    if not file.is_file():
-        return
-    if file.is_symlink():
-        _leave_linked_file(state)
+    if not file.is_file() or file.is_symlink():
         return
     kept = exported.unused_path(state.root / RESCUED)
     try:
@@ -162,11 +159,22 @@ def rescue(state: State) -> None:
         exported.write(kept, rest)
 
 
-def _leave_linked_file(state: State) -> None:
-    """Take our entries out of the link's target. That file stays, so nothing is lost if this fails."""
-    target = state.exported_kubeconfig.resolve()
-    with contextlib.suppress(ValueError, OSError), exported.locked(target):
-        found = exported.read(target)
-        rest = exported.without_cluster(found, state.name, kubeconfig.load(state.kubeconfig))
-        if rest != found:
-            exported.write(target, rest)
+def leave_linked_file(state: State) -> str:
+    """If the exported file is a link, take our entries out of its target. Returns a sentence if that fails.
+
+    The target stays, so nothing is lost then, and `clean` can go on.
+    """
+    link = state.exported_kubeconfig
+    if not (link.is_symlink() and link.is_file()):
+        return ""
+    target = link.resolve()
+    try:
+        with exported.locked(target):
+            found = exported.read(target)
+            rest = exported.without_cluster(found, state.name, kubeconfig.load(state.kubeconfig))
+            if rest != found:
+                exported.write(target, rest)
+    except (ValueError, OSError) as error:
+        reason = getattr(error, "strerror", None) or error
+        return f"{target} may still have the cluster's entries: {reason}"
+    return ""

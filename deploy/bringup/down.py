@@ -114,8 +114,15 @@ def clean(state: State) -> str:
     The cluster must be down. Raises ValueError if the directory is not the cluster's, OSError.
     """
     state.refuse_running()
+    warning = ""
     if folder.is_state(state.root):
+        warning = kubeconfig.leave_linked_file(state)
         kubeconfig.rescue(state)
+    outcome = _remove_files(state)
+    return f"{outcome}\n{warning}" if warning else outcome
+
+
+def _remove_files(state: State) -> str:
     left = folder.empty(state.root)
     if state.root.parent.name == ".state":
         with contextlib.suppress(OSError):

@@ -161,8 +161,9 @@ def test_clean_leaves_a_linked_file_that_kubectl_has_locked(
     state.exported_kubeconfig.symlink_to(shutil.move(state.exported_kubeconfig, target))
     target.with_suffix(".lock").touch()
     before = target.read_text()
-    down.clean(state)
+    said = down.clean(state)
     assert target.read_text() == before
+    assert f"{target} may still have the cluster's entries: Another program has locked it" in said
 
 
 def test_clean_keeps_the_credentials_for_a_cluster_of_another_file(file: Path) -> None:
