@@ -299,3 +299,20 @@ def test_a_response_is_the_same_if_it_is_decoded_in_pieces(
     whole = asyncio.run(gateway.encode(encoded, rpc.TxnResponse))
     monkeypatch.setattr(gateway, "LARGE_BYTES", piece)
     assert asyncio.run(gateway.encode(encoded, rpc.TxnResponse)) == whole
+
+
+def test_no_decoded_piece_of_a_large_response_is_large(monkeypatch: pytest.MonkeyPatch) -> None:
+    """One call of the decoder holds the interpreter's lock, and so stops Raft."""
+    kvs = [{"key": b"k", "value": bytes(100)}] * 50
+    encoded = rpc.TxnResponse(responses=[{"response_range": {"kvs": kvs}}]).SerializeToString()
+    sizes: list[int] = []
+
+    def copy_for_the_decoder(piece: memoryview) -> bytes:
+        sizes.append(len(piece))
+        return piece.tobytes()
+
+    monkeypatch.setattr(gateway, "LARGE_BYTES", 500)
+    monkeypatch.setattr(gateway, "bytes", copy_for_the_decoder, raising=False)
+    response = json.loads(asyncio.run(gateway.encode(encoded, rpc.TxnResponse)))
+    assert len(response["responses"][0]["response_range"]["kvs"]) == len(kvs)
+    assert max(sizes) <= 500
