@@ -12,6 +12,7 @@ from typing import ClassVar
 from apimachinery import objects as o
 from apimachinery.api import PersistentVolumeClaim, Pod
 from apimachinery.objects import AnyObject
+from apimachinery.volumeprotection import CLAIM_FINALIZER, CLASS_FINALIZER, VOLUME_FINALIZER
 from controllers import pods
 from controllers.runtime import Context, Controller, ignore_not_found, in_namespace
 from kubeclient.resources import (
@@ -22,10 +23,6 @@ from kubeclient.resources import (
     VOLUMEATTRIBUTESCLASSES,
 )
 from kubeclient.rest import RestClient
-
-CLAIM_FINALIZER = "kubernetes.io/pvc-protection"
-VOLUME_FINALIZER = "kubernetes.io/pv-protection"
-CLASS_FINALIZER = "kubernetes.io/vac-protection"
 
 
 def claims_of(pod: Pod) -> Iterator[str]:

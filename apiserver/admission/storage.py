@@ -7,6 +7,7 @@ from __future__ import annotations
 from apimachinery import objects as o
 from apimachinery import quantity
 from apimachinery.objects import Object
+from apimachinery.volumeprotection import CLAIM_FINALIZER, CLASS_FINALIZER, VOLUME_FINALIZER
 from apiserver.admission.base import Context, Plugin, forbid, is_create
 from apiserver.registry.call import Call
 
@@ -16,9 +17,9 @@ BETA_CLASS = "volume.beta.kubernetes.io/storage-class"
 DEFAULT_INGRESS = "ingressclass.kubernetes.io/is-default-class"
 INGRESS_ANNOTATION = "kubernetes.io/ingress.class"
 FINALIZERS = {
-    "persistentvolumeclaims": "kubernetes.io/pvc-protection",
-    "persistentvolumes": "kubernetes.io/pv-protection",
-    "volumeattributesclasses": "kubernetes.io/vac-protection",
+    "persistentvolumeclaims": CLAIM_FINALIZER,
+    "persistentvolumes": VOLUME_FINALIZER,
+    "volumeattributesclasses": CLASS_FINALIZER,
 }
 
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from apimachinery.objects import Object
+from apimachinery.volumeprotection import CLAIM_FINALIZER, VOLUME_FINALIZER
 from hardway.testing.audit import path_of
 from hardway.testing.http import MERGE, Api, ApiError
 from hardway.testing.waiting import eventually
@@ -20,7 +21,7 @@ EVERYWHERE = {("ConfigMap", "kube-root-ca.crt"), ("ServiceAccount", "default")}
 NOT_SHOWN = {"Event", "Endpoints", "PodMetrics"}
 PLAIN_COLUMNS = {"Name", "Age", "Created At"}
 STATUS_CHARACTERS = 300
-PROTECTIONS = {"kubernetes.io/pvc-protection", "kubernetes.io/pv-protection"}
+PROTECTIONS = {CLAIM_FINALIZER, VOLUME_FINALIZER}
 """These finalizers only wait for other objects, which go slowly on a busy machine. No test is to blame."""
 
 

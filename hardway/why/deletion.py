@@ -7,6 +7,7 @@ import re
 from apimachinery import objects as o
 from apimachinery import resourceclaims
 from apimachinery.objects import Object
+from apimachinery.volumeprotection import CLAIM_FINALIZER, VOLUME_FINALIZER
 from hardway.why import components as by
 from hardway.why import daemons, devices, general, kinds, pods, preemption, volumes
 from hardway.why.chain import Chain, Ref, Step
@@ -19,8 +20,8 @@ OURS = {
     "foregroundDeletion": by.GARBAGE,
     "orphan": by.GARBAGE,
     "batch.kubernetes.io/job-tracking": by.JOB,
-    "kubernetes.io/pvc-protection": by.PROTECTION,
-    "kubernetes.io/pv-protection": by.PROTECTION,
+    CLAIM_FINALIZER: by.PROTECTION,
+    VOLUME_FINALIZER: by.PROTECTION,
     resourceclaims.FINALIZER: by.RESOURCE_CLAIMS,
     "service.kubernetes.io/load-balancer-cleanup": by.BALANCERS,
 }
@@ -50,9 +51,9 @@ def deleted(cluster: ClusterState, obj: Object) -> Chain:
 def _held(cluster: ClusterState, obj: Object, finalizer: str) -> Chain:
     title, decider = f"It is deleted, but held by the finalizer {finalizer}", OURS[finalizer]
     users: list[Object] = []
-    if finalizer == "kubernetes.io/pvc-protection":
+    if finalizer == CLAIM_FINALIZER:
         users = [pod for pod in volumes.users(cluster, obj) if o.spec(pod).get("nodeName")]
-    elif finalizer == "kubernetes.io/pv-protection" and (ref := o.spec(obj).get("claimRef")):
+    elif finalizer == VOLUME_FINALIZER and (ref := o.spec(obj).get("claimRef")):
         users = list(filter(None, [cluster.get(PERSISTENTVOLUMECLAIMS, ref["namespace"], ref["name"])]))
     elif finalizer == resourceclaims.FINALIZER:
         users = devices.consumers(cluster, obj)

@@ -12,12 +12,12 @@ from typing import Any
 
 from apimachinery import objects as o
 from apimachinery.nodeaffinity import selector_matches_node
+from apimachinery.volumeprotection import CLAIM_FINALIZER
 from kubelet.objects.payload import CONTENT_KINDS, VolumeError, WrongVolumeMode
 from kubelet.volumes.intree.plugins import PLUGINS
 
 Object = Mapping[str, Any]
 SOURCES = ("hostPath", "csi", *PLUGINS)
-PROTECTION = "kubernetes.io/pvc-protection"
 GROUP = "pv.beta.kubernetes.io/gid"
 
 
@@ -76,7 +76,7 @@ def bound_volume(pod: Object, volume: Object, claim: Object | None) -> str:
             f"PVC {namespace}/{name} was not created for pod {namespace}/{pod['metadata']['name']}"
         )
     # The finalizer keeps the claim for as long as the pod exists, so the pod can go on using it.
-    if o.is_terminating(claim) and PROTECTION not in (claim["metadata"].get("finalizers") or ()):
+    if o.is_terminating(claim) and CLAIM_FINALIZER not in (claim["metadata"].get("finalizers") or ()):
         raise VolumeError(f"PVC {namespace}/{name} is being deleted")
     phase = (claim.get("status") or {}).get("phase", "")
     bound = (claim.get("spec") or {}).get("volumeName", "")
