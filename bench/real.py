@@ -11,7 +11,6 @@ and HTTP/2 (`bench/goclient`). The others are JSON over HTTP/1.1, or gRPC.
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import shutil
 import statistics
@@ -109,16 +108,12 @@ async def _compare(name: str, unit: str, sides: Sequence[T], turn: Callable[[T],
     print(Row(name, unit, pairs).text(), flush=True)
 
 
-async def go(program: Path, side: plane.Plane, measure: str, argument: int) -> float:
-    """Run one measure of the Go client. Raises CalledProcessError."""
-    argv = [program, await equalwork.ordinary_kubeconfig(side), measure, str(argument)]
-    return float(await asyncio.to_thread(subprocess.check_output, argv))
-
-
 async def _go_rows(program: Path, planes: Sequence[plane.Plane], names: Sequence[str]) -> None:
     for name in names:
         unit, *measure = GO[name]
-        await _compare(name, unit, planes, lambda side, measure=measure: go(program, side, *measure))
+        await _compare(
+            name, unit, planes, lambda side, measure=measure: goclient.run(program, side, *measure)
+        )
 
 
 async def _json_rows(planes: Sequence[plane.Plane], names: Sequence[str]) -> None:
@@ -163,7 +158,7 @@ def _api_rows(go_names: Sequence[str], json_names: Sequence[str]) -> None:
     ):
         _memory("idle", (real, ours))
         for side in (real, ours):
-            uvloop.run(go(program, side, "prepare", PODS))
+            uvloop.run(goclient.run(program, side, "prepare", PODS))
         if json_names:
             uvloop.run(_json_rows((real, ours), json_names))
         # Large CRDs come last, since an apiserver goes on working on their OpenAPI afterwards.

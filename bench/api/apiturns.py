@@ -5,6 +5,9 @@ other every `BENCH_TURN` seconds (1), `BENCH_CYCLES` times (5). Rates are median
 the ratios of neighbouring turns. The CPU time is that of the apiserver, for one call. The rate of "create to
 event" is one over the median time. A turn with watchers ends when all of them have all events. `BENCH_PYTHON`
 is the interpreter of the older side, as for `turns`.
+
+"open watches" runs only if it is named, because it needs Go (`make programs`). It is the row "Go opens 1,000
+watches" of `real`. A call is one watch, and its CPU time includes its end.
 """
 
 from __future__ import annotations
@@ -20,9 +23,11 @@ import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 
 import uvloop
 
+from bench import goclient
 from bench.api.rates import SPACE, caller, config, pod
 from bench.api.watchers import watching
 from bench.etcd import turns
@@ -33,6 +38,8 @@ from kubeclient.rest import RestClient
 
 STORED = 1_000
 MANY = 100
+OPEN_WATCHES = "open watches"
+WATCHES = 1_000
 # The member that leads. The apiserver is given member 0 first, which is a follower two times out of three.
 LEADER = int(os.environ.get("BENCH_LEADER", "1"))
 Call = Callable[[RestClient, int], Awaitable[object]]
@@ -125,6 +132,24 @@ class Side:
             self.count[name] += count
             self.cpu[name] += int(1e6 * (self.running.cpu()["apiserver"] - cpu))
 
+    async def open_watches(self, program: Path) -> None:
+        """Let client-go open watches and exit, again and again for one turn."""
+        cpu = self.running.cpu()["apiserver"]
+        end = time.perf_counter() + turns.TURN
+        rates: list[float] = []
+        while not rates or time.perf_counter() < end:
+            milliseconds = await goclient.run(program, self.running, "open-watches", WATCHES)
+            rates.append(1000 * WATCHES / milliseconds)
+            await self._wait_until_watches_end()
+        self.rates.setdefault(OPEN_WATCHES, []).append(statistics.median(rates))
+        self.count[OPEN_WATCHES] += WATCHES * len(rates)
+        self.cpu[OPEN_WATCHES] += int(1e6 * (self.running.cpu()["apiserver"] - cpu))
+
+    async def _wait_until_watches_end(self) -> None:
+        """The server ends them all within a few turns of its loop, and each request takes at least one."""
+        for number in range(5):
+            await _get(self.client, number)
+
 
 async def _take_turns(planes: Sequence[plane.Plane], names: Sequence[str]) -> None:
     async with contextlib.AsyncExitStack() as stack:
@@ -132,10 +157,11 @@ async def _take_turns(planes: Sequence[plane.Plane], names: Sequence[str]) -> No
         for side in (old, new):
             await side.running.lead_from(LEADER)
             await side.fill()
+        program = await asyncio.to_thread(goclient.build) if OPEN_WATCHES in names else goclient.PROGRAM
         for name in names:
             for cycle in range(turns.CYCLES):
                 for side in (old, new) if cycle % 2 else (new, old):
-                    await side.turn(name)
+                    await (side.open_watches(program) if name == OPEN_WATCHES else side.turn(name))
             print(_row(name, old, new), flush=True)
 
 
@@ -148,8 +174,9 @@ def _row(name: str, old: Side, new: Side) -> str:
 
 def main(arguments: Sequence[str]) -> int:
     """Print the table. Returns the exit status."""
-    if not arguments or not set(arguments[1:]) <= set(MEASURES):
-        names = " | ".join(map(repr, MEASURES))
+    known = [*MEASURES, OPEN_WATCHES]
+    if not arguments or not set(arguments[1:]) <= set(known):
+        names = " | ".join(map(repr, known))
         print(f"usage: python -m bench apiturns REVISION [{names} ...]", file=sys.stderr)
         return 2
     revision, chosen = arguments[0], arguments[1:] or list(MEASURES)

@@ -141,9 +141,9 @@ def test_every_measure_of_the_go_client_runs() -> None:
     program = goclient.build()
 
     async def measure(running: plane.Plane) -> list[float]:
-        await real.go(program, running, "prepare", 1000)
+        await goclient.run(program, running, "prepare", 1000)
         once = {name: argument for _, name, argument in real.GO.values()}
-        return [await real.go(program, running, *each) for each in once.items()]
+        return [await goclient.run(program, running, *each) for each in once.items()]
 
     with plane.running() as running:
         assert min(asyncio.run(measure(running))) > 0
