@@ -11,7 +11,8 @@ CONNECTION_SPECIFIC: Final = frozenset(
     {"connection", "proxy-connection", "keep-alive", "transfer-encoding", "upgrade"}
 )
 _OF_REQUESTS: Final = frozenset({":method", ":path", ":scheme", ":authority"})
-_CONTROL: Final = re.compile(r"[\0-\x08\n-\x1f\x7f]")
+# No control characters. To match a whole token is several times as fast as to search it for one of them.
+_VALUE: Final = re.compile(r"[^\0-\x08\n-\x1f\x7f]*")
 _NAME: Final = re.compile(r"[a-z0-9!#$%&'*+.^_`|~-]+")
 
 
@@ -23,7 +24,7 @@ def split(fields: Fields) -> tuple[dict[str, str], Fields]:
     """The pseudo-headers by name, and the other fields. Raises Malformed."""
     pseudo: dict[str, str] = {}
     for position, (name, value) in enumerate(fields):
-        if _CONTROL.search(value):
+        if not _VALUE.fullmatch(value):
             raise Malformed(f"header {name!r} holds a control character")
         if position == len(pseudo) and name.startswith(":") and name not in pseudo:
             pseudo[name] = value

@@ -1,7 +1,8 @@
 """HPACK (RFC 7541): header lists to bytes and back. Each direction has its own table. Pure.
 
-As long as the table does not change, a block that leaves it unchanged always means the same. Both endpoints
-here remember such blocks. So on a connection with similar calls, most blocks cost one dictionary look-up.
+As long as the table does not change, a block that leaves it unchanged always means the same. The decoder
+remembers such blocks. The encoder remembers such fields, since each response of the API has an id of its own.
+So on a connection with similar calls, most blocks or fields cost one dictionary look-up.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ Fields = tuple[Field, ...]
 
 DEFAULT_TABLE: Final = 4096
 _ENTRY_OVERHEAD: Final = 32  # section 4.1
-_REMEMBERED: Final = 256  # blocks
+_REMEMBERED: Final = 256  # blocks or fields
 _SHORT: Final = 2048  # bytes of a received block that is remembered
 _MAX_INTEGER: Final = 1 << 28
 
@@ -188,7 +189,7 @@ class Encoder:
 
     def __init__(self) -> None:
         self._table = _Table()
-        self._known: dict[Fields, bytes] = {}
+        self._known: dict[Field, bytes] = {}
         self._smallest: int | None = None  # of the limits since the last block
 
     def set_limit(self, limit: int) -> None:
@@ -201,22 +202,24 @@ class Encoder:
 
     def encode(self, fields: Fields) -> bytes:
         """One header block. Send it before any block that is encoded later."""
-        known = self._known.get(fields)
-        if known is not None:
-            return known
-        out, changed = bytearray(), False
+        out = bytearray()
         if self._smallest is not None:
             for limit in sorted({self._smallest, self._table.limit}):  # section 4.2
                 _put_integer(out, limit, 5, 0x20)
-            self._smallest, changed = None, True
+            self._smallest = None
         for field in fields:
-            changed |= self._put(out, field)
-        block = bytes(out)
+            out += self._known.get(field) or self._encode_field(field)
+        return bytes(out)
+
+    def _encode_field(self, field: Field) -> bytes:
+        out = bytearray()
+        changed = self._put(out, field)
+        encoded = bytes(out)
         if changed:
             self._known.clear()
         elif len(self._known) < _REMEMBERED:
-            self._known[fields] = block
-        return block
+            self._known[field] = encoded
+        return encoded
 
     def _put(self, out: bytearray, field: Field) -> bool:
         """Append one field. True if the table changed."""

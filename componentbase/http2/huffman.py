@@ -6,7 +6,7 @@ it. The decoder goes bit by bit, and remembers the result of each byte.
 
 from __future__ import annotations
 
-from functools import lru_cache
+from functools import cache
 from typing import Final
 
 _BY_LENGTH: Final[dict[int, bytes]] = {
@@ -57,29 +57,37 @@ _CODES: Final = _canonical()
 _SYMBOLS: Final = {1 << length | code: symbol for symbol, (code, length) in _CODES.items()}
 
 
+class _State(dict[int, tuple["_State", bytes]]):
+    """The bits of an incomplete symbol. It maps the next byte to the next state and the complete symbols."""
+
+    def __init__(self, bits: int) -> None:
+        self.bits = bits
+
+    def __missing__(self, byte: int) -> tuple[_State, bytes]:
+        bits, symbols = self.bits, bytearray()
+        for shift in range(7, -1, -1):
+            bits = bits << 1 | byte >> shift & 1
+            if (symbol := _SYMBOLS.get(bits)) is not None:
+                if symbol == _END_OF_STRING:
+                    raise HuffmanError("a Huffman string contains the symbol for its end")
+                symbols.append(symbol)
+                bits = 1
+        step = self[byte] = _state(bits), bytes(symbols)
+        return step
+
+
+_state: Final = cache(_State)  # the code has 256 states, and each has at most 256 steps
+
+
 def decode(encoded: bytes) -> bytes:
     """The decoded string. Raises HuffmanError."""
-    bits, out = 1, bytearray()
+    state, out = _state(1), bytearray()
     for byte in encoded:
-        bits, symbols = _step(bits, byte)
+        state, symbols = state[byte]
         out += symbols
-    if bits > 0xFF or bits & (bits + 1):  # the padding is at most seven ones
+    if state.bits > 0xFF or state.bits & (state.bits + 1):  # the padding is at most seven ones
         raise HuffmanError("a Huffman string ends within a symbol")
     return bytes(out)
-
-
-@lru_cache(8192)
-def _step(bits: int, byte: int) -> tuple[int, bytes]:
-    """Add a byte to the bits of an incomplete symbol. Returns the new such bits, and the complete symbols."""
-    symbols = bytearray()
-    for shift in range(7, -1, -1):
-        bits = bits << 1 | byte >> shift & 1
-        if (symbol := _SYMBOLS.get(bits)) is not None:
-            if symbol == _END_OF_STRING:
-                raise HuffmanError("a Huffman string contains the symbol for its end")
-            symbols.append(symbol)
-            bits = 1
-    return bits, bytes(symbols)
 
 
 def encode(plain: bytes) -> bytes:

@@ -127,6 +127,18 @@ def test_repetition_is_one_index_a_field() -> None:
     assert len(encoder.encode(fields)) == 2
 
 
+def test_a_remembered_field_moves_with_the_table() -> None:
+    encoder, decoder = Encoder(), Decoder()
+    for number in range(600):
+        fields = (
+            ("vary", "Accept"),
+            ("date", str(number // 3)),
+            ("vary", "Accept"),
+            ("audit-id", str(number)),
+        )
+        assert decoder.decode(encoder.encode(fields)) == fields
+
+
 def test_a_list_that_is_too_large_leaves_the_table_right() -> None:
     encoder, decoder = Encoder(), Decoder(max_list=200)
     large: Fields = (("x-a", "1"), ("x-b", "y" * 300), ("x-c", "2"))
