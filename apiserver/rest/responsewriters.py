@@ -15,6 +15,7 @@ from apiserver.request.message import (
     Stream,
     prettified,
 )
+from componentbase.http2.asgi import DISCONNECTED, ON_DISCONNECT
 from componentbase.pacing import paced
 
 logger = logging.getLogger("apiserver.sending")
@@ -22,6 +23,8 @@ logger = logging.getLogger("apiserver.sending")
 
 async def write_response(request: Request, response: AnyResponse, send: Send) -> None:
     """Send the whole response. A stream stops early if the client disconnects."""
+    # The request has its response, so a client that leaves from now on does not make it a timeout.
+    request.extensions.pop(ON_DISCONNECT, None)
     if isinstance(response, Response):
         await _send_whole(request, response, send)
     elif isinstance(response, Stream):
@@ -61,26 +64,31 @@ async def _send_whole(request: Request, response: Response, send: Send) -> None:
 
 
 async def _send_stream(request: Request, response: Stream, send: Send) -> None:
-    async def body() -> None:
+    """A disconnect cancels this task. A second task that waits for one would make each watch dearer."""
+    task = asyncio.current_task()
+    assert task is not None
+    extensions = request.extensions
+    has_left = DISCONNECTED in extensions
+    extensions[ON_DISCONNECT] = task.cancel
+    try:
+        await send(_start(response))
+        if has_left:
+            return
+        # An empty chunk sends the headers at once. Clients wait for them before they
+        # treat the watch as established.
+        await send(_body(b"", more=True))
         async for chunk in response.chunks:
             await send(_body(chunk, more=True))
             del chunk  # the next one may come in an hour
         await send(_body(b"", more=False))
-
-    try:
-        # An empty chunk sends the headers at once. Clients wait for them before they
-        # treat the watch as established.
-        await send(_start(response))
-        await send(_body(b"", more=True))
-        async with asyncio.TaskGroup() as group:
-            sending = group.create_task(body())
-            # ASGI reports a disconnect also when the response is complete.
-            while (await request.receive())["type"] != "http.disconnect":
-                pass
-            sending.cancel()
-    except* OSError as gone:
+    except OSError as gone:
         logger.debug("stream closed: %s", gone)
+    except asyncio.CancelledError:
+        # The server takes the function out when it calls it. Any other cancellation must go on.
+        if ON_DISCONNECT in extensions or task.uncancel() > 0:
+            raise
     finally:
+        extensions.pop(ON_DISCONNECT, None)
         aclose = getattr(response.chunks, "aclose", None)
         if aclose is not None:
             await aclose()

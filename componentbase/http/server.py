@@ -21,9 +21,11 @@ Every scope also has a function that adds bytes to a streamed response without a
 
     written = scope["extensions"]["hardway.push"](data)
 
-The application may put a function into the scope. It is called if the client leaves before the response:
+The application may put a function into the scope. It is called if the client leaves before the response is
+complete. So no task has to wait in `receive`. A client that has left earlier shows in the second entry:
 
     scope["extensions"][asgi.ON_DISCONNECT] = abort
+    has_left = asgi.DISCONNECTED in scope["extensions"]
 """
 
 from __future__ import annotations
@@ -114,7 +116,7 @@ class Protocol(HttpToolsProtocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._finish_headers()
         super().connection_lost(exc)
-        if self.cycle is not None and not self.cycle.response_started:
+        if self.cycle is not None and not self.cycle.response_complete:
             asgi.report_disconnect(self.cycle.scope["extensions"])
 
     def _should_upgrade(self) -> bool:

@@ -11,6 +11,7 @@ import logging
 import re
 from collections.abc import Awaitable, Callable, Iterable, MutableMapping
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any, Final
 from urllib.parse import unquote
 
@@ -18,7 +19,7 @@ from componentbase import tlsutil
 from componentbase.http2.connection import Limits, Stream
 from componentbase.http2.fields import CONNECTION_SPECIFIC, content_length, split_request
 from componentbase.http2.frames import ErrorCode
-from componentbase.http2.hpack import Fields
+from componentbase.http2.hpack import Field, Fields
 from componentbase.http2.protocol import HIGH_WATER, ServerProtocol
 from componentbase.http2.server import ServerEndpoint
 
@@ -30,6 +31,7 @@ App = Callable[
 ]
 
 ON_DISCONNECT: Final = "hardway.on_disconnect"
+DISCONNECTED: Final = "hardway.disconnected"
 LIMITS: Final = Limits(max_streams=1000, max_header_list=256 << 10, max_buffered=64 << 20)
 _PIECE: Final = 256 << 10  # bytes of a body that are sent before the next check for capacity
 # If the response is complete before the request is, so many more bytes are read and dropped. A reset would be
@@ -44,9 +46,18 @@ _FAILED: Final = {"type": "http.response.start", "status": 500, "headers": [(b"c
 
 
 def report_disconnect(extensions: Message) -> None:
-    """Call the application's function for a client that has left, if it has one."""
+    """Note that the client has left, and call the application's function for that, if it has one."""
+    extensions[DISCONNECTED] = True
     if notify := extensions.pop(ON_DISCONNECT, None):
         notify()
+
+
+@lru_cache(64)  # all headers but an id or a length are those of the responses before
+def _response_field(name: bytes, value: bytes) -> Field:
+    """A header of ASGI as a field of HTTP/2. Raises RuntimeError."""
+    if _LINE_BREAK.search(name + value):
+        raise RuntimeError(f"the header {name!r} holds a line break")
+    return name.decode("latin-1").lower(), value.decode("latin-1").strip(" \t")
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,11 +81,11 @@ class Exchange(Stream):
         "_body_delivered",
         "_continues",
         "_dropped",
-        "_extensions",
         "_owner",
         "_sending",
         "_started",
         "_waiters",
+        "extensions",
     )
 
     def __init__(
@@ -87,7 +98,7 @@ class Exchange(Stream):
         self._continues = continues  # the client waits for "100 Continue"
         self._body = bytearray()
         self._dropped = 0
-        self._extensions: Message = {}  # of the scope, while the application runs
+        self.extensions: Message = {}  # of the scope, until the application has returned
         self._body_delivered = False  # the application has got the end of the body
         self._started = self._sending = False
         self._waiters: list[asyncio.Future[None]] = []
@@ -113,8 +124,7 @@ class Exchange(Stream):
     def on_reset(self, code: int | None, reason: str) -> None:
         self._body.clear()
         self._wake()
-        if not self._started:
-            report_disconnect(self._extensions)
+        report_disconnect(self.extensions)
 
     def on_writable(self) -> None:
         self._wake()
@@ -195,10 +205,9 @@ class Exchange(Stream):
     def _start(self, status: int, headers: Iterable[tuple[bytes, bytes]]) -> None:
         fields = [(":status", str(status))]
         for name, value in (*self._owner.site.default_headers(), *headers):
-            if _LINE_BREAK.search(name + value):
-                raise RuntimeError(f"the header {name!r} holds a line break")
-            if (text := name.decode("latin-1").lower()) not in CONNECTION_SPECIFIC:
-                fields.append((text, value.decode("latin-1").strip(" \t")))
+            field = _response_field(name, value)
+            if field[0] not in CONNECTION_SPECIFIC:
+                fields.append(field)
         self._started = True
         self._bodiless |= status in (204, 304)
         self.connection.send_fields(self, tuple(fields), end=False)
@@ -210,7 +219,6 @@ class Exchange(Stream):
 
     async def run(self, scope: Message) -> None:
         """Run the application. A response that it leaves incomplete is reset."""
-        self._extensions = scope["extensions"]
         try:
             await self._owner.site.app(scope, self.receive, self.send)
         except Exception:
@@ -219,7 +227,7 @@ class Exchange(Stream):
                 await self.send(dict(_FAILED))
                 await self.send({"type": "http.response.body", "body": b"Internal Server Error"})
         finally:
-            self._extensions = {}  # they refer to this object
+            self.extensions = {}  # they refer to this object
             if not self.local_closed:
                 self.connection.reset(self, ErrorCode.INTERNAL_ERROR)
             self.connection.consumed(self, len(self._body))
@@ -294,6 +302,7 @@ class Protocol(ServerProtocol):
     def start(self, exchange: Exchange, method: str, target: str, headers: Fields) -> None:
         """Start the task of a request."""
         path, _, query = target.partition("?")
+        exchange.extensions = {"tls": self._tls, "hardway.push": exchange.push}
         scope = {
             **self._common,
             "method": method,
@@ -301,7 +310,7 @@ class Protocol(ServerProtocol):
             "raw_path": path.encode(),
             "query_string": query.encode(),
             "headers": [(name.encode(), value.encode("latin-1")) for name, value in headers],
-            "extensions": {"tls": self._tls, "hardway.push": exchange.push},
+            "extensions": exchange.extensions,
         }
         task = self.loop.create_task(exchange.run(scope))
         self.running += 1

@@ -127,13 +127,20 @@ def test_both_versions_show_the_application_the_same(certificates: Certificates,
 
 
 @pytest.mark.parametrize("http2", [False, True])
-def test_the_application_hears_that_its_client_has_left(certificates: Certificates, http2: bool) -> None:
-    arrived, left = asyncio.Event(), asyncio.Event()
+@pytest.mark.parametrize("responding", [False, True])
+def test_the_application_hears_that_its_client_has_left(
+    certificates: Certificates, http2: bool, responding: bool
+) -> None:
+    arrived, left, noted = asyncio.Event(), asyncio.Event(), asyncio.Event()
 
     async def app(scope: Any, receive: Any, send: Any) -> None:
         scope["extensions"][asgi.ON_DISCONNECT] = left.set
+        if responding:
+            await send(START)
         arrived.set()
         await left.wait()
+        assert asgi.DISCONNECTED in scope["extensions"]
+        noted.set()
 
     async def test() -> None:
         context = tlsutil.client_context(certificates.ca)
@@ -144,7 +151,7 @@ def test_the_application_hears_that_its_client_has_left(certificates: Certificat
                 await arrived.wait()
                 assert not left.is_set()
                 request.cancel()
-            await left.wait()
+            await noted.wait()
 
     on_loop(test)
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from apimachinery import errors
+from componentbase.http2.asgi import report_disconnect
 from componentbase.virtualtime import VirtualClock
 from kubeclient.http1.message import ConnectionFailed, Request, Response
 
@@ -22,7 +23,7 @@ App = Callable[[Any, Any, Any], Awaitable[None]]
 class Body:
     """The body of a watch, in chunks as they arrive."""
 
-    def __init__(self, hang_up: asyncio.Event) -> None:
+    def __init__(self, hang_up: Callable[[], None]) -> None:
         self.chunks: asyncio.Queue[bytes | None] = asyncio.Queue()
         self._hang_up = hang_up
 
@@ -31,7 +32,7 @@ class Body:
             yield chunk
 
     async def aclose(self) -> None:
-        self._hang_up.set()
+        self._hang_up()
 
 
 class Exchange:
@@ -42,10 +43,15 @@ class Exchange:
         self.status = 0
         self.headers: dict[str, str] = {}
         self.content = bytearray()
-        self.hang_up = asyncio.Event()
+        self._gone = asyncio.Event()
+        self._extensions: dict[str, Any] = {}
         self.started = asyncio.Event()
         self.body = Body(self.hang_up)
         self._asked = False
+
+    def hang_up(self) -> None:
+        self._gone.set()
+        report_disconnect(self._extensions)
 
     def scope(self) -> dict[str, Any]:
         path, _, query = self.request.target.partition(b"?")
@@ -62,14 +68,14 @@ class Exchange:
             "headers": [(name.lower(), value) for name, value in self.request.headers],
             "client": ("127.0.0.1", 1),
             "server": ("test", 443),
-            "extensions": {},
+            "extensions": self._extensions,
         }
 
     async def receive(self) -> dict[str, Any]:
         if not self._asked:
             self._asked = True
             return {"type": "http.request", "body": self.request.body or b"", "more_body": False}
-        await self.hang_up.wait()
+        await self._gone.wait()
         return {"type": "http.disconnect"}
 
     async def send(self, message: dict[str, Any]) -> None:
@@ -102,7 +108,7 @@ class Wire:
         try:
             await self._app(exchange.scope(), exchange.receive, exchange.send)
         finally:
-            exchange.hang_up.set()
+            exchange.hang_up()
         return Response(exchange.status, exchange.headers, bytes(exchange.content))
 
     async def _watch(self, exchange: Exchange) -> None:
