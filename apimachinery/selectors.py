@@ -199,6 +199,7 @@ def _tokens(text: str) -> Iterator[str]:
         at = found.end()
 
 
+@lru_cache(16)  # several steps of a request need it
 def parse_label_selector(text: str) -> LabelSelector:
     """Parse a selector such as `a=b,c!=d,e in (f,g),!h`. Raises BadRequest if it is not valid."""
     return _Parser(text).parse()

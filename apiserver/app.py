@@ -223,11 +223,11 @@ class Server:
             trace_objects=self.settings.trace_objects,
             audit=self.auditing.audit,
             find_backend=self.aggregator.remote_of,
+            resources=self._guarded(resources),
             request_timeout=values.request_timeout or REQUEST_SECONDS,
         )
         return routes.build(
             steps,
-            self._guarded(resources),
             health=self.health,
             flow=self.flow,
             pages=Pages("kube-apiserver", values.texts()),

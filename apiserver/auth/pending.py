@@ -59,11 +59,15 @@ def own_responses() -> dict[Hashable, Any]:
 
 async def decided(decide: Callable[[*Ts], T], *arguments: *Ts) -> T:
     """The result of `decide`, which is repeated after each wait for another server."""
+    try:
+        return decide(*arguments)
+    except Pending as pending:
+        wait = pending.wait
 
     async def attempt() -> T:
         return decide(*arguments)
 
-    return await settled(attempt)
+    return await _repeat(wait, attempt)
 
 
 async def settled(decide: Callable[[*Ts], Awaitable[T]], *arguments: *Ts) -> T:
@@ -72,6 +76,13 @@ async def settled(decide: Callable[[*Ts], Awaitable[T]], *arguments: *Ts) -> T:
         return await decide(*arguments)
     except Pending as pending:
         wait = pending.wait
+    return await _repeat(wait, decide, *arguments)
+
+
+async def _repeat(
+    wait: Callable[[], Awaitable[None]], decide: Callable[[*Ts], Awaitable[T]], *arguments: *Ts
+) -> T:
+    """Wait and decide again, until the decision needs no further response."""
     # Few requests come this far, so only they pay for the context variable.
     token = _responses.set({})
     try:

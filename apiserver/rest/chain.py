@@ -23,7 +23,7 @@ import asyncio
 import functools
 import logging
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -33,8 +33,9 @@ from apimachinery import errors
 from apimachinery.errors import StatusError
 from apiserver.auth.authenticate import Authenticates
 from apiserver.auth.authorize import Decision, Union, attributes_of, refusal
-from apiserver.auth.pending import decided
+from apiserver.auth.pending import decided, settled
 from apiserver.flowcontrol.flow import FlowControl, Place, is_long_running
+from apiserver.flowcontrol.queues import Ticket
 from apiserver.request.deadline import DEADLINE
 from apiserver.request.excused import EXCUSED_SECONDS
 from apiserver.request.ids import new_uid
@@ -71,6 +72,7 @@ from componentbase.tlserrors import log_unverified
 logger = logging.getLogger("apiserver.chain")
 
 Header = tuple[bytes, bytes]
+Handler = Callable[[Request], Awaitable[AnyResponse]]
 
 UPGRADE = "hardway.upgrade"
 """Our extension of ASGI that hands over the raw connection, for exec, port-forward and WebSockets."""
@@ -97,6 +99,7 @@ def build_chain(
     flow: FlowControl,
     audit: Audit | None,
     find_backend: Callable[[RequestInfo], Backend | None],
+    resources: Handler,
     request_timeout: float,
     trace_objects: bool = False,
 ) -> list[Middleware]:
@@ -122,7 +125,7 @@ def build_chain(
         # Fairness needs the user. It comes before authorization, which a flood of requests could overload.
         Middleware(TakeSeat, flow),
         Middleware(Authorize, authorizer),
-        Middleware(Aggregate, find_backend),
+        Middleware(Route, find_backend, resources),
     ]
 
 
@@ -343,6 +346,21 @@ class Impersonate:
         await self.app(scope, receive, send)
 
 
+@dataclass(slots=True, eq=False)
+class _WatchSeat:
+    """The seat of a watch. It is in `timetable` until it is freed."""
+
+    flow: FlowControl
+    place: Place
+    ticket: Ticket
+    timetable: Timetable[_WatchSeat]
+
+    def free(self) -> None:
+        """A second call does nothing."""
+        self.timetable.remove(self)
+        self.flow.finish(self.place, self.ticket)
+
+
 @dataclass(slots=True)
 class TakeSeat:
     """Priority and fairness: the request waits until it is its turn. Raises 429 if too many wait.
@@ -355,6 +373,7 @@ class TakeSeat:
 
     app: App
     flow: FlowControl
+    starting_watches: Timetable[_WatchSeat] = field(default_factory=lambda: Timetable(_WatchSeat.free))
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[STATE]
@@ -369,23 +388,20 @@ class TakeSeat:
         except StatusError:
             request.terminated = True
             raise
-        try:
-            if is_watch:
-                request.free_seat = functools.partial(self.flow.finish, place, ticket)
-                await self._serve_watch(scope, receive, send)
-            else:
+        if is_watch:
+            seat = _WatchSeat(self.flow, place, ticket, self.starting_watches)
+            self.starting_watches.add(seat, WATCH_START_SECONDS)
+            request.free_seat = seat.free
+            try:
+                await _let_others_arrive(place)
+                await self.app(scope, receive, send)
+            finally:
+                seat.free()
+        else:
+            try:
                 await self._serve_short_request(scope, receive, send)
-        finally:
-            self.flow.finish(place, ticket)
-
-    async def _serve_watch(self, scope: Scope, receive: Receive, send: Send) -> None:
-        request: Request = scope[STATE]
-        deadline = asyncio.get_running_loop().call_later(WATCH_START_SECONDS, request.free_seat)
-        try:
-            await _let_others_arrive(request.place)
-            await self.app(scope, receive, send)
-        finally:
-            deadline.cancel()
+            finally:
+                self.flow.finish(place, ticket)
 
     async def _serve_short_request(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[STATE]
@@ -441,18 +457,25 @@ class Authorize:
 
 
 @dataclass(slots=True)
-class Aggregate:
-    """Passes the request on to an extension API server, if an APIService names one for its group."""
+class Route:
+    """Chooses who responds: an extension API server, the handler of all resources, or FastAPI's routes.
+
+    Resources need none of FastAPI's patterns and parameters, since `Describe` has parsed their paths.
+    """
 
     app: App
-    find_backend: Callable[[RequestInfo], Backend | None]
+    find_backend: Callable[[RequestInfo], Backend | None]  # if an APIService names one for the group
+    resources: Handler
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[STATE]
         backend = self.find_backend(request.info)
-        if backend is None:
+        if backend is not None:
+            request.free_seat()  # of a watch: only the other server knows when its initial objects are sent
+            response = await backend.handle(request)
+        elif request.info.is_resource:
+            response = await settled(self.resources, request)
+        else:
             await self.app(scope, receive, send)
             return
-        request.free_seat()  # of a watch: only the other server knows when its initial objects are sent
-        response = await backend.handle(request)
         await write_response(request, response, send)

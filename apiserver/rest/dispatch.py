@@ -21,7 +21,6 @@ Upstream: `dispatchEvent` and `indexedWatchers` in `storage/cacher/cacher.go`.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from collections.abc import Container, Iterable, Iterator
 from typing import Any, NamedTuple, Protocol
 
@@ -210,22 +209,23 @@ class Watches:
     def __len__(self) -> int:
         return len(self._watchers)
 
-    @contextlib.contextmanager
-    def register(self, cache: ResourceCache, watcher: Sleeper) -> Iterator[Dispatcher]:
-        """Keep track of a watch while it runs, and give it the dispatcher of its cache."""
+    def add(self, cache: ResourceCache, watcher: Sleeper) -> Dispatcher:
+        """Keep track of a watch until `remove`, and give it the dispatcher of its cache."""
         if cache not in self._dispatchers:
             self._dispatchers[cache] = Dispatcher(cache)
         dispatcher = self._dispatchers[cache]
         dispatcher.watcher_count += 1
         self._watchers.add(watcher)
-        try:
-            yield dispatcher
-        finally:
-            self._watchers.discard(watcher)
-            dispatcher.watcher_count -= 1
-            if dispatcher.watcher_count == 0:  # or we would hold the cache of a deleted CRD for ever
-                dispatcher.stop_listening()
-                del self._dispatchers[cache]
+        return dispatcher
+
+    def remove(self, cache: ResourceCache, watcher: Sleeper) -> None:
+        """Forget a watch that has ended."""
+        self._watchers.discard(watcher)
+        dispatcher = self._dispatchers[cache]
+        dispatcher.watcher_count -= 1
+        if dispatcher.watcher_count == 0:  # or we would hold the cache of a deleted CRD for ever
+            dispatcher.stop_listening()
+            del self._dispatchers[cache]
 
     def stop(self) -> None:
         """At a shutdown, close every watch after its pending events. Its client resumes at another server."""

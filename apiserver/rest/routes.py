@@ -1,8 +1,8 @@
-"""The FastAPI application. Resources are one mounted handler; every other path is a route."""
+"""The FastAPI application. The last step of its chain serves resources; every other path is a route."""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import orjson
@@ -10,18 +10,15 @@ from fastapi import FastAPI
 from fastapi import Request as HttpRequest
 from fastapi import Response as HttpResponse
 from starlette.middleware import Middleware
-from starlette.routing import BaseRoute, Match
 
 from apimachinery import errors, yamldoc
-from apiserver.auth.pending import settled
 from apiserver.flowcontrol import dumps
 from apiserver.flowcontrol.flow import FlowControl
 from apiserver.request import negotiate, protobuf
-from apiserver.request.message import JSON, STATE, AnyResponse, Receive, Request, Scope, Send, encode
+from apiserver.request.message import JSON, STATE, Request, encode
 from apiserver.rest import discovery, swagger
 from apiserver.rest.openapi import OpenApi
 from apiserver.rest.resources import OWN_GROUPS, no_page, not_allowed
-from apiserver.rest.responsewriters import write_response
 from apiserver.rest.verbs import unknown_resource
 from componentbase import debugflags, zpages
 from componentbase.health import Health
@@ -43,28 +40,12 @@ LISTED = (
 NO_SNIFFING = {"x-content-type-options": "nosniff"}
 BY_ACCEPT = {"vary": "Accept"}
 
-Handler = Callable[[Request], Awaitable[AnyResponse]]
 KeyDocuments = Callable[[], tuple[Any, Any, int]]
 """Returns the issuer's OpenID configuration and key set, and the seconds for which clients may keep them."""
 
 
-class ResourceMount(BaseRoute):
-    """All paths of resources. The chain has parsed them, so they need no patterns and no parameters."""
-
-    def __init__(self, handler: Handler) -> None:
-        self._handler = handler
-
-    def matches(self, scope: Scope) -> tuple[Match, Scope]:
-        return Match.FULL if scope[STATE].info.is_resource else Match.NONE, {}
-
-    async def handle(self, scope: Scope, receive: Receive, send: Send) -> None:
-        request: Request = scope[STATE]
-        await write_response(request, await settled(self._handler, request), send)
-
-
 def build(
     chain: Sequence[Middleware],
-    resources: Handler,
     *,
     health: Health,
     flow: FlowControl,
@@ -76,7 +57,6 @@ def build(
     """The whole application. `keys` is None if the server has no issuer of tokens."""
     app = FastAPI(
         middleware=chain,
-        routes=[ResourceMount(resources)],
         exception_handlers={404: _no_page, 405: _no_page},
         openapi_url=None,
         redirect_slashes=False,

@@ -171,7 +171,8 @@ class Watcher:
         # After a restart all clients connect at once. Random times keep them from acting in step for ever.
         end_time = now() + (self._options.timeout_seconds or MIN_TIMEOUT * random.uniform(1, 2))
         bookmark_time = now() + BOOKMARK_SECONDS * random.uniform(0.8, 1.2)
-        with self._watches.register(self._cache, self) as dispatcher:
+        dispatcher = self._watches.add(self._cache, self)
+        try:
             while True:
                 match self._find_state(now(), end_time, bookmark_time):
                     case _State.RESTORED:
@@ -195,6 +196,8 @@ class Watcher:
                             yield self._report_progress()
                     case _State.CAUGHT_UP:
                         await self._sleep_at_dispatcher(dispatcher, until=min(end_time, bookmark_time))
+        finally:
+            self._watches.remove(self._cache, self)
 
     def _find_state(self, now: float, end_time: float, bookmark_time: float) -> _State:
         if self._cacher.restores != self._restores:
