@@ -334,9 +334,10 @@ class FieldSelector:
 
     def exact(self, name: str) -> str | None:
         """The value that the selector requires for a field; None if it requires none."""
-        return next(
-            (item.value for item in self.requirements if item.field == name and item.operator == "="), None
-        )
+        for item in self.requirements:
+            if item.field == name and item.operator == "=":
+                return item.value
+        return None
 
     def __str__(self) -> str:
         return ",".join(f"{item.field}{item.operator}{_escape(item.value)}" for item in self.requirements)

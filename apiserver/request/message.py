@@ -63,7 +63,7 @@ class Request:
     status: int = 0  # of the response, once it has started
     # For the metrics.
     routed: bool = False  # it has reached the handler of a resource
-    counted_as_open: bool = False  # it is long-running too
+    open_gauge: Any = None  # the Gauge that counts it, if it is long-running too
     terminated: bool = False  # flow control has dropped it, or its time was up
     response_size: int = 0
 
@@ -120,6 +120,7 @@ class Headers(dict[str, str]):
     `repeated` has them as lists.
     """
 
+    __slots__ = ("repeated",)
     repeated: dict[str, list[str]]
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from apimachinery import errors, field
 from apimachinery.errors import Cause
@@ -19,9 +19,8 @@ PROPAGATIONS = ("Foreground", "Background", "Orphan")
 FIELD_VALIDATIONS = ("", "Ignore", "Warn", "Strict")
 
 
-@dataclass(frozen=True, slots=True)
-class ListOptions:
-    """`meta/v1` ListOptions."""
+class ListOptions(NamedTuple):
+    """`meta/v1` ListOptions. A frozen dataclass with so many fields takes several times as long to make."""
 
     label_selector: str = ""
     field_selector: str = ""

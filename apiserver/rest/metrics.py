@@ -127,8 +127,8 @@ class RequestMetrics:
 
     def record(self, request: Request, seconds: float, excused_seconds: float) -> None:
         info = request.info
-        if request.counted_as_open:
-            _open_requests(_make_labels(request)).dec()
+        if request.open_gauge is not None:
+            request.open_gauge.dec()
         if request.terminated:
             self._record_termination(request)
         if not request.status or not (request.routed or info.path in HEALTH_CHECKS):
@@ -175,8 +175,8 @@ def note_routed(request: Request, *, deprecated: bool) -> None:
     request.routed = True
     info = request.info
     if is_long_running(info):
-        request.counted_as_open = True
-        _open_requests(_make_labels(request)).inc()
+        request.open_gauge = _open_requests(_make_labels(request))
+        request.open_gauge.inc()
     if deprecated:
         DEPRECATED_APIS.labels(info.group, info.version, info.resource, info.subresource, "").set(1)
         request.annotations["k8s.io/deprecated"] = "true"
