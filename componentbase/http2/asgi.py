@@ -12,12 +12,12 @@ import re
 from collections.abc import Awaitable, Callable, Iterable, MutableMapping
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from urllib.parse import unquote
 
 from componentbase import tlsutil
 from componentbase.http2.connection import Limits, Stream
-from componentbase.http2.fields import CONNECTION_SPECIFIC, content_length, split_request
+from componentbase.http2.fields import CONNECTION_SPECIFIC, check_plain, content_length, take_request_line
 from componentbase.http2.frames import ErrorCode
 from componentbase.http2.hpack import Field, Fields
 from componentbase.http2.protocol import HIGH_WATER, ServerProtocol
@@ -37,6 +37,7 @@ _PIECE: Final = 256 << 10  # bytes of a body that are sent before the next check
 # If the response is complete before the request is, so many more bytes are read and dropped. A reset would be
 # allowed, but many clients would then report an error instead of the response.
 _LINGER: Final = 16 << 20
+_REMEMBERED_HEADS: Final = 4  # for each connection
 _ASGI: Final = {"version": "3.0", "spec_version": "2.3"}
 _METHOD: Final = re.compile(r"[A-Z-]+")
 _TARGET: Final = re.compile(r"[!-~]+")
@@ -236,35 +237,53 @@ class Exchange(Stream):
             self._wake()
 
 
+class _Head(NamedTuple):
+    """What a request's fields mean, apart from its method and target."""
+
+    headers: tuple[tuple[bytes, bytes], ...]  # as HTTP/1.1 would have them
+    length: int | None
+    continues: bool
+
+
+def _read_head(authority: str | None, plain: Fields, ended: bool) -> _Head:
+    """Raises Malformed."""
+    check_plain(plain)
+    named = dict(plain)
+    length = content_length(plain)
+    if authority is not None:
+        plain = (("host", authority), *(field for field in plain if field[0] != "host"))
+    if length is None and not ended:  # this is how HTTP/1.1 announces that a body of unknown length follows
+        plain += (("transfer-encoding", "chunked"),)
+    if "cookie" in named:  # they may come in several fields (RFC 9113, section 8.2.3)
+        cookies = "; ".join(value for name, value in plain if name == "cookie")
+        plain = (*(field for field in plain if field[0] != "cookie"), ("cookie", cookies))
+    headers = tuple((name.encode(), value.encode("latin-1")) for name, value in plain)
+    continues = named.get("expect", "").lower() == "100-continue"
+    return _Head(headers, length, continues)
+
+
 class _Core(ServerEndpoint[Exchange]):
     def __init__(self, owner: Protocol, limits: Limits) -> None:
         super().__init__(limits, asyncio.get_running_loop().time)
         self._owner = owner
         self.on_pinged = self.spend
+        # Most requests of one client differ only in their targets. The cache ends with the connection.
+        self._read_head = lru_cache(_REMEMBERED_HEADS)(_read_head)
 
     def _is_full(self) -> bool:
         """A task may outlive its stream. A client must not start ever more of them by resetting streams."""
         return super()._is_full() or self._owner.running >= 2 * self.limits.max_streams
 
     def _begin(self, id: int, fields: Fields, ended: bool) -> None:
-        pseudo, plain = split_request(fields)
-        if not _METHOD.fullmatch(pseudo[":method"]) or not _TARGET.fullmatch(pseudo[":path"]):
+        pseudo, plain = take_request_line(fields)
+        head = self._read_head(pseudo.get(":authority"), plain, ended)
+        method, target = pseudo[":method"], pseudo[":path"]
+        if not _METHOD.fullmatch(method) or not _TARGET.fullmatch(target):
             self.respond_at_once(id, _BAD_REQUEST, ended)
             return
-        named, length = dict(plain), content_length(plain)
-        if ":authority" in pseudo:
-            plain = (("host", pseudo[":authority"]), *(field for field in plain if field[0] != "host"))
-        if (
-            length is None and not ended
-        ):  # this is how HTTP/1.1 announces that a body of unknown length follows
-            plain += (("transfer-encoding", "chunked"),)
-        if "cookie" in named:  # they may come in several fields (RFC 9113, section 8.2.3)
-            cookies = "; ".join(value for name, value in plain if name == "cookie")
-            plain = (*(field for field in plain if field[0] != "cookie"), ("cookie", cookies))
-        continues = named.get("expect", "").lower() == "100-continue"
-        bodiless = pseudo[":method"] == "HEAD"
-        exchange = Exchange(self._owner, id, length=length, bodiless=bodiless, continues=continues)
-        self._owner.start(exchange, pseudo[":method"], pseudo[":path"], plain)
+        bodiless = method == "HEAD"
+        exchange = Exchange(self._owner, id, length=head.length, bodiless=bodiless, continues=head.continues)
+        self._owner.start(exchange, method, target, list(head.headers))
 
 
 class Protocol(ServerProtocol):
@@ -299,7 +318,7 @@ class Protocol(ServerProtocol):
         self.site.connections.discard(self)
         super().connection_lost(error)
 
-    def start(self, exchange: Exchange, method: str, target: str, headers: Fields) -> None:
+    def start(self, exchange: Exchange, method: str, target: str, headers: list[tuple[bytes, bytes]]) -> None:
         """Start the task of a request."""
         path, _, query = target.partition("?")
         exchange.extensions = {"tls": self._tls, "hardway.push": exchange.push}
@@ -309,7 +328,7 @@ class Protocol(ServerProtocol):
             "path": unquote(path),
             "raw_path": path.encode(),
             "query_string": query.encode(),
-            "headers": [(name.encode(), value.encode("latin-1")) for name, value in headers],
+            "headers": headers,
             "extensions": exchange.extensions,
         }
         task = self.loop.create_task(exchange.run(scope))

@@ -20,24 +20,46 @@ class Malformed(ValueError):
     """HTTP/2 itself forbids this header list (section 8.1.1)."""
 
 
-def split(fields: Fields) -> tuple[dict[str, str], Fields]:
-    """The pseudo-headers by name, and the other fields. Raises Malformed."""
+def _take_pseudo(fields: Fields) -> tuple[dict[str, str], Fields]:
+    """The pseudo-headers by name, and the other fields, which are not checked yet. Raises Malformed."""
     pseudo: dict[str, str] = {}
-    for position, (name, value) in enumerate(fields):
+    for name, value in fields:
+        if not name.startswith(":") or name in pseudo:
+            break
         if not _VALUE.fullmatch(value):
             raise Malformed(f"header {name!r} holds a control character")
-        if position == len(pseudo) and name.startswith(":") and name not in pseudo:
-            pseudo[name] = value
-        elif name in CONNECTION_SPECIFIC or not _NAME.fullmatch(name):
-            raise Malformed(f"header {name!r} may not be here")
-        elif name == "te" and value.lower() not in ("", "trailers"):
-            raise Malformed("header 'te' may only be 'trailers'")
+        pseudo[name] = value
     return pseudo, fields[len(pseudo) :]
+
+
+def check_plain(plain: Fields) -> None:
+    """Check the fields after the pseudo-headers. Raises Malformed."""
+    for name, value in plain:
+        if not _VALUE.fullmatch(value):
+            raise Malformed(f"header {name!r} holds a control character")
+        if name in CONNECTION_SPECIFIC or not _NAME.fullmatch(name):
+            raise Malformed(f"header {name!r} may not be here")
+        if name == "te" and value.lower() not in ("", "trailers"):
+            raise Malformed("header 'te' may only be 'trailers'")
+
+
+def split(fields: Fields) -> tuple[dict[str, str], Fields]:
+    """The pseudo-headers by name, and the other fields. Raises Malformed."""
+    pseudo, plain = _take_pseudo(fields)
+    check_plain(plain)
+    return pseudo, plain
 
 
 def split_request(fields: Fields) -> tuple[dict[str, str], Fields]:
     """Like `split`, for the headers of a request."""
-    pseudo, plain = split(fields)
+    pseudo, plain = take_request_line(fields)
+    check_plain(plain)
+    return pseudo, plain
+
+
+def take_request_line(fields: Fields) -> tuple[dict[str, str], Fields]:
+    """A request's pseudo-headers, and the other fields, which need `check_plain`. Raises Malformed."""
+    pseudo, plain = _take_pseudo(fields)
     if not pseudo.keys() <= _OF_REQUESTS:
         raise Malformed("unknown pseudo-header")
     if pseudo.get(":method", "") in ("", "CONNECT"):

@@ -156,6 +156,23 @@ def test_the_application_hears_that_its_client_has_left(
     on_loop(test)
 
 
+def test_an_application_that_changes_its_headers_changes_no_later_request(certificates: Certificates) -> None:
+    async def app(scope: Any, receive: Any, send: Any) -> None:
+        color = dict(scope["headers"])[b"color"]
+        scope["headers"].clear()
+        await respond(send, 200, scope["raw_path"] + b" " + color)
+
+    async def test() -> None:
+        context = tlsutil.client_context(certificates.ca)
+        http = httpx.AsyncClient(verify=context, http2=True, trust_env=False)
+        async with listening(certificates, app) as port, http:
+            for number, color in enumerate(["red", "red", "blue", "red"]):
+                response = await http.get(f"https://127.0.0.1:{port}/{number}", headers={"color": color})
+                assert response.text == f"/{number} {color}"
+
+    on_loop(test)
+
+
 def test_upgrades_stay_on_the_older_version(certificates: Certificates) -> None:
     async def test() -> None:
         async with listening(certificates, httpapp.app) as port:
