@@ -73,7 +73,9 @@ def _run(tree: Path, module: str, *arguments: str) -> float:
     """Run a module of a source tree. Returns its CPU time. Raises SubprocessError."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     argv = [sys.executable, "-m", module, *arguments]
-    subprocess.run(argv, cwd=tree, check=True, stdout=subprocess.DEVNULL, timeout=600)
+    # Without bytecode files, every start of a new or edited tree would compile its sources again.
+    environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": ""}
+    subprocess.run(argv, cwd=tree, env=environment, check=True, stdout=subprocess.DEVNULL, timeout=600)
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
