@@ -9,10 +9,7 @@ import orjson
 from fastapi import FastAPI
 from fastapi import Request as HttpRequest
 from fastapi import Response as HttpResponse
-from fastapi.middleware.asyncexitstack import AsyncExitStackMiddleware
 from starlette.middleware import Middleware
-from starlette.middleware.exceptions import ExceptionMiddleware
-from starlette.types import ASGIApp
 
 from apimachinery import errors, yamldoc
 from apiserver.flowcontrol import dumps
@@ -47,21 +44,6 @@ KeyDocuments = Callable[[], tuple[Any, Any, int]]
 """Returns the issuer's OpenID configuration and key set, and the seconds for which clients may keep them."""
 
 
-class _Application(FastAPI):
-    """FastAPI with nothing around the chain.
-
-    By default it adds layers for errors, telemetry and the size of bodies. We do those jobs ourselves, and
-    every open watch would keep their frames alive.
-    """
-
-    def build_middleware_stack(self) -> ASGIApp:
-        app: ASGIApp = AsyncExitStackMiddleware(self.router)  # FastAPI's routes need these two
-        app = ExceptionMiddleware(app, self.exception_handlers)
-        for step, arguments, keywords in reversed(self.user_middleware):
-            app = step(app, *arguments, **keywords)
-        return app
-
-
 def build(
     chain: Sequence[Middleware],
     *,
@@ -73,7 +55,7 @@ def build(
     keys: KeyDocuments | None,
 ) -> FastAPI:
     """The whole application. `keys` is None if the server has no issuer of tokens."""
-    app = _Application(
+    app = FastAPI(
         middleware=chain,
         exception_handlers={404: _no_page, 405: _no_page},
         openapi_url=None,
