@@ -7,11 +7,16 @@ import ssl
 from pathlib import Path
 from typing import Any
 
-from componentbase import ciphers, tlsutil
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from componentbase import ciphers, peerverify, tlsutil
 from componentbase.flags import Values
 from componentbase.tlserrors import ServerConnection
 
 SERVICE_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc")
+# TLS has 64 KiB for the names of the client CAs, together with the signature algorithms.
+_MAX_NAME_BYTES = 60_000
 _NOT_HTTPS = b"Client sent an HTTP request to an HTTPS server.\n"
 BAD_REQUEST = b"HTTP/1.0 400 Bad Request\r\nContent-Length: %d\r\n\r\n%b" % (len(_NOT_HTTPS), _NOT_HTTPS)
 
@@ -56,9 +61,25 @@ def serving_context(values: Values) -> ssl.SSLContext:
             http2=not values.disable_http2_serving,
         )
         context.sslobject_class = _Connection
+        if authorities:
+            peerverify.name_client_cas(context, _authorities_to_name(authorities))
         return ciphers.restrict(context, values.tls_min_version, values.tls_cipher_suites)
 
     return _ServingContext(build, *pair, *ca_files)
+
+
+def _authorities_to_name(bundle: bytes) -> list[bytes]:
+    """One certificate (DER) for each subject. It is all or none, since a client sends nothing to a server
+    that names only other CAs.
+    """
+    try:
+        certificates = x509.load_pem_x509_certificates(bundle)
+        by_subject = {each.subject.public_bytes(): each for each in certificates}
+    except (ValueError, x509.InvalidVersion):  # OpenSSL trusts some certificates that this parser refuses
+        return []
+    if sum(len(subject) + 2 for subject in by_subject) > _MAX_NAME_BYTES:  # each has its length before it
+        return []
+    return [each.public_bytes(Encoding.DER) for each in by_subject.values()]
 
 
 def kubelet_context(values: Values, *, verify: bool = True) -> ssl.SSLContext:

@@ -9,8 +9,11 @@ OpenSSL has one: a callback that replaces its verification. The callback here ru
 verification, records the result, and lets the handshake go on. It is installed through ctypes, in the
 libssl that the ssl module uses.
 
-It must fail closed. A certificate counts as verified only while its digest is in the list of accepted ones.
-That holds for resumed sessions too. An error inside the callback fails the handshake.
+Go's servers also name their client CAs in the handshake, so that a client with several certificates can
+choose. `name_client_cas` does that.
+
+The verification must fail closed. A certificate counts as verified only while its digest is in the list of
+accepted ones. That holds for resumed sessions too. An error inside the callback fails the handshake.
 
 OpenSSL keeps bare pointers to the callbacks, so none may be freed while a context has it. Those that all
 contexts share are made once, at import. A cache would not do: two threads can each fill it, and one result is
@@ -27,7 +30,7 @@ import logging
 import ssl
 import threading
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 log = logging.getLogger(__name__)
@@ -130,6 +133,7 @@ def _openssl() -> ctypes.CDLL | None:
             "SSL_CTX_set_cert_verify_callback": (None, [ctypes.c_void_p, _Callback, ctypes.c_void_p]),
             "SSL_CTX_get_verify_mode": (ctypes.c_int, [ctypes.c_void_p]),
             "SSL_CTX_get_cert_store": (ctypes.c_void_p, [ctypes.c_void_p]),
+            "SSL_CTX_add_client_CA": (ctypes.c_int, [ctypes.c_void_p, ctypes.c_void_p]),
             "X509_STORE_set_verify_cb": (None, [ctypes.c_void_p, _ErrorCallback]),
             "X509_STORE_CTX_get_error_depth": (ctypes.c_int, [ctypes.c_void_p]),
             "X509_STORE_CTX_set_error": (None, [ctypes.c_void_p, ctypes.c_int]),
@@ -138,6 +142,8 @@ def _openssl() -> ctypes.CDLL | None:
             "X509_STORE_CTX_get_error": (ctypes.c_int, [ctypes.c_void_p]),
             "X509_STORE_CTX_get0_cert": (ctypes.c_void_p, [ctypes.c_void_p]),
             "X509_verify_cert_error_string": (ctypes.c_char_p, [ctypes.c_long]),
+            "X509_free": (None, [ctypes.c_void_p]),
+            "d2i_X509": (ctypes.c_void_p, [ctypes.c_void_p, ctypes.c_void_p, ctypes.c_long]),
             "i2d_X509": (ctypes.c_int, [ctypes.c_void_p, ctypes.c_void_p]),
         }
         for name, (result, arguments) in signatures.items():
@@ -189,6 +195,22 @@ def check_usage_as_go(context: ssl.SSLContext) -> None:
         usage = _CLIENT_AUTH if context.protocol == ssl.PROTOCOL_TLS_SERVER else _SERVER_AUTH
         store = library.SSL_CTX_get_cert_store(address)
         library.X509_STORE_set_verify_cb(store, _USAGE_CALLBACKS[usage])
+
+
+def name_client_cas(context: ssl.SSLContext, authorities: Iterable[bytes]) -> None:
+    """Send the subjects of these certificates (DER) with each request for a client certificate.
+
+    They are only a hint. If OpenSSL cannot be reached, a client is told no names, and may send any.
+    """
+    library = _openssl()
+    if library is None or not (address := _address(library, context)):
+        return
+    for der in authorities:
+        cursor = ctypes.c_char_p(der)
+        certificate = library.d2i_X509(None, ctypes.byref(cursor), len(der))
+        if certificate:
+            library.SSL_CTX_add_client_CA(address, certificate)  # copies the subject
+            library.X509_free(certificate)
 
 
 def lenient(context: LenientContext) -> bool:
