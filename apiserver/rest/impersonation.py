@@ -9,13 +9,14 @@ first mode that applies and is allowed counts.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 from urllib.parse import unquote
 
 from apimachinery import errors
 from apimachinery.errors import StatusError
+from apimachinery.field import quote
 from apiserver.auth.authorize import Attributes, Decision, Union, attributes_of, refusal
 from apiserver.auth.tokens import EXTRA_NODE
 from apiserver.request.message import Request, values_of
@@ -127,8 +128,28 @@ def claimed(request: Request) -> Wanted | None:
     if name:
         return wanted
     if not wanted.only_name:
-        raise errors.bad_request("requested impersonation without impersonating a user name")
+        raise errors.bad_request(f"requested {_as_go_value(wanted)} without impersonating a user name")
     return None
+
+
+def _as_go_value(wanted: Wanted) -> str:
+    """The claims as kube-apiserver prints them, which is with Go's %#v."""
+
+    def literal(go_type: str, items: Iterable[str]) -> str:
+        text = ", ".join(items)
+        return f"{go_type}{{{text}}}" if text else f"{go_type}(nil)"
+
+    def strings(values: Iterable[str]) -> str:
+        return literal("[]string", map(quote, values))
+
+    entries = [f"{quote(key)}:{strings(values)}" for key, values in sorted(wanted.extra.items())]
+    fields = (
+        f"Name:{quote(wanted.name)}",
+        f"UID:{quote(wanted.uid)}",
+        f"Groups:{strings(wanted.groups)}",
+        f"Extra:{literal('map[string][]string', entries)}",
+    )
+    return literal("&user.DefaultInfo", fields)
 
 
 def _modes(wanted: Wanted, caller: User) -> Iterator[str]:

@@ -384,6 +384,24 @@ def test_reviews_return_the_decision_of_the_authorizer() -> None:
     run(test)
 
 
+@pytest.mark.parametrize(
+    ("headers", "shown"),
+    [
+        ({"impersonate-uid": "7"}, 'UID:"7", Groups:[]string(nil), Extra:map[string][]string(nil)'),
+        (
+            {"impersonate-group": "dev", "impersonate-extra-scope": "read"},
+            'UID:"", Groups:[]string{"dev"}, Extra:map[string][]string{"scope":[]string{"read"}}',
+        ),
+    ],
+)
+def test_impersonation_without_a_name_shows_what_was_claimed(headers: dict[str, str], shown: str) -> None:
+    async def test(api: Harness) -> None:
+        status = await api.fails(400, "BadRequest", "GET", PODS, headers=headers)
+        assert f'&user.DefaultInfo{{Name:"", {shown}}} without' in status["message"]
+
+    run(test)
+
+
 def test_impersonation_needs_its_permission() -> None:
     async def test(api: Harness) -> None:
         await api.fails(403, "Forbidden", "GET", PODS, headers={"impersonate-user": "x"})
