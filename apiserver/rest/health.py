@@ -45,9 +45,12 @@ class ServerHealth(Health):
     async def handle(self, path: str, query: bytes = b"") -> tuple[int, bytes, str]:
         if path == "/version":
             return 200, encode(describe_version(), pretty=True), JSON
-        if path == "/metrics":
-            await self._measure_state()
-        return await super().handle(path, query)
+        if path != "/metrics":
+            return await super().handle(path, query)
+        await self._measure_state()
+        status, page, media_type = await super().handle(path, query)
+        # Go writes the value 1 where Python's library writes 1.0, and some clients compare whole lines.
+        return status, page.replace(b".0\n", b"\n"), media_type
 
     async def _measure_state(self) -> None:
         size = await self._store.database_size() if isinstance(self._store, EtcdStore) else None

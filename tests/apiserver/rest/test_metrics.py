@@ -104,6 +104,14 @@ def test_a_scrape_has_the_version_and_the_stored_objects() -> None:
     run(body)
 
 
+def test_whole_numbers_have_no_decimal_point() -> None:
+    async def body(api: Harness) -> None:
+        lines = (await api.call("GET", "/metrics")).text.splitlines()
+        assert 'apiserver_storage_objects{resource="namespaces"} 4' in lines
+
+    run(body)
+
+
 def test_a_new_crd_passes_a_work_queue() -> None:
     version = {
         "name": "v1",
