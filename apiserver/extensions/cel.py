@@ -109,11 +109,19 @@ def _node(schema: Schema, is_stored: bool, *, is_root: bool = False) -> Node | N
         name: _node(schema[name], is_stored) if isinstance(schema.get(name), Mapping) else None
         for name in ("items", "additionalProperties")
     }
+    if schema.get("type") == "object" and below["items"] is not None:
+        below["items"] = _without_type(below["items"])
     rules = tuple(_rules(schema, is_stored, is_root=is_root)) if schema.get(RULES) else ()
     if not rules and not properties and not any(below.values()):
         return None
     convert = converter(schema, is_root=is_root) if rules else None
     return Node(schema, rules, convert, properties, below["items"], below["additionalProperties"])
+
+
+def _without_type(items: Node) -> Node:
+    """A schema may give `items` to an object. Kubernetes finds no type for them, so their rules fail."""
+    rules = (Rule("", None, broken=_NO_TYPE),) if items.rules else ()
+    return Node(items.schema, rules, convert=None, properties={}, items=None, rest=None)
 
 
 def _rules(schema: Schema, is_stored: bool, *, is_root: bool) -> Iterator[Rule]:

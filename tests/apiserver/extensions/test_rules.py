@@ -167,3 +167,13 @@ def test_a_failed_rule_has_the_message_of_the_emulated_version(version: str, mes
     rules = cel.compile_rules(ruled("false", {"type": "object", "properties": {"size": size}}, message="no"))
     with features.configured([], [version]):
         assert [cause.message for cause in rules.check({"size": 5})] == messages
+
+
+def test_rules_for_the_items_of_an_object_have_no_type() -> None:
+    """A stored object still has a list there, if its CRD once said `array`."""
+    schema = {"type": "object", "items": ruled("self > 0", {"type": "integer"})}
+    rules = cel.compile_rules({"type": "object", "properties": {"sizes": schema}})
+    assert not list(rules.check({"sizes": {}}))
+    [cause] = rules.check({"sizes": [1]}, {"sizes": [1]})
+    assert cause.field == "sizes[0]"
+    assert "rule compiler initialization error" in cause.message
