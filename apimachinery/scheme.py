@@ -87,6 +87,7 @@ class Strategy:
       object is None at creation.
     - `canonicalize` gives a valid object the form in which it is stored.
     - `stamp` sets the server's time, which it gets as text. It runs after `prepare_*`.
+    - `after_update` gets the new and the old object once an update is stored, also that of a subresource.
     - `fields` returns the selectable fields other than metadata.name and metadata.namespace.
     """
 
@@ -104,6 +105,7 @@ class Strategy:
     status_warnings: Callable[[OfKind, OfKind], Iterable[str]] = _no_warnings
     canonicalize: Callable[[OfKind], None] = _keep
     stamp: Callable[[OfKind, OfKind | None, str], None] = _no_stamp
+    after_update: Callable[[OfKind, OfKind], None] = _keep_update
     fields: Callable[[OfKind], Mapping[str, str]] = _no_fields
     has_generation: bool = True  # metadata.generation counts changes of spec
     generation_counts: str = "spec"  # also "annotations", or "nothing": then it stays 1

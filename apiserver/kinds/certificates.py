@@ -17,6 +17,7 @@ from apimachinery.kinds.common import NONE, column, spec_of, status_of
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Strategy, UpdateRules
 from apimachinery.table import human_duration
+from apiserver.kinds import certificatedurations
 from pki.csr import has_valid_signature
 
 MIN_SECONDS = 600
@@ -238,6 +239,7 @@ KINDS = (
             validate=_validate,
             status_prepare_update=_prepare_status,
             status_validate_update=_validate_status,
+            after_update=certificatedurations.count_issued,
             subresource_rules={"approval": UpdateRules(_prepare_approval, _change)},
             stamp=_stamp,
             fields=common.status_fields("spec.signerName"),

@@ -209,6 +209,8 @@ class Registry:
                 await self._remove(call, new, old)
             else:
                 new = await self.storage.update(call, new, old)
+        if not call.dry_run:
+            kind.strategy.after_update(new, old)
         return view.show(kind, new)
 
     async def _create_on_update(self, call: Call, compute: Compute) -> Object:
