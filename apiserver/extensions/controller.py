@@ -240,9 +240,7 @@ class CustomResources:
         if current is not None and current.signature == signature:
             return
         spec = crd["spec"]
-        shape = orjson.dumps(
-            [spec["versions"], spec.get("conversion"), spec["names"]["plural"], crd["metadata"]["uid"]]
-        )
+        shape = orjson.dumps([spec["versions"], spec.get("conversion"), spec["names"]["plural"], o.uid(crd)])
         keeps = current is not None and current.shape == shape
         kinds = tuple(kinds_of(crd, self._converter(crd)))
         caches = [] if keeps else await self._load(kinds)
@@ -253,7 +251,7 @@ class CustomResources:
             self._cacher.install(kind, cache)
         for kind in kinds:
             self._scheme.add(kind)
-        self._installed[name] = Installed(crd["metadata"]["uid"], signature, shape, kinds)
+        self._installed[name] = Installed(o.uid(crd), signature, shape, kinds)
         logger.info("serving %s (%s)", name, ", ".join(kind.version for kind in kinds))
 
     async def _load(self, kinds: tuple[CustomKind, ...]) -> list[ResourceCache]:
@@ -372,5 +370,5 @@ class CustomResources:
 
 def _is_same_definition(current: Object, seen: Object) -> bool:
     """True if `current` has the UID of `seen`, and is being deleted if and only if that was."""
-    same_uid: bool = current["metadata"]["uid"] == seen["metadata"]["uid"]
+    same_uid = o.uid(current) == o.uid(seen)
     return same_uid and conditions.is_terminating(current) == conditions.is_terminating(seen)

@@ -34,7 +34,7 @@ def check_preconditions(kind: Kind, obj: Object, uid: str = "", version: str = "
     """Raises 409 if the object does not have this uid and resourceVersion; "" accepts any."""
     fields = obj["metadata"]
     pairs = (
-        ("UID", uid, fields["uid"]),
+        ("UID", uid, fields.get("uid", "")),
         ("ResourceVersion", version, fields["resourceVersion"]),
     )
     for label, wanted, found in pairs:

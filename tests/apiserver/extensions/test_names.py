@@ -6,6 +6,7 @@ import pytest
 
 from apimachinery import objects as o
 from apiserver.extensions import approval, conditions, serving
+from apiserver.storage import codec
 from tests.apiserver.extensions.crds import CRDS, GROUP, WIDGETS, condition, define, new_crd, until, widget
 from tests.apiserver.harness import Harness, run
 
@@ -105,3 +106,19 @@ def test_a_crd_in_a_built_in_version_gets_a_warning(version: str, is_built_in: b
         assert ("networking.k8s.io/v1 is built in" in response.headers.get("warning", "")) == is_built_in
 
     run(test)
+
+
+def test_a_definition_that_was_stored_without_a_uid_is_served() -> None:
+    """Kubernetes' tests write such definitions into etcd."""
+
+    async def body(api: Harness) -> None:
+        stored = await api.ok("POST", f"{CRDS}?dryRun=All", new_crd())
+        del stored["metadata"]["uid"]
+        key = f"/registry/apiextensions.k8s.io/customresourcedefinitions/{o.name(stored)}"
+        await api.store.create(key, codec.encode(stored))
+        await condition(api, o.name(stored), "Established")
+        await api.ok("POST", WIDGETS, widget())
+        await api.ok("DELETE", f"{CRDS}/{o.name(stored)}")
+        await until(api, 404, "GET", f"{CRDS}/{o.name(stored)}")
+
+    run(body)
