@@ -162,9 +162,10 @@ class Reader:
     async def list(self, kind: Kind, namespace: str, options: ListOptions) -> Listing:
         accepts = selector_filter(kind, options)
         if options.token:
+            token = continuation.decode(options.token)
             if options.resource_version not in ("", "0"):
                 raise errors.bad_request("specifying resource version is not allowed when using continue")
-            return await self._go_on(kind, namespace, options, accepts, continuation.decode(options.token))
+            return await self._go_on(kind, namespace, options, accepts, token)
         if options.match == "Exact" or (
             options.limit and not options.match and options.resource_version not in ("", "0")
         ):

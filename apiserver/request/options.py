@@ -17,6 +17,8 @@ from componentbase import features
 
 PROPAGATIONS = ("Foreground", "Background", "Orphan")
 FIELD_VALIDATIONS = ("", "Ignore", "Warn", "Strict")
+MATCHES = ("Exact", "NotOlderThan", "")
+_MATCH = "resourceVersionMatch"
 
 
 class ListOptions(NamedTuple):
@@ -72,13 +74,18 @@ def list_options(info: RequestInfo) -> ListOptions:
         send,
         timeout,
     )
+    if info.verb == "watch":
+        _check_watch(options)
+    else:
+        _refuse("ListOptions", list(_list_causes(options)))
+    if options.token:  # the reader checks the token first, and then refuses any version beside it
+        return options
     try:
         parse_version(options.resource_version)
     except ValueError as error:
         if info.verb == "watch":  # as in Kubernetes, which finds it when the watch has begun
             raise errors.status(500, "", str(error)) from None
         raise errors.bad_request(f"invalid resource version: {error}") from None
-    _check_match(options, watching=info.verb == "watch")
     return options
 
 
@@ -92,43 +99,33 @@ def parse_version(text: str) -> int:
     return int(text)
 
 
-def _check_match(options: ListOptions, *, watching: bool) -> None:
+def _check_watch(options: ListOptions) -> None:
     def refuse(name: str, message: str) -> None:
-        raise errors.invalid(
-            "meta.k8s.io", "ListOptions", "", [Cause("FieldValueForbidden", f"Forbidden: {message}", name)]
-        )
+        _refuse("ListOptions", [field.forbidden(name, message)])
 
-    match = options.match
-    if watching:
-        if options.send_initial_events is not None and match != "NotOlderThan":
-            refuse(
-                "resourceVersionMatch",
-                "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan",
-            )
-        if options.send_initial_events is not None and not features.enabled("WatchList"):
-            why = "sendInitialEvents is forbidden for watch unless the WatchList feature gate is enabled"
-            refuse("sendInitialEvents", why)
-        if options.send_initial_events is None and match:
-            refuse(
-                "resourceVersionMatch",
-                "resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided",
-            )
-        if options.token:
-            refuse("resourceVersionMatch", "resourceVersionMatch is forbidden when continue is provided")
-        return
-    if options.send_initial_events is not None:
-        refuse("sendInitialEvents", "sendInitialEvents is forbidden for list")
-    if not match:
-        return
-    known = ("Exact", "NotOlderThan")
-    if match not in known:
-        _refuse("ListOptions", [field.not_supported("resourceVersionMatch", match, (*known, ""))])
-    if not options.resource_version:
-        refuse("resourceVersionMatch", "resourceVersionMatch is forbidden unless resourceVersion is provided")
+    streams = options.send_initial_events is not None
+    if streams and options.match != "NotOlderThan":
+        refuse(_MATCH, f"sendInitialEvents requires setting {_MATCH} to NotOlderThan")
+    if streams and not features.enabled("WatchList"):
+        why = "sendInitialEvents is forbidden for watch unless the WatchList feature gate is enabled"
+        refuse("sendInitialEvents", why)
+    if not streams and options.match:
+        refuse(_MATCH, f"{_MATCH} is forbidden for watch unless sendInitialEvents is provided")
     if options.token:
-        refuse("resourceVersionMatch", "resourceVersionMatch is forbidden when continue is provided")
-    if match == "Exact" and options.resource_version == "0":
-        refuse("resourceVersionMatch", 'resourceVersionMatch "exact" is forbidden for resourceVersion "0"')
+        refuse(_MATCH, f"{_MATCH} is forbidden when continue is provided")
+
+
+def _list_causes(options: ListOptions) -> Iterator[Cause]:
+    if options.match and not options.resource_version:
+        yield field.forbidden(_MATCH, f"{_MATCH} is forbidden unless resourceVersion is provided")
+    if options.match and options.token:
+        yield field.forbidden(_MATCH, f"{_MATCH} is forbidden when continue is provided")
+    if options.match not in MATCHES:
+        yield field.not_supported(_MATCH, options.match, MATCHES)
+    if options.match == "Exact" and options.resource_version == "0":
+        yield field.forbidden(_MATCH, f'{_MATCH} "exact" is forbidden for resourceVersion "0"')
+    if options.send_initial_events is not None:
+        yield field.forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list")
 
 
 _WRITE_KINDS = {"create": "CreateOptions", "update": "UpdateOptions"}

@@ -155,6 +155,26 @@ def test_versions_of_a_list() -> None:
     run(test)
 
 
+@pytest.mark.parametrize(
+    ("query", "code", "parts"),
+    [
+        ("resourceVersionMatch=Near&continue=x", 422, ["unless resourceVersion", "when continue", '"Near"']),
+        ("resourceVersionMatch=Near&resourceVersion=x", 422, ['"Near"']),
+        ("continue=x&resourceVersion=1", 400, ["continue key is not valid"]),
+        ("continue=TOKEN&resourceVersion=x", 400, ["not allowed when using continue"]),
+    ],
+)
+def test_a_list_with_several_wrong_options(query: str, code: int, parts: list[str]) -> None:
+    async def test(api: Harness) -> None:
+        await fill(api, 2)
+        token = (await api.ok("GET", f"{CONFIG_MAPS}?limit=1"))["metadata"]["continue"]
+        response = await api.call("GET", f"{CONFIG_MAPS}?{query.replace('TOKEN', token)}")
+        assert response.status_code == code
+        assert [part for part in parts if part not in response.json()["message"]] == []
+
+    run(test)
+
+
 def test_a_version_from_the_future_is_a_retriable_timeout() -> None:
     async def test(api: Harness) -> None:
         status = await api.fails(504, "Timeout", "GET", f"{CONFIG_MAPS}?resourceVersion=999999")
