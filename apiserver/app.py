@@ -225,6 +225,7 @@ class Server:
             find_backend=self.aggregator.remote_of,
             resources=self._guarded(resources),
             request_timeout=values.request_timeout or REQUEST_SECONDS,
+            hsts_directives=values.strict_transport_security_directives,
         )
         return routes.build(
             steps,

@@ -119,7 +119,7 @@ def _not_implemented(out: Flags) -> None:
         max-connection-bytes-per-sec=0 min-request-timeout=1800 peer-advertise-ip= peer-advertise-port=
         peer-ca-file= runtime-config-emulation-forward-compatible=false shutdown-send-retry-after=false
         shutdown-watch-termination-grace-period=0s storage-backend=|etcd3
-        service-account-lookup=true strict-transport-security-directives="""
+        service-account-lookup=true"""
     )
 
 
@@ -221,6 +221,11 @@ def _serving(out: Flags) -> None:
     out.string("tls-cert-file", "", "Serving certificate.")
     out.string("tls-private-key-file", "", "Its private key.")
     ciphers.add_flags(out)
+    out.strings(
+        "strict-transport-security-directives",
+        [],
+        "Directives of that header in all responses: max-age=SECONDS, includeSubDomains, preload.",
+    )
     out.string("kubelet-certificate-authority", "", "CA of the kubelets' serving certificates.")
     out.string("kubelet-client-certificate", "", "Client certificate for kubelets.")
     out.string("kubelet-client-key", "", "Its private key.")
@@ -375,7 +380,7 @@ def check(values: Values) -> list[str]:
     ):
         if bool(getattr(values, cert.replace("-", "_"))) != bool(getattr(values, key.replace("-", "_"))):
             wrong.append(f"--{cert} and --{key} go together")
-    wrong += _audit_flaws(values)
+    wrong += [*_audit_flaws(values), *_directive_flaws(values.strict_transport_security_directives)]
     return [*wrong, *_gate_flaws(values), *_api_flaws(values.runtime_config)]
 
 
@@ -426,6 +431,13 @@ def _store_flaws(values: Values) -> Iterator[str]:
             yield f"--etcd-servers: {server!r} is not http(s)://host:port"
         elif url.scheme == "https" and not values.etcd_cafile:
             yield f"--etcd-servers: {server} needs --etcd-cafile"
+
+
+def _directive_flaws(directives: Sequence[str]) -> Iterator[str]:
+    for directive in directives:
+        if not re.fullmatch("max-age=[0-9]+|includeSubDomains|preload", directive):
+            known = "max-age=SECONDS, includeSubDomains or preload"
+            yield f"--strict-transport-security-directives: {directive!r} is not {known}"
 
 
 def _gate_flaws(values: Values) -> Iterator[str]:

@@ -23,7 +23,7 @@ import asyncio
 import functools
 import logging
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -102,16 +102,19 @@ def build_chain(
     resources: Handler,
     request_timeout: float,
     trace_objects: bool = False,
+    hsts_directives: Sequence[str] = (),
 ) -> list[Middleware]:
     """The steps in the order of the request. The response passes them in the opposite order."""
     audit_response_if_enabled = [Middleware(AuditResponse, audit)] if audit is not None else []
     audit_request_if_enabled = [Middleware(AuditRequest, audit)] if audit is not None else []
     trace_if_enabled = [Middleware(Trace, trace_objects)] if tracing.enabled() else []
+    hsts_if_enabled = [Middleware(RequireHttps, hsts_directives)] if hsts_directives else []
     return [
         Middleware(Describe),
         # These work on the response. They come before WriteErrors, so that they see errors too.
         Middleware(Compress),
         Middleware(AddHeaders),
+        *hsts_if_enabled,
         Middleware(Measure),
         *audit_response_if_enabled,
         Middleware(WriteErrors),
@@ -196,6 +199,24 @@ def _upgrade_with_headers(scope: Scope, upgrade: Callable[[bytes], Any], head: b
     lines = [b"%b: %b\r\n" % header for header in _add_common_headers([], scope[STATE])]
     end_of_head = b"\r\n"
     return upgrade(head.removesuffix(end_of_head) + b"".join(lines) + end_of_head)
+
+
+@dataclass(slots=True)
+class RequireHttps:
+    """Tells browsers to reach this host only by HTTPS (HSTS, RFC 6797). Security scanners look for that."""
+
+    app: App
+    directives: Sequence[str]
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        header = b"strict-transport-security", "; ".join(self.directives).encode()
+
+        async def send_with_header(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                message["headers"] = [*message["headers"], header]
+            await send(message)
+
+        await self.app(scope, receive, send_with_header)
 
 
 @dataclass(slots=True)

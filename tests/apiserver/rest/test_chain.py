@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
+from apiserver import options
 from apiserver.request.message import AnyResponse, Request, Stream
 from apiserver.rest.resources import Resources
 from tests.apiserver.harness import CONFIG_MAPS, Harness, run
@@ -74,3 +75,22 @@ def test_a_response_that_fails_after_its_start_is_not_completed(monkeypatch: pyt
         assert sent[-1] == {"type": "http.response.body", "body": b"half", "more_body": True}
 
     run(test)
+
+
+@pytest.mark.parametrize(
+    ("directives", "header"), [("", None), ("max-age=60,includeSubDomains", "max-age=60; includeSubDomains")]
+)
+def test_strict_transport_security(directives: str, header: str | None) -> None:
+    async def test(api: Harness) -> None:
+        for method, path, _ in RESPONSES:
+            response = await api.call(method, path)
+            assert response.headers.get("strict-transport-security") == header, (method, path)
+
+    run(test, f"--strict-transport-security-directives={directives}")
+
+
+@pytest.mark.parametrize("directive", ["max-age", "max-age=soon", "subdomains"])
+def test_an_unknown_directive_is_refused(directive: str) -> None:
+    flags = ["--etcd-servers=http://127.0.0.1:1", f"--strict-transport-security-directives={directive}"]
+    [flaw] = options.check(options.parse(flags))
+    assert flaw.startswith("--strict-transport-security-directives")
