@@ -30,8 +30,8 @@ NOT_SERVED_PARTS = (
         "cluster IPs have only the family of `--service-cluster-ip-range`",
     ),
     (
-        "the configurations of ResourceQuota and of the webhook plugins in `--admission-control-config-file`",
-        "they are refused at the start",
+        "the configuration of ResourceQuota in `--admission-control-config-file`",
+        "it is refused at the start",
     ),
 )
 # Requests that Kubernetes 1.36 handles differently.

@@ -194,25 +194,33 @@ def _current(root: Node, base: Path, file: Path | str = "", chosen: str = "") ->
     user = _Entry("", ENTRIES["user"].read(Node({}), ""), base)
     if context.fields["user"]:
         user = entry("user", context.fields["user"], f"{context.where}.user")
-    for field in UNSUPPORTED.split():
-        if user.fields[field]:
-            raise user.invalid(field, "not supported")
+    credentials = _credentials(user)
     if not cluster.fields["server"]:
         raise cluster.invalid("server", "must be set")
     proxy = cluster.fields["proxy-url"] or ""
     if proxy and not re.match(r"http://[^/]", proxy):
         raise cluster.invalid("proxy-url", "only http:// proxies are supported")
-    return Kubeconfig(
+    return replace(
+        credentials,
         server=cluster.fields["server"].rstrip("/"),
         ca_pem=cluster.data("certificate-authority"),
-        cert_pem=user.data("client-certificate"),
-        key_pem=user.data("client-key"),
-        token=user.fields["token"] or decoded(user.file("tokenFile") or b"").strip() or None,
         insecure=bool(cluster.fields["insecure-skip-tls-verify"]),
         server_name=cluster.fields["tls-server-name"] or "",
         proxy=proxy,
         ca_file=cluster.source("certificate-authority"),
-        user_files=tuple(base / user.fields[name] for name in USER_FILES if user.fields[name]),
+    )
+
+
+def _credentials(user: _Entry) -> Kubeconfig:
+    for field in UNSUPPORTED.split():
+        if user.fields[field]:
+            raise user.invalid(field, "not supported")
+    return Kubeconfig(
+        server="",
+        cert_pem=user.data("client-certificate"),
+        key_pem=user.data("client-key"),
+        token=user.fields["token"] or decoded(user.file("tokenFile") or b"").strip() or None,
+        user_files=tuple(user.base / user.fields[name] for name in USER_FILES if user.fields[name]),
     )
 
 
@@ -226,6 +234,23 @@ def load(path: str | Path, context: str = "") -> Kubeconfig:
     """Read a context of a kubeconfig, by default the current one. Raises KubeconfigError, OSError."""
     with reading(Path(path), KubeconfigError) as root:
         return _current(root, Path(path).parent, path, context)
+
+
+def load_users(path: Path) -> dict[str, Kubeconfig]:
+    """The credentials of all users by their names, without a server. Raises KubeconfigError, OSError.
+
+    If no user has the name "*", that of the current context gets it too.
+    """
+    with reading(path, KubeconfigError) as root:
+        entry = partial(_entry, root, base=path.parent, file=path)
+        fields = CONFIG.read(root, "")
+        names = [str(each["name"] or "") for each in fields["users"]]
+        users = {name: _credentials(entry("user", name, "users[].name")) for name in names}
+        if fields["current-context"]:
+            context = entry("context", fields["current-context"], "current-context")
+            if context.fields["user"] in users:
+                users.setdefault("*", users[context.fields["user"]])
+        return users
 
 
 def read_all(path: Path) -> dict[str, Any]:

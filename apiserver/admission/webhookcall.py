@@ -20,6 +20,7 @@ from apiserver.admission.webhookrules import operation_of, review
 from apiserver.registry.backends import Backends
 from apiserver.registry.call import Call
 from apiserver.registry.webhookclient import WebhookClient
+from apiserver.registry.webhookcredentials import Users
 from apiserver.registry.webhookresponses import Unusable
 from apiserver.request import deadline
 from apiserver.request.ids import new_uid
@@ -59,8 +60,8 @@ class Decision:
 class WebhookCaller:
     """Calls the webhooks of one of the two plugins."""
 
-    def __init__(self, context: Context, *, mutating: bool) -> None:
-        self._client = WebhookClient(context.hooks, Backends(context.cacher, context.scheme))
+    def __init__(self, context: Context, *, mutating: bool, users: Users | None = None) -> None:
+        self._client = WebhookClient(context.hooks, Backends(context.cacher, context.scheme), users=users)
         self._mutating = mutating
 
     async def ask(self, invocation: Invocation, call: Call, original: Call) -> Decision:

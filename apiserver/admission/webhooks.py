@@ -3,24 +3,37 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import time
 from dataclasses import replace
+from pathlib import Path
 
 from apimachinery import errors
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.patch import json as json_patch
+from apimachinery.userfiles.shapes import Field, Record, Text
 from apiserver.admission.base import Context, Plugin, forbid
+from apiserver.admission.configuration import Section
 from apiserver.admission.expressions import BUDGET, MATCH_BUDGET, Budget, Facts, met
 from apiserver.admission.matching import as_matched, selected, take
 from apiserver.admission.webhookcall import Invocation, WebhookCaller, annotate_mutation, annotate_patch
 from apiserver.admission.webhookrules import GROUP
 from apiserver.registry.call import Call
+from apiserver.registry.webhookcredentials import Users
 from apiserver.request.excused import excuse
 from apiserver.storage.watchcache import Derived, ResourceCache
+from componentbase import tlsutil
 from componentbase.cel.expressions import CONDITION
 from componentbase.cel.runtime import Failed
 from componentbase.cel.timeouts import with_timeout
+from pki import kubeconfig
+
+_SETTINGS = Record(
+    Field("apiVersion", Text()),
+    Field("kind", Text()),
+    Field("kubeConfigFile", Text("an absolute file path", re.compile("/.+")), "", optional=True),
+)
 
 
 class Webhooks(Plugin):
@@ -30,9 +43,24 @@ class Webhooks(Plugin):
     resource = ""
     mutating = False
 
+    @classmethod
+    def read_settings(cls, section: Section | None) -> Users:
+        """The credentials with which this server calls webhooks."""
+        if section is None:
+            return {}
+        with section.file.locating():
+            section.file.check_type("WebhookAdmissionConfiguration", ["apiserver.config.k8s.io/v1"])
+        file = section.read(_SETTINGS)["kubeConfigFile"]
+        users = kubeconfig.load_users(Path(file)) if file else {}
+        for user in users.values():
+            # A damaged certificate must stop the start. Later, `failurePolicy: Ignore` would hide it.
+            tlsutil.client_context(None, user.cert_pem, user.key_pem, insecure=True)
+        return users
+
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self._caller = WebhookCaller(context, mutating=self.mutating)
+        users = context.settings.get(type(self).__name__)
+        self._caller = WebhookCaller(context, mutating=self.mutating, users=users)
         self.configuration: ResourceCache = context.objects(GROUP, self.resource)
         self._decoded = Derived(self.configuration, lambda entry: entry.decoded().get("webhooks") or ())
 

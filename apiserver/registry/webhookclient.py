@@ -21,10 +21,12 @@ from apimachinery.objects import Object
 from apimachinery.schema.responses import Schema
 from apiserver.registry.backends import Backends, NoBackend, authority
 from apiserver.registry.webhookconnections import WebhookConnections, webhook_url
+from apiserver.registry.webhookcredentials import Users, user_for
 from apiserver.registry.webhookresponses import MAX_RESPONSE, Retriable, Unusable, decode_review
 from componentbase import tlsutil
 from componentbase.backoff import Backoff
 from kubeclient.transport import Target
+from pki.kubeconfig import Kubeconfig
 
 Post = Callable[[Object], Awaitable[Object]]
 """Takes a review, and returns the webhook's. Raises Unusable."""
@@ -41,10 +43,16 @@ class WebhookClient:
     """
 
     def __init__(
-        self, connections: WebhookConnections, backends: Backends, *, max_response: int = MAX_RESPONSE
+        self,
+        connections: WebhookConnections,
+        backends: Backends,
+        *,
+        max_response: int = MAX_RESPONSE,
+        users: Users | None = None,
     ) -> None:
         self._connections, self._backends = connections, backends
         self._max_response = max_response
+        self._users = users or {}
 
     async def post(self, config: Object, review: Object, schema: Schema, seconds: int) -> Object:
         """Raises Unusable."""
@@ -59,7 +67,9 @@ class WebhookClient:
             except NoBackend as error:
                 raise Unusable(f'Post "{webhook_url(url, seconds)}": {error.dial_error()}') from error
             endpoint = authority(random.choice(addresses))
-        target = Target(url, trust(config.get("caBundle") or "", server_name))
+        user = user_for(url, self._users)
+        context = trust(config.get("caBundle") or "", server_name, user)
+        target = Target(url, context, _token_source(user.token) if user and user.token else None)
         body = await self._connections.post(
             target, orjson.dumps(review), seconds=seconds, limit=self._max_response, endpoint=endpoint
         )
@@ -67,15 +77,22 @@ class WebhookClient:
 
 
 @lru_cache(CONTEXTS)
-def trust(bundle: str, server_name: str = "") -> ssl.SSLContext:
+def trust(bundle: str, server_name: str = "", user: Kubeconfig | None = None) -> ssl.SSLContext:
     """A client context that trusts a CA bundle (base64 of PEM), or the system's CAs if the bundle is empty.
 
     Connections are kept by their context, so a new bundle gets new connections.
     """
+    pair = (user.cert_pem, user.key_pem) if user else (None, None)
     try:
-        return tlsutil.client_context(base64.b64decode(bundle) or None, server_name=server_name)
+        return tlsutil.client_context(base64.b64decode(bundle) or None, *pair, server_name=server_name)
     except (ValueError, ssl.SSLError) as error:
         raise Unusable(f"unable to load root certificates: {error}") from error
+
+
+@lru_cache(CONTEXTS)
+def _token_source(token: str) -> Callable[[], str]:
+    """Connections are kept by this function too, so a token always has the same one."""
+    return lambda: token
 
 
 def poster(
