@@ -18,7 +18,6 @@ import datetime
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
-from pathlib import Path
 from typing import NamedTuple
 
 from apimachinery import errors
@@ -30,6 +29,7 @@ from apiserver.admission.pods import SYSTEM_CLASSES
 from apiserver.allocation.services import ServiceAllocator
 from apiserver.auth import legacytokens, policy
 from apiserver.auth.policyhelpers import RBAC_GROUP
+from apiserver.bootstrap import authenticationinfo
 from apiserver.bootstrap.kubernetes_service import RENEW_SECONDS, KubernetesService
 from apiserver.flowcontrol import defaults as flow_defaults
 from apiserver.kinds.serviceaddresses import cidr_object
@@ -267,24 +267,26 @@ class Bootstrap:
         await self._authentication_info()
 
     async def _authentication_info(self) -> None:
-        # Only once for each change, or servers with different files would overwrite each other for ever.
+        # Only once for each change, so that an administrator can remove an old CA.
         if not self._has_published_authentication:
             await self._write_authentication_info()
             self._has_published_authentication = True
 
     async def _write_authentication_info(self) -> None:
-        data = await asyncio.to_thread(authentication_data, self._values)
+        own = await asyncio.to_thread(authenticationinfo.authentication_data, self._values)
+        now = self._registry.settings.now()
         fields = {"name": "extension-apiserver-authentication", "namespace": "kube-system"}
-        wanted = {"kind": "ConfigMap", "apiVersion": "v1", "metadata": fields, "data": data}
+        wanted = {"kind": "ConfigMap", "apiVersion": "v1", "metadata": fields, "data": own}
         kind = self._kind("", "v1", "configmaps")
-        entry = self._registry.cacher.of(kind).get(o.key(wanted))
-        if entry is not None and data.items() <= (entry.decoded().get("data") or {}).items():
-            return
+        if entry := self._registry.cacher.of(kind).get(o.key(wanted)):
+            published = entry.decoded().get("data") or {}
+            if authenticationinfo.merged(published, own, now) == published:
+                return
         if await self._ensure("", "v1", "configmaps", wanted):
             return
 
         async def put(stored: Object) -> Object:
-            return {**stored, "data": {**(stored.get("data") or {}), **data}}
+            return {**stored, "data": authenticationinfo.merged(stored.get("data") or {}, own, now)}
 
         await self._registry.update(self._call(kind, "update", "kube-system", fields["name"]), put)
 
@@ -356,24 +358,6 @@ class Bootstrap:
     @staticmethod
     def _call(kind: Kind, verb: str, namespace: str, name: str) -> Call:
         return Call(verb, kind, namespace, name, LOOPBACK)
-
-
-def authentication_data(values: Values) -> dict[str, str]:
-    """The settings with which extension API servers authenticate clients like this server does."""
-    data: dict[str, str] = {}
-    if values.client_ca_file:
-        data["client-ca-file"] = Path(values.client_ca_file).read_text()
-    if values.requestheader_client_ca_file:
-        data["requestheader-client-ca-file"] = Path(values.requestheader_client_ca_file).read_text()
-        data["requestheader-allowed-names"] = _json_list(values.requestheader_allowed_names)
-        data["requestheader-username-headers"] = _json_list(values.requestheader_username_headers)
-        data["requestheader-group-headers"] = _json_list(values.requestheader_group_headers)
-        data["requestheader-extra-headers-prefix"] = _json_list(values.requestheader_extra_headers_prefix)
-    return data
-
-
-def _json_list(values: list[str]) -> str:
-    return "[" + ",".join(f'"{value}"' for value in values) + "]"
 
 
 def lacks_nothing(stored: Object, wanted: Object) -> bool:

@@ -83,7 +83,8 @@ def test_a_client_ca_is_replaced(tmp_path: Path) -> None:
         with pytest.raises(StatusError, match="Unauthorized"):
             user_from(api, old)
         path = "/api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication"
-        assert (await api.ok("GET", path))["data"]["client-ca-file"] == new.pem.decode()
+        # Other API servers may not have the new file yet, so extension servers must trust both.
+        assert (await api.ok("GET", path))["data"]["client-ca-file"] == (old.pem + new.pem).decode()
 
     run(body, f"--client-ca-file={file}")
 
