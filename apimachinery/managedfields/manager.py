@@ -73,6 +73,7 @@ class Write:
     type_in: TypeIn = _no_other_version
     may_misfit: bool = False
     converts_exactly: bool = False  # a custom resource has the same fields in all its versions
+    ignores_in_all_versions: bool = False  # else `ignored` holds only in `api_version`
     refuses_unknown_versions: bool = False  # else a manager whose version is unknown is dropped
 
     def as_manager(self, operation: str) -> Manager:
@@ -186,7 +187,7 @@ def _chosen(live: Any, new: Any, from_live: bool) -> Any:
 
 def _updated(write: Write, live: Object, new: Object, known: Owners) -> Owners:
     changes = walk.compare(write.kind, live, new)
-    # Fields are ignored only in the version of the write. So a manager of another one can lose them.
+    # Most writes ignore fields only in their own version. So a manager of another one can lose them.
     concerns_other_versions = write.converts_exactly and bool(changes)
     if write.ignored:
         changes = changes.without(write.ignored)
@@ -234,7 +235,8 @@ def _take(
 def _in_version(write: Write, version: str, live: Object, new: Object) -> Comparison:
     kind = write.type_in(version)
     assert kind is not None, "managers of unknown versions were dropped"
-    return walk.compare(kind, live, new)
+    changes = walk.compare(kind, live, new)
+    return changes.without(write.ignored) if write.ignored and write.ignores_in_all_versions else changes
 
 
 # -- apply --------------------------------------------------------------------------------------------------

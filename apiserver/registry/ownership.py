@@ -75,6 +75,7 @@ class Ownership:
             lambda version: self._type_in(kind, version),
             may_misfit=kind.is_custom,
             converts_exactly=kind.is_custom and kind.converter is None,
+            ignores_in_all_versions=kind.is_custom and call.subresource == "status",
             refuses_unknown_versions=kind.is_custom,
         )
 

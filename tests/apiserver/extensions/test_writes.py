@@ -9,7 +9,7 @@ import pytest
 
 from apimachinery.objects import Object
 from componentbase.cel import values
-from tests.apiserver.extensions.crds import CRDS, WIDGETS, define, widget
+from tests.apiserver.extensions.crds import CRDS, WIDGETS, define, new_crd, widget
 from tests.apiserver.harness import Harness, run
 from tests.real.crds import cases
 from tests.real.crds.examples import EXAMPLES, INT, create, example, rule
@@ -70,3 +70,18 @@ def test_an_unchanged_update_moves_an_object_to_the_storage_version() -> None:
         assert await api.ok("PUT", f"{WIDGETS}/w", migrated) == migrated
 
     run(test)
+
+
+def test_a_status_update_takes_no_field_of_the_spec_from_another_version() -> None:
+    async def body(api: Harness) -> None:
+        crd = new_crd()
+        [first] = crd["spec"]["versions"]
+        crd["spec"]["versions"].append({**first, "name": "v2", "storage": False})
+        await define(api, crd)
+        created = await api.ok("POST", WIDGETS, widget(size=1))
+        patch = {"spec": {"size": 2}, "status": {"phase": "Ready"}}
+        path = f"{WIDGETS.replace('/v1/', '/v2/')}/w/status"
+        patched = await api.ok("PATCH", path, patch, headers={"content-type": "application/merge-patch+json"})
+        assert created["metadata"]["managedFields"][0] in patched["metadata"]["managedFields"]
+
+    run(body)
