@@ -15,13 +15,13 @@ BACKDATED_SECONDS = 300
 TOLERATED_SHARE = 0.05
 
 _PREFIX = "apiserver_certificates_registry_csr"
-REQUESTED = metrics.counter(
-    f"{_PREFIX}_requested_duration_total", "Issued certificates whose request had a duration.", ["signerName"]
-)
 HONORED = metrics.counter(
     f"{_PREFIX}_honored_duration_total",
     "Issued certificates that have the requested duration.",
     ["signerName"],
+)
+REQUESTED = metrics.counter(
+    f"{_PREFIX}_requested_duration_total", "Issued certificates whose request had a duration.", ["signerName"]
 )
 
 
