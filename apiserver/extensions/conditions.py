@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from apimachinery import field
 from apimachinery import objects as o
+from apimachinery.errors import Cause
 from apimachinery.objects import Object
-from apiserver.extensions import approval
+from apiserver.extensions import approval, invariants
 from apiserver.registry.webhookclient import trust
 from apiserver.registry.webhookresponses import Unusable
 
 NAMES_ACCEPTED, ESTABLISHED, TERMINATING = "NamesAccepted", "Established", "Terminating"
+NON_STRUCTURAL = "NonStructuralSchema"
 FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
 
 
@@ -48,12 +51,30 @@ def next_status(crd: Object, others: Iterable[Object], now: float) -> Object:
     elif problem and o.condition(crd, ESTABLISHED) is None:
         detail = "not all names are accepted"
         conditions = with_condition(conditions, _condition(ESTABLISHED, "False", "NotAccepted", detail), now)
-    status["conditions"] = conditions
+    status["conditions"] = _with_structure(conditions, crd, now)
     storage = next((item["name"] for item in crd["spec"]["versions"] if item.get("storage")), "")
     stored = status.get("storedVersions") or []
     if storage and storage not in stored:
         status["storedVersions"] = [*stored, storage]
     return status
+
+
+def _with_structure(conditions: list[Object], crd: Object, now: float) -> list[Object]:
+    """Tell the owner of a CRD from the days of v1beta1 what today's rules would refuse."""
+    texts = [f"{cause.field}: {cause.message}" for cause in _structural_faults(crd["spec"])]
+    if not texts:
+        return [each for each in conditions if each.get("type") != NON_STRUCTURAL]
+    message = texts[0] if len(texts) == 1 else f"[{', '.join(texts)}]"
+    return with_condition(conditions, _condition(NON_STRUCTURAL, "True", "Violations", message), now)
+
+
+def _structural_faults(spec: Object) -> Iterator[Cause]:
+    if not spec.get("preserveUnknownFields"):  # without it, a schema has always had to be structural
+        return
+    yield field.invalid("spec.preserveUnknownFields", True, "must be false")
+    for at, version in enumerate(spec["versions"]):
+        if schema := o.dig(version, "schema", "openAPIV3Schema"):
+            yield from invariants.causes(schema, f"spec.versions[{at}].schema.openAPIV3Schema")
 
 
 def _resources(names: Mapping[str, Any]) -> list[str]:

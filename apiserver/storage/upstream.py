@@ -49,11 +49,16 @@ _SHARED_BY_VERSIONS: Final = {
     "additionalPrinterColumns": "additionalPrinterColumns",
     "selectableFields": "selectableFields",
 }
+# We never store a CRD as v1beta1. Tools that write one into etcd may leave out the newline.
+_FOREIGN_STARTS: Final = (
+    envelope.MAGIC,
+    b'{"kind":"CustomResourceDefinition","apiVersion":"%b"' % _CRD_BETA.encode(),
+)
 
 
 def has_written(value: bytes) -> bool:
     """True for a value of the real server. Its JSON ends with a newline, and ours never does."""
-    return value.startswith(envelope.MAGIC) or value.endswith(b"\n")
+    return value.startswith(_FOREIGN_STARTS) or value.endswith(b"\n")
 
 
 def read(kind: Kind, value: bytes, revision: int) -> Object:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import orjson
 import pytest
 
 from apimachinery import objects as o
@@ -120,5 +121,37 @@ def test_a_definition_that_was_stored_without_a_uid_is_served() -> None:
         await api.ok("POST", WIDGETS, widget())
         await api.ok("DELETE", f"{CRDS}/{o.name(stored)}")
         await until(api, 404, "GET", f"{CRDS}/{o.name(stored)}")
+
+    run(body)
+
+
+def test_a_definition_of_v1beta1_is_served_and_told_what_is_not_structural() -> None:
+    """Such a definition is older than the rule. It is still in the etcd of an old cluster."""
+    name = "widgets.stable.example.com"
+    spec = {
+        "group": "stable.example.com",
+        "version": "v1",
+        "scope": "Namespaced",
+        "names": {"plural": "widgets", "kind": "Widget"},
+        "validation": {"openAPIV3Schema": {"type": "object", "properties": {"spec": {}}}},
+        "subresources": {"status": {}},
+    }
+    beta = {"kind": "CustomResourceDefinition", "apiVersion": "apiextensions.k8s.io/v1beta1"}
+    value = orjson.dumps({**beta, "metadata": {"name": name}, "spec": spec})
+
+    async def body(api: Harness) -> None:
+        await api.store.create(f"/registry/apiextensions.k8s.io/customresourcedefinitions/{name}", value)
+        await until(api, 201, "POST", WIDGETS, widget())
+        await api.ok("GET", f"{WIDGETS}/w/status")
+        found = o.condition(await condition(api, name, "NonStructuralSchema"), "NonStructuralSchema")
+        assert found is not None
+        message = found["message"]
+        assert "spec.preserveUnknownFields: Invalid value: true: must be false" in message
+        assert "spec.versions[0].schema.openAPIV3Schema.properties[spec].type: Required value" in message
+        repair = {"spec": {"preserveUnknownFields": False, "versions": new_crd()["spec"]["versions"]}}
+        merge = {"content-type": "application/merge-patch+json"}
+        repaired = await api.ok("PATCH", f"{CRDS}/{name}", repair, headers=merge)
+        status = conditions.next_status(repaired, [], 0)
+        assert o.condition({"status": status}, "NonStructuralSchema") is None
 
     run(body)
