@@ -98,9 +98,27 @@ def _as_stored_by_us(kind: Kind, obj: Object, definition: str) -> Object:
         raise ValueError(str(error)) from None
     obj["apiVersion"] = kind.stored_version
     obj["metadata"].pop("selfLink", None)
+    if obj["kind"] == "Service":
+        _add_ip_families(obj.get("spec") or {})
     if kind.stored_version == kind.api_version:  # a later release may have added fields with defaults
         kind.strategy.default(obj)
     return complete(definition, obj)
+
+
+def _add_ip_families(spec: Object) -> None:
+    """A Service that was last written before Kubernetes 1.20 has only `clusterIP`."""
+    address = spec.get("clusterIP")
+    if not address:
+        return
+    spec["clusterIPs"] = spec.get("clusterIPs") or [address]
+    if spec.get("ipFamilies"):
+        return
+    if address == "None" and not spec.get("selector"):  # its endpoints may be of both families
+        spec["ipFamilies"] = ["IPv4", "IPv6"]
+        spec["ipFamilyPolicy"] = "RequireDualStack"
+    else:
+        spec["ipFamilies"] = ["IPv6" if ":" in address else "IPv4"]
+        spec["ipFamilyPolicy"] = "SingleStack"
 
 
 def _successor(version: str, kind: str) -> str:

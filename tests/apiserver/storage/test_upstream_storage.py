@@ -37,6 +37,20 @@ def test_zeros_go_and_defaults_come() -> None:
     assert service["spec"]["ports"] == [{"port": 80, "protocol": "TCP", "targetPort": 80}]
 
 
+@pytest.mark.parametrize(
+    ("spec", "families", "policy"),
+    [
+        ({"clusterIP": "10.0.0.9"}, ["IPv4"], "SingleStack"),
+        ({"clusterIP": "None", "selector": {"app": "web"}}, ["IPv4"], "SingleStack"),
+        ({"clusterIP": "None"}, ["IPv4", "IPv6"], "RequireDualStack"),
+    ],
+)
+def test_a_service_from_before_dual_stack(spec: Object, families: list[str], policy: str) -> None:
+    read = decode_stored(KINDS["Service"], stored_as("v1", "Service", spec=spec), 1)["spec"]
+    assert read["clusterIPs"] == [spec["clusterIP"]]
+    assert (read["ipFamilies"], read["ipFamilyPolicy"]) == (families, policy)
+
+
 @pytest.mark.parametrize("name", ["CronJob", "IPAddress", "MutatingAdmissionPolicy"])
 def test_a_former_storage_version_with_the_same_fields(name: str) -> None:
     kind = KINDS[name]
