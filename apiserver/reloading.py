@@ -7,6 +7,7 @@ Upstream: `dynamiccertificates` and the three "config controllers".
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import logging
 import math
 from collections.abc import Awaitable, Callable
@@ -32,6 +33,7 @@ class Followed:
         self._content = tlsutil.read_files(files)
         self._backoff = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS)
         self._retry_at = math.inf
+        _publish_hash(what, self._content)
 
     async def run(self) -> None:
         while True:
@@ -58,6 +60,7 @@ class Followed:
         else:
             logger.info("reloaded %s", self._what, extra={"files": ",".join(self._files)})
             _count_reload(self._what, "success")
+            _publish_hash(self._what, content)
 
 
 class Reloader:
@@ -77,10 +80,26 @@ class Reloader:
         await tasks.all_of(followed.run() for followed in self.followed)
 
 
-def _count_reload(what: str, status: str) -> None:
-    if not what.endswith(" config"):  # upstream has no metric for CAs
+def _metric_prefix(what: str) -> str:
+    """Empty for CAs, which have no metrics upstream."""
+    return f"apiserver_{what.replace(' ', '_')}_controller" if what.endswith(" config") else ""
+
+
+def _publish_hash(what: str, content: list[bytes]) -> None:
+    """By this, an administrator sees that all API servers have the same file in force."""
+    if not (prefix := _metric_prefix(what)):
         return
-    prefix = f"apiserver_{what.replace(' ', '_')}_controller_automatic"
+    labels = ("apiserver_id_hash", "hash")
+    in_force = metrics.gauge(f"{prefix}_last_config_info", "1, with the hash of the file in force.", labels)
+    digest = hashlib.sha256(b"".join(content)).hexdigest()
+    in_force.clear()
+    in_force.labels(server_id_hash(), f"sha256:{digest}").set(1)
+
+
+def _count_reload(what: str, status: str) -> None:
+    if not (prefix := _metric_prefix(what)):
+        return
+    prefix += "_automatic"
     reloads = metrics.counter(f"{prefix}_reloads", "Attempts to apply a changed file.", _LABELS)
     reloads.labels(server_id_hash(), status).inc()
     last = metrics.gauge(f"{prefix}_reload_last_timestamp_seconds", "Time of the last attempt.", _LABELS)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import json
 import ssl
 from pathlib import Path
@@ -25,6 +26,7 @@ from pki.selfsigned import serving_pair
 from tests.apiserver.harness import CONFIG_MAPS, Harness, run
 from tests.apiserver.reloading import change
 from tests.support.ports import free_port
+from tests.support.scraping import scraped_sum
 
 KEY = ec.generate_private_key(ec.SECP256R1())
 
@@ -111,6 +113,28 @@ def test_an_authorization_webhook_is_added(tmp_path: Path, caplog: pytest.LogCap
 
     run(body, f"--authorization-config={file}")
     assert caplog.messages.count("failed to reload authorization config") == 2
+
+
+def test_a_metric_has_the_hash_of_the_file_in_force(tmp_path: Path) -> None:
+    old, new = (
+        document("AuthorizationConfiguration", authorizers=[{"type": "AlwaysAllow", "name": name}])
+        for name in ("first", "second")
+    )
+    file = tmp_path / "authorization"
+    file.write_bytes(old)
+
+    def is_in_force(content: bytes) -> bool:
+        metric = "apiserver_authorization_config_controller_last_config_info"
+        digest = f"sha256:{hashlib.sha256(content).hexdigest()}"
+        return scraped_sum(metric, hash=digest) == scraped_sum(metric) == 1
+
+    async def body(api: Harness) -> None:
+        await change(api, file, b"nonsense")
+        assert is_in_force(old)
+        await change(api, file, new)
+        assert is_in_force(new)
+
+    run(body, f"--authorization-config={file}")
 
 
 def test_an_issuer_is_added(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
