@@ -278,9 +278,8 @@ def _make_success_status(kind: Kind, deleted: Object) -> Object:
     """The Status that says which object a DELETE has removed."""
     fields: ObjectMeta = deleted["metadata"]
     # Despite its name, `kind` holds the resource here, as upstream.
-    details = {"name": fields["name"], "group": kind.group, "kind": kind.resource, "uid": fields["uid"]}
-    if not kind.group:
-        del details["group"]
+    details = {"name": fields["name"], "group": kind.group, "kind": kind.resource, "uid": fields.get("uid")}
+    details = {name: value for name, value in details.items() if value}
     return {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "details": details}
 
 
