@@ -70,7 +70,7 @@ def storage_version(crd: Object) -> str:
 def schemas_of(crd: Object) -> dict[str, Schema]:
     """The schemas by apiVersion."""
     spec = crd["spec"]
-    return {f"{spec['group']}/{version['name']}": schema_of(version) for version in spec["versions"]}
+    return {f"{spec['group']}/{version['name']}": schema_of(crd, version) for version in spec["versions"]}
 
 
 def kinds_of(crd: Object, converter: Converter | None = None) -> list[CustomKind]:
@@ -85,14 +85,16 @@ def kinds_of(crd: Object, converter: Converter | None = None) -> list[CustomKind
     ]
 
 
-def schema_of(version: Object) -> Schema:
-    return (version.get("schema") or {}).get("openAPIV3Schema") or ANYTHING
+def schema_of(crd: Object, version: Object) -> Schema:
+    schema = (version.get("schema") or {}).get("openAPIV3Schema") or ANYTHING
+    # Only a CRD that was created as v1beta1 can have this field. Pruning would destroy its users' data.
+    return structural.without_pruning(schema) if crd["spec"].get("preserveUnknownFields") else schema
 
 
 def _kind(crd: Object, version: Object, converter: Converter | None) -> CustomKind:
     spec, names = crd["spec"], (crd.get("status") or {}).get("acceptedNames") or crd["spec"]["names"]
     subresources = version.get("subresources") or {}
-    schema, scale = schema_of(version), _scale(subresources.get("scale"))
+    schema, scale = schema_of(crd, version), _scale(subresources.get("scale"))
     selectable = tuple(item["jsonPath"] for item in version.get("selectableFields") or ())
     terminating = "deletionTimestamp" in crd["metadata"]
     api_version, stored = f"{spec['group']}/{version['name']}", storage_version(crd)

@@ -48,6 +48,17 @@ def prune(obj: Any, schema: Schema, *, envelope: bool = True, is_default: bool =
     return sorted(pruning.unknown)
 
 
+def without_pruning(schema: Schema) -> Schema:
+    """A copy of a schema that keeps unknown fields at every level."""
+    copied = {**schema, PRESERVE: True}
+    if properties := schema.get("properties"):
+        copied["properties"] = {name: without_pruning(member) for name, member in properties.items()}
+    for name in ("items", "additionalProperties"):
+        if isinstance(schema.get(name), Mapping):
+            copied[name] = without_pruning(schema[name])
+    return copied
+
+
 class _Pruning:
     def __init__(self, is_default: bool) -> None:
         self.unknown: list[str] = []

@@ -155,3 +155,41 @@ def test_a_definition_of_v1beta1_is_served_and_told_what_is_not_structural() -> 
         assert o.condition({"status": status}, "NonStructuralSchema") is None
 
     run(body)
+
+
+def test_a_definition_of_v1beta1_prunes_nothing() -> None:
+    name = "widgets.stable.example.com"
+    item = {"type": "object", "properties": {"known": {"type": "string"}}}
+    members = {
+        "list": {"type": "array", "items": item},
+        "map": {"type": "object", "additionalProperties": item},
+    }
+    spec = {
+        "group": "stable.example.com",
+        "version": "v1",
+        "scope": "Namespaced",
+        "names": {"plural": "widgets", "kind": "Widget"},
+        "validation": {"openAPIV3Schema": {"type": "object", "properties": members}},
+    }
+    beta = {"kind": "CustomResourceDefinition", "apiVersion": "apiextensions.k8s.io/v1beta1"}
+    value = orjson.dumps({**beta, "metadata": {"name": name}, "spec": spec})
+    unknown = {"top": 1, "list": [{"new": 2}], "map": {"a": {"new": 3}}}
+
+    async def body(api: Harness) -> None:
+        await api.store.create(f"/registry/apiextensions.k8s.io/customresourcedefinitions/{name}", value)
+        await until(api, 200, "GET", WIDGETS)
+        created = await api.ok("POST", WIDGETS, {**widget(), **unknown})
+        assert created.items() >= unknown.items()
+        await api.fails(422, "Invalid", "POST", WIDGETS, {**widget("other"), "list": [{"known": 4}]})
+
+    run(body)
+
+
+def test_an_object_that_was_stored_without_a_uid_can_be_deleted() -> None:
+    async def body(api: Harness) -> None:
+        await define(api)
+        stored = {**widget(), "metadata": {"name": "w", "namespace": "default"}}
+        await api.store.create("/registry/stable.example.com/widgets/default/w", codec.encode(stored))
+        await api.ok("DELETE", f"{WIDGETS}/w")
+
+    run(body)
