@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from apimachinery.volumeprotection import CLAIM_FINALIZER
 from kubelet.objects.payload import VolumeError
 from kubelet.volumes.claims import (
-    PROTECTION,
     Backing,
     backing,
     bound_volume,
@@ -78,7 +78,11 @@ def test_affinity_terms_are_alternatives() -> None:
 
 
 def test_a_terminating_claim_is_usable_while_it_is_protected() -> None:
-    metadata = {**CLAIM["metadata"], "deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": [PROTECTION]}
+    metadata = {
+        **CLAIM["metadata"],
+        "deletionTimestamp": "2026-01-01T00:00:00Z",
+        "finalizers": [CLAIM_FINALIZER],
+    }
     assert bound_volume(pod(), VOLUME, {**CLAIM, "metadata": metadata}) == "pv"
 
 
