@@ -73,7 +73,8 @@ def _structural_faults(spec: Object) -> Iterator[Cause]:
         return
     yield field.invalid("spec.preserveUnknownFields", True, "must be false")
     for at, version in enumerate(spec["versions"]):
-        if schema := o.dig(version, "schema", "openAPIV3Schema"):
+        schema = o.dig(version, "schema", "openAPIV3Schema")
+        if schema is not None:
             yield from invariants.causes(schema, f"spec.versions[{at}].schema.openAPIV3Schema")
 
 

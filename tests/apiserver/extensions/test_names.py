@@ -193,3 +193,10 @@ def test_an_object_that_was_stored_without_a_uid_can_be_deleted() -> None:
         await api.ok("DELETE", f"{WIDGETS}/w")
 
     run(body)
+
+
+def test_an_empty_schema_is_not_structural() -> None:
+    crd = new_crd(schema={"openAPIV3Schema": {}})
+    crd["spec"]["preserveUnknownFields"] = True
+    found = o.condition({"status": conditions.next_status(crd, [], 0)}, "NonStructuralSchema")
+    assert found is not None and "must not be empty at the root" in found["message"]
