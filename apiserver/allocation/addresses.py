@@ -9,6 +9,7 @@ addresses that it has found leaked three times in a row.
 
 from __future__ import annotations
 
+import contextlib
 import ipaddress
 import random
 import uuid
@@ -140,18 +141,19 @@ class Addresses:
                 except RevisionMismatch:
                     continue  # it was already deleted
 
+    async def restore(self, owners: Mapping[str, Owner], now: float) -> None:
+        """Take addresses that Services have but nobody holds. Another API server may be faster."""
+        for address, owner in owners.items():
+            with contextlib.suppress(Taken):
+                await self.take(address, owner, now)
+
     async def repair(self, owners: Mapping[str, Owner], now: float) -> None:
         """Take addresses that Services have but nobody holds, and free leaked ones.
         An address is freed after LEAK_SIGHTINGS repairs in a row found it leaked. Addresses that
         others created are not touched.
         """
         held = await self.held()
-        for address, owner in owners.items():
-            if address not in held:
-                try:
-                    await self.take(address, owner, now)
-                except Taken:
-                    continue
+        await self.restore({address: owner for address, owner in owners.items() if address not in held}, now)
         leaked = [address for address, ours in held.items() if ours and address not in owners]
         self._leaks = {address: self._leaks.get(address, 0) + 1 for address in leaked}
         await self.give_back(address for address, seen in self._leaks.items() if seen >= LEAK_SIGHTINGS)

@@ -284,6 +284,10 @@ class ServiceAllocator:
         await self._ports.repair(ports)
         await self._addresses.repair(owners, time.time())
 
+    async def restore(self, owners: Mapping[str, Owner]) -> None:
+        """Take addresses again that these Services have."""
+        await self._addresses.restore(owners, time.time())
+
     async def _take_ip(self, new: Object, old: Object | None, taker: Taker) -> None:
         """Take an address for a new Service, or for one that was of type ExternalName.
         Validation keeps it unchanged later.

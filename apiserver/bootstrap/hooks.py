@@ -16,8 +16,9 @@ import contextlib
 import copy
 import datetime
 import logging
+import math
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from functools import partial
+from functools import cached_property, partial
 from typing import NamedTuple
 
 from apimachinery import errors
@@ -26,18 +27,20 @@ from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.scheme import Kind, Scheme
 from apiserver.admission.pods import SYSTEM_CLASSES
-from apiserver.allocation.services import ServiceAllocator
+from apiserver.allocation.addresses import Owner
+from apiserver.allocation.services import ServiceAllocator, addresses_of
 from apiserver.auth import legacytokens, policy
 from apiserver.auth.policyhelpers import RBAC_GROUP
 from apiserver.bootstrap import authenticationinfo
 from apiserver.bootstrap.kubernetes_service import RENEW_SECONDS, KubernetesService
 from apiserver.flowcontrol import defaults as flow_defaults
-from apiserver.kinds.serviceaddresses import cidr_object
+from apiserver.kinds.serviceaddresses import ADDRESSES, cidr_object
 from apiserver.registry.call import Call
 from apiserver.registry.registry import Registry
 from apiserver.request.options import ListOptions
 from apiserver.request.user import LOOPBACK
 from apiserver.storage.interface import Store
+from apiserver.storage.watchcache import Derived
 from componentbase.backoff import Backoff
 from componentbase.failures import Contained
 from componentbase.flags import Values
@@ -50,6 +53,7 @@ Write = Callable[[str, Object], Awaitable[object]]  # takes a resource and an ob
 
 NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
 REPAIR_SECONDS = 180.0
+RESTORE_SECONDS = 5.0  # for which a Service can lack its IPAddress, so that another one could take it
 SERVICE_CIDR_SECONDS = 10.0
 CHECK_SECONDS = 60.0
 SHORTEST_PAUSE = 2.0
@@ -88,6 +92,7 @@ class Bootstrap:
         )
         self._service = KubernetesService(registry, scheme, store, values)
         self._has_published_authentication = False
+        self._next_repair = -math.inf
         self._hooks = {
             NAMESPACE_HOOK: Hook(self._namespaces, CHECK_SECONDS),
             "rbac/bootstrap-roles": Hook(self._policy),
@@ -95,7 +100,7 @@ class Bootstrap:
             "start-cluster-authentication-info-controller": Hook(self._authentication_info, CHECK_SECONDS),
             "start-legacy-token-tracking-controller": Hook(self._token_tracking, CHECK_SECONDS),
             "start-kubernetes-service-cidr-controller": Hook(self._service_cidr, SERVICE_CIDR_SECONDS),
-            "start-service-ip-repair-controllers": Hook(self.repair, REPAIR_SECONDS),
+            "start-service-ip-repair-controllers": Hook(self._repair_when_due, RESTORE_SECONDS),
             SERVICE_HOOK: Hook(self._service.reconcile, RENEW_SECONDS),
             "priority-and-fairness-config-producer": Hook(self._flow_control, CHECK_SECONDS),
         }
@@ -317,6 +322,33 @@ class Bootstrap:
         cidr = cidr_object(self._values.service_cluster_ip_range, created)
         if await self._ensure("networking.k8s.io", "v1", "servicecidrs", cidr):
             await self._ready(cidr)
+
+    async def _repair_when_due(self) -> None:
+        """A repair reads etcd. It must also be rare, or it would free what a slow write has just taken."""
+        now = asyncio.get_running_loop().time()
+        if now < self._next_repair:
+            await self._restore_missing_addresses()
+            return
+        await self.repair()
+        self._next_repair = now + REPAIR_SECONDS
+
+    @cached_property
+    def _cluster_ips(self) -> Derived[set[str]]:
+        """By the key of each Service."""
+        services = self._registry.cacher.of(self._kind("", "v1", "services"))
+        return Derived(services, lambda entry: addresses_of(entry.decoded()))
+
+    async def _restore_missing_addresses(self) -> None:
+        """Create the IPAddresses of Services again. Both caches are at one revision, so neither lags."""
+        held = self._registry.cacher.of(self._kind("networking.k8s.io", "v1", ADDRESSES))
+        self._cluster_ips.update()
+        missing: dict[str, Owner] = {}
+        for key, addresses in self._cluster_ips.values.items():
+            namespace, _, name = key.partition("/")
+            for address in addresses:
+                if held.get(address) is None:
+                    missing[address] = namespace, name
+        await self._allocator.restore(missing)
 
     async def repair(self) -> None:
         """Compare the allocated addresses and ports with the Services."""

@@ -10,7 +10,10 @@ import pytest
 
 from apimachinery.objects import Object
 from apiserver.allocation.addresses import BASE, LEAK_SIGHTINGS, holds
-from tests.apiserver.harness import Harness, run
+from apiserver.bootstrap.hooks import RESTORE_SECONDS
+from componentbase import virtualtime
+from tests.apiserver.harness import Harness, harness, run
+from tests.apiserver.storage.memory import MemoryStore
 
 SERVICES = "/api/v1/namespaces/default/services"
 ROOT = "/apis/networking.k8s.io/v1"
@@ -85,6 +88,28 @@ def test_repair_adds_what_is_missing_and_takes_away_leftovers() -> None:
         assert others["metadata"]["name"] in found  # nobody's here to free
 
     run(body)
+
+
+def test_a_deleted_address_returns_soon_but_no_leak_is_freed_sooner() -> None:
+    async def scenario() -> None:
+        async with harness(store=MemoryStore(), http="") as api:
+            address = (await api.ok("POST", SERVICES, service("s")))["spec"]["clusterIP"]
+            deleted, _ = await api.store.get(BASE + address)
+            assert deleted is not None
+            await api.ok("DELETE", f"{ROOT}/ipaddresses/{address}")
+            leaked = "10.32.0.9"
+            await api.store.create(BASE + leaked, deleted.value.replace(address.encode(), leaked.encode()))
+
+            await asyncio.sleep(RESTORE_SECONDS + 1)
+            parent = (await api.ok("GET", f"{ROOT}/ipaddresses/{address}"))["spec"]["parentRef"]
+            assert (parent["namespace"], parent["name"]) == ("default", "s")
+
+            await api.ok("DELETE", f"{SERVICES}/s")
+            await asyncio.sleep(2 * LEAK_SIGHTINGS * RESTORE_SECONDS)
+            found = await addresses(api)
+            assert leaked in found and address not in found
+
+    virtualtime.run(scenario())
 
 
 def test_the_range_is_seen() -> None:
