@@ -6,6 +6,7 @@ are medians, and the ratio is the median of the ratios of neighbouring turns. Th
 members, for one call. `REVISION` is anything that git knows, or `etcd` for the installed etcd.
 
 Both sides run on this interpreter, unless `BENCH_PYTHON` names that of another environment for the older one.
+Two revisions read by their leases. With `BENCH_LEASE_READS=false` they ask a majority, as in `bench real`.
 """
 
 from __future__ import annotations
@@ -150,8 +151,10 @@ def main(arguments: Sequence[str]) -> int:
         print(f"usage: python -m bench turns REVISION [{' | '.join(names)} ...]", file=sys.stderr)
         return 2
     revision, chosen = arguments[0], arguments[1:] or names
+    flags = equalwork.ETCDLITE_FLAGS if "BENCH_LEASE_READS" in os.environ else None
     with contextlib.ExitStack() as stack:
         if revision == "etcd" and shutil.which("etcd"):
+            flags = equalwork.ETCDLITE_FLAGS
             old = stack.enter_context(three_members("etcd"))
         else:
             try:
@@ -159,8 +162,7 @@ def main(arguments: Sequence[str]) -> int:
             except subprocess.CalledProcessError as error:
                 print(f"bench turns: no source of {revision}: {error}", file=sys.stderr)
                 return 1
-            old = stack.enter_context(three_members("etcdlite", tree, OLD_PYTHON))
-        flags = equalwork.ETCDLITE_FLAGS if old.kind == "etcd" else None
+            old = stack.enter_context(three_members("etcdlite", tree, OLD_PYTHON, flags))
         new = stack.enter_context(three_members("etcdlite", flags=flags))
         print(f"{'':14}{'calls/s':>10}{'':10}{'ratio':>8}{'CPU us/call':>12}")
         print(f"{'':14}{revision[:9]:>10}{'here':>10}{'':8}{revision[:9]:>12}{'here':>10}", flush=True)
