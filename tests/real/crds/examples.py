@@ -175,7 +175,7 @@ EXAMPLES = {
         fields(a=PRESERVE, b=INT) | rule("has(self.b) || self != oldSelf"),
         [*create({"b": 1}), *(write("update status", {"a": value}) for value in (True, 1, True))], 200, {}),
     "an ignored status is taken from another version": example(
-        PAIR, [*create(A1), write("update status", A1, LOOSE), write("update", A1)],
+        PAIR, [*create(A1), write("update status", A1, LOOSE, spec=A1), write("update", A1)],
         200, {f"fields of update example.com/{LOOSE} status": None}),
     "apply keeps what another version owns": example(
         PAIR, [write("create", AB, LOOSE), *apply(AB, A1)], 200, {"spec": AB}),

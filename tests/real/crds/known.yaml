@@ -36,6 +36,12 @@ examples:
         a: {}
         b: 1
       generation: 3
+  resources in a status are not checked:
+    step: 2
+    why: 1.36 lets a status write take no field of the spec from another version's manager
+    ours:
+      'fields of create example.com/v1alpha1 ':
+        f:spec: {}
 seeds:
   4:
     step: 12

@@ -39,3 +39,21 @@ def refused(*fields: str) -> Object:
 )
 def test_an_emptied_map(ours: Object, real: Object, is_explained: bool) -> None:
     assert bool(versions.explanation(EMPTIES_THE_TAGS, ours, real)) == is_explained
+
+
+OTHER, SAME = "fields of create example.com/v1alpha1 ", "fields of create example.com/v1 "
+
+
+@pytest.mark.parametrize(
+    ("verb", "ours", "is_explained"),
+    [
+        ("update status", {OTHER: {"f:spec": {}}}, True),
+        ("update", {OTHER: {"f:spec": {}}}, False),
+        ("update status", {SAME: {"f:spec": {}}}, False),
+        ("update status", {OTHER: {"f:spec": {}, "f:status": {}}}, False),
+        ("update status", {OTHER: {"f:spec": {}}, "generation": 2}, False),
+    ],
+)
+def test_the_owner_of_the_spec_after_a_status_write(verb: str, ours: Object, is_explained: bool) -> None:
+    explanation = versions.explanation([{"verb": verb}], {"code": 200, **ours}, {"code": 200})
+    assert bool(explanation) == is_explained

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from apimachinery.objects import Object
+from tests.real.crds.cases import STRICT
 
 _STRING = r'"(?:[^"\\]|\\.)*"'
 _VALUE_OF_TYPE = {
@@ -57,9 +58,26 @@ def explanation(steps: list[Object], ours: Object, real: Object) -> str:
         return "1.36 enforces the formats of numbers"
     if _keeps_emptied_value(steps, ours, real):
         return "1.36 keeps a map or list that an apply has emptied"
+    if _leaves_spec_to_other_version(steps[-1], ours, real):
+        return "1.36 lets a status write take no field of the spec from another version's manager"
     if ours["code"] in (200, 201, 422) and any(_PANIC in cause for cause in real.get("causes", ())):
         return "1.34 and 1.36 panic on a set of lists or objects (`unstructuredSetList`), which we compare"
     return ""
+
+
+def _leaves_spec_to_other_version(step: Object, ours: Object, real: Object) -> bool:
+    """`getStatusResetFields` names the spec in all versions. 1.34 named it only in that of the request."""
+    if not step["verb"].endswith("status") or ours == real:
+        return False
+    for name in ours.keys() | real.keys():
+        if ours.get(name) == real.get(name):
+            continue
+        if not name.startswith("fields of ") or f"/{step.get('version', STRICT)} " in name:
+            return False
+        our_fields = dict(ours.get(name, {}))
+        if our_fields.pop("f:spec", None) is None or our_fields != real.get(name, {}):
+            return False
+    return True
 
 
 def _keeps_emptied_value(steps: list[Object], ours: Object, real: Object) -> bool:
