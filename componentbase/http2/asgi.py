@@ -238,7 +238,7 @@ class Exchange(Stream):
 
 
 class _Head(NamedTuple):
-    """What a request's fields mean, apart from its method and target."""
+    """The parsed headers of a request, without its method and target."""
 
     headers: tuple[tuple[bytes, bytes], ...]  # as HTTP/1.1 would have them
     length: int | None

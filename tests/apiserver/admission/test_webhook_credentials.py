@@ -1,4 +1,4 @@
-"""How the API server proves to an admission webhook who it is."""
+"""The API server authenticates itself to admission webhooks."""
 
 from __future__ import annotations
 

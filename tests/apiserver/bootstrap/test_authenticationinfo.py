@@ -1,4 +1,4 @@
-"""What several API servers, or one before and after a rotation, tell extension servers."""
+"""API servers merge their CAs and settings in `extension-apiserver-authentication`."""
 
 from __future__ import annotations
 
