@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import contextlib
 import ipaddress
+import logging
 import random
 import uuid
 from collections.abc import Iterable, Mapping, Sequence
@@ -21,6 +22,8 @@ from apiserver.kinds.serviceaddresses import ADDRESSES, MANAGED_BY, MANAGER, add
 from apiserver.storage import codec
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.interface import PREFIX, KeyExists, RevisionMismatch, Store
+
+logger = logging.getLogger("apiserver.allocation")
 
 Owner = tuple[str, str]  # namespace and name of a Service
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
@@ -146,6 +149,9 @@ class Addresses:
         for address, owner in owners.items():
             with contextlib.suppress(Taken):
                 await self.take(address, owner, now)
+                logger.warning(
+                    "restored a missing IPAddress", extra={"ip": address, "service": "/".join(owner)}
+                )
 
     async def repair(self, owners: Mapping[str, Owner], now: float) -> None:
         """Take addresses that Services have but nobody holds, and free leaked ones.
@@ -156,4 +162,7 @@ class Addresses:
         await self.restore({address: owner for address, owner in owners.items() if address not in held}, now)
         leaked = [address for address, ours in held.items() if ours and address not in owners]
         self._leaks = {address: self._leaks.get(address, 0) + 1 for address in leaked}
-        await self.give_back(address for address, seen in self._leaks.items() if seen >= LEAK_SIGHTINGS)
+        for address, seen in self._leaks.items():
+            if seen >= LEAK_SIGHTINGS:
+                logger.warning("freeing an IPAddress that no Service has", extra={"ip": address})
+                await self.give_back([address])

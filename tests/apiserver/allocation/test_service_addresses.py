@@ -90,7 +90,7 @@ def test_repair_adds_what_is_missing_and_takes_away_leftovers() -> None:
     run(body)
 
 
-def test_a_deleted_address_returns_soon_but_no_leak_is_freed_sooner() -> None:
+def test_a_deleted_address_returns_soon_but_no_leak_is_freed_sooner(caplog: pytest.LogCaptureFixture) -> None:
     async def scenario() -> None:
         async with harness(store=MemoryStore(), http="") as api:
             address = (await api.ok("POST", SERVICES, service("s")))["spec"]["clusterIP"]
@@ -103,6 +103,7 @@ def test_a_deleted_address_returns_soon_but_no_leak_is_freed_sooner() -> None:
             await asyncio.sleep(RESTORE_SECONDS + 1)
             parent = (await api.ok("GET", f"{ROOT}/ipaddresses/{address}"))["spec"]["parentRef"]
             assert (parent["namespace"], parent["name"]) == ("default", "s")
+            assert caplog.messages.count("restored a missing IPAddress") == 1
 
             await api.ok("DELETE", f"{SERVICES}/s")
             await asyncio.sleep(2 * LEAK_SIGHTINGS * RESTORE_SECONDS)
