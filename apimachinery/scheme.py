@@ -88,6 +88,7 @@ class Strategy:
     - `canonicalize` gives a valid object the form in which it is stored.
     - `stamp` sets the server's time, which it gets as text. It runs after `prepare_*`.
     - `after_update` gets the new and the old object once an update is stored, also that of a subresource.
+    - `after_read` repairs an object that was just read from etcd, before any conversion.
     - `fields` returns the selectable fields other than metadata.name and metadata.namespace.
     """
 
@@ -106,6 +107,7 @@ class Strategy:
     canonicalize: Callable[[OfKind], None] = _keep
     stamp: Callable[[OfKind, OfKind | None, str], None] = _no_stamp
     after_update: Callable[[OfKind, OfKind], None] = _keep_update
+    after_read: Callable[[OfKind], None] = _keep
     fields: Callable[[OfKind], Mapping[str, str]] = _no_fields
     has_generation: bool = True  # metadata.generation counts changes of spec
     generation_counts: str = "spec"  # also "annotations", or "nothing": then it stays 1
@@ -171,6 +173,8 @@ class Kind:
     stored_version: str = ""  # the apiVersion of stored objects; by default its own
     to_storage: Callable[[Object], Object] | None = None
     from_storage: Callable[[Object], Object] | None = None
+    # The served versions other than the stored one, by apiVersion. Others may have put them into etcd.
+    unstored_versions: Mapping[str, Kind] = field(default_factory=dict, compare=False, repr=False)
     conversion_changes_spec: bool = False  # True if the way there and back does not give the same spec
     is_custom: ClassVar[bool] = False  # True if a CustomResourceDefinition defines it
     row_conditions: Callable[[Object], list[Object] | None] | None = (

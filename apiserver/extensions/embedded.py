@@ -21,19 +21,27 @@ def resources(value: Any, schema: Schema, path: str = "", *, is_root: bool = Fal
 
     With `is_root`, the value itself is a resource.
     """
+    for resource, where in find(value, schema, path, is_root=is_root):
+        yield from _resource(resource, where)
+
+
+def find(
+    value: Any, schema: Schema, path: str = "", *, is_root: bool = False
+) -> Iterator[tuple[Object, str]]:
+    """The embedded resources in a value, each with its path."""
     if isinstance(value, list):
         for at, item in enumerate(value):
-            yield from resources(item, schema.get("items") or {}, f"{path}[{at}]")
+            yield from find(item, schema.get("items") or {}, f"{path}[{at}]")
     if not isinstance(value, dict):
         return
     if is_root or schema.get(EMBEDDED):
-        yield from _resource(value, path)
+        yield value, path
     properties, rest = schema.get("properties") or {}, schema.get("additionalProperties")
     for name, item in value.items():
         if name in properties:
-            yield from resources(item, properties[name], _child(path, name))
+            yield from find(item, properties[name], _child(path, name))
         elif isinstance(rest, Mapping):
-            yield from resources(item, rest, f"{path}[{name}]")
+            yield from find(item, rest, f"{path}[{name}]")
 
 
 def _child(path: str, name: str) -> str:

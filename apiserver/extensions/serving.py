@@ -22,7 +22,7 @@ from apimachinery.schema import table
 from apimachinery.scheme import ALL_VERBS, Column, Converter, Kind, Scale, Strategy
 from apimachinery.selectors import scalar
 from apimachinery.table import AGE, NAME, Since
-from apiserver.extensions import cel, embedded, structural, validation
+from apiserver.extensions import cel, embedded, objectmeta, structural, validation
 from apiserver.extensions.jsonpath import compile_path, simple_path
 from apiserver.extensions.structural import Schema
 from apiserver.extensions.versions import version_order
@@ -99,6 +99,7 @@ def _kind(crd: Object, version: Object, converter: Converter | None) -> CustomKi
     terminating = "deletionTimestamp" in crd["metadata"]
     api_version, stored = f"{spec['group']}/{version['name']}", storage_version(crd)
     strategy = _strategy(schema, selectable, scale, has_status="status" in subresources)
+    strategy = replace(strategy, after_read=objectmeta.coercer(schemas_of(crd)))
     return CustomKind(
         group=spec["group"],
         version=version["name"],

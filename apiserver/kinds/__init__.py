@@ -52,7 +52,7 @@ from apiserver.kinds import (
 from componentbase import features
 
 # Within a group, discovery and `kubectl api-resources` use this order.
-SCHEME = Scheme(
+_DECLARED = Scheme(
     kind
     for family in (
         namespaces,
@@ -95,6 +95,16 @@ SCHEME = Scheme(
     )
     for kind in family.KINDS
 )
+
+
+def _with_unstored_versions(kind: Kind) -> Kind:
+    """Tell a kind about its other versions, which may be declared in other files."""
+    versions = (kind, *_DECLARED.equivalents(kind))
+    unstored = {each.api_version: each for each in versions if each.api_version != kind.stored_version}
+    return replace(kind, unstored_versions=unstored) if unstored else kind
+
+
+SCHEME = Scheme(map(_with_unstored_versions, _DECLARED))
 
 
 def served_kinds(versions_turned_off: Collection[str]) -> Iterator[Kind]:

@@ -29,6 +29,7 @@ MALFORMED = (ValueError, LookupError, TypeError, AttributeError, ArithmeticError
 def decode_stored(kind: Kind, value: bytes, revision: int) -> Object:
     """A stored value as an object of this kind, which must not need a webhook."""
     obj = _decode_in_storage_version(kind, value, revision)
+    kind.strategy.after_read(obj)
     return kind.from_storage(obj) if kind.from_storage else obj
 
 
@@ -36,6 +37,8 @@ def _decode_in_storage_version(kind: Kind, value: bytes, revision: int) -> Objec
     if upstream.has_written(value):
         return upstream.read(kind, value, revision)
     obj = codec.from_storage(value, revision)
+    if obj.get("apiVersion") in kind.unstored_versions:  # so another program has written it
+        return upstream.read(kind, value, revision)
     repairs.fit_to_schema(kind, obj)
     return obj
 
@@ -46,6 +49,7 @@ def decode_before_conversion(kind: Kind, value: bytes, revision: int) -> Object:
     Only the defaults of the stored version apply. If that is another one, the converter sets them.
     """
     obj = codec.from_storage(value, revision)
+    kind.strategy.after_read(obj)
     if obj.get("apiVersion") == kind.api_version:
         kind.strategy.default(obj)
     return obj

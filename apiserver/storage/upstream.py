@@ -66,6 +66,8 @@ def read(kind: Kind, value: bytes, revision: int) -> Object:
     obj: Object = from_protobuf(value) if value.startswith(envelope.MAGIC) else orjson.loads(value)
     definition = envelope.definition_of(_successor(kind.stored_version, kind.kind), kind.kind)
     if definition is not None:  # a custom resource has none, and is stored alike by both servers
+        if source := kind.unstored_versions.get(obj["apiVersion"]):
+            obj = _to_storage_version(source, obj)
         obj = _as_stored_by_us(kind, obj, definition)
     obj["metadata"]["resourceVersion"] = str(revision)
     return obj
@@ -82,6 +84,23 @@ def from_protobuf(value: bytes) -> Object:
     return {"kind": kind, "apiVersion": version, **protobuf.message(raw, definition)}
 
 
+def _to_storage_version(source: Kind, obj: Object) -> Object:
+    """Convert an object of another served version. Kubernetes once stored autoscalers as v1."""
+    assert source.to_storage is not None
+    obj = _normalized(source, obj)
+    source.strategy.default(obj)
+    return source.to_storage(obj)
+
+
+def _normalized(definition: str | Kind, obj: Object) -> Object:
+    """A copy without unknown fields and Go's zeros."""
+    try:
+        normalized, _ = normalize(definition, obj, strict="Ignore")
+    except StatusError as error:
+        raise ValueError(str(error)) from None
+    return normalized
+
+
 def _as_stored_by_us(kind: Kind, obj: Object, definition: str) -> Object:
     if obj["apiVersion"] == _CRD_BETA:
         _convert_crd(obj)
@@ -92,10 +111,7 @@ def _as_stored_by_us(kind: Kind, obj: Object, definition: str) -> Object:
     stored_as = (obj["kind"], _successor(obj["apiVersion"], kind.kind))
     if stored_as != (kind.kind, _successor(kind.stored_version, kind.kind)):
         raise _unsupported(obj["apiVersion"], obj["kind"])
-    try:
-        obj, _ = normalize(definition, obj, strict="Ignore")
-    except StatusError as error:
-        raise ValueError(str(error)) from None
+    obj = _normalized(definition, obj)
     obj["apiVersion"] = kind.stored_version
     obj["metadata"].pop("selfLink", None)
     if obj["kind"] == "Service":

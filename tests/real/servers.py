@@ -8,6 +8,10 @@ from __future__ import annotations
 from contextlib import AbstractContextManager
 from pathlib import Path
 
+import httpx
+import yaml
+
+from componentbase import tlsutil
 from tests.apiserver import devserver
 
 _NO_ENDPOINTS = "--endpoint-reconciler-type=none"  # the real one refuses to publish a loopback address
@@ -20,3 +24,22 @@ def real(directory: Path, *flags: str) -> AbstractContextManager[devserver.Runni
 
 def ours(directory: Path, *flags: str) -> AbstractContextManager[devserver.Running]:
     return devserver.running(directory, command=(*devserver.OURS, _NO_ENDPOINTS, *flags))
+
+
+def client_of(kubeconfig: Path) -> httpx.Client:
+    server = yaml.safe_load(kubeconfig.read_text())["clusters"][0]["cluster"]["server"]
+    pki = kubeconfig.parent
+    context = tlsutil.client_context(pki / "ca.pem", pki / "admin.pem", pki / "admin-key.pem")
+    return httpx.Client(base_url=server, verify=context, trust_env=False, timeout=60)
+
+
+def etcdctl(server: devserver.Running) -> list[str]:
+    """The start of a command line for this server's etcd."""
+    pki = server.inventory.directory
+    return [
+        "etcdctl",
+        f"--endpoints=https://127.0.0.1:{server.etcd_port}",
+        f"--cacert={pki}/etcd-ca.pem",
+        f"--cert={pki}/etcd-client.pem",
+        f"--key={pki}/etcd-client-key.pem",
+    ]

@@ -18,11 +18,9 @@ from pathlib import Path
 
 import httpx
 import pytest
-import yaml
 
 from apimachinery.objects import Object
 from apiserver.kinds import SCHEME
-from componentbase import tlsutil
 from etcdlite.tools import offline
 from tests.e2e.cluster import eventually, run
 from tests.etcdlite.server import members
@@ -55,13 +53,6 @@ class Saved:
     objects: dict[str, Object]
 
 
-def client_of(kubeconfig: Path) -> httpx.Client:
-    server = yaml.safe_load(kubeconfig.read_text())["clusters"][0]["cluster"]["server"]
-    pki = kubeconfig.parent
-    context = tlsutil.client_context(pki / "ca.pem", pki / "admin.pem", pki / "admin-key.pem")
-    return httpx.Client(base_url=server, verify=context, trust_env=False, timeout=60)
-
-
 def everything(client: httpx.Client, query: str = "") -> dict[str, Object]:
     objects = {}
     for path in LISTS:
@@ -88,20 +79,13 @@ def saved(tmp_path_factory: pytest.TempPathFactory) -> Saved:
     trap = free_port()
     write_encryption(pki / "encryption-config.yaml")
     manifests = Path(__file__).with_name("backups.yaml").read_text().replace("TRAP", str(trap))
-    with servers.real(folder, "--watch-cache=false") as real, client_of(real.admin) as client:
+    with servers.real(folder, "--watch-cache=false") as real, servers.client_of(real.admin) as client:
         kubectl = ["kubectl", f"--kubeconfig={real.admin}", f"--cache-dir={folder / 'cache'}"]
         run([*kubectl, "create", "--validate=false", "-f-"], stdin=manifests)
         pear = {"apiVersion": "a.test/v1", "kind": "Pear", "metadata": {"name": "a"}}
         eventually("a pear", lambda: client.post(PEARS, json=pear).is_success)
-        tls = [
-            f"--cacert={pki}/etcd-ca.pem",
-            f"--cert={pki}/etcd-client.pem",
-            f"--key={pki}/etcd-client-key.pem",
-        ]
         snapshot = str(folder / "snapshot.db")
-        run(
-            ["etcdctl", f"--endpoints=https://127.0.0.1:{real.etcd_port}", *tls, "snapshot", "save", snapshot]
-        )
+        run([*servers.etcdctl(real), "snapshot", "save", snapshot])
         revision = run(["etcdctl", "snapshot", "status", snapshot], warnings=False).split(", ")[1]
         objects = everything(client, f"?resourceVersionMatch=Exact&resourceVersion={revision}")
     stored = offline.values(Path(snapshot), (b"/registry/",))
@@ -125,7 +109,7 @@ def serving(words: list[str], folder: Path) -> Iterator[tuple[httpx.Client, str]
                 assert line, output
                 output += line
             kubeconfig = Path(*shlex.split(output.partition("KUBECONFIG=")[2]))
-            with client_of(kubeconfig) as client:
+            with servers.client_of(kubeconfig) as client:
                 yield client, output
         finally:
             process.terminate()
@@ -177,7 +161,7 @@ def test_the_two_servers_take_turns(saved: Saved) -> None:
     def named_a(client: httpx.Client) -> dict[str, Object]:
         return {key: obj for key, obj in everything(client).items() if key.endswith(("/a", "/pears.a.test"))}
 
-    with servers.ours(saved.folder) as ours, client_of(ours.admin) as client:
+    with servers.ours(saved.folder) as ours, servers.client_of(ours.admin) as client:
         assert "already allocated" in take_port(client, 30080).text
         assert take_port(client, 30081).is_success
         for key, before in named_a(client).items():
@@ -191,6 +175,6 @@ def test_the_two_servers_take_turns(saved: Saved) -> None:
             assert response.is_success, response.text
             assert response.json()["metadata"].get("generation") == before["metadata"].get("generation"), key
         written = named_a(client)
-    with servers.real(saved.folder, "--watch-cache=false") as real, client_of(real.admin) as client:
+    with servers.real(saved.folder, "--watch-cache=false") as real, servers.client_of(real.admin) as client:
         assert "already allocated" in take_port(client, 30081).text
         assert list(differences(written, named_a(client))) == []
