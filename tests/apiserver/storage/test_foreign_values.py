@@ -5,6 +5,8 @@ from __future__ import annotations
 import orjson
 import pytest
 
+from apiserver.extensions.serving import kinds_of
+from apiserver.storage.entries import decode_before_conversion
 from tests.apiserver.extensions.crds import CRDS, until
 from tests.apiserver.harness import Harness, run
 from tests.apiserver.storage.foreignvalues import CASES, CRD, PEARS
@@ -42,3 +44,9 @@ def test_embedded_metadata_that_is_no_object_can_be_repaired() -> None:
         assert (await api.ok("PUT", case.path, served))["one"] == served["one"]
 
     run(body)
+
+
+def test_a_conversion_webhook_gets_no_malformed_metadata() -> None:
+    case = CASES["malformed metadata"]
+    (kind,) = kinds_of(CRD)
+    assert case.fields_of(decode_before_conversion(kind, case.value, 1)) == case.expected
