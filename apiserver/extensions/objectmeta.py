@@ -26,7 +26,7 @@ def coercer(schemas: Mapping[str, Schema]) -> Callable[[Object], None]:
 
     def coerce(stored: Object) -> None:
         stored["metadata"] = _well_typed_fields(stored["metadata"])
-        stored["metadata"].setdefault("generation", 1)
+        stored["metadata"].setdefault("generation", 1)  # very old objects have none
         if schema := embedding.get(stored.get("apiVersion", "")):
             for resource, _ in embedded.find(stored, schema):
                 _coerce_embedded(resource)
