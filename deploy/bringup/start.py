@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 
 from deploy.access import runtimes
 from deploy.access.goals import Reporter
+from deploy.addons import leftout
 from deploy.bringup import apiclients, doctor, podnetwork, preload
 from deploy.bringup.checkresult import render
 from deploy.bringup.plan import Plan
@@ -79,6 +80,8 @@ class Start:
             if self.plan.topology.runtime != "embedded" and not images.exists():
                 stock.give(self.plan.daemons_image, images)
         self._group(workers)
+        if not self.plan.includes(leftout.METRICS):
+            self.plan.stop_metrics()
 
     def _group(self, group: Sequence[Host]) -> None:
         has_router = router.control(self.plan.state).is_up()

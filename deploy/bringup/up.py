@@ -70,8 +70,6 @@ class BringUp:
             self._before_the_start(up, new_admin=any(name.startswith("admin.pem") for name in changed))
             start.run(down)
             origins.remember(self.plan.state, self.plan.daemons_image.references[0], sources.at_import())
-            if not self.plan.includes(leftout.METRICS):
-                self.plan.stop_metrics()
             updates.of_hosts(topology, self.plan.state, up)
             self._start_stopped_units(up)
             self._renew_certificates(up, goals)

@@ -12,10 +12,11 @@ from componentbase import wellknown
 from deploy.access import probes
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.control import Control, HostDown
-from deploy.bringup import selection
+from deploy.bringup import selection, settlement
 from deploy.plan.state import State
 from deploy.plan.units import unit_names
 from deploy.topology import Topology
+from deploy.topology import load as load_topology
 from hardway.chaos.targets import View
 
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
@@ -43,6 +44,13 @@ class Cluster:
     topology_file: Path
 
     @classmethod
+    def load(cls, topology_file: Path, state_folder: Path) -> Cluster:
+        """The cluster of a command, for a process that the command has started. Raises TopologyError."""
+        loaded = load_topology(topology_file)
+        state = State(loaded.name, state_folder)
+        return cls(settlement.settle(loaded, state).topology, state, topology_file)
+
+    @classmethod
     def open(
         cls, name: str | None = None, *, state: str | Path | None = None, topology: str | Path | None = None
     ) -> Cluster:
@@ -57,7 +65,8 @@ class Cluster:
         chosen = selection.Selection(name, chosen_state, Path(topology).absolute() if topology else None)
         folder = chosen.folder()
         loaded, topology_file = chosen.current(folder)
-        cluster = cls(loaded, State(loaded.name, folder), topology_file)
+        its_state = State(loaded.name, folder)
+        cluster = cls(settlement.settle(loaded, its_state).topology, its_state, topology_file)
         selection.provide_kubeconfig(loaded, cluster.state)
         if not any(cluster.is_up(host.name) for host in loaded.hosts):
             raise HostDown(f"the cluster in {cluster.state.root} is not up: `sudo hardway up` starts it")

@@ -5,17 +5,13 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from deploy import topology
-from deploy.plan.state import State
 from hardway.chaos.active import keep
 from hardway.chaos.cluster import Cluster
 
 
 def main(argv: list[str]) -> int:
     """Run until no fault is in force."""
-    file = Path(argv[0])
-    loaded = topology.load(file)
-    keep(Cluster(loaded, State(loaded.name, Path(argv[1])), file))
+    keep(Cluster.load(Path(argv[0]), Path(argv[1])))
     return 0
 
 

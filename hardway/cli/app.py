@@ -11,14 +11,12 @@ from types import MappingProxyType
 
 from componentbase import pipes, portable
 from deploy import UMASK
-from deploy.access import runtimes
 from deploy.access.api import APIError, Unreachable
 from deploy.access.control import HostDown, Refused
-from deploy.bringup import privileges
+from deploy.bringup import privileges, settlement
 from deploy.bringup.crashloop import CannotStart
 from deploy.bringup.drain import DrainError
 from deploy.bringup.start import UpError
-from deploy.gateway import router
 from deploy.gateway.urls import NotReachable
 from deploy.hosts.network import NetworkError
 from deploy.hosts.start import HostError
@@ -105,11 +103,8 @@ def _on_the_cluster(command: Command, context: Context, again: Callable[[], int]
         raise ValueError(f"{command.name}: only for hosts with a `machine`; those here are simulated")
     if rootless.wanted() and not command.outside and not privileges.runs_as_root(state.root):
         return rootless.run(state.root, again)
-    topology, runtime = runtimes.settled(topology, state)
-    topology, closed = router.settled(topology)
-    notes = [f"runtime: {runtime.name}, since {runtime.why}"] if runtime.why else []
-    notes += [f"no egress, since {closed}"] if closed else []
-    return command.local(Context(topology, state, arguments, tuple(notes), closed))
+    topology, notes, why_no_egress = settlement.settle(topology, state)
+    return command.local(Context(topology, state, arguments, notes, why_no_egress))
 
 
 def _explained(error: Exception) -> str:

@@ -11,19 +11,19 @@ from dataclasses import replace
 from pathlib import Path
 
 from deploy import topology
-from deploy.access import kubeconfig, runtimes
+from deploy.access import kubeconfig
 from deploy.access.api import Api, Unreachable
 from deploy.access.goals import Goal, Reporter, pursue
 from deploy.access.readiness import not_isolated
 from deploy.addons import leftout
 from deploy.backup import volumes
-from deploy.bringup import applied, clusters, diagnostics, drain, pressure, updates
+from deploy.bringup import applied, clusters, diagnostics, drain, pressure, settlement, updates
 from deploy.bringup.checkresult import render
 from deploy.bringup.crashloop import CannotStart
 from deploy.bringup.plan import Plan
 from deploy.bringup.start import UpError
 from deploy.bringup.up import DEFAULT_TIMEOUT, BringUp, default_timeout
-from deploy.gateway import router, urls
+from deploy.gateway import urls
 from deploy.hosts import files
 from deploy.images import stored
 from deploy.images.nodes import Catch
@@ -231,8 +231,7 @@ def worker(context: Context) -> int:
 def _resized(context: Context, document: sizes.Document) -> Context:
     """Save the cluster's new topology and return a context with it."""
     path = context.arguments.topology = clusters.write(context.state.root, document)
-    settled, _ = runtimes.settled(topology.load(path), context.state)
-    return replace(context, topology=router.settled(settled)[0])
+    return replace(context, topology=settlement.settle(topology.load(path), context.state).topology)
 
 
 def worker_on_machines(context: Context) -> int:

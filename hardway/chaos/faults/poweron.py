@@ -1,6 +1,6 @@
 """`python -m hardway.chaos.faults.poweron TOPOLOGY STATE HOST...`: starts hosts of a running cluster.
 
-It waits only for their pid 1.
+It starts them as `up` does, but waits only for their pid 1.
 """
 
 from __future__ import annotations
@@ -9,25 +9,24 @@ import sys
 import time
 from pathlib import Path
 
-from deploy import topology
 from deploy.access.goals import Reporter
 from deploy.bringup.plan import Plan
 from deploy.bringup.start import Start
-from deploy.plan.state import Busy, State
+from deploy.plan.state import Busy
+from hardway.chaos.cluster import Cluster
 
 LOCK_TIMEOUT = 60.0
 
 
 def main(argv: list[str]) -> int:
     """Start the named hosts that are down."""
-    loaded = topology.load(Path(argv[0]))
-    state = State(loaded.name, Path(argv[1]))
-    plan, report = Plan(loaded, state), Reporter()
+    cluster = Cluster.load(Path(argv[0]), Path(argv[1]))
+    plan, report = Plan(cluster.topology, cluster.state), Reporter()
     deadline = time.monotonic() + LOCK_TIMEOUT
     while True:
         try:
-            with state.lock():
-                wanted = [loaded.host(name) for name in argv[2:]]
+            with cluster.state.lock():
+                wanted = [cluster.topology.host(name) for name in argv[2:]]
                 down = [host for host in wanted if not plan.control(host).is_up()]
                 if down:
                     plan.make_certificates(report)

@@ -1,0 +1,30 @@
+"""Decides what a topology file leaves to the machine: the runtime, and whether there is egress.
+
+Every process that starts hosts or lists their units needs this, and not the file as it is.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from deploy.access import runtimes
+from deploy.gateway import router
+from deploy.plan.state import State
+from deploy.topology import Topology
+
+
+class Settled(NamedTuple):
+    """`notes` explain each decision to the user. `why_no_egress` is empty if the machine allows egress."""
+
+    topology: Topology
+    notes: tuple[str, ...]
+    why_no_egress: str
+
+
+def settle(topology: Topology, state: State) -> Settled:
+    """The topology of a local cluster, as it runs on this machine. Raises TopologyError."""
+    topology, runtime = runtimes.settled(topology, state)
+    topology, why_no_egress = router.settled(topology)
+    notes = [f"runtime: {runtime.name}, since {runtime.why}"] if runtime.why else []
+    notes += [f"no egress, since {why_no_egress}"] if why_no_egress else []
+    return Settled(topology, tuple(notes), why_no_egress)
