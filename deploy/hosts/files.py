@@ -8,6 +8,7 @@ from pathlib import Path
 
 from apimachinery import atomicfile
 from deploy import systemd
+from deploy.hosts import keycopies
 from deploy.hosts.edits import Edits, Files
 from deploy.plan.state import State
 from deploy.plan.units import Unit
@@ -16,7 +17,10 @@ from deploy.topology import Topology
 
 
 def write_file(root: Path, path: Path, content: bytes, mode: int) -> None:
-    """Replace a file of the host below `root` atomically, unless it is right already. Raises OSError."""
+    """Replace a file of the host below `root` atomically, unless it is right already. Raises OSError.
+
+    A key that it replaces leaves a copy.
+    """
     for folder in (root / part for part in reversed(path.relative_to(root).parents[:-1])):
         if folder.is_symlink() and folder.readlink().is_absolute():  # from here, it leads to the machine
             raise OSError(f"{folder} is a link with a full path; make it a relative one, or a folder")
@@ -25,6 +29,7 @@ def write_file(root: Path, path: Path, content: bytes, mode: int) -> None:
     with contextlib.suppress(FileNotFoundError):
         if path.is_file() and path.read_bytes() == content and path.stat().st_mode & 0o777 == mode:
             return
+    keycopies.keep(path, content)
     atomicfile.write(path, content, mode)
 
 
@@ -71,7 +76,10 @@ def overrides(state: State, topology: Topology) -> Iterator[str]:
     """A sentence for each host on which an edit overrides the topology."""
     for host in topology.hosts:
         edits = Edits(state.host(host.name))
-        if edited := edits.edited():
+        all_edited = edits.edited()
+        for key in filter(keycopies.holds_key, all_edited):
+            yield f"{host.name}: your {key} stays. Do not remove it: Secrets need its keys"
+        if edited := [path for path in all_edited if not keycopies.holds_key(path)]:
             yield (
                 f"{host.name}: edits there override the topology: {', '.join(edited)}. "
                 "Without an edited file, the host gets it anew at its next start"

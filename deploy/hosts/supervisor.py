@@ -135,7 +135,9 @@ class Supervisor:
         Raises UnitFileError, OSError.
         """
         self.stamps[name] = services.stamp(name)
-        if name in self.given:  # it fails with bad files, while another unit keeps what was loaded
+        if name in self.given:
+            # If the files of a planned unit are bad, it must fail until they are repaired. So its old texts
+            # go first. A unit that the user has added keeps the last texts that were good.
             self.texts.pop(name, None)
             texts = self.texts[name] = services.read(name)
         else:
