@@ -53,6 +53,7 @@ STARTUP_POLL = 0.02
 class Kubelet(Parts):
     """The agent of one node. `Parts` has its attributes."""
 
+    is_standalone = False  # see standalone.py
     _has_pod_handlers = False
 
     # -- the loops -------------------------------------------------------------------------------------------
@@ -62,18 +63,14 @@ class Kubelet(Parts):
         relister = Relister(self.runtime, self.cache, self.clock)
         loops: dict[str, Callable[[], Awaitable[None]]] = {
             "runtime events": relister.follow_events,
-            "events": self.recorder.run,
-            "services": self.service_informer.run,
             "node": self.node.run,
             "statuses": self.statuses.run,
             "pods": self._run_pod_sources,
-            "claims": lambda: self.claims.run(self._may_use_devices),
             "shutdown": self.shutdown.run,
+            **self._api_loops(),
         }
         if self.plugin_manager is not None:
             loops["plugins"] = self.plugin_manager.run
-        if self.csi is not None:
-            loops["storage drivers"] = self.csi.drivers.run
         if self.volume_reconciler is not None:
             loops["expansion"] = self.volume_reconciler.run
         async with asyncio.TaskGroup() as group:
@@ -89,6 +86,17 @@ class Kubelet(Parts):
             )
             group.create_task(rotation, name="log-rotation")
 
+    def _api_loops(self) -> dict[str, Callable[[], Awaitable[None]]]:
+        """The loops that have nothing to do without an API server."""
+        loops: dict[str, Callable[[], Awaitable[None]]] = {
+            "events": self.recorder.run,
+            "services": self.service_informer.run,
+            "claims": lambda: self.claims.run(self._may_use_devices),
+        }
+        if self.csi is not None:
+            loops["storage drivers"] = self.csi.drivers.run
+        return loops
+
     async def _run_pod_sources(self) -> None:
         """Start the loops that add and remove pods, each as soon as it has what it needs."""
         await self._wait_for_runtime()
@@ -97,16 +105,17 @@ class Kubelet(Parts):
             group.create_task(eviction, name="eviction")
             # Static pods cannot wait for the API, because the API server may be one of them.
             group.create_task(self._follow_manifests(), name="manifests")
-
-            # A container gets variables for the Services when it starts, and never later.
-            while not self.service_informer.synced:
-                await self.clock.sleep(STARTUP_POLL)
-            self._add_pod_handlers()
-            group.create_task(
-                supervise("pod informer", self.pod_informer.run, self.clock), name="pod-informer"
-            )
+            group.create_task(self._follow_api(), name="pod-informer")
             housekeeping = forever("housekeeping", self._remove_orphans, HOUSEKEEPING, on_beat=True)
             group.create_task(housekeeping, name="housekeeping")
+
+    async def _follow_api(self) -> None:
+        """Watch the pods that are bound to this node."""
+        # A container gets variables for the Services when it starts, and never later.
+        while not self.service_informer.synced:
+            await self.clock.sleep(STARTUP_POLL)
+        self._add_pod_handlers()
+        await supervise("pod informer", self.pod_informer.run, self.clock)
 
     async def _wait_for_runtime(self) -> None:
         """Wait for the first relist, and for the runtime's features, on which admission depends."""

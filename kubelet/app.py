@@ -39,6 +39,7 @@ from kubelet.node.address import choose_node_ips
 from kubelet.server import cri, podresources
 from kubelet.server.podresources import PodResources
 from kubelet.simulated.hollow import HollowNodes, run_hollow_nodes
+from kubelet.standalone import StandaloneKubelet, client_without_server
 
 log = logging.getLogger(__name__)
 
@@ -51,7 +52,7 @@ def declare_flags() -> Flags:
     made = Flags("kubelet", "The node agent: runs the pods that are bound to its node.", version=VERSION_LINE)
     made.string("config", "", "file with a KubeletConfiguration")
     made.string("config-dir", "", "directory whose files *.conf override that of --config, sorted by name")
-    made.string("kubeconfig", "", "kubeconfig of the apiserver")
+    made.string("kubeconfig", "", "kubeconfig of the apiserver; without it, only static pods run")
     made.string(
         "bootstrap-kubeconfig", "", "kubeconfig for requesting the first client certificate (TLS bootstrap)"
     )
@@ -95,7 +96,7 @@ def settings_from(values: Values) -> Settings:
     """
     config = flags.configuration(values)
     if not values.kubeconfig:
-        raise ConfigurationError("--kubeconfig is required: standalone mode is not supported")
+        config = flags.without_api_server(config, values)
     name = (values.hostname_override or socket.gethostname()).strip().lower()
     ips = choose_node_ips(values.node_ip, name)
     external = values.cloud_provider == "external"
@@ -162,8 +163,9 @@ async def serve_hollow(hollow_nodes: HollowNodes, kubeconfig: str) -> None:
             await run_hollow_nodes(hollow_nodes, client, RealClock())
 
 
-async def serve_watched(settings: Settings, credentials: Credentials) -> None:
-    """Run the kubelet, and notify systemd's watchdog if its unit has one."""
+async def serve_watched(settings: Settings, credentials: Credentials | None) -> None:
+    """Run the kubelet, and notify systemd's watchdog if its unit has one. None means standalone mode."""
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(THREADS, "kubelet"))
     settings.root.mkdir(mode=0o750, parents=True, exist_ok=True)
     # A second kubelet would take over the first one's sockets and pods, before it finds its port in use.
     with filelock.locked(settings.root):
@@ -171,13 +173,15 @@ async def serve_watched(settings: Settings, credentials: Credentials) -> None:
             tasks.spawn("watchdog", watchdog.run(os.environ, RealClock()))
             if settings.config.closes_loopback:
                 tasks.spawn("firewall", firewall.keep_loopback_closed(RealClock()))
-            await serve_for_ever(settings, credentials)
+            if credentials is None:
+                await serve(settings, None)
+            else:
+                await serve_for_ever(settings, credentials)
 
 
 async def serve_for_ever(settings: Settings, credentials: Credentials) -> None:
     """Run the kubelet. When its credentials change, restart it inside the process; pods keep running."""
     clock, node = RealClock(), settings.node_name
-    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(THREADS, "kubelet"))
 
     async def serve_static_pods(anonymous: Target) -> None:
         # With `kubeadm join --control-plane`, the API server that issues the certificate is one of them.
@@ -232,20 +236,25 @@ async def serve_pod_resources(kubelet: Kubelet) -> None:
     await supervise("pod resources", lambda: podresources.serve(api, kubelet.settings.root), kubelet.clock)
 
 
-async def serve(settings: Settings, target: Target) -> None:
-    """Run the agent and its servers until cancelled."""
+async def serve(settings: Settings, target: Target | None) -> None:
+    """Run the agent and its servers until cancelled. Without a target, it runs in standalone mode."""
+
+    def connect(qps: int = 0, burst: int = 0) -> RestClient:
+        if target is None:
+            return client_without_server()
+        return RestClient(target, user_agent=f"kubelet/{settings.node_name}", qps=qps, burst=burst)
+
     runtime, settings = open_runtime(settings)
-    agent = f"kubelet/{settings.node_name}"
     try:
         config = settings.config
-        api, events = (config.api_qps, config.api_burst), (config.event_qps, config.event_burst)
         async with (
-            RestClient(target, user_agent=agent, qps=api[0], burst=api[1]) as client,
-            RestClient(target, user_agent=agent, qps=events[0], burst=events[1]) as event_client,
-            RestClient(target, user_agent=agent) as heartbeat_client,
+            connect(config.api_qps, config.api_burst) as client,
+            connect(config.event_qps, config.event_burst) as event_client,
+            connect() as heartbeat_client,
             Background("kubelet") as tasks,
         ):
-            kubelet = Kubelet(settings, client, runtime, RealClock(), tasks, event_client, heartbeat_client)
+            agent = StandaloneKubelet if target is None else Kubelet
+            kubelet = agent(settings, client, runtime, RealClock(), tasks, event_client, heartbeat_client)
             kubelet.record_node_event("Normal", "Starting", "Starting kubelet.")
             report_missing_isolation(settings, kubelet)
             sdnotify.ready()
@@ -272,6 +281,15 @@ async def _run_with_servers(kubelet: Kubelet) -> None:
             group.create_task(serving, name="cri")
 
 
+def _credentials_from(values: Values, config: KubeletConfig) -> Credentials | None:
+    if not values.kubeconfig:
+        return None
+    store = CertificateStore(Path(values.cert_dir))
+    return Credentials(
+        Path(values.kubeconfig), values.bootstrap_kubeconfig, store, config.rotate_certificates
+    )
+
+
 def _set_up_tracing(config: KubeletConfig, instance: str) -> None:
     if config.tracing_config is not None:
         tracing.setup("kubelet", config.tracing_config, instance)
@@ -294,13 +312,9 @@ def main(argv: Sequence[str]) -> int:
         return 2
     log_format = logconfig.chosen_format(values, settings.config.log_format)
     logs.setup("kubelet", max(values.v, settings.config.verbosity), format=log_format)
-    for note in settings.config.notes:
+    for note in (*settings.config.notes, *flags.safer_defaults(values)):
         log.info("configuration: %s", note)
     _set_up_tracing(settings.config, settings.node_name)
     preflight.settle(settings.config)
-    store = CertificateStore(Path(values.cert_dir))
-    credentials = Credentials(
-        Path(values.kubeconfig), values.bootstrap_kubeconfig, store, settings.config.rotate_certificates
-    )
     with features.configured(settings.config.feature_gates):
-        return run(lambda: serve_watched(settings, credentials))
+        return run(lambda: serve_watched(settings, _credentials_from(values, settings.config)))

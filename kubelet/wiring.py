@@ -109,6 +109,7 @@ class PodSource(Protocol):
 class Parts(ABC):
     """The parts of a kubelet. A simulated node replaces those that would touch the machine."""
 
+    node_agent_type: type[NodeAgent] = NodeAgent
     executor_type: type[Executor] = Executor
     config_builder_type: type[ConfigBuilder] = ConfigBuilder
     claim_manager_type: type[ClaimManager] = ClaimManager
@@ -210,7 +211,7 @@ class Parts(ABC):
 
     def _make_node_agent(self) -> NodeAgent:
         config = self.settings.config
-        return NodeAgent(
+        return self.node_agent_type(
             self._heartbeat_client,
             self.runtime,
             self.cache,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -216,6 +217,46 @@ def configuration(values: Values) -> KubeletConfig:
     except ConfigurationError as error:
         files = [main, *drop_ins] if main else drop_ins
         raise ConfigurationError(_name_source(error, values, files)) from None
+
+
+def safer_defaults(values: Values) -> list[str]:
+    """Lines for the log. Without `--config`, Kubernetes' kubelet has older defaults that admit everyone."""
+    if values.config:
+        return []
+    notes = []
+    if not values.changed("anonymous-auth") and not values.changed("client-ca-file"):
+        notes.append(
+            "unlike Kubernetes' kubelet without --config, this one refuses anonymous requests. For kubectl "
+            "logs and exec, give it --client-ca-file, and kube-apiserver --kubelet-client-certificate and "
+            "--kubelet-client-key. Or let anyone in, with --anonymous-auth=true"
+        )
+    if not values.changed("read-only-port"):
+        notes.append(
+            "unlike Kubernetes' kubelet without --config, this one has no read-only port. "
+            "With --read-only-port=10255, anyone can read /pods there"
+        )
+    return notes
+
+
+def without_api_server(config: KubeletConfig, values: Values) -> KubeletConfig:
+    """The configuration in standalone mode. Raises `ConfigurationError` for what needs an API server."""
+    # Both webhooks are on by default. As in Kubernetes, that is an error only if a file or a flag says so.
+    reviews_tokens = values.config or values.changed("authentication-token-webhook")
+    reviews_access = values.config or values.changed("authorization-mode")
+    if reviews_tokens and config.webhook_authentication:
+        problem = "cannot use webhook authentication: set authentication.webhook.enabled to false"
+    elif reviews_access and config.authorization_mode == "Webhook":
+        problem = "cannot use webhook authorization: set authorization.mode to AlwaysAllow"
+    elif values.bootstrap_kubeconfig:
+        problem = "cannot keep the result of --bootstrap-kubeconfig"
+    elif config.server_tls_bootstrap:
+        problem = "cannot request a certificate: set serverTLSBootstrap to false"
+    else:
+        notes = (
+            ["rotateCertificates changes nothing in standalone mode"] if config.rotate_certificates else []
+        )
+        return replace(config, webhook_authentication=False, notes=(*config.notes, *notes))
+    raise ConfigurationError(f"without --kubeconfig (standalone mode), the kubelet {problem}")
 
 
 def _name_source(error: ConfigurationError, values: Values, files: list[ConfigFile]) -> str:

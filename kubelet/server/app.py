@@ -111,13 +111,18 @@ class Server:
 
     def __init__(self, kubelet: Kubelet, tasks: Background) -> None:
         self._kubelet = kubelet
+        settings = kubelet.settings
         self._guard = Guard(
-            kubelet.client, kubelet.settings.config, kubelet.settings.node_name, kubelet.clock
+            kubelet.client,
+            settings.config,
+            settings.node_name,
+            kubelet.clock,
+            standalone=kubelet.is_standalone,
         )
         self.health = Health()
         self.health.add("syncloop", lambda: _check_relist(kubelet))
         self._streams = Streams(kubelet.runtime, tasks)
-        pages = Pages("kubelet", kubelet.settings.flags, PATHS)
+        pages = Pages("kubelet", settings.flags, PATHS)
         self._pages: Callable[[Any, Any, Any], Awaitable[None]] = WithPages(self._unknown, pages)
 
     async def __call__(self, scope: dict[str, Any], receive: Receive, send: Send) -> None:

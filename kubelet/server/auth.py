@@ -14,6 +14,7 @@ from typing import Any
 from apimachinery.errors import StatusError
 from componentbase import clientcerts, tlsutil
 from componentbase.clock import Clock
+from componentbase.log import Limited
 from componentbase.tlserrors import log_unverified
 from kubeclient.delegated import send_review
 from kubeclient.resources import GVR, SUBJECTACCESSREVIEWS, TOKENREVIEWS
@@ -35,6 +36,20 @@ SUBRESOURCES = {
     "flagz": "configz",
     "statusz": "statusz",
 }
+# A caller learns only "Unauthorized", so the log must tell the cause. Kubernetes' kubelet without --config
+# admits everyone, and guides rely on that.
+NO_CLIENT_CA = (
+    "it cannot check client certificates. Give it --client-ca-file (authentication.x509.clientCAFile)"
+)
+NO_CREDENTIALS = "the caller has neither a client certificate nor a token"
+FOR_APISERVER = (
+    "For kubectl logs and exec, kube-apiserver needs --kubelet-client-certificate and --kubelet-client-key "
+    "from the CA of the kubelet's --client-ca-file. Or let anyone in, with --anonymous-auth=true"
+)
+NO_AUTHORIZER = (
+    "a standalone kubelet has no API server to ask for permissions. "
+    "With --authorization-mode=AlwaysAllow, every authenticated caller may do everything"
+)
 VERBS = {"GET": "get", "HEAD": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 
 
@@ -76,8 +91,12 @@ class _Cache:
 class Guard:
     """Authenticates and authorizes requests."""
 
-    def __init__(self, client: RestClient, config: KubeletConfig, node: str, clock: Clock) -> None:
+    def __init__(
+        self, client: RestClient, config: KubeletConfig, node: str, clock: Clock, *, standalone: bool = False
+    ) -> None:
         self._client, self._config, self._node = client, config, node
+        self._standalone = standalone
+        self._log = Limited(log, clock.monotonic)
         self._users, self._decisions = _Cache(clock), _Cache(clock)
         self._client_ca = clientcerts.AuthorityFile(config.client_ca_file, clock.monotonic)
 
@@ -100,6 +119,9 @@ class Guard:
             return await self._review_token(token)
         if self._config.anonymous and not token and not flaw:
             return User("system:anonymous", groups=("system:unauthenticated",))
+        if not token and not flaw:
+            cause = NO_CREDENTIALS if self._config.client_ca_file else NO_CLIENT_CA
+            self._log.warning(f"The kubelet refused a request as Unauthorized: {cause}. {FOR_APISERVER}")
         raise Denied(401, "Unauthorized")
 
     async def _review_token(self, token: str) -> User:
@@ -129,6 +151,9 @@ class Guard:
         raise Denied(403, f"Forbidden (user={user.name}, {what})")
 
     async def _allowed(self, user: User, verb: str, subresource: str) -> bool:
+        if self._standalone:
+            self._log.warning(f"The kubelet refused a request as Forbidden: {NO_AUTHORIZER}")
+            return False
         key = (user, verb, subresource)
         known = self._decisions.get(key)
         if known is not None:

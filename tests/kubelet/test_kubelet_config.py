@@ -229,8 +229,6 @@ def test_a_bad_configuration_exits_with_status_two(
     file.write_text("kind: Nothing\n")
     assert app.main(["--config", str(file), "--kubeconfig", "k"]) == 2
     assert "KubeletConfiguration" in capsys.readouterr().err
-    assert app.main([]) == 2
-    assert "--kubeconfig is required" in capsys.readouterr().err
 
 
 def test_node_labels_come_from_their_flag() -> None:

@@ -19,6 +19,7 @@ from kubelet.config.file import KubeletConfig
 from kubelet.config.settings import Settings
 from kubelet.cri.fake import FakeRuntime
 from kubelet.linux import cgroups
+from kubelet.standalone import StandaloneKubelet, client_without_server
 from tests.kubelet.api import MemoryApi
 
 NODE = "/api/v1/nodes/worker-0"
@@ -40,6 +41,7 @@ class World:
         self._tasks: list[asyncio.Task[None]] = []
         self.port = 0
         self.serves_device_plugins = False
+        self.standalone = False
         self.sweeps: list[Container[str]] = []  # the pods whose cgroups each sweep keeps
 
     async def start(self) -> None:
@@ -56,8 +58,10 @@ class World:
             log_links=str(self.root / "links"),
         )
         target = Target(f"http://127.0.0.1:{self.port}")
-        async with RestClient(target) as client, Background("kubelet") as tasks:
-            self.kubelet = Kubelet(settings, client, self.runtime, RealClock(), tasks)
+        agent = StandaloneKubelet if self.standalone else Kubelet
+        client = client_without_server() if self.standalone else RestClient(target)
+        async with client, Background("kubelet") as tasks:
+            self.kubelet = agent(settings, client, self.runtime, RealClock(), tasks)
             if self.serves_device_plugins:
                 tasks.spawn("devices", self.kubelet.serve_device_plugins())
             await self.kubelet.run()
