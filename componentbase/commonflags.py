@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from urllib.parse import urlsplit
 
 from componentbase import features, gates, log
 from componentbase.flags import Flags
@@ -37,6 +38,7 @@ def add_delegating(flags: Flags, *, tolerates_lookup_failure: bool) -> None:
     """The flags that the controller manager and the scheduler share. Most do not work here."""
     add_serving(flags)
     add_feature_gates(flags)
+    add_master(flags)
     flags.strings(
         "emulated-version",
         [],
@@ -57,8 +59,19 @@ def add_delegating(flags: Flags, *, tolerates_lookup_failure: bool) -> None:
     flags.refuse(
         """authentication-token-webhook-cache-ttl=10s authorization-always-allow-paths=/healthz,/readyz,/livez
         authorization-webhook-cache-authorized-ttl=10s authorization-webhook-cache-unauthorized-ttl=10s
-        master= requestheader-uid-headers="""
+        requestheader-uid-headers="""
     )
+
+
+def add_master(flags: Flags) -> None:
+    flags.string("master", "", "URL of the API server, in place of the kubeconfig's.", check=_check_server)
+
+
+def _check_server(text: str) -> None:
+    url = urlsplit(text if "://" in text else f"http://{text}")
+    # Reading the port raises ValueError if it is no number.
+    if text and (url.scheme not in ("http", "https") or not url.hostname or url.port == 0):
+        raise ValueError("must be a URL, such as https://127.0.0.1:6443, or a host:port pair")
 
 
 def add_feature_gates(flags: Flags) -> None:

@@ -222,9 +222,22 @@ class Flags:
         self._short: dict[str, str] = {}
 
     def string(
-        self, name: str, default: str = "", help: str = "", *, choices: Sequence[str] = (), short: str = ""
+        self,
+        name: str,
+        default: str = "",
+        help: str = "",
+        *,
+        choices: Sequence[str] = (),
+        short: str = "",
+        check: Callable[[str], object] = len,
     ) -> None:
-        self._add(_Flag(name, default, help, "string", str, tuple(choices)), short)
+        """A text. `check` may raise ValueError."""
+
+        def convert(text: str) -> str:
+            check(text)
+            return text
+
+        self._add(_Flag(name, default, help, "string", convert, tuple(choices)), short)
 
     def integer(self, name: str, default: int = 0, help: str = "", *, short: str = "") -> None:
         self._add(_Flag(name, default, help, "int", _parse_int), short)

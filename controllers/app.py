@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import sys
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from componentbase import log as logs
@@ -16,11 +18,14 @@ from controllers.accounttokens import load_signing_key
 from controllers.flags import AGENT, declare_flags, to_options
 from controllers.nodeipam import CidrSet
 from controllers.options import Options
+from kubeclient import transport
 from kubeclient.manager import process
 from kubeclient.manager.loops import run_controllers
 from kubeclient.manager.selection import Entry, usable
 from kubeclient.rest import RestClient
 from pki.signer import load_signer
+
+log = logging.getLogger(__name__)
 
 
 class Manager(process.Manager):
@@ -35,11 +40,24 @@ class Manager(process.Manager):
             accounts: Mapping[str, RestClient] = {}
             if self._values.use_service_account_credentials:
                 wanted = {entry.controller.account for entry in self._entries} - {""}
-                config = self._values.kubeconfig
-                clients = credentials.open_clients(client, config, wanted, RealClock(), self.open_transport)
+                server = transport.load_anonymous(self._values.kubeconfig, self._values.master)
+                clients = credentials.open_clients(client, server, wanted, RealClock(), self.open_transport)
                 accounts = await stack.enter_async_context(clients)
             builders = [each.build for each in self._entries]
-            await run_controllers(client, self._options, builders, accounts, self.fence)
+            options = replace(self._options, root_ca_pem=self._root_ca())
+            await run_controllers(client, options, builders, accounts, self.fence)
+
+    def _root_ca(self) -> str:
+        """The CA that pods get. Even an empty one is published: no pod starts without kube-root-ca.crt."""
+        if self._values.root_ca_file:
+            return self._options.root_ca_pem
+        ca = transport.load_ca(self._values.kubeconfig, self._values.master)
+        if not ca:
+            log.warning(
+                "The kubeconfig has no CA, so kube-root-ca.crt is empty, and pods cannot verify the API "
+                "server. Give --root-ca-file the CA of the API server's certificate"
+            )
+        return (ca or b"").decode(errors="replace")
 
 
 def _check(options: Options) -> None:

@@ -12,7 +12,6 @@ import logging
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from pathlib import Path
 
 from apimachinery import errors
 from apimachinery import objects as o
@@ -23,7 +22,7 @@ from kubeclient.http1.message import NotSent, Request, Response, Transport
 from kubeclient.http1.pool import LIMIT, take_slot
 from kubeclient.resources import SERVICEACCOUNTS
 from kubeclient.rest import ConnectionFailed, RestClient
-from kubeclient.transport import Target, load_anonymous, open_transport
+from kubeclient.transport import Target, open_transport
 
 NAMESPACE = "kube-system"
 LIFETIME = 3600  # seconds requested; the server may grant less
@@ -138,13 +137,15 @@ class AsAccount:
 @contextlib.asynccontextmanager
 async def open_clients(
     root: RestClient,
-    config_file: str | Path,
+    server: Target,
     accounts: Collection[str],
     clock: Clock,
     transport: Callable[[Target, int], Transport] = open_transport,
 ) -> AsyncIterator[Mapping[str, RestClient]]:
-    """A client per account. Missing accounts are created meanwhile, also those that are never used."""
-    server = load_anonymous(config_file)
+    """A client per account. Missing accounts are created meanwhile, also those that are never used.
+
+    `server` must have no credentials: a client certificate would win over the accounts' tokens.
+    """
     # Only the tokens differ, so the clients share their connections. Each adds to the limit.
     shared = transport(server, LIMIT * len(accounts))
     async with contextlib.AsyncExitStack() as stack:

@@ -24,7 +24,7 @@ def declare_flags() -> Flags:
         "controllers", ["*"], "Controllers to run: '*' (the default ones), 'foo' (also), '-foo' (not)."
     )
     flags.boolean("use-service-account-credentials", False, "Give each controller its own service account.")
-    flags.string("root-ca-file", "", "CA bundle published to every namespace.")
+    flags.string("root-ca-file", "", "CA bundle published to every namespace (default: the kubeconfig's).")
     _declare_concurrency(flags)
     _declare_signing(flags)
     _declare_autoscaling(flags)

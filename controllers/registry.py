@@ -51,10 +51,6 @@ def _ipam(options: Options) -> str:
     return "" if options.allocate_node_cidrs else "--allocate-node-cidrs"
 
 
-def _root_ca(options: Options) -> str:
-    return "" if options.root_ca_pem else "--root-ca-file"
-
-
 def _signing(options: Options) -> str:
     return "" if options.cluster_signing_cert_file else "--cluster-signing-cert-file"
 
@@ -68,7 +64,7 @@ CONTROLLERS: Sequence[Entry[Options]] = (
     Entry(ServiceAccountController, "serviceaccount", ServiceAccountController),
     Entry(TokensController, "serviceaccount-token", TokensController, _account_key),
     Entry(LegacyTokenCleaner, "legacy-service-account-token-cleaner", LegacyTokenCleaner),
-    Entry(RootCAPublisher, "root-ca-cert-publisher", RootCAPublisher, _root_ca),
+    Entry(RootCAPublisher, "root-ca-cert-publisher", RootCAPublisher),
     Entry(NodeIPAMController, "nodeipam", NodeIPAMController, _ipam),
     Entry(NodeLifecycleController, "nodelifecycle", NodeLifecycleController),
     Entry(TaintEvictionController, "taint-eviction", TaintEvictionController),

@@ -61,21 +61,38 @@ class Target:
     http2_context: Callable[[], ssl.SSLContext] | None = field(default=None, repr=False, compare=False)
 
 
-def load(path: str | Path) -> Target:
-    """The target of a kubeconfig, or with the empty path that of the pod. Raises the errors of both ways."""
-    return from_kubeconfig(path) if path else in_cluster(time.monotonic, SERVICE_ACCOUNT)
+def load(path: str | Path, master: str = "") -> Target:
+    """The target of `--kubeconfig` and `--master`, or without both that of the pod.
+
+    Raises the errors of both ways.
+    """
+    if not path and not master:
+        return in_cluster(time.monotonic, SERVICE_ACCOUNT)
+    return target_of(_configured(path, master))
 
 
-def load_anonymous(path: str | Path) -> Target:
+def load_anonymous(path: str | Path, master: str = "") -> Target:
     """The server that `load` finds, without any credentials."""
-    if not path:
+    if not path and not master:
         return replace(load(path), token=None)
-    return target_of(replace(kubeconfig.load(path), cert_pem=None, key_pem=None, token=None))
+    return target_of(replace(_configured(path, master), cert_pem=None, key_pem=None, token=None))
 
 
-def load_ca(path: str | Path) -> bytes | None:
+def load_ca(path: str | Path, master: str = "") -> bytes | None:
     """The CA of the server that `load` finds."""
-    return kubeconfig.load(path).ca_pem if path else (SERVICE_ACCOUNT / "ca.crt").read_bytes()
+    if not path and not master:
+        return (SERVICE_ACCOUNT / "ca.crt").read_bytes()
+    return _configured(path, master).ca_pem
+
+
+def _configured(path: str | Path, master: str) -> kubeconfig.Kubeconfig:
+    """The kubeconfig, with `master` as its server. Without a kubeconfig, the client is anonymous."""
+    if not master:
+        return kubeconfig.load(path)
+    # As in client-go, an address without a scheme means plain HTTP, and that gets no credentials.
+    server = master.rstrip("/") if "://" in master else f"http://{master.rstrip('/')}"
+    config = kubeconfig.load(path, server=server) if path else kubeconfig.Kubeconfig(server)
+    return config if server.startswith("https://") else replace(config, token=None)
 
 
 def from_kubeconfig(path: str | Path) -> Target:

@@ -11,6 +11,7 @@ import os
 import socket
 import time
 from collections.abc import Callable, Coroutine, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +24,7 @@ from componentbase.flags import Values
 from componentbase.health import Health, respond
 from componentbase.http import server
 from componentbase.zpages import COMMON, Pages, WithPages
+from kubeclient import transport
 from kubeclient.informer import InformerFactory
 from kubeclient.reload import replaced
 from kubeclient.resources import SERVICECIDRS
@@ -61,6 +63,7 @@ def main(argv: Sequence[str]) -> int:
         _adjust_oom_score(config.oom_score_adj)
     node = values.hostname_override or config.hostname_override or socket.gethostname()
     kubeconfig = config.kubeconfig or values.kubeconfig
+    config = replace(config, master=values.master)
     if values.policies_only:
         return tasks.run(lambda: run_policies(config, kubeconfig, node.strip().lower()))
     pages = Pages("kube-proxy", values.texts(), (*COMMON, "/proxyMode"))
@@ -178,9 +181,10 @@ async def _after_first_sync(proxy: Proxy, config: Config) -> None:
 
 def _connect(config: Config, kubeconfig: str) -> RestClient:
     try:
-        return RestClient.connect(kubeconfig, user_agent="kube-proxy", qps=config.qps, burst=config.burst)
+        target = transport.load(kubeconfig, config.master)
     except NotInCluster as error:
         raise ConfigError(f"clientConnection.kubeconfig is not set and {error}") from None
+    return RestClient(target, user_agent="kube-proxy", qps=config.qps, burst=config.burst)
 
 
 def _adjust_oom_score(score: int) -> None:

@@ -62,6 +62,7 @@ def declare_flags() -> Flags:
     flags.boolean("policies-only", False, "Only enforce NetworkPolicies, beside another proxy.")
     for name, (field, declare) in FIELDS.items():
         declare(flags, name, help=f"Sets {field} if there is no --config.")
+    commonflags.add_master(flags)
     commonflags.add_logging(flags)
     commonflags.add_feature_gates(flags)
     flags.ignore(
@@ -69,7 +70,7 @@ def declare_flags() -> Flags:
         """boot-id-file=/proc/sys/kernel/random/boot_id
         machine-id-file=/etc/machine-id,/var/lib/dbus/machine-id""",
     )
-    flags.refuse("init-only=false master= write-config-to=")
+    flags.refuse("init-only=false write-config-to=")
     return flags
 
 

@@ -182,7 +182,7 @@ def _entry(root: Node, inner: str, name: str | None, asker: str, *, base: Path, 
     return _Entry(where, Field(inner, ENTRIES[inner], {}).read(given, where), base)
 
 
-def _current(root: Node, base: Path, file: Path | str = "", chosen: str = "") -> Kubeconfig:
+def _current(root: Node, base: Path, file: Path | str = "", chosen: str = "", server: str = "") -> Kubeconfig:
     entry = partial(_entry, root, base=base, file=file)
     fields = CONFIG.read(root, "")
     if not (current := chosen or fields["current-context"]):
@@ -195,14 +195,14 @@ def _current(root: Node, base: Path, file: Path | str = "", chosen: str = "") ->
     if context.fields["user"]:
         user = entry("user", context.fields["user"], f"{context.where}.user")
     credentials = _credentials(user)
-    if not cluster.fields["server"]:
+    if not (server := server or cluster.fields["server"]):
         raise cluster.invalid("server", "must be set")
     proxy = cluster.fields["proxy-url"] or ""
     if proxy and not re.match(r"http://[^/]", proxy):
         raise cluster.invalid("proxy-url", "only http:// proxies are supported")
     return replace(
         credentials,
-        server=cluster.fields["server"].rstrip("/"),
+        server=server.rstrip("/"),
         ca_pem=cluster.data("certificate-authority"),
         insecure=bool(cluster.fields["insecure-skip-tls-verify"]),
         server_name=cluster.fields["tls-server-name"] or "",
@@ -230,10 +230,13 @@ def parse(document: Mapping[str, Any], base: Path) -> Kubeconfig:
         return _current(root, base)
 
 
-def load(path: str | Path, context: str = "") -> Kubeconfig:
-    """Read a context of a kubeconfig, by default the current one. Raises KubeconfigError, OSError."""
+def load(path: str | Path, context: str = "", *, server: str = "") -> Kubeconfig:
+    """Read a context of a kubeconfig, by default the current one. Raises KubeconfigError, OSError.
+
+    `server` replaces that of the context's cluster.
+    """
     with reading(Path(path), KubeconfigError) as root:
-        return _current(root, Path(path).parent, path, context)
+        return _current(root, Path(path).parent, path, context, server)
 
 
 def load_users(path: Path) -> dict[str, Kubeconfig]:

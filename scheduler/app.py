@@ -93,7 +93,7 @@ def configuration(values: Values) -> Configuration:
         config = replace(config, notes=notes)
     else:
         config = Configuration((default_profile(),), qps=values.kube_api_qps, burst=values.kube_api_burst)
-    if not config.kubeconfig and not values.kubeconfig:
+    if not config.kubeconfig and not values.kubeconfig and not values.master:
         try:
             transport.load("")
         except transport.NotInCluster as error:
@@ -130,7 +130,7 @@ def _configure_and_run(values: Values) -> int:
 
 async def _run(values: Values, config: Configuration) -> None:
     kubeconfig = config.kubeconfig or values.kubeconfig
-    target = transport.load(kubeconfig)
+    target = transport.load(kubeconfig, values.master)
     election = RestClient(target, user_agent=ELECTION)  # rate-limited bindings must not delay the renewal
     elector = _elector(election, values, config)
     fenced = FencedTransport(transport.open_transport(target), elector.fence) if elector else None
@@ -156,7 +156,7 @@ async def _run(values: Values, config: Configuration) -> None:
         async with asyncio.TaskGroup() as group:
             if values.secure_port:
                 # Without --client-ca-file, the CA of the kubeconfig verifies client certificates.
-                client_ca = transport.load_ca(kubeconfig)
+                client_ca = transport.load_ca(kubeconfig, values.master)
                 app = WithPages(why, Pages(COMPONENT, values.texts()), sets_verbosity=True)
                 serving = secureserving.serve(app, values, socket.gethostname(), client, client_ca)
                 group.create_task(serving, name="secure-port")

@@ -38,7 +38,7 @@ def add_flags(flags: Flags, agent: str, port: int) -> None:
 
 def check_flags(values: Values) -> None:
     """Raises BadFlags."""
-    if not values.kubeconfig:
+    if not values.kubeconfig and not values.master:
         try:
             transport.load("")
         except transport.NotInCluster as error:
@@ -65,7 +65,7 @@ class Manager(abc.ABC):
 
     async def _serve_and_lead(self) -> None:
         values = self._values
-        target = transport.load(values.kubeconfig)
+        target = transport.load(values.kubeconfig, values.master)
         # The lease has a client of its own, so that a burst of writes does not delay its renewal.
         lease_client, elector = self._client(target, transport.open_transport(target)), None
         if values.leader_elect:
@@ -80,7 +80,7 @@ class Manager(abc.ABC):
             if values.secure_port:
                 app = WithPages(Health(), Pages(self._agent, values.texts()), sets_verbosity=True)
                 # Without --client-ca-file, the CA of the kubeconfig verifies client certificates.
-                client_ca = transport.load_ca(values.kubeconfig)
+                client_ca = transport.load_ca(values.kubeconfig, values.master)
                 serving = secureserving.serve(app, values, self._agent, lease_client, client_ca)
                 group.create_task(serving, name="secure-port")
             if elector:

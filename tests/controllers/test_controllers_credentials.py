@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import json
-from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock, Mock
@@ -20,7 +18,8 @@ from controllers.credentials import LIFETIME, AccountToken, AsAccount, open_clie
 from kubeclient.http1.message import NotSent, Request, Response
 from kubeclient.http1.pool import LIMIT
 from kubeclient.transport import Target
-from pki import kubeconfig
+
+SERVER = Target("http://127.0.0.1:1")
 
 
 class Server:
@@ -69,7 +68,7 @@ def test_no_request_is_sent_without_a_token() -> None:
         virtualtime.run(AccountToken(server, "a", server.clock).get())
 
 
-def test_missing_accounts_are_created_at_the_same_time(tmp_path: Path) -> None:
+def test_missing_accounts_are_created_at_the_same_time() -> None:
     """Each request waits until a second one is under way, so one after another would never end."""
 
     async def scenario() -> None:
@@ -81,9 +80,7 @@ def test_missing_accounts_are_created_at_the_same_time(tmp_path: Path) -> None:
             return await server.create()
 
         root = SimpleNamespace(create=create, list=server.list)
-        config = tmp_path / "kubeconfig"
-        config.write_text(json.dumps(kubeconfig.build("a", "http://127.0.0.1:1", b"", b"", b"", user="a")))
-        async with open_clients(root, config, "abcd", clock) as clients:  # type: ignore[arg-type]
+        async with open_clients(root, SERVER, "abcd", clock) as clients:  # type: ignore[arg-type]
             assert set(clients) == set("abcd")
             await clock.settle()
             assert server.given == 2, "two accounts, and no token"
@@ -91,7 +88,7 @@ def test_missing_accounts_are_created_at_the_same_time(tmp_path: Path) -> None:
     virtualtime.run(scenario())
 
 
-def test_the_clients_share_their_connections_but_not_their_tokens(tmp_path: Path) -> None:
+def test_the_clients_share_their_connections_but_not_their_tokens() -> None:
     tokens: list[bytes] = []
     limits: list[int] = []
 
@@ -106,9 +103,7 @@ def test_the_clients_share_their_connections_but_not_their_tokens(tmp_path: Path
     async def scenario() -> None:
         clock = virtualtime.running_clock()
         root: Any = Server(clock)
-        config = tmp_path / "kubeconfig"
-        config.write_text(json.dumps(kubeconfig.build("a", "http://127.0.0.1:1", b"", b"", b"", user="a")))
-        async with open_clients(root, config, {"a", "b"}, clock, transport) as clients:
+        async with open_clients(root, SERVER, {"a", "b"}, clock, transport) as clients:
             for account in "ab":
                 await clients[account].raw("GET", "/version")
 

@@ -82,7 +82,6 @@ def test_a_controller_that_lacks_its_flag_is_skipped_by_name(tmp_path: Path) -> 
     full = to_options(declare_flags().parse(flags))
     lacking = {e.name: e.lacks(bare) for e in registry.CONTROLLERS if e.lacks(bare)}
     assert lacking == {
-        "root-ca-certificate-publisher-controller": "--root-ca-file",
         "node-ipam-controller": "--allocate-node-cidrs",
         "serviceaccount-token-controller": "--service-account-private-key-file",
         "certificatesigningrequest-signing-controller": "--cluster-signing-cert-file",
