@@ -198,6 +198,9 @@ oom_score = 0
   sandbox_image = "{pause}"
   restrict_oom_score_adj = {restrict}
   enable_cdi = true
+  # As in containerd 2: any user of a pod may listen on port 80, and send pings.
+  enable_unprivileged_ports = true
+  enable_unprivileged_icmp = true
   disable_tcp_service = true
   stream_server_address = "127.0.0.1"
   stream_server_port = "0"

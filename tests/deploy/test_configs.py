@@ -51,6 +51,7 @@ def test_containerd_config_is_toml(restrict: bool) -> None:
     cri = document["plugins"]["io.containerd.grpc.v1.cri"]
     assert cri["restrict_oom_score_adj"] is restrict
     assert cri["sandbox_image"] == configs.PAUSE_IMAGE
+    assert cri["enable_unprivileged_ports"] and cri["enable_unprivileged_icmp"]
     assert cri["containerd"]["runtimes"]["runc"]["options"]["SystemdCgroup"] is False
 
 
