@@ -11,8 +11,10 @@ that the disk has changed.
 from __future__ import annotations
 
 import contextlib
+import errno
 import hashlib
 import os
+import shutil
 import threading
 import time
 from collections.abc import Callable, Generator, Iterator, Mapping
@@ -54,7 +56,17 @@ _DAMAGE: Final = (
 
 LOCAL_FAULTS: Final = (DatabaseDamaged, DatabaseReplaced, lmdb.Error, OSError, MemoryError)
 """Errors that one member alone can have while it reads or writes, whatever the request."""
-_NO_SPACE: Final = (lmdb.DiskError, lmdb.MapFullError)
+_NEARLY_FULL: Final = 1 << 20  # free bytes; a file system keeps some for its own records
+
+
+def _is_out_of_space(error: BaseException, path: Path) -> bool:
+    """True if LMDB could not write `path` for lack of space."""
+    if isinstance(error, lmdb.DiskError | lmdb.MapFullError):
+        return True
+    # If the disk takes only a part of a write, LMDB reports EIO, as it does for a broken disk.
+    if isinstance(error, lmdb.Error) and os.strerror(errno.EIO) in str(error):
+        return shutil.disk_usage(path.parent).free < _NEARLY_FULL
+    return False
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,6 +152,8 @@ class Backend:
         Without `lock`, LMDB makes no lock file, and only one thread may use the database.
         """
         self.path = path
+        self.compacted_copy = path.with_name(path.name + ".tmp")
+        self._incoming = path.with_name(path.name + ".new")
         self._map_bytes, self._readonly = map_bytes, readonly
         self._lock = lock
         self._snapshots: WeakSet[Snapshot] = WeakSet()
@@ -285,7 +299,9 @@ class Backend:
             began = time.perf_counter()
             self._commit(batch, meta)
             measures.BACKEND_COMMITS.add(time.perf_counter() - began)
-        except _NO_SPACE as error:
+        except lmdb.Error as error:
+            if not _is_out_of_space(error, self.path):
+                raise
             self._abort_snapshots()  # they keep the pages that were freed since they began
             raise DatabaseFull from error
 
@@ -306,6 +322,11 @@ class Backend:
                     txn.put(row, _seal(row, value), db=self._tables[table])
             for _, name, value in meta.rows():
                 txn.put(name, _seal(name, value), db=self._meta)
+
+    def remove_leftovers(self) -> None:
+        """Remove the half-written files of a process that was killed. Call it before anything makes one."""
+        self.compacted_copy.unlink(missing_ok=True)
+        self._incoming.unlink(missing_ok=True)
 
     def copy_compacted(self, target: Path) -> None:
         """Write a copy without free pages. Runs in a thread, while nothing commits. Raises DatabaseFull."""
@@ -372,14 +393,15 @@ class Backend:
 
     @contextlib.contextmanager
     def _new_file(self, rows: Iterator[TableRow]) -> Iterator[Path]:
-        fresh = self.path.with_name(self.path.name + ".new")
+        fresh = self._incoming
         fresh.unlink(missing_ok=True)
         try:
             _write_database(fresh, rows, self._map_bytes)
             yield fresh
         except BaseException as error:
+            is_full = _is_out_of_space(error, fresh)
             fresh.unlink(missing_ok=True)  # it holds space that the other files of this disk need
-            if isinstance(error, _NO_SPACE):
+            if is_full:
                 raise DatabaseFull from error
             raise
 

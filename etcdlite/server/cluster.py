@@ -234,24 +234,25 @@ class Maintenance:
     async def snapshot(self, request: rpc.SnapshotRequest) -> AsyncIterator[bytes]:
         """The whole database at this moment in etcd's format, then its SHA-256."""
         self._member.check_admin()
-        await self._state_machine.flush()
-        self._warn_of_scrypt()
-        _, chunks = self._state_machine.backend.stream(snapshot_file.encode)
-        remaining: int | None = None
-        with closing(chunks):
-            while (blob := await asyncio.to_thread(next, chunks, None)) is not None:
-                if not blob:
-                    continue
-                if remaining is None:
-                    remaining = snapshot_file.database_bytes(blob)
-                    log.info("sending database snapshot to client", extra={"total-bytes": remaining})
-                remaining = max(0, remaining - len(blob))
-                yield rpc.SnapshotResponse(
-                    header=self._member.response_header(),
-                    remaining_bytes=remaining,
-                    blob=blob,
-                    version=SERVER_VERSION,
-                ).SerializeToString()
+        async with self._state_machine.saving():
+            await self._state_machine.flush()
+            self._warn_of_scrypt()
+            _, chunks = self._state_machine.backend.stream(snapshot_file.encode)
+            remaining: int | None = None
+            with closing(chunks):
+                while (blob := await asyncio.to_thread(next, chunks, None)) is not None:
+                    if not blob:
+                        continue
+                    if remaining is None:
+                        remaining = snapshot_file.database_bytes(blob)
+                        log.info("sending database snapshot to client", extra={"total-bytes": remaining})
+                    remaining = max(0, remaining - len(blob))
+                    yield rpc.SnapshotResponse(
+                        header=self._member.response_header(),
+                        remaining_bytes=remaining,
+                        blob=blob,
+                        version=SERVER_VERSION,
+                    ).SerializeToString()
 
     def _warn_of_scrypt(self) -> None:
         for name, user in self._state_machine.auth.users.items():

@@ -18,7 +18,7 @@ import contextlib
 import errno
 import logging
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -57,6 +57,7 @@ RESTING_FLUSH_BYTES: Final = 1 << 20  # until the values that wait have this siz
 FLUSH_AT: Final = 10_000  # changes that bring the next commit forward
 FULL_INTERVAL: Final = 1.0  # seconds between two attempts to write to a full disk
 _NO_QUOTA: Final = 1 << 39  # bytes; more than a store ever holds
+SAVE_PATIENCE: Final = 600.0  # seconds for which a defragmentation waits for backups
 COMPACT_KEYS: Final = 256  # keys compacted between two turns of the loop
 _ALARMS: Final = frozenset(rpc.AlarmType.values()) - {rpc.NONE}
 
@@ -112,6 +113,10 @@ class EtcdStateMachine:
         self._dirty, self._full, self._compacting = asyncio.Event(), asyncio.Event(), asyncio.Event()
         self.resting = False
         self._flushing = asyncio.Lock()
+        self._defragmenting = asyncio.Lock()
+        self._savers = 0  # clients that read a snapshot
+        self._no_savers = asyncio.Event()
+        self._no_savers.set()
         self._compacted = asyncio.Condition()
         self._executor = threads(1, "store-flush")
         self._installed = 0  # snapshots since the start
@@ -454,15 +459,38 @@ class EtcdStateMachine:
             await self._compacted.wait_for(lambda: not self.store.compacting)
         await self.flush()
 
+    @contextlib.asynccontextmanager
+    async def saving(self) -> AsyncIterator[None]:
+        """Keep the database file during the block, in which a client reads a snapshot of it."""
+        async with self._defragmenting:
+            self._savers += 1
+            self._no_savers.clear()
+        try:
+            yield
+        finally:
+            self._savers -= 1
+            if not self._savers:
+                self._no_savers.set()
+
     async def defragment(self) -> None:
         """Rewrite the file without free pages. Meanwhile entries are applied, but not flushed."""
-        await self.flush()
-        target = self.backend.path.with_name(self.backend.path.name + ".tmp")
+        async with self._defragmenting:
+            # As in etcd, a running backup finishes first. One that takes longer than this is aborted.
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(SAVE_PATIENCE):
+                    await self._no_savers.wait()
+            await self.flush()
+            await self._rewrite_database()
+
+    async def _rewrite_database(self) -> None:
         async with self._flushing:
             loop, installed = asyncio.get_running_loop(), self._installed
-            await asyncio.shield(loop.run_in_executor(self._executor, self.backend.copy_compacted, target))
-            if installed == self._installed:  # otherwise the copy is out of date, and the file new
-                self._replace_database(target)
+            copy = self.backend.compacted_copy
+            await asyncio.shield(loop.run_in_executor(self._executor, self.backend.copy_compacted, copy))
+            if installed == self._installed:
+                self._replace_database(copy)
+            else:  # the copy is out of date, and the file new
+                await loop.run_in_executor(self._executor, partial(copy.unlink, missing_ok=True))
             self._used_bytes = self.backend.size_in_use()
 
 

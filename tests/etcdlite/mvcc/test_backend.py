@@ -8,7 +8,9 @@ import hashlib
 import os
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
+import lmdb
 import pytest
 
 from etcdlite.mvcc.backend import SNAPSHOT_MAGIC, Backend, Batch, Meta
@@ -79,6 +81,19 @@ def test_a_copy_that_does_not_fit_is_removed(backend: Backend, monkeypatch: pyte
     with pytest.raises(DatabaseFull):
         backend.copy_compacted(target)
     assert not target.exists()
+
+
+@pytest.mark.parametrize(("free", "expected"), [(0, DatabaseFull), (1 << 30, lmdb.Error)])
+def test_a_short_write_is_a_full_disk_only_if_it_is_full(
+    free: int, expected: type[Exception], backend: Backend, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def short_write(*_: object) -> None:
+        raise lmdb.Error("mdb_txn_commit: Input/output error")
+
+    monkeypatch.setattr(backend, "_commit", short_write)
+    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=free))
+    with pytest.raises(expected):
+        fill(backend)
 
 
 def test_deletes_and_rows(backend: Backend) -> None:

@@ -239,6 +239,22 @@ def test_a_snapshot_replaces_what_is_being_written(
     source.backend.close()
 
 
+def test_a_defragmentation_waits_for_a_backup(tmp_path: Path) -> None:
+    async def act(_requests: Requests, state_machine: EtcdStateMachine, _fake: FakeConsensus) -> None:
+        without_pauses(state_machine.apply(entries(put(b"k"))))
+        await state_machine.flush()
+        whole = b"".join(state_machine.backend.snapshot()[1])
+        async with asyncio.TaskGroup() as tasks, state_machine.saving():
+            _, chunks = state_machine.backend.snapshot()
+            defragmenting = tasks.create_task(state_machine.defragment())
+            await asyncio.wait([defragmenting], timeout=0.1)
+            assert not defragmenting.done()
+            assert b"".join(chunks) == whole
+        assert b"".join(state_machine.backend.snapshot()[1]) == whole
+
+    play(tmp_path, act)
+
+
 def test_outcomes_reach_their_requests(tmp_path: Path) -> None:
     async def act(requests: Requests, state_machine: EtcdStateMachine, fake: FakeConsensus) -> None:
         fake.auto = False
