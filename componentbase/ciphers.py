@@ -46,6 +46,11 @@ def restrict(context: ssl.SSLContext, min_version: str, suites: Sequence[str]) -
     """Apply both settings to the context, and return it."""
     if min_version == "VersionTLS13":
         context.minimum_version = ssl.TLSVersion.TLSv1_3
+    choose(context, suites)
+    return context
+
+
+def choose(context: ssl.SSLContext, suites: Sequence[str]) -> None:
+    """Allow only these suites of TLS 1.2. Without any, the defaults stay."""
     if chosen := [CIPHER_SUITES[name] for name in suites if CIPHER_SUITES[name]]:
         context.set_ciphers(":".join(chosen))
-    return context

@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import contextlib
 import faulthandler
-import logging
 import os
 import ssl
 import sys
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from componentbase import flags, log, tasks, tlsutil
+from componentbase import flags, tasks
 from componentbase.grpcwire.keepalive import Keepalive
-from etcdlite import defaults, otherflags
+from etcdlite import configfile, defaults, logoutputs, otherflags, tlsflags
 from etcdlite.consensus import bootstrap
 from etcdlite.consensus.config import ConsensusConfig
 from etcdlite.consensus.errors import ConfigurationError, Removed
@@ -23,10 +22,10 @@ from etcdlite.consensus.membership import check_own_urls, parse_cluster
 from etcdlite.mvcc.errors import DatabaseDamaged
 from etcdlite.server import compactor, garbage, ports, traces
 from etcdlite.server.context import CLUSTER_VERSION, SERVER_VERSION, Settings
-from etcdlite.server.ports import ListenConfig, ServerTLS
+from etcdlite.server.ports import ListenConfig
 from etcdlite.server.server import EtcdServer
 from etcdlite.server.statemachine import NewerEntry
-from etcdlite.snapshot import datadir
+from etcdlite.snapshot import datadir, waldir
 from etcdlite.wal.records import WalCorrupt
 
 _SETTINGS = Settings()
@@ -43,8 +42,10 @@ def declare_flags() -> flags.Flags:
         go_flag=True,
         version=f"etcd Version: {SERVER_VERSION}\nAPI version: {CLUSTER_VERSION.rpartition('.')[0]}",
     )
+    known.string("config-file", "", "A YAML file with flags. It replaces all other flags and variables.")
     known.string("name", defaults.NAME, "Human-readable name for this member.")
     known.string("data-dir", "", "Path to the data directory (default: <name>.etcd).")
+    known.string("wal-dir", "", "Path to a dedicated directory for the log (default: <data-dir>/member/wal).")
     known.strings("listen-client-urls", [defaults.CLIENT_URL], "URLs to listen on for clients.")
     known.strings("advertise-client-urls", [defaults.CLIENT_URL], "Client URLs for the other members.")
     known.strings("listen-peer-urls", [defaults.PEER_URL], "URLs to listen on for peers.")
@@ -68,14 +69,7 @@ def declare_flags() -> flags.Flags:
         "Refuse membership changes that would cost the majority.",
     )
     known.integer("max-learners", _SETTINGS.max_learners, "Maximum of learners in the cluster.")
-    known.string("cert-file", "", "Certificate of the client port.")
-    known.string("key-file", "", "Key of the client port.")
-    known.string("trusted-ca-file", "", "CA of clients' certificates. Clients without one are refused.")
-    known.boolean("client-cert-auth", False, "Use the common name of a client's certificate as its user.")
-    known.string("peer-cert-file", "", "Certificate for links between members.")
-    known.string("peer-key-file", "", "Key of the peer port.")
-    known.string("peer-trusted-ca-file", "", "CA of peers' certificates. Peers without one are refused.")
-    known.boolean("peer-client-cert-auth", False, "Needs --peer-trusted-ca-file, which does the same.")
+    tlsflags.declare(known)
     _declare_limits(known)
     _declare_behaviour(known)
     otherflags.declare(known)
@@ -156,6 +150,9 @@ def _declare_behaviour(known: flags.Flags) -> None:
     )
     traces.add_flags(known)
     known.string("log-format", "console", "console or json.", choices=["console", "json"])
+    known.strings(
+        "log-outputs", ["default"], "stderr, stdout, systemd/journal, or files.", check=logoutputs.check
+    )
 
 
 def _initial_cluster(given: flags.Values, origin: datadir.Origin) -> dict[str, list[str]]:
@@ -186,38 +183,6 @@ def _check(given: flags.Values) -> None:
                 raise ConfigurationError(f"--{flag.replace('_', '-')}: {url!r} is not http(s)://host:port")
 
 
-def _client_tls(given: flags.Values) -> ServerTLS | None:
-    if not given.cert_file and not given.key_file:
-        if any(urlsplit(url).scheme == "https" for url in given.listen_client_urls):
-            raise ConfigurationError("--listen-client-urls: https needs --cert-file and --key-file")
-        if any(urlsplit(url).scheme == "https" for url in given.listen_metrics_urls):
-            raise ConfigurationError("--listen-metrics-urls: https needs --cert-file and --key-file")
-        return None
-    if not given.cert_file or not given.key_file:
-        raise ConfigurationError("--cert-file and --key-file must be given together")
-    if given.client_cert_auth and not given.trusted_ca_file:
-        raise ConfigurationError("--client-cert-auth needs --trusted-ca-file")
-    return ServerTLS(
-        cert=Path(given.cert_file),
-        key=Path(given.key_file),
-        ca=Path(given.trusted_ca_file) if given.trusted_ca_file else None,
-        names_users=given.client_cert_auth,
-    )
-
-
-def _peer_tls(given: flags.Values) -> tuple[ssl.SSLContext | None, ssl.SSLContext | None]:
-    cert, key, ca = given.peer_cert_file, given.peer_key_file, given.peer_trusted_ca_file
-    if not cert:
-        return None, None
-    if given.peer_client_cert_auth and not ca:
-        raise ConfigurationError("--peer-client-cert-auth needs --peer-trusted-ca-file")
-    server = tlsutil.ReloadingContext(
-        lambda: tlsutil.server_context(cert, key, ca or None, bool(ca)), cert, key
-    )
-    client = tlsutil.ReloadingContext(lambda: tlsutil.client_context(ca or None, cert, key), cert, key)
-    return server, client
-
-
 def _either(given: flags.Values, name: str) -> Any:
     """The value of a flag of etcd 3.6, or of its older name with `experimental-`."""
     chosen = name if given.changed(name) else f"experimental-{name}"
@@ -225,11 +190,16 @@ def _either(given: flags.Values, name: str) -> Any:
 
 
 def _consensus_config(
-    given: flags.Values, data_dir: Path, origin: datadir.Origin, peer_client_tls: ssl.SSLContext | None
+    given: flags.Values,
+    data_dir: Path,
+    wal_dir: Path | None,
+    origin: datadir.Origin,
+    peer_client_tls: ssl.SSLContext | None,
 ) -> ConsensusConfig:
     return ConsensusConfig(
         name=given.name,
         data_dir=data_dir,
+        wal_dir=wal_dir,
         restored=origin is datadir.Origin.RESTORED,
         initial_cluster=_initial_cluster(given, origin),
         initial_cluster_token=given.initial_cluster_token,
@@ -275,36 +245,44 @@ async def opened(given: flags.Values) -> AsyncIterator[EtcdServer]:
     A start has one order: lock, bind, read, check, and only then write. So one that is refused harms neither
     the data nor a running member. Raises ConfigurationError, DatabaseDamaged, WalCorrupt, OSError.
     """
+    data_dir = Path(given.data_dir or f"{given.name}.etcd")
     try:
         _check(given)
+        wal_dir = waldir.chosen(data_dir, given.wal_dir)
         traces.setup(given)
-        peer_server_tls, peer_client_tls = _peer_tls(given)
-        listen = _listen_config(given, peer_server_tls)
+        tls = tlsflags.read(given, data_dir)
+        listen = _listen_config(given, tls)
+        peer_client_tls = tls.peers.client_context() if tls.peers else None
         settings = _settings(given)
         compaction = compactor.parse(given.auto_compaction_mode, given.auto_compaction_retention)
     except (OSError, ValueError) as error:
         raise ConfigurationError(str(error)) from error
-    data_dir = Path(given.data_dir or f"{given.name}.etcd")
-    with datadir.locked(data_dir):
+
+    def keep_choices() -> None:
+        waldir.bind(data_dir, wal_dir)
+        tls.save_new_certificates()
+
+    with datadir.locked(data_dir, wal_dir):
         async with ports.bound(listen) as bound:
-            origin = datadir.prepare(data_dir, joins=given.initial_cluster_state == "existing")
-            config = _consensus_config(given, data_dir, origin, peer_client_tls)
+            origin = datadir.prepare(data_dir, wal_dir, joins=given.initial_cluster_state == "existing")
+            config = _consensus_config(given, data_dir, wal_dir, origin, peer_client_tls)
             found = await bootstrap.find(config, bound.peers)
             with datadir.kept_if_damaged(data_dir):
-                server = EtcdServer(config, settings, bound, found, compaction=compaction)
+                server = EtcdServer(
+                    config, settings, bound, found, compaction=compaction, on_accepted=keep_choices
+                )
             yield server
 
 
-def _listen_config(given: flags.Values, peer_tls: ssl.SSLContext | None) -> ListenConfig:
-    tls = _client_tls(given)
-    if tls is not None:
-        tls.context()  # report a file that cannot be read, even if no URL needs it
+def _listen_config(given: flags.Values, tls: tlsflags.MemberTLS) -> ListenConfig:
+    if tls.clients is not None:
+        tls.clients.server_context()  # report a file that cannot be read, even if no URL needs it
     return ListenConfig(
         client_urls=given.listen_client_urls,
         metrics_urls=given.listen_metrics_urls,
-        tls=tls,
+        tls=tls.clients,
         peer_urls=given.listen_peer_urls or given.initial_advertise_peer_urls,
-        peer_tls=peer_tls,
+        peer_tls=tls.peers.server_context() if tls.peers else None,
         max_streams=given.max_concurrent_streams,
         keepalive=Keepalive(
             interval=given.grpc_keepalive_interval,
@@ -322,11 +300,29 @@ def _leaves(group: BaseExceptionGroup[BaseException]) -> Iterator[BaseException]
             yield each
 
 
+def read_flags(argv: Sequence[str], environ: Mapping[str, str]) -> flags.Values:
+    """The flags, or the settings of `--config-file`. Raises FlagError and OSError for that file."""
+    known = declare_flags()
+    given = known.parse(argv, environ)
+    if not given.config_file:
+        return given
+    loaded = configfile.load(Path(given.config_file), known)
+    for name in given.texts():
+        if given.changed(name) and name != "config-file":
+            print(f"Flag --{name} has no effect here: --config-file replaces it", file=sys.stderr)
+    for note in loaded.notes:
+        print(note, file=sys.stderr)
+    return loaded.values
+
+
 def main(argv: Sequence[str]) -> int:
     """Run one member until SIGTERM. Returns the exit status."""
-    given = declare_flags().parse(argv, os.environ)
-    log.setup("etcdlite", format="etcd-json" if given.log_format == "json" else "text")
-    logging.getLogger().setLevel(given.log_level.upper())
+    try:
+        given = read_flags(argv, os.environ)
+        logoutputs.setup(given.log_outputs, format=given.log_format, level=given.log_level)
+    except (flags.FlagError, OSError) as error:
+        print(f"etcdlite: {error}", file=sys.stderr)
+        return 1
     faulthandler.enable()  # an unreadable page of the mapped database kills the process: print where
 
     garbage.set_thresholds()

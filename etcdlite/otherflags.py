@@ -53,7 +53,11 @@ def _ignored(flags: Flags) -> None:
             {prefix}compaction-sleep-interval=10ms {prefix}downgrade-check-time=5s {prefix}memory-mlock=false
             {prefix}warning-apply-duration=100ms {prefix}warning-unary-request-duration=300ms""",
         )
-    flags.ignore("there is one logger", "logger=zap log-package-levels=")
+        flags.ignore(
+            "a peer's address is never compared with its certificate",
+            f"{prefix}peer-skip-client-san-verification=false|true",
+        )
+    flags.ignore("there is one logger", "logger=zap|zap log-package-levels=")
     flags.ignore("the same metrics are always served", "metrics=basic|basic|extensive")
     flags.ignore("writes are always synced", "unsafe-no-fsync=false|false")
     flags.ignore(
@@ -61,7 +65,7 @@ def _ignored(flags: Flags) -> None:
         """discovery-fallback=proxy discovery-proxy= discovery-srv-name= log-rotation-config-json=
         experimental-compact-hash-check-time=1m proxy-dial-timeout=1000 proxy-failure-wait=5000
         proxy-read-timeout=0 proxy-refresh-interval=30000 proxy-write-timeout=5000
-        self-signed-cert-validity=1 compact-hash-check-time=1m discovery-cacert= discovery-cert=
+        compact-hash-check-time=1m discovery-cacert= discovery-cert=
         discovery-dial-timeout=2s discovery-insecure-skip-tls-verify=false discovery-insecure-transport=true
         discovery-keepalive-time=2s discovery-keepalive-timeout=6s discovery-key= discovery-password=
         discovery-request-timeout=5s discovery-user=""",
@@ -70,15 +74,11 @@ def _ignored(flags: Flags) -> None:
 
 def _refused(flags: Flags) -> None:
     flags.refuse(
-        """auth-token=simple auth-token-ttl=300 auto-tls=false bcrypt-cost=10 cipher-suites=
-        client-cert-allowed-hostname= client-cert-file= client-crl-file= client-key-file= config-file= cors=*
-        debug=false discovery= discovery-srv= enable-grpc-gateway=true enable-log-rotation=false
-        experimental-compact-hash-check-enabled=false
+        """auth-token=simple auth-token-ttl=300 bcrypt-cost=10 cors=*| debug=false discovery=
+        discovery-endpoints= discovery-srv= discovery-token= enable-grpc-gateway=true
+        enable-log-rotation=false experimental-compact-hash-check-enabled=false
         experimental-enable-lease-checkpoint=false experimental-enable-lease-checkpoint-persist=false
-        experimental-enable-v2v3= experimental-peer-skip-client-san-verification=false
-        experimental-stop-grpc-service-on-defrag=false host-whitelist=* listen-client-http-urls=
-        log-outputs=default|stderr peer-auto-tls=false peer-cert-allowed-cn= peer-cert-allowed-hostname=
-        peer-client-cert-file= peer-client-key-file= peer-crl-file= proxy=off socket-reuse-address=false
-        socket-reuse-port=false tls-max-version=|TLS1.3 tls-min-version=TLS1.2 v2-deprecation=not-yet
-        wal-dir= discovery-endpoints= discovery-token= peer-skip-client-san-verification=false"""
+        experimental-enable-v2v3= experimental-stop-grpc-service-on-defrag=false host-whitelist=*|
+        listen-client-http-urls= proxy=off socket-reuse-address=false socket-reuse-port=false
+        v2-deprecation=not-yet"""
     )

@@ -18,7 +18,7 @@ from componentbase.backoff import Backoff
 from componentbase.tasks import all_of
 from etcdlite.consensus import transport, wire
 from etcdlite.consensus.config import ConsensusConfig
-from etcdlite.consensus.engine import WAL_FOLDER, Engine
+from etcdlite.consensus.engine import Engine
 from etcdlite.consensus.errors import BadChange, ConfigurationError
 from etcdlite.consensus.membership import Member, Membership, cluster_id, member_id
 from etcdlite.consensus.peerport import NOT_RUNNING, PeerPort
@@ -60,7 +60,7 @@ def from_flags(config: ConsensusConfig) -> Bootstrapped:
 
 async def find(config: ConsensusConfig, port: PeerPort) -> Bootstrapped:
     """Ids of this member. It writes nothing. Raises ConfigurationError, WalCorrupt."""
-    owner = Wal.owner(PosixDisk(config.data_dir), WAL_FOLDER)
+    owner = Wal.owner(PosixDisk(config.data_dir), config.wal_folder)
     if owner is not None:
         return Bootstrapped(Identity(owner.cluster_id, NodeId(owner.member_id)))
     if config.force_new_cluster:

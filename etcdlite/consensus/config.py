@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from etcdlite import defaults
-from etcdlite.consensus.engine import EngineConfig
+from etcdlite.consensus.engine import WAL_FOLDER, EngineConfig
 from etcdlite.consensus.membership import Membership
 from etcdlite.consensus.timers import LEASE, microseconds
 from etcdlite.raft.state import RaftConfig
@@ -27,6 +27,7 @@ class ConsensusConfig:
 
     name: str
     data_dir: Path
+    wal_dir: Path | None = None  # an absolute path; without it, the log is in `data_dir`
     initial_cluster: Mapping[str, Sequence[str]]
     initial_cluster_token: str = defaults.CLUSTER_TOKEN
     # "new", or "existing": without a log in data_dir, the peers are asked.
@@ -45,6 +46,11 @@ class ConsensusConfig:
     pre_vote: bool = defaults.PRE_VOTE
     lease_reads: bool = defaults.LEASE_READS  # a leader may serve reads alone (raft/lease.py)
 
+    @property
+    def wal_folder(self) -> str:
+        """The log's path for a `Disk` on `data_dir`."""
+        return str(self.wal_dir or WAL_FOLDER)
+
     def of_engine(self, ids: Metadata, initial_members: Membership | None) -> EngineConfig:
         """The settings of the member's engine. `initial_members` is None unless it starts a cluster."""
         return EngineConfig(
@@ -59,6 +65,7 @@ class ConsensusConfig:
                 lease_reads=self.lease_reads,
             ),
             bootstrap=initial_members,
+            wal_folder=self.wal_folder,
             force_new=self.force_new_cluster,
             snapshot_count=self.snapshot_count,
             catch_up_entries=self.catch_up_entries,

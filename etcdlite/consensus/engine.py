@@ -57,6 +57,7 @@ class EngineConfig:
     metadata: Metadata  # the ids of cluster and member
     raft: RaftConfig
     bootstrap: Membership | None  # the founders of a new cluster; None for a member that joins
+    wal_folder: str = WAL_FOLDER
     snapshot_count: int = defaults.SNAPSHOT_COUNT  # entries between two compactions
     catch_up_entries: int = defaults.CATCH_UP_ENTRIES  # stay, so that a slow follower needs no snapshot
     log_bytes: int = 32 << 20  # limit of the log in memory; a larger one is compacted early, to half of this
@@ -147,10 +148,14 @@ class Engine:
     def _open_log(self, disk: Disk) -> tuple[Wal, Recovered]:
         """Read the log, and make the state machine fit it (see `recovery`)."""
         config = self.config
-        if not Wal.exists(disk, WAL_FOLDER):
+        if not Wal.exists(disk, config.wal_folder):
             first = recovery.first_log(config.metadata, config.bootstrap)
-            Wal.create(disk, WAL_FOLDER, config.metadata, first=first, segment_bytes=config.segment_bytes)
-        wal, recovered = Wal.open(disk, WAL_FOLDER, segment_bytes=config.segment_bytes, check=self._check_log)
+            Wal.create(
+                disk, config.wal_folder, config.metadata, first=first, segment_bytes=config.segment_bytes
+            )
+        wal, recovered = Wal.open(
+            disk, config.wal_folder, segment_bytes=config.segment_bytes, check=self._check_log
+        )
         try:
             if config.force_new:
                 recovery.force_new_cluster(wal, recovered, config.raft.id)

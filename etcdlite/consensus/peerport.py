@@ -61,7 +61,7 @@ async def opened(urls: Sequence[str], tls: ssl.SSLContext | None) -> AsyncIterat
             host, port, secure = address(url, listen=True)
             if secure and tls is None:
                 raise ConfigurationError(
-                    f"{url} needs a peer certificate (--peer-cert-file, --peer-key-file)"
+                    f"{url} needs a peer certificate (--peer-cert-file, --peer-key-file), or --peer-auto-tls"
                 )
             try:
                 server = await asyncio.get_running_loop().create_server(

@@ -22,7 +22,7 @@ from etcdlite.server.cluster import Cluster, Maintenance
 from etcdlite.server.concurrency import Election, Lock
 from etcdlite.server.context import Credentials, Member, credentials
 from etcdlite.server.kv import KV, Lease
-from etcdlite.server.ports import ServerTLS
+from etcdlite.server.tls import TLSInfo
 from etcdlite.server.watch import WatchService
 
 UnaryMethod = Callable[[Any], Awaitable[bytes]]
@@ -210,7 +210,7 @@ def _auth_methods(auth: Auth) -> Mapping[str, UnaryMethod]:
     }
 
 
-def methods(member: Member, watch: WatchService, tls: ServerTLS | None) -> dict[str, Method]:
+def methods(member: Member, watch: WatchService, tls: TLSInfo | None) -> dict[str, Method]:
     """Handlers of all methods, by path. Methods of the API without a handler are refused by name."""
     gate = _Interceptor(member, trust_certificates=tls is not None and tls.names_users)
     unary = _unary_methods(member)

@@ -13,41 +13,18 @@ import socket
 import ssl
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any, Final, NamedTuple
 from urllib.parse import urlsplit
 
-from componentbase import tlsutil
 from componentbase.grpcwire.keepalive import Keepalive
 from componentbase.http import server as httpserver
 from etcdlite import defaults
 from etcdlite.consensus import peerport
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.peerport import PeerPort
+from etcdlite.server.tls import TLSInfo
 
 _NO_SUCH_ADDRESS: Final = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ServerTLS:
-    """PEM files of the client port.
-
-    With `ca`, clients need a certificate that it signed (etcd's --trusted-ca-file). With `names_users`, the
-    certificate's common name is the user's name.
-    """
-
-    cert: Path
-    key: Path = field(repr=False)
-    ca: Path | None = None
-    names_users: bool = False
-
-    def context(self) -> ssl.SSLContext:
-        """Read the files, and again when the certificate is renewed. Raises OSError."""
-        return tlsutil.ReloadingContext(
-            lambda: tlsutil.server_context(self.cert, self.key, self.ca, self.ca is not None),
-            self.cert,
-            self.key,
-        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,7 +34,7 @@ class ListenConfig:
     client_urls: Sequence[str]
     peer_urls: Sequence[str]
     metrics_urls: Sequence[str] = ()
-    tls: ServerTLS | None = field(default=None, repr=False)
+    tls: TLSInfo | None = field(default=None, repr=False)
     peer_tls: ssl.SSLContext | None = field(default=None, repr=False)
     max_streams: int = defaults.MAX_STREAMS  # open calls on one connection
     keepalive: Keepalive = field(default_factory=Keepalive)
@@ -98,18 +75,18 @@ async def bound(config: ListenConfig) -> AsyncIterator[Ports]:
             yield Ports(config, peers, metrics, clients)
 
 
-def _context(url: str, tls: ServerTLS | None) -> ssl.SSLContext | None:
-    return tls.context() if tls is not None and urlsplit(url).scheme == "https" else None
+def _context(url: str, tls: TLSInfo | None) -> ssl.SSLContext | None:
+    return tls.server_context() if tls is not None and urlsplit(url).scheme == "https" else None
 
 
-def _open_metrics(url: str, tls: ServerTLS | None, closing: contextlib.ExitStack) -> Port:
+def _open_metrics(url: str, tls: TLSInfo | None, closing: contextlib.ExitStack) -> Port:
     parts = urlsplit(url)
     sock = httpserver.listen(parts.hostname or "", parts.port or 0)
     closing.callback(sock.close)
     return Port(url, sock, _context(url, tls))
 
 
-async def _bind_urls(urls: Sequence[str], tls: ServerTLS | None, closing: contextlib.ExitStack) -> list[Port]:
+async def _bind_urls(urls: Sequence[str], tls: TLSInfo | None, closing: contextlib.ExitStack) -> list[Port]:
     ports = []
     for url in urls:
         parts = urlsplit(url)

@@ -7,6 +7,7 @@ import gc
 import logging
 import math
 import time
+from collections.abc import Callable
 from typing import Final
 
 from componentbase import sdnotify
@@ -57,12 +58,17 @@ class EtcdServer:
         found: Bootstrapped,
         *,
         compaction: compactor.Policy | None = None,
+        on_accepted: Callable[[], None] = lambda: None,
     ) -> None:
-        """Open the database and load it. Raises DatabaseDamaged, OSError."""
+        """Open the database and load it. Raises DatabaseDamaged, OSError.
+
+        `on_accepted` is called when nothing can refuse the data any more.
+        """
         data_dir = config.data_dir
         PosixDisk(data_dir).make_folder("member")
         self._ports = ports
         self._found = found
+        self._on_accepted = on_accepted
         self._compaction = compaction
         timeout = settings.request_timeout
         self.requests = Requests(timeout=timeout, max_request_bytes=settings.max_request_bytes)
@@ -108,6 +114,8 @@ class EtcdServer:
         """The last step that can refuse the data. Whatever writes starts after it."""
         try:
             await self.consensus.open(self._found)
+            self.state_machine.backend.remove_leftovers()
+            self._on_accepted()
         except BaseException:
             self.state_machine.backend.close()
             raise

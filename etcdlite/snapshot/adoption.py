@@ -34,14 +34,20 @@ from etcdlite.wal.codec import Metadata
 log = logging.getLogger(__name__)
 
 ETCD_DATABASE: Final = "member/snap/db"
+ETCD_SEGMENTS: Final = "*-*.wal"
 
 
-def adopt(data_dir: Path) -> None:
-    """Convert the directory, or leave it as it is. Raises ConfigurationError, DatabaseDamaged, OSError."""
+def adopt(data_dir: Path, wal_dir: Path) -> None:
+    """Convert the directory, or leave it as it is. Raises ConfigurationError, DatabaseDamaged, OSError.
+
+    etcd's log is in `wal_dir` only if its restore was given that flag too.
+    """
+    if not any(wal_dir.glob(ETCD_SEGMENTS)):
+        wal_dir = data_dir / MEMBER / "wal"
     source = data_dir / ETCD_DATABASE
     with filelock.locked(source):  # the real etcd holds this lock while it runs
         try:
-            owner, members = _read_log(data_dir)
+            owner, members = _read_log(data_dir, wal_dir)
         except (DecodeError, ValueError, KeyError, TypeError) as error:
             raise DatabaseDamaged(f"{data_dir}: the log of etcd is damaged: {error}") from error
         with (
@@ -72,12 +78,12 @@ def _used_by_etcd(data_dir: Path) -> ConfigurationError:
     )
 
 
-def _read_log(data_dir: Path) -> tuple[Metadata, Membership]:
+def _read_log(data_dir: Path, wal_dir: Path) -> tuple[Metadata, Membership]:
     """The ids and members that the restore has chosen."""
     ids = pb.Metadata()
     marker = pb.Marker()
     members: dict[int, Member] = {}
-    for segment in sorted(data_dir.glob("member/wal/*-*.wal")):
+    for segment in sorted(wal_dir.glob(ETCD_SEGMENTS)):
         for record in read_records(segment):
             if record.type == RecordType.METADATA:
                 ids.ParseFromString(record.data)

@@ -19,13 +19,13 @@ from etcdlite.consensus.engine import SNAPSHOT_FOLDER, WAL_FOLDER
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.mvcc import backend
 from etcdlite.mvcc.errors import DatabaseDamaged
-from etcdlite.snapshot import adoption, buckets, file, founding
+from etcdlite.snapshot import adoption, buckets, file, founding, waldir
 from etcdlite.snapshot.adoption import ETCD_DATABASE
 from etcdlite.snapshot.founding import ADOPTED, MEMBER, RESTORED, UNFINISHED
 from etcdlite.wal import codec
 from etcdlite.wal.disk import PosixDisk
 from etcdlite.wal.records import RecordKind
-from etcdlite.wal.segments import is_segment, read_only
+from etcdlite.wal.segments import read_only
 
 log = logging.getLogger(__name__)
 
@@ -50,44 +50,90 @@ class Origin(enum.Enum):
 
 
 @contextlib.contextmanager
-def locked(data_dir: Path) -> Iterator[None]:
-    """Keep other members and restores out of a directory. Raises ConfigurationError, OSError.
+def locked(data_dir: Path, wal_dir: Path | None = None) -> Iterator[None]:
+    """Keep other members and restores out of these directories. Raises ConfigurationError, OSError.
 
     A missing one is created, and removed again if the block fails and leaves it empty.
     """
-    for path in (data_dir, data_dir / MEMBER, data_dir / WAL_FOLDER, data_dir / DATABASE):
-        if path.is_symlink() and not path.exists():
+    for path in (data_dir, data_dir / MEMBER, data_dir / WAL_FOLDER, data_dir / DATABASE, wal_dir):
+        if path is not None and path.is_symlink() and not path.exists():
             raise ConfigurationError(f"{path} is a link to {path.readlink()}, which does not exist")
-    existed = data_dir.exists()
-    if existed and not data_dir.is_dir():
+    if data_dir.exists() and not data_dir.is_dir():
         raise ConfigurationError(f"{data_dir} is not a directory; a snapshot must be restored first")
-    PosixDisk(data_dir).make_folder(".")
-    with filelock.locked(data_dir):
+    if wal_dir is not None and wal_dir.exists() and not wal_dir.is_dir():
+        raise ConfigurationError(f"--wal-dir {wal_dir} is not a directory")
+    with _locked_folder(data_dir), _locked_folder(wal_dir) if wal_dir else contextlib.nullcontext():
+        yield
+
+
+@contextlib.contextmanager
+def _locked_folder(folder: Path) -> Iterator[None]:
+    missing = [each for each in (folder, *folder.parents) if not each.exists()]
+    PosixDisk(folder).make_folder(".")
+    with filelock.locked(folder):
         try:
             yield
         except Exception:
-            if not existed:
-                with contextlib.suppress(OSError):
-                    data_dir.rmdir()
+            with contextlib.suppress(OSError):
+                for each in missing:
+                    each.rmdir()
             raise
 
 
-def prepare(data_dir: Path, *, joins: bool = False) -> Origin:
-    """Check a directory that is `locked`, and convert it if one of etcd's tools has restored it.
+def prepare(data_dir: Path, wal_dir: Path | None = None, *, joins: bool = False) -> Origin:
+    """Check directories that are `locked`, and convert them if one of etcd's tools has restored them.
 
-    Raises ConfigurationError, DatabaseDamaged, WalCorrupt, OSError. The directory is unchanged then.
+    Raises ConfigurationError, DatabaseDamaged, WalCorrupt, OSError. The directories are unchanged then.
     """
     if (data_dir / UNFINISHED / ADOPTED).exists() and not (data_dir / MEMBER).exists():
         founding.finish(data_dir)
-    if any(is_segment(path.name) for path in _entries(data_dir / WAL_FOLDER)):
+    waldir.check_owner(data_dir, wal_dir or data_dir / WAL_FOLDER)
+    if wal_dir is None:
+        return _find_origin(data_dir, data_dir / WAL_FOLDER, joins=joins)
+    if waldir.has_log(data_dir / WAL_FOLDER):
+        _refuse_second_log(data_dir, wal_dir)
+        origin = _find_origin(data_dir, data_dir / WAL_FOLDER, joins=joins)
+    else:
+        _refuse_unrelated_files(data_dir, wal_dir)
+        origin = _find_origin(data_dir, wal_dir, joins=joins)
+    if waldir.has_log(data_dir / WAL_FOLDER):  # a restore has written it
+        waldir.move_log(data_dir, wal_dir)
+    return origin
+
+
+def _refuse_second_log(data_dir: Path, wal_dir: Path) -> None:
+    """The data directory has its own log. Only that of a restore may move to `wal_dir`."""
+    if not waldir.is_copy(data_dir, wal_dir):
+        raise waldir.foreign(data_dir, wal_dir)
+    if not (data_dir / MEMBER / RESTORED).exists():
+        raise ConfigurationError(
+            f"the log of {data_dir} is in {data_dir / WAL_FOLDER}: leave out --wal-dir,"
+            f" or move the log's files to {wal_dir}"
+        )
+    waldir.check_unused(wal_dir, "*.wal", "*.tmp")
+
+
+def _refuse_unrelated_files(data_dir: Path, wal_dir: Path) -> None:
+    """The data directory has no log, so `wal_dir` has that of its database, or nothing."""
+    if waldir.has_log(wal_dir):
+        if not (data_dir / DATABASE).exists():
+            raise waldir.foreign(data_dir, wal_dir)
+    elif (data_dir / ETCD_DATABASE).exists():
+        waldir.check_unused(wal_dir, adoption.ETCD_SEGMENTS, "*.tmp")
+    else:
+        waldir.check_unused(wal_dir)
+
+
+def _find_origin(data_dir: Path, log_folder: Path, *, joins: bool) -> Origin:
+    if waldir.has_log(log_folder):
         _refuse_second_database(data_dir)
-        _refuse_lost_database(data_dir)
+        _refuse_lost_database(data_dir, log_folder)
         return Origin.RESTORED if (data_dir / MEMBER / RESTORED).exists() else Origin.STARTED
     if backend.has_rows(data_dir / DATABASE):
         raise ConfigurationError(f"{data_dir} has a database, but its log is lost: {_REPAIR}")
     if (data_dir / ETCD_DATABASE).exists():
         _refuse_old_format(data_dir)
-        adoption.adopt(data_dir)
+        adoption.adopt(data_dir, log_folder)
         return Origin.RESTORED
     _refuse_remains(data_dir)
     if not joins:  # a member that joins gets all data from its peers, whatever backups lie here
@@ -146,11 +192,11 @@ def _refuse_second_database(data_dir: Path) -> None:
             )
 
 
-def _refuse_lost_database(data_dir: Path) -> None:
+def _refuse_lost_database(data_dir: Path, log_folder: Path) -> None:
     """Without a database, the log must begin with its first entry, or a leader's snapshot must be here."""
     if _length(data_dir / DATABASE) or any(data_dir.glob(f"{SNAPSHOT_FOLDER}/*.snap")):
         return
-    for segment in read_only(data_dir / WAL_FOLDER):
+    for segment in read_only(log_folder):
         for record in segment.records:
             if record.kind is RecordKind.SNAPSHOT and codec.decode_snapshot(record.payload).index:
                 raise ConfigurationError(f"{data_dir} has a log, but its database is lost: {_REPAIR}")

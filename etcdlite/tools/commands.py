@@ -11,6 +11,7 @@ from pathlib import Path
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.membership import check_own_urls, parse_cluster
 from etcdlite.mvcc.errors import DatabaseDamaged, DatabaseFull
+from etcdlite.snapshot import waldir
 from etcdlite.snapshot.file import has_digest
 from etcdlite.tools.restore import Layout, Restore, restore
 from etcdlite.tools.status import status
@@ -21,14 +22,14 @@ FAILURES = (ConfigurationError, DatabaseDamaged, DatabaseFull, WalCorrupt, OSErr
 
 
 def restore_snapshot(snapshot: Path, given: argparse.Namespace, layout: Layout) -> None:
-    if given.wal_dir:
-        raise ConfigurationError("--wal-dir is not supported")
+    data_dir = given.data_dir or Path(f"{given.member}.etcd")
     cluster = parse_cluster(given.initial_cluster)
     if given.initial_advertise_peer_urls:
         check_own_urls(cluster, given.member, given.initial_advertise_peer_urls.split(","))
     wanted = Restore(
         snapshot=snapshot,
-        data_dir=given.data_dir or Path(f"{given.member}.etcd"),
+        data_dir=data_dir,
+        wal_dir=waldir.chosen(data_dir, given.wal_dir),
         name=given.member,
         initial_cluster=cluster,
         initial_cluster_token=given.initial_cluster_token,

@@ -11,6 +11,7 @@ from etcdlite.mvcc.backend import Backend
 from etcdlite.mvcc.revision import main_of
 from etcdlite.pb import internal_pb2, kv_pb2
 from etcdlite.raft.types import Entry, EntryKind
+from etcdlite.snapshot import waldir
 from etcdlite.wal import codec
 from etcdlite.wal.records import Record, RecordKind
 from etcdlite.wal.segments import is_segment, read_only
@@ -20,7 +21,7 @@ _SECRET = frozenset({"password", "hashedPassword", "token"})
 
 def dump_wal(data_dir: Path) -> Iterator[str]:
     """The records of a log, oldest first. Raises FileNotFoundError, and WalCorrupt at a damaged record."""
-    folder = data_dir / "member" / "wal"
+    folder = waldir.last_place(data_dir)
     if not any(is_segment(path.name) for path in folder.glob("*")):
         raise FileNotFoundError(f"{folder}: no log")
     for segment in read_only(folder):

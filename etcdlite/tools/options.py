@@ -23,7 +23,7 @@ def declare_restore(parser: argparse.ArgumentParser) -> None:
     _switch(parser, "mark-compacted", "close the watches of the old cluster")
     declare_hash_check(parser)
     add("--initial-memory-map-size", type=int, help=argparse.SUPPRESS)  # it tunes bbolt
-    add("--wal-dir", default="", help=argparse.SUPPRESS)  # refused by name
+    add("--wal-dir", default="", help="a dedicated directory for the log")
 
 
 def declare_hash_check(parser: argparse.ArgumentParser) -> None:

@@ -16,7 +16,7 @@ from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.membership import Membership, cluster_id, member_id
 from etcdlite.consensus.transport import address
 from etcdlite.mvcc.backend import Backend, Batch, Meta, has_rows
-from etcdlite.snapshot import buckets, datadir, etcdmember, file, founding
+from etcdlite.snapshot import buckets, datadir, etcdmember, file, founding, waldir
 from etcdlite.snapshot.adoption import ETCD_DATABASE
 from etcdlite.snapshot.datadir import DATABASE
 from etcdlite.v2 import etcdfiles
@@ -45,6 +45,7 @@ class Restore:
 
     snapshot: Path
     data_dir: Path
+    wal_dir: Path | None = None
     name: str
     initial_cluster: Mapping[str, Sequence[str]]
     initial_cluster_token: str
@@ -72,11 +73,13 @@ def restore(wanted: Restore) -> Restored:
     """
     _check_options(wanted)
     write = _write_for_etcd if wanted.layout is Layout.ETCD else _write_for_etcdlite
-    with datadir.locked(wanted.data_dir):
-        _check_empty(wanted.data_dir)
+    with datadir.locked(wanted.data_dir, wanted.wal_dir):
+        _check_empty(wanted.data_dir, wanted.wal_dir)
         with founding.building(wanted.data_dir) as folder:
             owner, meta = write(wanted, folder)
         founding.finish(wanted.data_dir)
+        if wanted.wal_dir is not None:
+            waldir.move_log(wanted.data_dir, wanted.wal_dir)
     return Restored(owner.cluster_id, owner.member_id, meta.revision, meta.compacted)
 
 
@@ -144,8 +147,13 @@ def _has_v3_data(folder: Path) -> bool:
         return any(database.rows(buckets.KEYS))
 
 
-def _check_empty(data_dir: Path) -> None:
-    if {path.name for path in data_dir.iterdir()} - {founding.UNFINISHED, "lost+found"}:
+def _check_empty(data_dir: Path, wal_dir: Path | None) -> None:
+    harmless = {founding.UNFINISHED, "lost+found"}
+    if wal_dir is not None:
+        waldir.check_unused(wal_dir)
+        if wal_dir.resolve().parent == data_dir.resolve():
+            harmless.add(wal_dir.name)
+    if {path.name for path in data_dir.iterdir()} - harmless:
         raise ConfigurationError(f'data-dir "{data_dir}" not empty or could not be read')
 
 

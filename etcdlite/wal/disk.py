@@ -1,6 +1,7 @@
 """The disk interface of the log, and its implementation on a real file system.
 
-Paths are relative to the interface's root and use `/`. These are durable:
+Paths are relative to the interface's root and use `/`. Only those below `--wal-dir` are absolute.
+These are durable:
 
 * a file's content after `File.sync`;
 * a file's name (creation, renaming, removal) after `sync_dir` of the folder that holds it.

@@ -128,7 +128,7 @@ class Wal:
     def _repair(self, tail: bytes) -> None:
         """Remove what a crash has left: a segment that was never finished, and a torn batch."""
         for name in self._disk.list(self._folder):
-            if name.endswith(_TEMPORARY):
+            if name.endswith(segments.SUFFIX + _TEMPORARY):
                 self._disk.remove(f"{self._folder}/{name}")
         if tail.strip(b"\0"):
             # Damage within the last batch looks the same, so a person may still want these bytes.

@@ -28,6 +28,13 @@ def settings(flags: str, folder: Path) -> Settings:
         ("--key-file=a", "together"),
         ("--cert-file=a --key-file=b --client-cert-auth", "needs --trusted-ca-file"),
         ("--peer-cert-file=a --peer-key-file=b --peer-client-cert-auth", "needs --peer-trusted-ca-file"),
+        ("--peer-auto-tls --peer-cert-allowed-cn=a", "--peer-cert-allowed-cn needs --peer-trusted-ca-file"),
+        ("--peer-auto-tls --peer-trusted-ca-file=a", "would refuse the certificates of --peer-auto-tls"),
+        ("--peer-auto-tls --peer-client-cert-file=a", "--peer-client-key-file must be given together"),
+        ("--auto-tls --client-crl-file=a", "--client-crl-file needs --trusted-ca-file"),
+        ("--self-signed-cert-validity=0", "must be from 1 to"),
+        ("--tls-min-version=TLS1.3 --tls-max-version=TLS1.2", "is greater than"),
+        ("--tls-min-version=TLS1.3 --cipher-suites=TLS_AES_128_GCM_SHA256", "when only TLS1.3"),
     ],
 )
 def test_what_cannot_work_is_refused_by_name(flags: str, message: str, tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ from etcdlite.snapshot import datadir
 from etcdlite.tools.restore import Layout, Restore, restore
 from etcdlite.wal.records import WalCorrupt
 from tests.etcdlite.server import members
-from tests.etcdlite.server.starts import open_and_close
+from tests.etcdlite.server.starts import count_start, open_and_close
 from tests.etcdlite.snapshot.files import content_of, write_snapshot
 
 
@@ -73,6 +73,14 @@ def test_a_damaged_log_is_left_as_it_is(zeros: int, message: str, tmp_path: Path
         asyncio.run(serve())
     assert refusal.group_contains((WalCorrupt, ConfigurationError), match=message)
     assert content_of(tmp_path) == before
+
+
+def test_a_start_removes_the_copies_of_a_killed_process(tmp_path: Path) -> None:
+    count_start(tmp_path)
+    for name in ("db.tmp", "db.new"):
+        (tmp_path / "member" / name).write_bytes(b"half")
+    assert count_start(tmp_path) == 2
+    assert not list(tmp_path.glob("member/db.*"))
 
 
 @pytest.mark.slow

@@ -174,7 +174,7 @@ def test_a_conversion_holds_no_copy_of_the_data(tmp_path: Path) -> None:
         ("snapshot restore", "exactly one argument"),
         ("snapshot restore file --endpoints=x", "unknown flag: --endpoints"),
         ("snapshot restore file --skip-hash-check=true", "no such snapshot"),
-        ("snapshot restore file --wal-dir w", "--wal-dir is not supported"),
+        ("snapshot restore file --data-dir w/d --wal-dir w", "must be a directory of its own"),
         ("snapshot restore file --initial-advertise-peer-urls http://a:1", "but missing from"),
         ("snapshot restore file --initial-cluster default=a:1", "must be http"),
         ("snapshot restore file --initial-cluster default=http://a:1,b=http://a:1", "duplicate"),
