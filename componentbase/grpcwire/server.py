@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from types import TracebackType
 from typing import Any, Final, Protocol, Self
 
-from componentbase import optionaltls, tlsutil
+from componentbase import listening, optionaltls, tlsutil
 from componentbase.deadlines import Timetable
 from componentbase.grpcwire import rpc
 from componentbase.grpcwire.connection import Limits, Stream
@@ -417,7 +417,7 @@ class Server:
 
         With `other`, HTTP/1.1 is preferred in TLS: a client that accepts both is not a gRPC client.
         """
-        return await self._listen(tls, host=host or None, port=port)
+        return await self._listen(tls, **listening.server_address(host, port))
 
     async def listen_bound(self, sock: socket.socket, tls: ssl.SSLContext | None = None) -> int:
         """The same on a TCP socket that is bound already. It is closed at shutdown."""

@@ -46,7 +46,7 @@ from uvicorn import Config
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 from uvicorn.server import ServerState
 
-from componentbase import tlsutil
+from componentbase import listening, tlsutil
 from componentbase.http.stream import RawStream
 from componentbase.http2 import asgi
 from componentbase.orderedset import OrderedSet
@@ -96,6 +96,9 @@ class Protocol(HttpToolsProtocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
+        if self.client and self.server and self.server[1] is not None:
+            self.client = listening.host_and_port(self.client)
+            self.server = listening.host_and_port(self.server)
         tls = transport.get_extra_info("ssl_object")
         self._tls = tlsutil.peer(tls) if tls is not None else {"peer_cert_der": None}
         self._header_bytes: int | None = None  # received of request headers that are not complete
@@ -223,23 +226,6 @@ class Protocol(HttpToolsProtocol):
         super()._start_asgi_task(cycle, quiet_when_cancelled)
 
 
-def listen(host: str, port: int) -> socket.socket:
-    """A listening TCP socket. Raises OSError that names the address."""
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    sock = socket.socket(family, socket.SOCK_STREAM)
-    try:
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        if family == socket.AF_INET6:
-            sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
-        sock.setblocking(False)
-        sock.bind((host, port))
-        sock.listen(2048)
-    except OSError as error:
-        sock.close()
-        raise OSError(error.errno, f"cannot listen on {host}:{port}: {error.strerror}") from error
-    return sock
-
-
 class _ByAlpn(asyncio.Protocol):
     """Passes a connection to the protocol that its TLS handshake has chosen."""
 
@@ -306,12 +292,12 @@ async def serve(
 
     ASGI lifespan events are not sent: each daemon opens and closes its own resources.
     """
-    sock = sock if sock is not None else listen(host, port)
+    sock = sock if sock is not None else listening.listen(host, port)
     connections = Connections(app, keep_alive, max_streams)
     listener = partial(
         asyncio.get_running_loop().create_server,
         partial(_ByAlpn, connections) if ssl_context else connections.protocol,
-        backlog=2048,
+        backlog=listening.BACKLOG,
         ssl=ssl_context,
         ssl_handshake_timeout=HANDSHAKE_TIMEOUT if ssl_context else None,
     )

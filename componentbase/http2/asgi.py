@@ -15,7 +15,7 @@ from functools import lru_cache
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote
 
-from componentbase import tlsutil
+from componentbase import listening, tlsutil
 from componentbase.http2.connection import Limits, Stream
 from componentbase.http2.fields import CONNECTION_SPECIFIC, check_plain, content_length, take_request_line
 from componentbase.http2.frames import ErrorCode
@@ -373,4 +373,4 @@ class Protocol(ServerProtocol):
 
 def _address(transport: asyncio.BaseTransport, name: str) -> tuple[str, int] | None:
     found = transport.get_extra_info(name)
-    return (str(found[0]), int(found[1])) if isinstance(found, tuple) else None
+    return listening.host_and_port(found) if isinstance(found, tuple) else None

@@ -10,6 +10,7 @@ import contextlib
 import ssl
 from collections.abc import AsyncIterator, Callable, Sequence
 
+from componentbase.listening import server_address
 from componentbase.orderedset import OrderedSet
 from etcdlite.consensus.connections import FramedConnection
 from etcdlite.consensus.errors import ConfigurationError
@@ -66,8 +67,7 @@ async def opened(urls: Sequence[str], tls: ssl.SSLContext | None) -> AsyncIterat
             try:
                 server = await asyncio.get_running_loop().create_server(
                     lambda: peer_port.accept(),
-                    host,
-                    port,
+                    **server_address(host, port),
                     ssl=tls if secure else None,
                     reuse_address=True,
                     start_serving=False,  # so that a cancellation cannot leave it open

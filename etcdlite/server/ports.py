@@ -8,23 +8,20 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import errno
 import socket
 import ssl
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
+from componentbase import listening
 from componentbase.grpcwire.keepalive import Keepalive
-from componentbase.http import server as httpserver
 from etcdlite import defaults
 from etcdlite.consensus import peerport
 from etcdlite.consensus.errors import ConfigurationError
 from etcdlite.consensus.peerport import PeerPort
 from etcdlite.server.tls import TLSInfo
-
-_NO_SUCH_ADDRESS: Final = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -81,7 +78,7 @@ def _context(url: str, tls: TLSInfo | None) -> ssl.SSLContext | None:
 
 def _open_metrics(url: str, tls: TLSInfo | None, closing: contextlib.ExitStack) -> Port:
     parts = urlsplit(url)
-    sock = httpserver.listen(parts.hostname or "", parts.port or 0)
+    sock = listening.listen(parts.hostname or "", parts.port or 0)
     closing.callback(sock.close)
     return Port(url, sock, _context(url, tls))
 
@@ -96,43 +93,35 @@ async def _bind_urls(urls: Sequence[str], tls: TLSInfo | None, closing: contextl
         if has_both and parts.scheme == "http":
             continue
         try:
-            sockets = await _bind_host(parts.hostname, parts.port, closing)
+            sockets = await _bind_host(parts.hostname or "", parts.port or 0, closing)
         except OSError as error:
             raise _cannot_listen(url, error) from error
         ports += [Port(url, sock, context, also_plain=has_both) for sock in sockets]
     return ports
 
 
-async def _bind_host(
-    host: str | None, port: int | None, closing: contextlib.ExitStack
-) -> list[socket.socket]:
+async def _bind_host(host: str, port: int, closing: contextlib.ExitStack) -> list[socket.socket]:
     """A socket for each address of the host. `localhost` may name one of IPv6 that this machine lacks."""
-    loop = asyncio.get_running_loop()
-    found = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+    addresses = [host]
+    if host and ":" not in host:
+        found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+        addresses = list(dict.fromkeys(str(address[0]) for *_, address in found))
     sockets = []
     failures = []
-    for family, *_, address in dict.fromkeys(found):
+    for address in addresses:
         try:
-            sockets.append(_bind(family, address, closing))
+            sock = listening.bind(address, port)
         except OSError as error:
-            if error.errno not in _NO_SUCH_ADDRESS:
+            if error.errno not in listening.NO_SUCH_ADDRESS:
                 raise
             failures.append(error)
+            continue
+        closing.callback(sock.close)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        sockets.append(sock)
     if not sockets:
         raise failures[0]
     return sockets
-
-
-def _bind(family: int, address: Any, closing: contextlib.ExitStack) -> socket.socket:
-    sock = socket.socket(family, socket.SOCK_STREAM)
-    closing.callback(sock.close)
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    if family == socket.AF_INET6:
-        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
-    sock.setblocking(False)
-    sock.bind(address)
-    return sock
 
 
 def _cannot_listen(url: str, error: OSError) -> ConfigurationError:

@@ -12,6 +12,7 @@ from pathlib import Path
 from componentbase import tasks
 from componentbase.accounts import Accounts
 from componentbase.http import server as http
+from componentbase.listening import listen
 from componentbase.portguard import Guard
 from deploy.access.host import HostAccess
 from deploy.gateway import router
@@ -47,7 +48,7 @@ def console(subject: Subject, port: int, prometheus_file: Path | None) -> int:
 
 async def _serve(subject: Subject, port: int, prometheus_file: Path | None) -> None:
     admin = subject.admin
-    listening = http.listen("127.0.0.1", port)
+    listening = listen("127.0.0.1", port)
     port = int(listening.getsockname()[1])
     if prometheus_file is not None:
         await asyncio.to_thread(prometheus.write_configuration, prometheus_file, port)

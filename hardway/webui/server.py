@@ -16,6 +16,7 @@ from collections.abc import Callable
 from urllib.parse import urlsplit
 
 from componentbase.http.stream import RawStream
+from componentbase.listening import server_address
 from componentbase.portguard import Guard
 from componentbase.tasks import Background, deadline
 from hardway.webui import explain, files, headers, totals
@@ -186,7 +187,7 @@ async def run(host: str, port: int, serving: Callable[[int], Static]) -> None:
                 background.spawn("connection", connection(self))
 
         loop = asyncio.get_running_loop()
-        listening = await loop.create_server(Accepted, host, port)
+        listening = await loop.create_server(Accepted, **server_address(host, port))
         chosen = serving(int(listening.sockets[0].getsockname()[1]))
         async with listening:
             await listening.serve_forever()

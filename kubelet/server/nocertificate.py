@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import logging
 
+from componentbase.listening import server_address
 from componentbase.log import Limited
 
 log = logging.getLogger(__name__)
@@ -33,5 +34,5 @@ async def refuse_handshakes(host: str, port: int) -> None:
             warnings.warning("TLS handshake error: no serving certificate available for the kubelet")
             writer.write(INTERNAL_ERROR)
 
-    with contextlib.closing(await asyncio.start_server(refuse, host, port)):
+    with contextlib.closing(await asyncio.start_server(refuse, **server_address(host, port))):
         await asyncio.Event().wait()

@@ -19,7 +19,8 @@ from apiserver import options, tls
 from apiserver.reloading import Reloader
 from componentbase import tlsutil, virtualtime
 from componentbase.health import Health
-from componentbase.http.server import listen, serve
+from componentbase.http.server import serve
+from componentbase.listening import listen
 from pki.ca import Authority
 from pki.certs import Profile, Usage
 from pki.selfsigned import serving_pair

@@ -11,7 +11,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from apiserver import options, tls
 from componentbase.health import Health
-from componentbase.http.server import listen, serve
+from componentbase.http.server import serve
+from componentbase.listening import listen
 from pki.ca import Authority
 from tests.support.ports import free_port
 

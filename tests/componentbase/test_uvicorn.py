@@ -25,8 +25,8 @@ USED: list[tuple[type, set[str], str]] = [
         {"self", "super()"},
         """_get_upgrade _start_asgi_task _unset_keepalive_if_required client connection_lost connection_made
         connections cycle data_received flow loop on_headers_complete on_message_begin on_response_complete
-        parser scope send_400_response timeout_keep_alive timeout_keep_alive_handler timeout_keep_alive_task
-        transport""",
+        parser scope send_400_response server timeout_keep_alive timeout_keep_alive_handler
+        timeout_keep_alive_task transport""",
     ),
     (
         RequestResponseCycle,

@@ -62,6 +62,7 @@ TRAITS: Mapping[str, Callable[[], bool]] = {
     "freezer-v1": Path("/sys/fs/cgroup/freezer/cgroup.procs").exists,
     "glibc": lambda: hasattr(ctypes.CDLL(None), "malloc_trim"),
     "HARDWAY_LONG=1": lambda: os.environ.get("HARDWAY_LONG") == "1",
+    "ipv6": lambda: Path("/proc/net/if_inet6").exists() and bool(Path("/proc/net/if_inet6").read_text()),
     "ipvs": Path("/proc/net/ip_vs").exists,
     "seccomp-profile": _has_seccomp_profile,
     "store-in-memory": lambda: not os.environ.get("HARDWAY_ETCD_SERVERS"),

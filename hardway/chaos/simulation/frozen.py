@@ -30,7 +30,8 @@ from componentbase import tasks
 from componentbase.clock import RealClock
 from componentbase.flags import Values
 from componentbase.forwarder import Forwarder
-from componentbase.http.server import listen, serve
+from componentbase.http.server import serve
+from componentbase.listening import listen
 from deploy.etcdtools import serve as snapshots
 
 START_SECONDS = 120.0

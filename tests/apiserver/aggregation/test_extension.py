@@ -14,7 +14,8 @@ import orjson
 
 from apimachinery.objects import Object
 from componentbase.http.client import dial
-from componentbase.http.server import listen, serve
+from componentbase.http.server import serve
+from componentbase.listening import listen
 from tests.apiserver.aggregation.apiservices import SERVICES, api_service, eventually
 from tests.apiserver.aggregation.credentials import Credentials
 from tests.apiserver.aggregation.extension import GROUP, ROOT, VERSION, Extension

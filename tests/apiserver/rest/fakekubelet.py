@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from componentbase import tlsutil
-from componentbase.http.server import listen, serve
+from componentbase.http.server import serve
+from componentbase.listening import listen
 from pki.layout import generate
 from tests.apiserver.devserver import names
 from tests.apiserver.harness import DEFAULT_ACCOUNT, PODS, Harness, harness, pod
