@@ -45,11 +45,11 @@ def layout(message: bytes) -> _Layout:
         questions, *counts = struct.unpack_from(">4H", message, 4)
         position = _HEADER
         for _ in range(questions):
-            position = _after_name(message, position) + 4
+            position = after_name(message, position) + 4
         ttls: list[tuple[int, int]] = []
         denial: int | None = None
         for number in range(sum(counts)):
-            position = _after_name(message, position)
+            position = after_name(message, position)
             kind, _, ttl, size = struct.unpack_from(">HHIH", message, position)
             # The TTL field of an OPT record is not a time (RFC 6891 6.1.3).
             if kind != _OPT:
@@ -74,7 +74,7 @@ def capped(message: bytes, max_ttl: int) -> bytes:
     return bytes(changed)
 
 
-def _after_name(message: bytes, position: int) -> int:
+def after_name(message: bytes, position: int) -> int:
     while size := message[position]:
         if size >= 0xC0:
             return position + 2
@@ -158,7 +158,7 @@ def _aged(entry: _Entry, query: bytes, age: int) -> bytes:
     message = bytearray(entry.message)
     message[:2] = query[:2]
     # The client compares the question byte by byte, including upper and lower case.
-    end = _after_name(query, _HEADER)
+    end = after_name(query, _HEADER)
     message[_HEADER:end] = query[_HEADER:end]
     for position, ttl in entry.ttls:
         struct.pack_into(">I", message, position, max(0, ttl - age))

@@ -35,7 +35,7 @@ _OTHER_PLUGINS = """
 class Settings:
     """`flags` are those of the whole process. `reload` is the seconds between two reads of the file, or 0.
 
-    `source` is the file after imports and variables. `notes` are for the log.
+    `source` is the file after imports and variables, and `text` before. `notes` are for the log.
     """
 
     source: list[Directive]
@@ -43,6 +43,7 @@ class Settings:
     blocks: list[Block] = field(default_factory=list, compare=False)
     reload: float = 0.0
     notes: list[str] = field(default_factory=list)
+    text: str = field(default="", compare=False)
 
 
 def settings(text: str, port: int = 53, file: str = "") -> Settings:
@@ -52,7 +53,7 @@ def settings(text: str, port: int = 53, file: str = "") -> Settings:
     if not servers:
         raise Directive(file, 1).error("there is no server block")
     flags = {flag: "" for flag, _ in PAGES.values()} | {"lameduck": "0s", "domain": ""}
-    result = Settings(servers, flags, notes=importer.notes)
+    result = Settings(servers, flags, notes=importer.notes, text=text)
     taken: set[tuple[str, int, str]] = set()
     for server in servers:
         with _errors_of(server, "server block"):
@@ -134,15 +135,13 @@ class _BlockReader:
         if self._plugin.block:
             raise self._plugin.block[0].refused()
         match self._plugin.words:
-            case ["errors"] | ["errors", "stdout"]:
+            case ["errors"] | ["errors", "stdout"] | ["loadbalance"] | ["loadbalance", "round_robin"]:
                 pass  # its name in the list of plugins switches it on
             case ["loop"]:
                 self._block.on_loop = "exit"
             case ["bind", *addresses] if addresses:
                 earlier = self._block.bind if "bind" in self._block.plugins else ()
                 self._block.bind = (*earlier, *(str(ipaddress.ip_address(text)) for text in addresses))
-            case ["loadbalance"] | ["loadbalance", "round_robin"]:
-                self._note("addresses keep their order")
             case ["reload", *interval_and_jitter] if len(interval_and_jitter) <= 2:
                 interval, *_ = map(parse_duration, interval_and_jitter or ["30s"])
                 self._result.reload = max(2.0, interval)  # the minimum of CoreDNS
@@ -154,6 +153,7 @@ class _BlockReader:
         address = " ".join(self._arguments) or default
         if not re.fullmatch(r"\S*:[0-9]{1,5}", address):
             raise self._line.refused()
+        _number(address.rpartition(":")[2], 0, 65535)
         self._set_flag(flag, address)
         for words in self._options():
             if self._name != "health" or words[:-1] != ["lameduck"]:

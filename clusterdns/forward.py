@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from clusterdns import config, metrics, wire
-from componentbase import udp
+from componentbase import listening, udp
 
 log = logging.getLogger(__name__)
 
@@ -232,7 +232,7 @@ class Forwarder:
             log.error(
                 "the upstream servers forward to this one: forwarding is off", extra={"to": self._upstreams}
             )
-            self._loop = Loop(self._probe, metrics.address_label(*sender[:2]))
+            self._loop = Loop(self._probe, metrics.address_label(*listening.host_and_port(sender)))
             self._upstreams = []
         return True
 

@@ -8,10 +8,11 @@ from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from typing import Any, NamedTuple
 
-from clusterdns import metrics, querylog, wire
-from clusterdns.config import zone_of
+from clusterdns import loadbalance, metrics, querylog, wire
+from clusterdns.config import Block, zone_of
 from clusterdns.plugins import Chain, Outcome, Reply, failure
 from clusterdns.records import MAX_CNAMES
+from componentbase import listening
 from componentbase.log import Limited, one_line
 
 _errors = Limited(logging.getLogger(__name__))
@@ -19,6 +20,7 @@ _errors = Limited(logging.getLogger(__name__))
 MAX_MEMO = 10_000  # lasting replies; any change of an object clears them
 MAX_MEMO_QUERY = 512  # bytes
 _TRANSFERS = frozenset({"AXFR", "IXFR"})
+_NO_BLOCK = Block([])  # for a name outside of all zones
 
 
 class Received(NamedTuple):
@@ -30,6 +32,14 @@ class Received(NamedTuple):
     at: float
 
 
+class _Remembered(NamedTuple):
+    """A lasting response, its metrics, and the addresses in it that are shuffled for each client."""
+
+    response: bytes
+    series: metrics.Series
+    addresses: loadbalance.Places
+
+
 class Resolver:
     """`chains` are by zone.
 
@@ -37,18 +47,24 @@ class Resolver:
     """
 
     def __init__(self, chains: Mapping[str, Chain], server: str, version: Callable[[], int]) -> None:
+        self._server = server
+        self.use(chains, version)
+
+    def use(self, chains: Mapping[str, Chain], version: Callable[[], int]) -> None:
+        """Give further queries to other server blocks."""
         self._chains = chains
         self._with_hosts = [chain for chain in chains.values() if chain.block.hosts]
-        self._server = server
         self._version = version
-        self._memo: dict[tuple[bytes, bool, bool], tuple[bytes, metrics.Series]] = {}
+        self._memo: dict[tuple[bytes, bool, bool], _Remembered] = {}
         self._memo_version = -1
 
     def handle(self, received: Received) -> bytes | Callable[[], Awaitable[bytes]] | None:
         """The response, or a function that fetches it, or None for no response."""
         self._forget_if_changed()
         if known := self._memo.get(_memo_key(received)):
-            response, series = known
+            response, series, addresses = known
+            if addresses:
+                response = loadbalance.shuffled(response, addresses)
             series.observe(len(received.data), len(response), time.monotonic() - received.at)
             return received.data[:2] + response[2:]
         try:
@@ -56,19 +72,20 @@ class Resolver:
         except wire.BadQuery as error:
             return error.reply
         zone = zone_of(query.name.lower(), self._chains)
+        block = self._chains[zone].block if zone else _NO_BLOCK
         try:
             outcome = self._resolve(received, 0, query)
         except Exception as error:
             outcome = _after_error(query, error)
         if isinstance(outcome, Reply):
-            return self._finish(received, query, zone, outcome)
+            return self._finish(received, query, zone, block, outcome)
 
         async def fetch() -> bytes:
             try:
                 reply = await outcome()
             except Exception as error:
                 reply = _after_error(query, error)
-            return self._finish(received, query, zone, reply)
+            return self._finish(received, query, zone, block, reply)
 
         return fetch
 
@@ -89,29 +106,39 @@ class Resolver:
             return failure(query, "REFUSED")
         return chain.resolve(query, partial(self._resolve, received, aliases + 1))
 
-    def _finish(self, received: Received, query: wire.Query, zone: str, reply: Reply) -> bytes:
+    def _finish(self, received: Received, query: wire.Query, zone: str, block: Block, reply: Reply) -> bytes:
         seconds = time.monotonic() - received.at
         request = metrics.Request(
             self._server, zone or "dropped", query.tcp, _is_ipv6(received), query.type, query.wants_dnssec
         )
         series = metrics.series(request, wire.rcode_of(reply.data), reply.plugin)
         series.observe(len(received.data), len(reply.data), seconds)
-        for names, rule in self._chains[zone].block.log if zone else ():
-            if zone_of(query.name.lower(), names):
-                if rule.takes(reply.data):
-                    print(
-                        one_line(querylog.line(rule.format, query, reply.data, received.client[:2], seconds)),
-                        flush=True,
-                    )
-                    return reply.data  # it is not remembered, since the next one needs its line too
-                break
-        if reply.lasting and len(self._memo) < MAX_MEMO and len(received.data) <= MAX_MEMO_QUERY:
-            self._memo[_memo_key(received)] = reply.data, series
-        return reply.data
+        addresses = loadbalance.places_of_addresses(reply.data) if "loadbalance" in block.plugins else []
+        is_logged = _log(block, received, query, reply, seconds)
+        # A logged reply is not remembered, since the next query needs its line too.
+        if reply.lasting and not is_logged and len(received.data) <= MAX_MEMO_QUERY:
+            if len(self._memo) >= MAX_MEMO:
+                self._memo.clear()  # or names that are asked only once would keep all others out
+            self._memo[_memo_key(received)] = _Remembered(reply.data, series, addresses)
+        return loadbalance.shuffled(reply.data, addresses) if addresses else reply.data
+
+
+def _log(block: Block, received: Received, query: wire.Query, reply: Reply, seconds: float) -> bool:
+    """Print a line if the first rule of the plugin `log` for this name asks for it. True if it does."""
+    for names, rule in block.log:
+        if not zone_of(query.name.lower(), names):
+            continue
+        if not rule.takes(reply.data):
+            return False
+        client = listening.host_and_port(received.client)
+        print(one_line(querylog.line(rule.format, query, reply.data, client, seconds)), flush=True)
+        return True
+    return False
 
 
 def _is_ipv6(received: Received) -> bool:
-    return len(received.client) > 2
+    """A socket of IPv6 writes an address of IPv4 with dots too."""
+    return "." not in received.client[0]
 
 
 def _memo_key(received: Received) -> tuple[bytes, bool, bool]:

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
 
 from clusterdns.resolver import Received, Resolver
+from componentbase import listening
 from componentbase.tasks import Background
 
 log = logging.getLogger(__name__)
@@ -72,20 +73,16 @@ class _Client(NamedTuple):
     info: list[tuple[int, int, bytes]]
 
 
-async def _udp_socket(host: str, port: int) -> socket.socket:
+def _udp_socket(host: str, port: int) -> socket.socket:
     """A socket that returns packet information with each message. Raises OSError."""
-    found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_DGRAM)
-    family, _, _, _, address = found[0]
-    sock = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     try:
-        if family == socket.AF_INET6:
-            sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
-        else:
-            sock.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
-        sock.bind(address)
-    except OSError:
-        sock.close()
-        raise
+        sock = listening.bind(host, port, socket.SOCK_DGRAM)
+    except OSError as error:
+        raise OSError(error.errno, f"cannot listen on {host}:{port}/udp: {error.strerror}") from error
+    if sock.family == socket.AF_INET6:  # a wildcard's clients of IPv4 get this information too
+        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
+    else:
+        sock.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
     return sock
 
 
@@ -126,23 +123,24 @@ async def serve(
     resolver: Resolver, host: str, port: int, *, on_listening: Callable[[int], None] | None = None
 ) -> None:
     """Serve on UDP and TCP `host`:`port` until cancelled. Raises OSError when the address is unavailable."""
+    with listening.listen(host, port) as tcp:
+        port = tcp.getsockname()[1]
+        with _udp_socket(host, port) as udp:
+            await _serve_on(resolver, tcp, udp, on_listening or (lambda _: None))
+
+
+async def _serve_on(
+    resolver: Resolver, tcp: socket.socket, udp: socket.socket, on_listening: Callable[[int], None]
+) -> None:
     loop = asyncio.get_running_loop()
     async with Background("dns") as background:
-        listener = await asyncio.start_server(_Tcp(resolver).serve, host, port)
-        port = listener.sockets[0].getsockname()[1]
+        listener = await asyncio.start_server(_Tcp(resolver).serve, sock=tcp.dup())  # it closes its copy
+        loop.add_reader(udp, _Udp(resolver, background, udp).receive)
         try:
-            sock = await _udp_socket(host, port)
-        except OSError:
-            listener.close()
-            raise
-        loop.add_reader(sock, _Udp(resolver, background, sock).receive)
-        if on_listening is not None:
-            on_listening(port)
-        try:
+            on_listening(tcp.getsockname()[1])
             await asyncio.Event().wait()
         finally:
-            loop.remove_reader(sock)
-            sock.close()
+            loop.remove_reader(udp)
             listener.close()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(1):

@@ -79,6 +79,11 @@ class InformerView:
     def ready(self) -> bool:
         return self._factory.synced
 
+    async def wait_ready(self, seconds: float) -> None:
+        """Wait for the first lists. Raises TimeoutError."""
+        if not self._factory.synced:
+            await self._factory.wait_synced(seconds)
+
     def service(self, namespace: str, name: str) -> Service | None:
         return self._services.store.get(f"{namespace}/{name}")
 

@@ -35,6 +35,42 @@ subjects:
     name: clusterdns
     namespace: kube-system
 ---
+# The name and the plugins are those of kubeadm. The mode EnsureExists keeps a user's edits.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: coredns
+  namespace: kube-system
+  labels:
+    addonmanager.kubernetes.io/mode: EnsureExists
+  annotations:
+    hardway.dev/cluster-domain: ${CLUSTER_DOMAIN}
+data:
+  Corefile: |
+    .:53 {
+        errors
+        health {
+           lameduck 5s
+        }
+        ready
+        kubernetes ${CLUSTER_DOMAIN} in-addr.arpa ip6.arpa {
+           pods insecure
+           fallthrough in-addr.arpa ip6.arpa
+           ttl 5
+        }
+        prometheus :9153
+        forward . /etc/resolv.conf {
+           max_concurrent 1000
+        }
+        cache 30 {
+           disable success ${CLUSTER_DOMAIN}
+           disable denial ${CLUSTER_DOMAIN}
+        }
+        loop
+        reload 10s
+        loadbalance
+    }
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -78,16 +114,22 @@ spec:
       serviceAccountName: clusterdns
       dnsPolicy: Default
       priorityClassName: system-cluster-critical
+      volumes:
+        - {name: config-volume, configMap: {name: coredns}}
+        # It outlives the pod. With an emptyDir, `kubectl drain` would also need one more flag.
+        - {name: last-good, hostPath: {path: /var/lib/kubelet/clusterdns, type: DirectoryOrCreate}}
       containers:
         - name: clusterdns
           image: ${DNS_IMAGE}
           imagePullPolicy: IfNotPresent
+          command: [/usr/lib/hardway/bin/python3, -m, clusterdns.coredns]
           args:
-            - --domain=${CLUSTER_DOMAIN}
-            - --listen=0.0.0.0:53
-            - --metrics-listen=0.0.0.0:9153
-            - --health-listen=0.0.0.0:8080
-            - --ready-listen=0.0.0.0:8181
+            - -conf=/etc/coredns/Corefile
+            - -last-good=/var/lib/coredns/Corefile
+            - -exit-on-loop=false
+          volumeMounts:
+            - {name: config-volume, mountPath: /etc/coredns, readOnly: true}
+            - {name: last-good, mountPath: /var/lib/coredns}
           ports:
             - {name: dns, containerPort: 53, protocol: UDP}
             - {name: dns-tcp, containerPort: 53, protocol: TCP}

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 import urllib.parse
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -19,6 +20,7 @@ NOT_FOUND, CONFLICT = 404, 409
 AS_MANAGER = f"fieldManager={FIELD_MANAGER}"
 APPLY = "application/apply-patch+yaml"
 MERGE = "application/merge-patch+json"
+CLUSTER_DOMAIN = "hardway.dev/cluster-domain"  # an annotation: the domain that a Corefile was written for
 FORMER = ("hardway", "Update")  # the field manager of objects that were not applied by the server
 
 
@@ -116,6 +118,7 @@ def _create(api: Api, path: str, obj: Object) -> None:
         if error.code != CONFLICT:
             raise
         _add_hint(api, f"{path}/{obj['metadata']['name']}", obj)
+        _follow_domain(api, f"{path}/{obj['metadata']['name']}", obj)
 
 
 def _add_hint(api: Api, path: str, obj: Object) -> None:
@@ -125,6 +128,22 @@ def _add_hint(api: Api, path: str, obj: Object) -> None:
         if _is_ours(found, obj) and HINT_FOR_HELM not in o.annotations_of(found):
             patch = {"metadata": {"annotations": {HINT_FOR_HELM: hint}}}
             api.request("PATCH", f"{path}?{AS_MANAGER}", patch, MERGE)
+
+
+def _follow_domain(api: Api, path: str, obj: Object) -> None:
+    """Write a changed domain of the cluster into the Corefile. The user's edits stay."""
+    domain = o.annotations_of(obj).get(CLUSTER_DOMAIN)
+    if not domain:
+        return
+    found = api.get(path)
+    former = o.annotations_of(found).get(CLUSTER_DOMAIN, domain)
+    if former == domain:
+        return
+    end_of_a_name = re.compile(rf"(?<![\w-]){re.escape(former)}(?!\.?[\w-])")
+    data = {key: end_of_a_name.sub(domain, text) for key, text in (found.get("data") or {}).items()}
+    version = found["metadata"]["resourceVersion"]
+    patch = {"metadata": {"annotations": {CLUSTER_DOMAIN: domain}, "resourceVersion": version}, "data": data}
+    api.request("PATCH", f"{path}?{AS_MANAGER}", patch, MERGE)
 
 
 def _apply(api: Api, path: str, obj: Object) -> Object:

@@ -30,7 +30,12 @@ DNS_PACKAGES = (
     *("apimachinery", "clusterdns", "componentbase", "controllers", "kubeclient", "pki"),
     *("webui", "hardway/webui", "hardway/why"),
 )
-DNS_MODULES = ("controllers.ingress.app", "controllers.localpath.app", "hardway.webui.app")
+DNS_MODULES = (
+    "clusterdns.coredns",
+    "controllers.ingress.app",
+    "controllers.localpath.app",
+    "hardway.webui.app",
+)
 DNS_LAZY_IMPORTS = ("apimachinery.yamlvalues", "pki.selfsigned")
 DNS_REPOSITORY = "docker.io/hardway/clusterdns"
 DAEMONS_REPOSITORY = "docker.io/hardway/daemons"
@@ -41,6 +46,7 @@ DAEMONS_PACKAGES = (
 DAEMONS_MODULES = (
     *("apiserver.app", "cloudcontroller.app", "componentbase.tracing.sdk", "controllers.addons.app"),
     *("controllers.app", "etcdlite.app", "httpx", "metricsserver.app", "pki.selfsigned", "scheduler.app"),
+    "clusterdns.coredns",
     # The apiserver imports these at their first use.
     *("componentbase.streams.websocket", "jwt", "nacl.secret"),
 )

@@ -2,21 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import random
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from clusterdns import app, coredns, corefile
 from clusterdns.config import Caching, Forward
-from componentbase.clock import RealClock
-from tests.clusterdns.running import SERVICES, kubeconfig, service, until
-from tests.kubeclient.fakeapi import running
-from tests.kubeclient.loops import on_loop
-from tests.support.ports import free_port
 
 KUBERNETES = "kubernetes lab.test in-addr.arpa ip6.arpa { pods insecure }"
 
@@ -96,30 +89,6 @@ def test_a_wrong_file_stops_the_daemon_with_one_line(
     assert coredns.main(["-conf", str(tmp_path / "Corefile"), "-dns.port", "54"]) == 1
     (line,) = capfd.readouterr().err.splitlines()
     assert "Corefile:2 - Error during parsing: 'whoami'" in line
-
-
-def test_a_changed_file_is_reloaded_and_a_wrong_one_is_not(tmp_path: Path) -> None:
-    port, path = free_port(), tmp_path / "Corefile"
-    texts: list[str] = []
-
-    def read() -> corefile.Settings:
-        if texts:
-            path.write_text(texts.pop(0))
-        found = coredns.load(path, port)
-        return replace(found, reload=0.01)
-
-    async def test() -> None:
-        async with running() as (api, _), asyncio.TaskGroup() as group:
-            api.put("/api/v1/namespaces", {"metadata": {"name": "default"}})
-            api.put(SERVICES, service("web", "10.32.0.20"))
-            access = kubeconfig(tmp_path, f"http://127.0.0.1:{api.port}")
-            first = server("reload\nbind 127.0.0.1").replace("insecure", f"insecure\nkubeconfig {access}")
-            texts.extend([first, "}", first.replace("lab.test", "new.test")])
-            daemon = group.create_task(coredns.run(read, RealClock()))
-            await until(port, "web.default.svc.new.test", ["10.32.0.20"])
-            daemon.cancel()
-
-    on_loop(test)
 
 
 def test_the_options_of_a_block() -> None:

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from clusterdns.app import ReadyPage
+from clusterdns.pages import ReadyPage
 
 
 @pytest.mark.parametrize(("in_time", "status"), [(True, 200), (False, 503)])
@@ -18,7 +18,7 @@ def test_it_waits_for_the_first_lists(in_time: bool, status: int) -> None:
             raise TimeoutError
         factory.synced = True
 
-    factory: Any = SimpleNamespace(synced=False, wait_synced=wait_synced)
+    factory: Any = SimpleNamespace(synced=False)
     sent = asyncio.Queue[dict[str, Any]]()
-    asyncio.run(ReadyPage(factory, lambda: factory.synced)({"path": "/ready"}, None, sent.put))
+    asyncio.run(ReadyPage(wait_synced, lambda: factory.synced)({"path": "/ready"}, None, sent.put))
     assert sent.get_nowait()["status"] == status

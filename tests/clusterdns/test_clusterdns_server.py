@@ -13,7 +13,7 @@ import pytest
 from dnslib import EDNS0, QTYPE, RCODE, RR, A, DNSHeader, DNSRecord
 from prometheus_client import REGISTRY
 
-from clusterdns import app, corefile, forward, wire
+from clusterdns import app, corefile, daemon, forward, wire
 from clusterdns.config import Forward
 from clusterdns.forward import Forwarder, Upstream, parse_upstream
 from clusterdns.plugins import Chain
@@ -334,9 +334,9 @@ def test_resolv_conf(tmp_path: Path) -> None:
 
 
 def test_listen_addresses() -> None:
-    assert app.split_address(":8080", "--x") == ("0.0.0.0", 8080)
+    assert daemon.split_address(":8080", "--x") == ("0.0.0.0", 8080)
     with pytest.raises(ValueError, match="--x: 'eighty' is not host:port"):
-        app.split_address("eighty", "--x")
+        daemon.split_address("eighty", "--x")
 
 
 # -- the cache, CNAMEs that leave the cluster, and what is refused ------------------------------------------

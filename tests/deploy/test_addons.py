@@ -10,7 +10,8 @@ from unittest.mock import Mock
 import pytest
 import yaml
 
-from clusterdns.app import ReadyPage
+from clusterdns import corefile
+from clusterdns.pages import ReadyPage
 from deploy import addons
 from deploy.access.api import APIError, collection_path
 from deploy.addons import apply
@@ -81,7 +82,7 @@ def test_other_addons_find_what_they_import_in_the_image_of_cluster_dns() -> Non
     root = Path(python.__file__).resolve().parents[2]
     sites = python.site_directories()
     packed = set(
-        python.with_requirements(python.top_level(python.loaded_files(["clusterdns.app"], root), sites))
+        python.with_requirements(python.top_level(python.loaded_files(["clusterdns.coredns"], root), sites))
     )
     needed = set(python.top_level(python.loaded_files(standard.DNS_MODULES, root), sites))
     own = {root / name for name in standard.DNS_PACKAGES}
@@ -112,3 +113,32 @@ def test_only_our_class_of_an_earlier_version_gets_the_hint_for_helm(
     api = Mock(get=lambda _: stored, request=Mock(side_effect=[APIError(409, "exists"), stored]))
     apply.settle(api, [found("StorageClass", "local-path")])
     assert [call.args[0] for call in api.request.call_args_list] == verbs
+
+
+def test_the_corefile_is_the_users_and_serves_the_probes_and_metrics_of_its_pods() -> None:
+    config_map = found("ConfigMap", "coredns")
+    assert config_map["metadata"]["labels"]["addonmanager.kubernetes.io/mode"] == "EnsureExists"
+    settings = corefile.settings(config_map["data"]["Corefile"])
+    pages = [settings.flags[f"{page}-listen"] for page in ("health", "ready", "metrics")]
+    assert pages == [":8080", ":8181", ":9153"]
+    assert settings.reload and not settings.notes
+    assert "loadbalance" in settings.blocks[0].plugins
+
+
+def test_a_drain_needs_no_flag_for_cluster_dns() -> None:
+    volumes = found("Deployment", "clusterdns")["spec"]["template"]["spec"]["volumes"]
+    assert not any("emptyDir" in volume for volume in volumes)
+
+
+def test_a_changed_domain_is_written_into_the_users_corefile() -> None:
+    wanted = found("ConfigMap", "coredns")
+    domain = wanted["metadata"]["annotations"][apply.CLUSTER_DOMAIN]
+    text = "kubernetes {0} {{\n}}\nrewrite name my-old.test web.a.svc.{0}.\nforward old.test.org 192.0.2.1"
+    metadata = {"resourceVersion": "7", "annotations": {apply.CLUSTER_DOMAIN: "old.test"}}
+    stored = {"metadata": metadata, "data": {"Corefile": text.format("old.test")}}
+    api = Mock(get=lambda _: stored, request=Mock(side_effect=[APIError(409, "exists"), stored]))
+    apply.settle(api, [wanted])
+    assert api.request.call_args.args[2] == {
+        "metadata": {"resourceVersion": "7", "annotations": {apply.CLUSTER_DOMAIN: domain}},
+        "data": {"Corefile": text.format(domain)},
+    }

@@ -264,8 +264,8 @@ def beside(net: Net) -> Iterator[str]:
     system = ("-n", "kube-system")
     deployment = net.cluster.get("deployment", "clusterdns", *system)
     spec: Object = deployment["spec"]["template"]["spec"]
-    kept = [each for each in spec["containers"][0]["args"] if not each.startswith("--domain")]
-    spec["containers"][0]["args"] = [*kept, "--domain=elsewhere.test", f"--forward={CLUSTER_DNS}"]
+    del spec["containers"][0]["command"]  # the image's own takes flags, and no Corefile
+    spec["containers"][0]["args"] = ["--domain=elsewhere.test", f"--forward={CLUSTER_DNS}"]
     pod = manifest("v1", "Pod", "beside", metadata={"namespace": "kube-system"}, spec=spec)
     net.cluster.kubectl("apply", "-f", "-", stdin=pod)
     net.cluster.kubectl("wait", *system, "--for=condition=Ready", "pod/beside", "--timeout=90s")
