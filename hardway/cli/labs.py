@@ -7,7 +7,7 @@ import argparse
 from hardway.cli import output
 from hardway.cli.context import Context
 from hardway.labs import command as labs
-from hardway.labs import text
+from hardway.labs import onehour, text
 from hardway.labs.exercises import command as exercises
 from hardway.labs.exercises import workspace
 from hardway.labs.exercises.catalogue import EXERCISES
@@ -27,20 +27,26 @@ def names_exercise(arguments: argparse.Namespace) -> bool:
     return first.isdecimal() and int(first) in EXERCISES
 
 
-def is_exercise(arguments: argparse.Namespace) -> bool:
-    """True for a call that begins or checks an exercise. It needs no cluster, and no root."""
+def needs_no_cluster(arguments: argparse.Namespace) -> bool:
+    """True for lab 00, which makes its own, and for a call that begins or checks an exercise."""
     named = names_exercise(arguments)
     if arguments.no_simulation and not (named and arguments.action == "check"):
         raise ValueError("lab: --no-simulation is only for `lab check` of one exercise")
-    return named
+    return named or onehour.is_named(arguments)
 
 
 def starts_hosts(arguments: argparse.Namespace) -> bool:
     return arguments.action not in ("check", "folder", "list")
 
 
-def exercise(arguments: argparse.Namespace) -> int:
+def without_cluster(arguments: argparse.Namespace) -> int:
     _refuse_output(arguments)
+    if onehour.is_named(arguments):
+        return onehour.command(arguments)
+    return _exercise(arguments)
+
+
+def _exercise(arguments: argparse.Namespace) -> int:
     number, *others = _named_labs(arguments)
     if others:
         raise ValueError(f"lab {arguments.action}: name one lab")

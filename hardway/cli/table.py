@@ -52,7 +52,7 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
                 logs.options, logs.logs, logs.logs, bare=logs.logs, reads=True, outside=True),
         Command("lab", "prepare, check or run the labs of docs/labs",
                 labs.options, labs.lab, None, reads=("list",),
-                alone=labs.exercise, is_alone=labs.is_exercise, applies=labs.starts_hosts),
+                alone=labs.without_cluster, is_alone=labs.needs_no_cluster, applies=labs.starts_hosts),
         Command("down", "stop the cluster and keep its state",
                 None, down.stop, down.down_on_machines),
         Command("clean", "stop the cluster and remove its state",

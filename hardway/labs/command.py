@@ -17,7 +17,7 @@ from deploy.plan import steps
 from deploy.plan.state import State
 from deploy.system import invoker
 from deploy.topology import Topology
-from hardway.labs import executor, sourcecopy, text
+from hardway.labs import executor, onehour, sourcecopy, text
 from hardway.labs.check import Check
 from hardway.labs.prepare import Prepare
 from hardway.labs.text import Lab
@@ -32,6 +32,7 @@ def options(lab: argparse.ArgumentParser) -> None:
         "`lab 08` does the work of the labs before 08. `lab check 08` names the problems in your "
         "work on 08. `lab hosts` starts hosts without daemons. `lab folder` prints the directory for "
         "certificates. `lab run [08 ...]` runs every command of the labs. `lab list` lists them. "
+        "`lab 00` starts the one host of lab 00, beside any cluster, and opens a terminal on it. "
         "Labs 31 to 40 are exercises: `lab 31` empties functions in ~/hardway-exercises, or in "
         "$HARDWAY_EXERCISES, and `lab check 31` grades what you write there."
     )
@@ -54,7 +55,7 @@ def _numbers(words: Sequence[str], labs: Sequence[Lab]) -> list[Lab]:
             raise ValueError(f"lab: {word!r} is not NN or NN-MM")
         found = [lab for lab in labs if int(first) <= lab.number <= int(last or first)]
         if not found:
-            raise ValueError(f"lab: there is no lab {word} (there are 01-{len(labs):02})")
+            raise ValueError(f"lab: there is no lab {word} (there are 00-{labs[-1].number:02})")
         chosen += found
     return chosen
 
@@ -186,7 +187,11 @@ def run(topology: Topology, state: State, topology_file: Path, given: argparse.N
     if what == "hosts":
         return start_hosts(topology, state)
     if what == "run":
-        return run_labs(topology, state, _numbers(words, labs) or labs, topology_file, given.patience)
+        named = _numbers(words, labs) or labs
+        others = [lab for lab in named if lab.number != onehour.NUMBER]
+        if len(others) < len(named) and onehour.run(labs[onehour.NUMBER], given.patience) != 0:
+            return 1
+        return run_labs(topology, state, others, topology_file, given.patience)
     chosen = _numbers(words if what == "check" else [what], labs)
     if len(chosen) != 1:
         raise UpError(f"lab {what}: name one lab")

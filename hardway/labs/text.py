@@ -160,6 +160,6 @@ def parse(path: Path, text: str) -> Lab:
 def load(directory: Path = DIRECTORY) -> tuple[Lab, ...]:
     """All labs in order. Raises LabError, also if a number is missing or used twice."""
     labs = tuple(parse(path, path.read_text()) for path in sorted(directory.glob("[0-9][0-9]-*.md")))
-    if [lab.number for lab in labs] != list(range(1, len(labs) + 1)):
-        raise LabError(f"{directory}: the labs' numbers are not 01, 02, ...")
+    if [lab.number for lab in labs] != list(range(len(labs))):
+        raise LabError(f"{directory}: the labs' numbers are not 00, 01, ...")
     return labs

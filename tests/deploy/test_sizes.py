@@ -235,7 +235,7 @@ def test_a_kept_topology_may_be_spelt_like_any_other(tmp_path: Path) -> None:
 def test_the_labs_refuse_another_number_of_controllers(tmp_path: Path) -> None:
     small = parse(sizes.sized(clusters.read(clusters.DEFAULT), 1, 1))
     with pytest.raises(ValueError, match="for 3 controllers; this cluster has 1"):
-        prepare(small, State("lab", tmp_path), text.load()[7])
+        prepare(small, State("lab", tmp_path), text.load()[8])
 
 
 def test_a_resized_topology_keeps_the_spelling_of_flags(tmp_path: Path) -> None:

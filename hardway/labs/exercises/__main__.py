@@ -85,7 +85,7 @@ def run(action: str, number: int) -> int:
         raise ValueError(
             f"lab: {ROOT} is no copy for exercise {number}. Name a new one in ${workspace.VARIABLE}"
         )
-    exercise, lab = EXERCISES[number], text.load()[number - 1]
+    exercise, lab = EXERCISES[number], text.load()[number]
     if action == "begin":
         begin(exercise, lab)
         return 0

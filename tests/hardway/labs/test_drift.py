@@ -68,7 +68,7 @@ class Made:
             "ROOTS": str(self.roots),
         }
         for number in (3, 4, 5):
-            lab = text.load()[number - 1]
+            lab = text.load()[number]
             typed = [c.text for c in lab.commands if c.where == text.WORKSTATION and c.expected is None]
             script = "set -e\numask 022\n" + "\n".join(typed)
             subprocess.run(["bash", "-c", script], env=environment, cwd=folder, check=True, timeout=60)
@@ -163,7 +163,7 @@ def test_configurations_in_the_labs_are_those_of_the_bring_up() -> None:
     labs = text.load()
     written: set[str] = set()
     for lab in labs:
-        if lab.number <= 12:
+        if 1 <= lab.number <= 12:
             for path, content in CONFIGURATION.findall(lab.path.read_text()):
                 assert content in planned[path], f"{lab.path.name}: {path}"
                 written.add(path)

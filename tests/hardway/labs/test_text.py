@@ -9,7 +9,7 @@ import pytest
 
 from deploy import addons
 from deploy.topology import TOPOLOGIES, load
-from hardway.labs import text
+from hardway.labs import solo, text
 from hardway.labs.text import Command, LabError
 
 LABS = text.load()
@@ -99,7 +99,9 @@ def test_every_command_names_a_host_there_is(lab: text.Lab) -> None:
         *(host.name for host in TOPOLOGY.hosts),
     }
     for command in lab.commands:
-        assert set(command.where.split(",")) <= known | {"worker-3"}, f"{lab.path.name}:{command.line}"
+        assert set(command.where.split(",")) <= known | {"worker-3", solo.NAME}, (
+            f"{lab.path.name}:{command.line}"
+        )
 
 
 @pytest.mark.parametrize("lab", LABS, ids=lambda lab: lab.path.stem)
@@ -140,3 +142,12 @@ def test_links_lead_somewhere() -> None:
         for target in re.findall(r"\]\(([^)#]+?)\)", path.read_text()):
             if "://" not in target:
                 assert (path.parent / target).exists(), f"{path.name}: {target}"
+
+
+@pytest.mark.parametrize("lab", LABS, ids=lambda lab: lab.path.stem)
+def test_a_linked_file_defines_the_function_that_its_link_names(lab: text.Lab) -> None:
+    links = re.findall(r"\[`(?:([A-Z]\w*)\.(\w+)|(\w+)\(\))`\]\(([^)]+\.py)\)", lab.path.read_text())
+    for owner, method, function, target in links:
+        source = (lab.path.parent / target).read_text()
+        definition = rf"^class {owner}\b.*\n(?: .*\n|\n)*?    (?:async )?def {method}\(" if owner else ""
+        assert re.search(definition or rf"^(?:async )?def {function}\(", source, re.MULTILINE), target

@@ -1,0 +1,130 @@
+"""The one host of lab 00. It runs containerd, and has our daemons under their real names.
+
+It belongs to a cluster of its own that opens no port of the machine, so any other may run beside it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from deploy import topology
+from deploy.access.goals import Goal, Reporter, pursue
+from deploy.bare.downloads import launcher
+from deploy.bringup import clusters
+from deploy.bringup.imagegoals import Building, ImageImport
+from deploy.bringup.plan import Plan
+from deploy.bringup.start import Start, UpError
+from deploy.hosts import start as hosts
+from deploy.hosts.start import HostPlan
+from deploy.images import standard
+from deploy.plan import configs, steps
+from deploy.plan.state import IMAGES, State
+from deploy.plan.units import ETC, units_for
+from deploy.system.background import Background
+from deploy.system.namespaces import PROGRAMS
+from deploy.topology import Host
+
+CLUSTER = "lab00"
+NAME = "solo"
+DAEMONS = ("kubelet", "etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy")
+START_TIMEOUT = 120.0
+
+DOCUMENT: dict[str, Any] = {
+    "name": CLUSTER,
+    "network": {"outside": "none"},
+    "runtime": "containerd",
+    "localRegistry": "none",
+    "outside": "127.0.0.1:6400",  # never opened; but with the usual port, it would seem to be taken
+    "hosts": [
+        {"name": NAME, "role": "worker", "address": "10.240.0.20", "podCIDR": "10.200.0.0/24"},
+        # Every topology must have these two. They are never started.
+        {"name": "no-controller", "role": "controller", "address": "10.240.0.10"},
+        {"name": "no-balancer", "role": "balancer", "address": "10.240.0.30"},
+    ],
+}
+TOPOLOGY = topology.parse(DOCUMENT)
+HOST = TOPOLOGY.host(NAME)
+
+KUBELET_CONFIG = f"""\
+apiVersion: kubelet.config.k8s.io/v1beta1
+kind: KubeletConfiguration
+
+# This host shares the swap and the disk of your machine. The kubelet must not mind either.
+failSwapOn: false
+{yaml.safe_dump(dict(configs.SHARED_DISK))}
+# This lab has no certificates. So the kubelet lets everybody in, or `kubectl logs` and `exec` would not work.
+authentication:
+  anonymous: {{enabled: true}}
+  webhook: {{enabled: false}}
+authorization: {{mode: AlwaysAllow}}
+"""
+
+
+class SoloStart(Start):
+    """Starts the host with its identity, its network for pods, and containerd."""
+
+    def _check_data(self) -> None:
+        """A cluster must have etcd's data on its controllers. Here it is on the worker, and the reader's."""
+
+    def host_plan(self, host: Host, machine: configs.Machine) -> HostPlan:
+        rendered = configs.files_for(TOPOLOGY, host, machine)
+        given = (*steps.HOSTS.files, "/etc/containerd/config.toml", configs.CNI_CONF)
+        texts = {path: rendered[path] for path in given} | {f"{ETC}/kubelet-config.yaml": KUBELET_CONFIG}
+        files = {path: (text.encode(), configs.mode(path)) for path, text in texts.items()}
+        units = units_for(TOPOLOGY, host, cgroup_root="/")
+        runtime = tuple(unit for unit in units if unit.name == "containerd")
+        return replace(super().host_plan(host, machine), units=runtime, files=files)
+
+
+def plan_of(state: State) -> Plan:
+    return Plan(TOPOLOGY, state, steps=())
+
+
+def topology_file(state: State) -> Path:
+    return state.root / clusters.KEPT
+
+
+def is_in(state: State) -> bool:
+    """True if this lab has made the state folder. A cluster of the user may have the same name."""
+    try:
+        return HOST in topology.load(topology_file(state)).hosts
+    except (OSError, ValueError):
+        return False
+
+
+def start(state: State) -> None:
+    """Do what is missing of: the host, its programs and its images. Raises UpError, Busy, HostError."""
+    plan, report = plan_of(state), Reporter()
+    with state.lock():
+        clusters.write(state.root, DOCUMENT)  # from which `shell`, `down` and `clean` know the cluster
+        state.make()
+        if not plan.control(HOST).is_up():
+            starting = SoloStart(plan, report)
+            starting.preflight([HOST])
+            starting.fork([HOST])
+        # This folder comes first in the PATH. A later one may have the real etcd.
+        programs = {f"{PROGRAMS}/{name}": (launcher(name).encode(), 0o755) for name in DAEMONS}
+        hosts.write_files(plan.root(HOST), programs)
+        _import_images(plan)
+
+
+def _import_images(plan: Plan) -> None:
+    """containerd keeps the images of pods apart from those that a plain `ctr` sees. Both get them."""
+    folder = plan.state.images
+    work = Background("building basic images", lambda: standard.build_basic(folder)).start()
+    imported = ImageImport(plan, HOST, Building("basic images", work, standard.basic(folder)))
+    try:
+        missed = pursue([Goal("images", imported)], timeout=START_TIMEOUT, on_reached=lambda goal: None)
+    finally:
+        work.abandon()
+    if missed:
+        raise UpError(f"{NAME} has no images: {missed[0].lacking}")
+    archive = f"{IMAGES}/{standard.basic(folder).path.name}"
+    process = plan.control(HOST).start(["timeout", f"{START_TIMEOUT:g}", "ctr", "images", "import", archive])
+    output, _ = process.communicate()
+    if process.returncode != 0:
+        raise UpError(f"{NAME} has no images: {output.strip()}")
