@@ -19,7 +19,7 @@ from etcdlite.server.statemachine import EtcdStateMachine
 
 # Clients expect the behaviour of this version: from 3.5.8 on, kube-apiserver sends progress requests, which
 # must be sent in order with the events.
-SERVER_VERSION = "3.5.21"
+SERVER_VERSION = "3.5.24"  # the oldest that kubeadm accepts as an external etcd
 CLUSTER_VERSION = "3.5.0"
 
 _HEADER = 1
