@@ -13,6 +13,7 @@ from kubeproxy.config import IpvsOptions
 from kubeproxy.iptables import Iptables
 from kubeproxy.ipvs import backend as ipvs
 from kubeproxy.ipvs import compiler as ipvs_compiler
+from kubeproxy.linklocal import LinkLocalFilter
 from kubeproxy.nftables import Nft, NftError
 from kubeproxy.proxy import Backend, Compiler
 from kubeproxy.userspace import compiler as userspace_compiler
@@ -60,6 +61,11 @@ async def chosen(mode: str, settings: Settings, options: IpvsOptions) -> AsyncIt
 Remover = Callable[[], Awaitable[None]]
 
 
+async def _remove_policies() -> None:
+    await Nft(policy.TABLE).remove()
+    await LinkLocalFilter().program("", anew=True)
+
+
 def _removers() -> dict[str, Remover]:
     """Functions that remove all of our rules, by mode, and one for policies."""
     return {
@@ -67,7 +73,7 @@ def _removers() -> dict[str, Remover]:
         "iptables": Iptables().remove,
         "userspace": lambda: addresses.remove(addresses.Device()),
         "ipvs": ipvs.remove,
-        "policies": Nft(policy.TABLE).remove,
+        "policies": _remove_policies,
     }
 
 

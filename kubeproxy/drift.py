@@ -17,6 +17,7 @@ import itertools
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
 
 Terms = frozenset[str]
 """The matches and the action of one rule, or the elements of a set."""
@@ -36,12 +37,13 @@ _PROTOCOL_NUMBERS = {"tcp": "6", "udp": "17", "sctp": "132"}
 _PROTOCOL_NAME = re.compile(r"(?<= )(tcp|udp|sctp)(?= )")
 _LISTED_OBJECT = re.compile(r"^\t(chain|set|map) (\S+) \{\n(.*?)^\t\}", re.MULTILINE | re.DOTALL)
 _LISTED_ELEMENTS = re.compile(r"elements = (\{.*?\})", re.DOTALL)
-_ADDRESS_MATCH = re.compile(r"([sd]addr (?:!= )?)(\{[^}]*\}|\d[\d./-]+)")
+_ADDRESS_MATCH = re.compile(r"([sd]addr (?:!= )?)(\{[^}]*\}|[\da-f]*[.:][\da-f.:/-]+)")
 _MARK_OPERATION = re.compile(r"mark ([&|^]) (0x[0-9a-f]+)( [=!]=)?")
 _NFT_TERM = re.compile(
     r"""
       (?:jump|goto|hook|priority|policy|state|l4proto|mod)\ [^\s,;]+
     | \d+\ dport\ [\d-]+                          # a protocol with its ports
+    | name\ "[^"]+" | nd-[a-z-]+                  # an interface, or a type of ICMPv6
     | (?:!=\ )?@\S+                               # a set or a map
     | (?:\d+\.){3}\d+(?::|\ \.\ )\d+              # an endpoint
     | \b(?:accept|drop|reject|return|masquerade|dnat|mark|fib|saddr|daddr)\b
@@ -94,20 +96,21 @@ def _nft_rule(text: str) -> Terms:
     for field, addresses in _ADDRESS_MATCH.findall(text):
         try:
             networks = ipaddress.collapse_addresses(_networks(addresses))
-        except ValueError:
+        except (ValueError, TypeError):
             return frozenset([text])  # we write no such rule
         terms.update(f"{field}{network}" for network in networks)
     return frozenset(terms)
 
 
-def _networks(addresses: str) -> Iterator[ipaddress.IPv4Network]:
+def _networks(addresses: str) -> Iterator[Any]:
+    """Networks of IPv4, or of IPv6."""
     for item in addresses.strip("{}").split(","):
         first, _, last = item.strip().partition("-")
         if last:
-            ends = ipaddress.IPv4Address(first), ipaddress.IPv4Address(last)
+            ends = ipaddress.ip_address(first), ipaddress.ip_address(last)
             yield from ipaddress.summarize_address_range(*ends)
         else:
-            yield ipaddress.IPv4Network(first, strict=False)
+            yield ipaddress.ip_network(first, strict=False)
 
 
 # -- iptables ------------------------------------------------------------------------------------------------

@@ -248,12 +248,12 @@ def _endpoints(
                 Endpoint(ip, number, endpoint.get("nodeName") == node)
                 for ip in _ipv4(endpoint.get("addresses", ())[:1])
             ]
-            # An absent condition means ready (discovery/v1 EndpointConditions).
+            # An absent condition means ready, and serving (discovery/v1 EndpointConditions).
             if conditions.get("ready", True) is not False:
                 hints = endpoint.get("hints") or {}
                 zones, nodes = _hinted(hints, "forZones"), _hinted(hints, "forNodes")
                 ready += [_Candidate(one, zones, nodes) for one in found]
-            elif conditions.get("serving") and conditions.get("terminating"):
+            elif conditions.get("serving") is not False and conditions.get("terminating"):
                 serving += found
     return ready, serving
 

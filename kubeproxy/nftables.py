@@ -266,10 +266,10 @@ def render_rule(rule: Rule) -> str:
 def render_match(match: r.Match) -> str:
     match match:
         case r.SourceIn(networks, negate):
-            return f"ip saddr {'!= ' if negate else ''}{_any_of(networks)}"
+            return _in_networks("saddr", networks, negate)
         case r.DestinationIn(networks, negate):
-            return f"ip daddr {'!= ' if negate else ''}{_any_of(networks)}"
-        case r.SourceInSet(name):
+            return _in_networks("daddr", networks, negate)
+        case r.SourceInSet(name) | r.SeenWithin(name):
             return f"ip saddr @{name}"
         case r.DestinationInSet(name):
             return f"ip daddr @{name}"
@@ -297,8 +297,10 @@ def render_match(match: r.Match) -> str:
             return f"{'ct status dnat ' if translated else ''}ip saddr . ip daddr @{name}"
         case r.OneIn(count):
             return f"numgen random mod {count} 0"
-        case r.SeenWithin(name):
-            return f"ip saddr @{name}"
+        case r.OnBridge(name, by_br_netfilter):
+            return f'meta {"iifname" if by_br_netfilter else "ibrname"} "{name}"'
+        case r.NeighbourDiscovery():
+            return "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert }"
 
 
 def render_action(action: r.Action) -> str:
@@ -352,8 +354,11 @@ def _to_any_chain(chains: tuple[str, ...]) -> str:
     return f"numgen random mod {len(chains)} vmap {{ {table} }}"
 
 
-def _any_of(networks: tuple[str, ...]) -> str:
-    return networks[0] if len(networks) == 1 else "{ " + ", ".join(networks) + " }"
+def _in_networks(end: str, networks: tuple[str, ...], negate: bool) -> str:
+    """All networks are of one family."""
+    family = "ip6" if any(":" in network for network in networks) else "ip"
+    listed = networks[0] if len(networks) == 1 else "{ " + ", ".join(networks) + " }"
+    return f"{family} {end} {'!= ' if negate else ''}{listed}"
 
 
 # -- the kernel ----------------------------------------------------------------------------------------------

@@ -9,12 +9,20 @@ its own pods:
 
 Pods selected by the same policies share a chain. Peers are named sets of addresses, so an added or removed
 pod changes one element, for any number of rules.
+
+A new pod has its address a moment before the API shows it. So two chains drop the packets of the node's pod
+addresses that no pod has reported:
+
+    to-unknown     while any policy isolates for ingress. Nobody has a reason to connect to such an address
+    from-unknown   only while a selected pod has no address. It would delay the first packets of other pods
 """
 
 from __future__ import annotations
 
+import enum
 import hashlib
-from collections.abc import Iterable, Mapping
+import ipaddress
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -50,6 +58,7 @@ from kubeproxy.rules import (
 
 TABLE = "ip hardway-policy"
 FORWARD, FROM_PODS, TO_PODS = "forward", "from-pods", "to-pods"
+KNOWN_PODS = "known-pods"
 _AFTER_DNAT = 0
 _LAST_PORT = 65535
 
@@ -69,7 +78,7 @@ def pod_of(obj: api.Pod) -> Pod | None:
     """The Pod, or None if policies do not apply: without an address, terminated, or in the host's network."""
     spec, status = obj.get("spec") or {}, obj.get("status") or {}
     ip = status.get("podIP") or ""
-    if spec.get("hostNetwork") or status.get("phase") in ("Succeeded", "Failed") or not is_ipv4(ip):
+    if not _needs_address(obj) or not is_ipv4(ip):
         return None
     # Restartable init containers are sidecars, and their named ports count too.
     containers = [*(spec.get("containers") or []), *(spec.get("initContainers") or [])]
@@ -88,6 +97,49 @@ def pod_of(obj: api.Pod) -> Pod | None:
         spec.get("nodeName", ""),
         ports,
     )
+
+
+def _needs_address(obj: api.Pod) -> bool:
+    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    return not spec.get("hostNetwork") and status.get("phase") not in ("Succeeded", "Failed")
+
+
+def awaits_isolation(obj: api.Pod, policies: Iterable[NetworkPolicy], node: str) -> bool:
+    """True for a pod of this node that a policy selects, and whose address is not reported yet."""
+    is_here = (obj.get("spec") or {}).get("nodeName") == node
+    if not is_here or not _needs_address(obj) or (obj.get("status") or {}).get("podIP"):
+        return False
+    metadata = obj["metadata"]
+    return any(_selects(policy, metadata["namespace"], metadata.get("labels") or {}) for policy in policies)
+
+
+class Role(enum.Enum):
+    """What the policies make of a pod."""
+
+    NONE = enum.auto()
+    PEER = enum.auto()
+    ISOLATED = enum.auto()
+
+
+def role_of(pod: Pod, policies: Sequence[NetworkPolicy], namespaces: Mapping[str, Mapping[str, str]]) -> Role:
+    """`namespaces` are the labels of each namespace by its name."""
+    if any(_selects(policy, pod.namespace, pod.labels) for policy in policies):
+        return Role.ISOLATED
+    state = _Compilation([pod], namespaces, pod.node)
+    for policy in policies:
+        spec = policy["spec"]
+        peers = [peer for entry in spec.get("ingress") or () for peer in entry.get("from") or ()]
+        peers += [peer for entry in spec.get("egress") or () for peer in entry.get("to") or ()]
+        for peer in peers:
+            if not peer.get("ipBlock") and _selected(state, policy["metadata"]["namespace"], peer):
+                return Role.PEER
+    return Role.NONE
+
+
+def _selects(policy: NetworkPolicy, namespace: str, labels: Mapping[str, str]) -> bool:
+    if policy["metadata"]["namespace"] != namespace:
+        return False
+    return from_label_selector(policy["spec"].get("podSelector") or {}).matches(labels)
 
 
 class _Direction(NamedTuple):
@@ -126,22 +178,47 @@ def compile_policies(
     node: str,
     *,
     ipvs: bool = False,
+    pod_ranges: Sequence[str] = (),
+    is_awaited: bool = False,
 ) -> RuleSet:
     """The rules for the pods of `node`; `namespaces` are the labels of each namespace by its name.
 
     IPVS sends packets on through the hook `output`. With `ipvs`, the rules apply there too.
+    `pod_ranges` are those of the node. `is_awaited` says that a selected pod of it has no address yet.
     """
     state = _Compilation(sorted(pods, key=lambda pod: pod[:3]), namespaces, node)
     ordered = sorted(policies, key=_name)
     for way in (_INGRESS, _EGRESS):
         _direction(state, [each for each in ordered if way.type in _types(each)], way)
     known = Rule((OpenConnection(),), Return())
-    checks = (Rule((), Lookup(FROM_PODS)), Rule((), Lookup(TO_PODS)))
+    unknown: list[Rule] = []
+    if is_awaited or any(_INGRESS.type in _types(each) for each in ordered):
+        unknown = _drop_unknown(state, pod_ranges, also_from=is_awaited)
+    checks = (*unknown, Rule((), Lookup(FROM_PODS)), Rule((), Lookup(TO_PODS)))
     state.chains[FORWARD] = Chain((known, *checks), Hook("filter", "forward", _AFTER_DNAT))
     if ipvs:
         own = Rule((SourceIsHost(),), Return())
         state.chains["from-ipvs"] = Chain((known, own, *checks), Hook("filter", "output", _AFTER_DNAT))
     return RuleSet(state.chains, state.maps, state.sets)
+
+
+def _drop_unknown(state: _Compilation, ranges: Sequence[str], *, also_from: bool) -> list[Rule]:
+    """Add the chains for addresses that no pod has reported. Returns the rules that lead there."""
+    own = tuple(each for each in ranges if is_ipv4(each.partition("/")[0]))
+    if not own:
+        return []
+    networks = [ipaddress.ip_network(each, strict=False) for each in own]
+    # Some network plugins ignore the ranges of nodes, so a pod of another node can have such an address.
+    addresses = (ipaddress.ip_address(pod.ip) for pod in state.pods)
+    known = {str(address) for address in addresses if any(address in network for network in networks)}
+    state.sets[KNOWN_PODS] = AddressSet(frozenset(known))
+    drop = Rule((), Drop())
+    state.chains["from-unknown"] = Chain((Rule((SourceInSet(KNOWN_PODS),), Return()), drop))
+    state.chains["to-unknown"] = Chain((Rule((DestinationInSet(KNOWN_PODS),), Return()), drop))
+    rules = [Rule((DestinationIn(own),), Jump("to-unknown"))]
+    if also_from:
+        rules.append(Rule((SourceIn(own),), Jump("from-unknown")))
+    return rules
 
 
 def _name(policy: NetworkPolicy) -> str:

@@ -3,21 +3,30 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
+from collections.abc import Mapping
 
+from apimachinery import objects as o
+from apimachinery.api import NetworkPolicy
 from apimachinery.errors import StatusError
 from apimachinery.objects import AnyObject
 from componentbase import metrics
 from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock
+from componentbase.policygate import NewPod
+from componentbase.tasks import Background, until_one_returns
 from kubeclient.informer import InformerFactory
-from kubeclient.resources import NAMESPACES, NETWORKPOLICIES, PODS
+from kubeclient.resources import NAMESPACES, NETWORKPOLICIES, NODES, PODS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubeproxy import policy
 from kubeproxy.config import SYNC_PERIOD
+from kubeproxy.linklocal import LinkLocalFilter
 from kubeproxy.metrics import policy_enforced
 from kubeproxy.nftables import Nft
+from kubeproxy.policy_gate import Gate, InForce
 from kubeproxy.reconcile import Reconciler
+from kubeproxy.rules import RuleSet
 
 log = logging.getLogger(__name__)
 
@@ -25,6 +34,7 @@ log = logging.getLogger(__name__)
 _sync_seconds = metrics.histogram("hardway_policy_sync_duration_seconds", "Seconds to program policies.")
 _isolated = metrics.gauge("hardway_policy_isolated_pods", "Pods of this node that a policy isolates.")
 MIN_SYNC_PERIOD = 0.25
+PAUSE_FACTOR = 2.0  # new pods wait for the next sync, so the pause after a quick one is short too
 _RESOURCES = (PODS, NAMESPACES, NETWORKPOLICIES)
 
 
@@ -43,20 +53,29 @@ class PolicyAgent:
         ipvs: bool = False,
         sync_period: float = SYNC_PERIOD,
         nft: Nft | None = None,
+        link_local: LinkLocalFilter | None = None,
         clock: Clock | None = None,
     ) -> None:
         self._client = client
         self._node, self._ipvs = node, ipvs
         self._nft = nft or Nft(policy.TABLE)
         self._clock = clock or RealClock()
+        self._link_local = link_local or LinkLocalFilter()
         self._factory = InformerFactory(client)
+        # No sync waits for this one, so policies also work without the permission to read nodes.
+        self._node_factory = InformerFactory(client)
+        self._nodes = self._node_factory.informer(NODES, field_selector=f"metadata.name={node}")
+        self._questions = Background("policy-gate")
+        self._gate = Gate(node, self._role_of, self._questions)
         self._reconciler = Reconciler(
             "policies",
             self._sync,
-            self._nft.differences,
+            self._differences,
             self._clock,
             min_sync_period=MIN_SYNC_PERIOD,
             sync_period=sync_period,
+            on_failure=lambda: self._gate.report_failure(of_kernel=True),
+            pause_factor=PAUSE_FACTOR,
         )
         self._has_synced = False
         policy_enforced.set_function(lambda: self.enforced)
@@ -73,13 +92,18 @@ class PolicyAgent:
 
     async def run(self) -> None:
         """Enforce policies until cancelled. Rules stay in place when the process exits."""
-        await self._permitted()
-        for resource in _RESOURCES:
-            self._factory.informer(resource).add_handler(
-                self._touch, lambda old, new: self._touch(new), self._touch
-            )
+        async with self._questions:
+            with contextlib.closing(self._gate):
+                self._gate.open()  # after a restart of the node, pods must not start before the first sync
+                await self._permitted()
+                await self._enforce()
+
+    async def _enforce(self) -> None:
+        for informer in (*map(self._factory.informer, _RESOURCES), self._nodes):
+            informer.add_handler(self._touch, lambda old, new: self._touch(new), self._touch)
         async with asyncio.TaskGroup() as group:
             group.create_task(self._factory.run(), name="policy-informers")
+            group.create_task(self._node_factory.run(), name="policy-node")
             await self._reconciler.run(self._factory)
 
     def _touch(self, _: AnyObject) -> None:
@@ -103,7 +127,7 @@ class PolicyAgent:
                             raise
                         missing.append(resource.qualified)
             except (StatusError, ConnectionFailed, TimeoutError, OSError):
-                await self._clock.sleep(backoff.next())
+                await self._pause(backoff.next())
                 continue
             if not missing:
                 return
@@ -113,27 +137,70 @@ class PolicyAgent:
                     "NetworkPolicies are not enforced: get, list and watch are forbidden",
                     extra={"resources": ",".join(missing)},
                 )
-            await self._clock.sleep(backoff.next())
+            await self._pause(backoff.next())
+
+    async def _pause(self, seconds: float) -> None:
+        """Wait before the next attempt to read the API, unless a pod waits for that."""
+        self._gate.report_failure(of_kernel=False)
+        self._gate.is_asked.clear()
+
+        async def asked() -> None:
+            await self._gate.is_asked.wait()
+
+        await until_one_returns(self._clock.sleep(seconds), asked())
+
+    def _compile(self, policies: list[NetworkPolicy]) -> tuple[RuleSet, list[policy.Pod], bool]:
+        """The rules, the node's pods that they know, and whether a selected pod still has no address."""
+        objects = self._factory.informer(PODS).store.list()
+        pods = [pod for each in objects if (pod := policy.pod_of(each)) is not None]
+        is_awaited = any(policy.awaits_isolation(each, policies, self._node) for each in objects)
+        rules = policy.compile_policies(
+            policies,
+            pods,
+            self._namespaces(),
+            self._node,
+            ipvs=self._ipvs,
+            pod_ranges=self._pod_ranges(),
+            is_awaited=is_awaited,
+        )
+        return rules, [pod for pod in pods if pod.node == self._node], is_awaited
 
     async def _sync(self) -> None:
         started = self._clock.monotonic()
-        pods = [
-            pod
-            for each in self._factory.informer(PODS).store.list()
-            if (pod := policy.pod_of(each)) is not None
-        ]
-        namespaces = {
-            each["metadata"]["name"]: each["metadata"].get("labels") or {}
-            for each in self._factory.informer(NAMESPACES).store.list()
-        }
         policies = self._factory.informer(NETWORKPOLICIES).store.list()
-        wanted = policy.compile_policies(policies, pods, namespaces, self._node, ipvs=self._ipvs)
-        changed = await self._nft.program(self._reconciler.programmed, wanted)
+        if policies:
+            self._gate.open()
+        wanted, own, is_awaited = self._compile(policies)
+        isolated = len(wanted.maps[policy.FROM_PODS].keys() | wanted.maps[policy.TO_PODS].keys())
+
+        before = self._reconciler.programmed
+        changed = await self._nft.program(before, wanted)
+        on_the_bridge = own[0].ip if own and (isolated or is_awaited) else ""
+        await self._link_local.program(on_the_bridge, anew=before is None)
         self._reconciler.programmed = wanted
         self._has_synced = True
+        self._gate.report_rules(InForce({(pod.namespace, pod.name, pod.ip) for pod in own}, is_awaited))
+        if not policies:
+            self._gate.close()
+
         seconds = self._clock.monotonic() - started
         _sync_seconds.observe(seconds)
-        isolated = len(wanted.maps[policy.FROM_PODS].keys() | wanted.maps[policy.TO_PODS].keys())
         _isolated.set(isolated)
         if changed:
             log.info("policies programmed", extra={"isolated": isolated, "seconds": f"{seconds:.3f}"})
+
+    async def _differences(self, programmed: RuleSet) -> list[str]:
+        return [*await self._nft.differences(programmed), *await self._link_local.differences()]
+
+    def _namespaces(self) -> dict[str, Mapping[str, str]]:
+        """The labels of each namespace."""
+        return {o.name(each): o.labels(each) for each in self._factory.informer(NAMESPACES).store.list()}
+
+    def _pod_ranges(self) -> list[str]:
+        node = self._nodes.store.get(self._node)
+        spec = (node.get("spec") or {}) if node else {}
+        return [each for each in spec.get("podCIDRs") or [spec.get("podCIDR")] if each]
+
+    def _role_of(self, new: NewPod) -> policy.Role:
+        pod = policy.Pod(new.namespace, new.name, new.ip, new.labels, self._node)
+        return policy.role_of(pod, self._factory.informer(NETWORKPOLICIES).store.list(), self._namespaces())

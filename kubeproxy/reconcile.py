@@ -39,15 +39,18 @@ class Reconciler:
         min_sync_period: float,
         sync_period: float,
         on_failure: Callable[[], None] = lambda: None,
+        pause_factor: float | None = None,
     ) -> None:
         """`what` names the rules in the log.
 
         `sync` programs the present state, and raises when the old one stays in force.
         `differences` names the places where the kernel differs from a program.
+        With `pause_factor`, the pause after a quick sync is only so many times its duration.
         """
         self._what, self._sync, self._differences, self._clock = what, sync, differences, clock
         self._min_sync_period, self._sync_period = min_sync_period, sync_period
         self._on_failure = on_failure
+        self._pause_factor = pause_factor
         self._dirty = asyncio.Event()
         self._next_comparison = 0.0
         self._drifts = metrics.drifts(what)
@@ -102,6 +105,8 @@ class Reconciler:
         One that changed no rule, as for a new endpoint that is not ready yet, must not delay the next change.
         Its delay only bounds the CPU time of such syncs.
         """
+        if self._pause_factor is not None and self.programmed != before:
+            return min(self._min_sync_period, self._pause_factor * seconds)
         if self.programmed != before:
             return self._min_sync_period
         return min(self._min_sync_period, 20 * seconds)

@@ -127,6 +127,19 @@ class SeenWithin:
     seconds: int
 
 
+@dataclass(frozen=True, slots=True)
+class OnBridge:
+    """The packet has come in by a port of this bridge. A table for IP sees it only `by_br_netfilter`."""
+
+    name: str
+    by_br_netfilter: bool
+
+
+@dataclass(frozen=True, slots=True)
+class NeighbourDiscovery:
+    """The packet asks for the MAC address of an IPv6 address, or tells it."""
+
+
 Match = (
     SourceIn
     | DestinationIn
@@ -145,6 +158,8 @@ Match = (
     | Hairpin
     | OneIn
     | SeenWithin
+    | OnBridge
+    | NeighbourDiscovery
 )
 
 # -- actions -------------------------------------------------------------------------------------------------

@@ -116,7 +116,7 @@ class Tracer:
                 return packet.destination in self._host or _within(packet.destination, ("127.0.0.0/8",))
             case r.NewConnection():
                 return True
-            case r.OpenConnection() | r.InvalidState():
+            case r.OpenConnection() | r.InvalidState() | r.OnBridge() | r.NeighbourDiscovery():
                 return False
             case r.PortsIn(protocol, first, last):
                 return packet.protocol == protocol and first <= packet.port <= last

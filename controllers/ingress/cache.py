@@ -106,7 +106,7 @@ class Cache:
                     continue
                 if state.get("ready") is not False:
                     ready.add(f"{address}:{number}")
-                elif state.get("serving") and state.get("terminating"):
+                elif state.get("serving") is not False and state.get("terminating"):
                     terminating.add(f"{address}:{number}")
         return tuple(sorted(ready or terminating))
 

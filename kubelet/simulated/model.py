@@ -208,6 +208,9 @@ class ModelExecutor(Executor):
             await self.annotations_changed.wait()
         await super().create_sandbox(pod, attempt)
 
+    async def wait_for_network_policies(self, pod: Pod, pod_ip: str) -> None:
+        """A simulated pod sends no packets."""
+
     async def _ensure_image(
         self, start: ContainerStart, reference: str, policy: str | None, sandbox_config: pb.PodSandboxConfig
     ) -> pb.Image:

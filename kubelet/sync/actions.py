@@ -9,6 +9,7 @@ Invariants:
 - A plan is executed at most once.
 - Kills end before starts begin, and a failed kill ends the sync. So no container runs beside its successor.
 - A failed start does not keep the other containers of the plan from starting.
+- No container starts in a sandbox before the rules of its NetworkPolicies are in force.
 
 Upstream: `SyncPod` and `doBackOff` in kuberuntime/kuberuntime_manager.go.
 """
@@ -114,6 +115,9 @@ class ActionRunner:
                 return
             # The containers need the id and the address of the new sandbox.
             view = self.reporter.complete_view(work, await self.cache.refresh(work.uid))
+            if not work.pod["spec"].get("hostNetwork"):
+                # NetworkPolicies need the address now. A pull or a hook can delay the next status for long.
+                self.reporter.report_status(work, view)
         for start in plan.start:
             await self._try_start_container(work, view, start, volume_paths)
 
@@ -148,6 +152,7 @@ class ActionRunner:
         kind = container_type(work.pod["spec"], name)
         metrics.STARTS.labels(kind).inc()
         try:
+            await self._wait_for_network_policies(work, view)
             await self.executor.start_container(work.pod, name, start.attempt, view, volume_paths)
         except StartFailure as failure:
             metrics.START_ERRORS.labels(failure.waiting.reason, kind).inc()
@@ -160,6 +165,15 @@ class ActionRunner:
         work.waiting.pop(name, None)
         work.holds.record_success(name)
         self._increase_crash_backoff(work, view, name, inputs)
+
+    async def _wait_for_network_policies(self, work: Work, view: PodView) -> None:
+        """Ask once for each sandbox. So a container restarts even while the node's agent hangs."""
+        sandbox = view.sandbox
+        if work.pod["spec"].get("hostNetwork") or sandbox is None or not sandbox.ips:
+            return
+        if sandbox.id != work.sandbox_with_policies:
+            await self.executor.wait_for_network_policies(work.pod, sandbox.ips[0])
+            work.sandbox_with_policies = sandbox.id
 
     def _increase_crash_backoff(self, work: Work, view: PodView, name: str, inputs: str) -> None:
         """After a restart, set the delay of the next one. `view` is from before the restart."""

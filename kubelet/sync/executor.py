@@ -2,6 +2,7 @@
 
     step                      call              event      reason in the status if it fails
     the sandbox, once         RunPodSandbox     -          ContainerCreating
+    its NetworkPolicies, once -                 -          ContainerCreating
     1. the image              PullImage         Pulled     ErrImagePull, ImagePullBackOff
     2. variables and mounts   -                 -          CreateContainerConfigError
     3. the container          CreateContainer   Created    CreateContainerError
@@ -25,7 +26,9 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
+from apimachinery import objects as o
 from apimachinery.api import Container, Pod
+from componentbase import policygate
 from componentbase.log import V2
 from componentbase.tasks import Background
 from kubelet.base import supervisor
@@ -113,6 +116,16 @@ class Executor:
             message = f"Failed to prepare dynamic resources: {error}"
             self.recorder.event(pod, "Warning", "FailedPrepareDynamicResources", message)
             raise StartFailure(Waiting("FailedPrepareDynamicResources", message)) from error
+
+    async def wait_for_network_policies(self, pod: Pod, pod_ip: str) -> None:
+        """Wait until the node's rules know the address of a new sandbox. Raises `StartFailure`."""
+        new_pod = policygate.NewPod(o.namespace(pod), o.name(pod), pod_ip, o.labels(pod))
+        try:
+            await policygate.ask(pod["spec"].get("nodeName", ""), new_pod)
+        except OSError as error:
+            message = f"network is not ready: kube-proxy has not programmed the NetworkPolicies: {error}"
+            self.recorder.event(pod, "Warning", "NetworkNotReady", message)
+            raise StartFailure(Waiting("ContainerCreating", message)) from error
 
     async def start_container(
         self, pod: Pod, name: str, attempt: int, view: PodView, volume_paths: Mapping[str, Path]

@@ -145,6 +145,9 @@ class Work:
     stopped_sandboxes: frozenset[str] = frozenset()
     """Their ids. After a restart, the kubelet may stop them once more, which does no harm."""
 
+    sandbox_with_policies: str = ""
+    """The id of the sandbox whose NetworkPolicies are known to be in force."""
+
     resize: ResizeProgress = field(default_factory=ResizeProgress)
     volumes: VolumeProgress = field(default_factory=VolumeProgress)
 

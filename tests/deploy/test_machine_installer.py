@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 
 from deploy.machines import podnetwork, scripts
-from kubeproxy import nftables, policy
+from kubeproxy import linklocal, nftables, policy
 
 install: Any = ModuleType("install")  # the one file that a machine gets
 exec(scripts.whole(scripts.INSTALL), vars(install))  # noqa: S102
@@ -151,7 +151,10 @@ def test_the_rules_and_routes_of_our_units_go_with_them(
     for units, wanted in (
         (["scheduler"], []),
         (["podnetwork"], [podnetwork.rules("").splitlines()[1], f"route flush proto {podnetwork.PROTOCOL}"]),
-        (["kubeproxy"], [f"delete table {nftables.TABLE}", f"delete table {policy.TABLE}"]),
+        (
+            ["kubeproxy"],
+            [f"delete table {table}" for table in (nftables.TABLE, policy.TABLE, *linklocal.TABLES)],
+        ),
     ):
         commands.clear()
         install.take("", units)

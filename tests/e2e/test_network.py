@@ -184,6 +184,19 @@ def test_a_policy_lets_in_whom_it_names(net: Net) -> None:
     eventually("open", lambda: net.from_pod(net.inside("web"))[0] in BOTH, 90)
 
 
+@pytest.mark.parametrize("allowed", [False, True])
+def test_a_policy_holds_from_the_first_packet_of_a_new_pod(net: Net, allowed: bool) -> None:
+    egress = [{"ports": [{"port": 8080}]}] if allowed else []
+    spec = {"podSelector": {"matchLabels": {"run": "new"}}, "policyTypes": ["Egress"], "egress": egress}
+    net.kubectl("apply", "-f", "-", stdin=manifest("networking.k8s.io/v1", "NetworkPolicy", "new", spec=spec))
+    ask = f"printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w 3 {net.inside('web')} 80; echo ended"
+    net.kubectl("run", "new", "--image=busybox:1.35", "--restart=Never", "--", "sh", "-c", ask)
+    net.kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/new", "--timeout=120s")
+    log = net.kubectl("logs", "new")
+    net.kubectl("delete", "pod/new", "networkpolicy/new")
+    assert ("200 OK" in log) is allowed
+
+
 def test_the_trace_names_every_hop(net: Net) -> None:
     text = net.cluster.hardway("trace", f"pod/{NAMESPACE}/client", f"svc/{NAMESPACE}/web")
     assert "worker-2" in text and ("web-0" in text or "web-1" in text), text

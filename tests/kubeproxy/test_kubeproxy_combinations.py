@@ -98,6 +98,7 @@ READY, FAR = endpoint(HERE.ip), endpoint(THERE.ip, "node-b")
         (slice_of("web", READY, port=None), (), ()),
         (slice_of("web", READY) | {"addressType": "FQDN"}, (), ()),
         (slice_of("web", endpoint(HERE.ip, ready=False, serving=True)), (), ()),
+        (slice_of("web", endpoint(HERE.ip, ready=False, terminating=True)), (HERE,), (HERE,)),
         (slice_of("web", endpoint(HERE.ip, ready=False, serving=False, terminating=True)), (), ()),
         (
             slice_of("web", endpoint(THERE.ip, "node-b", ready=False, serving=True, terminating=True)),

@@ -93,7 +93,15 @@ def random_rules(mode: str, rng: random.Random) -> RuleSet:
     numbers = rng.sample(range(1, 30), 20)
     if mode == "policies":
         chosen = [random_policy(rng, number) for number in numbers]
-        return policy.compile_policies(chosen, PODS, {"shop": {}}, "node", ipvs=True)
+        return policy.compile_policies(
+            chosen,
+            PODS,
+            {"shop": {}},
+            "node",
+            ipvs=True,
+            pod_ranges=["10.200.0.0/24"],
+            is_awaited=rng.random() < 0.5,
+        )
     networks = tuple(rng.sample(RANGES, rng.randrange(3)))
     settings = dataclasses.replace(SETTINGS, node_port_networks=networks, service_cidrs=("10.32.0.0/24",))
     return service_rules(mode, [random_port(rng, number) for number in numbers], settings)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import errno
 import itertools
+import sys
 from typing import Any
 
 import pytest
 
 from kubeproxy import nftables
+from kubeproxy.linklocal import LinkLocalFilter
 from kubeproxy.policy import TABLE, Pod, compile_policies
 from tests.kubeproxy.network import CLIENT_IP, POD_ONE, Network
 from tests.kubeproxy.policies import app, policy
@@ -81,3 +84,35 @@ def test_the_kernel_accepts_every_change(net: Network) -> None:
     after = net.inside("node", "nft", "list", "table", *TABLE.split())
     program(net)
     assert after == net.inside("node", "nft", "list", "table", *TABLE.split())
+
+
+CONNECT_TO_NEIGHBOUR = """
+import socket, sys
+with socket.socket(socket.AF_INET6) as client:
+    client.settimeout(0.5)
+    print(client.connect_ex((sys.argv[1], 9, 0, socket.if_nametoindex("eth0"))))
+"""
+
+
+@pytest.mark.needs("ipv6", "/proc/sys/net/bridge")
+def test_link_local_addresses_are_closed_while_a_pod_is_isolated(net: Network) -> None:
+    def reaches_neighbour() -> bool:
+        """Nobody listens there, so an answer is a refusal."""
+        return (
+            int(net.inside("two", sys.executable, "-c", CONNECT_TO_NEIGHBOUR, "fe80::1"))
+            == errno.ECONNREFUSED
+        )
+
+    for number, pod in enumerate(("one", "two"), 1):
+        net.inside(pod, "ip", "address", "add", f"fe80::{number}/64", "dev", "eth0", "nodad")
+    link_local = LinkLocalFilter()
+    assert reaches_neighbour()
+    net.on_node(link_local.program(POD_ONE, anew=True))
+    assert not reaches_neighbour()
+    assert net.on_node(link_local.differences()) == []
+    net.inside("node", "nft", "flush table ip6 hardway-policy")
+    assert net.on_node(link_local.differences()) == ["chain link-local"]
+    net.on_node(link_local.program(POD_ONE, anew=True))
+    assert not reaches_neighbour()
+    net.on_node(link_local.program("", anew=False))
+    assert reaches_neighbour()

@@ -38,7 +38,10 @@ from deploy.machines.installer.records import give_back, record
 OTHERS = ("environment", "files", "install.py", ".before.new", "undoing")  # our other names in KEPT
 IN_THE_KERNEL = {  # the commands that take back what a unit leaves there
     "kubelet": ("nft delete table ip kubelet-firewall",),
-    "kubeproxy": ("nft delete table ip kube-proxy", "nft delete table ip hardway-policy"),
+    "kubeproxy": (
+        "nft delete table ip kube-proxy",
+        *(f"nft delete table {family} hardway-policy" for family in ("ip", "ip6", "bridge")),
+    ),
     "podnetwork": ("nft delete table ip hardway-podnetwork", "ip route flush proto 136"),
 }
 
