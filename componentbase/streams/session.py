@@ -16,8 +16,8 @@ QUEUE = 64
 """Unread chunks of a stream after which the whole session waits. Peers of this protocol do not limit what
 they send.
 """
-BACKLOG = 256
-"""Streams that a peer may have open at once."""
+MAX_STREAMS = 16_384
+"""Streams that a peer may have open at once. A forwarded connection has two."""
 
 
 class ByteStream(Protocol):
@@ -33,7 +33,8 @@ class ByteStream(Protocol):
 class SpdyStream:
     """One stream. Read until b"", write, and `finish` this direction.
 
-    A reset or the close of the session closes both directions.
+    A reset or the close of the session closes both directions. The session forgets a stream when both have
+    ended.
     """
 
     def __init__(self, session: Session, stream_id: int, headers: Mapping[str, str]) -> None:
@@ -44,6 +45,7 @@ class SpdyStream:
         self._chunks: asyncio.Queue[bytes] = asyncio.Queue(QUEUE)
         self._ended = False
         self._finished = False
+        self._peer_finished = False
         self.broken = False
 
     async def read(self) -> bytes:
@@ -67,19 +69,36 @@ class SpdyStream:
         """Send no more. Reading goes on."""
         if not self._finished and not self.broken:
             self._finished = True
+            if self._peer_finished:
+                self.session.drop(self.id)
             await self.session.send(self.session.core.data(self.id, b"", fin=True))
 
+    async def close(self) -> None:
+        """Send no more, and read no more. What the peer still sends is dropped."""
+        self._discard_input()
+        await self.finish()
+
     async def reset(self) -> None:
+        self._discard_input()
         if not self.broken:
             self.abort()
             await self.session.send(self.session.core.reset(self.id))
+
+    def _discard_input(self) -> None:
+        """A full queue that nobody reads would stop the whole session."""
         self.session.drop(self.id)
+        while not self._chunks.empty():
+            self._chunks.get_nowait()
+        self._chunks.put_nowait(b"")
 
     async def feed(self, payload: bytes, fin: bool) -> None:
         if payload and not self.broken:
             await self.session.presence.put(self._chunks, payload)
         if fin and not self.broken:
             await self.session.presence.put(self._chunks, b"")
+            self._peer_finished = True
+            if self._finished:
+                self.session.drop(self.id)
 
     def abort(self) -> None:
         """Abort the stream. No reader may be left waiting, even if its queue is full."""
@@ -98,7 +117,7 @@ class Session:
         self.core = spdy.Connection(client=client)
         self._stream = stream
         self._streams: dict[int, SpdyStream] = {}
-        self._accepted: asyncio.Queue[SpdyStream | None] = asyncio.Queue(BACKLOG + 1)
+        self._accepted: asyncio.Queue[SpdyStream | None] = asyncio.Queue(MAX_STREAMS + 1)
         self._writing = asyncio.Lock()
         self.presence = Presence(self._ping)
         self._ping_id = 1 if client else 2
@@ -173,7 +192,7 @@ class Session:
             self.drop(event.stream_id)
 
     async def _opened(self, event: spdy.StreamOpened) -> None:
-        if self._accepted.qsize() >= BACKLOG or len(self._streams) >= BACKLOG:
+        if max(self._accepted.qsize(), len(self._streams)) >= MAX_STREAMS:
             await self.send(self.core.reset(event.stream_id, spdy.REFUSED_STREAM))
             return
         stream = SpdyStream(self, event.stream_id, event.headers)

@@ -20,7 +20,6 @@ from apimachinery import errors
 from componentbase import ciphers, debugflags, metrics, tlsutil
 from componentbase.health import Health
 from componentbase.http.server import serve
-from componentbase.tasks import Background
 from componentbase.zpages import FLAGZ, STATUSZ, Pages, WithPages
 from kubelet.agent import Kubelet
 from kubelet.base.supervisor import supervise
@@ -109,7 +108,7 @@ def parse_request(scope: dict[str, Any]) -> Request:
 class Server:
     """The ASGI application on port 10250."""
 
-    def __init__(self, kubelet: Kubelet, tasks: Background) -> None:
+    def __init__(self, kubelet: Kubelet) -> None:
         self._kubelet = kubelet
         settings = kubelet.settings
         self._guard = Guard(
@@ -121,7 +120,7 @@ class Server:
         )
         self.health = Health()
         self.health.add("syncloop", lambda: _check_relist(kubelet))
-        self._streams = Streams(kubelet.runtime, tasks)
+        self._streams = Streams(kubelet.runtime)
         pages = Pages("kubelet", settings.flags, PATHS)
         self._pages: Callable[[Any, Any, Any], Awaitable[None]] = WithPages(self._unknown, pages)
 
@@ -423,8 +422,8 @@ def _check_relist(kubelet: Kubelet) -> None:
 async def run_servers(kubelet: Kubelet) -> None:
     """Serve until cancelled. Raises OSError if an address is in use or a certificate is invalid."""
     config = kubelet.settings.config
-    async with Background("kubelet-server") as tasks, asyncio.TaskGroup() as group:
-        app = Server(kubelet, tasks)
+    async with asyncio.TaskGroup() as group:
+        app = Server(kubelet)
         if config.healthz_port:
             group.create_task(serve(app.health, host=config.healthz_bind_address, port=config.healthz_port))
         if config.read_only_port:

@@ -15,8 +15,9 @@ import os
 import socket
 import struct
 import threading
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from concurrent.futures import Future
+from typing import Any
 
 import orjson
 
@@ -31,6 +32,8 @@ log = logging.getLogger(__name__)
 
 CLONE_NEWNET = 0x40000000
 CONNECT_TIMEOUT = 10.0
+PAIR_TIMEOUT = 30.0  # seconds from the first stream of a connection to its second, as upstream
+LAST_DATA = 5.0  # seconds in which a pod can still take the data of a client that has gone
 _libc = ctypes.CDLL(None, use_errno=True)
 
 Connect = Callable[[int], Awaitable[RawStream]]
@@ -80,22 +83,53 @@ async def connect(path: str, port: int) -> RawStream:
     raise problem
 
 
-async def serve_session(session: Session, connect: Connect, tasks: Background) -> None:
+async def serve_session(session: Session, connect: Connect) -> None:
     """Serve the connections of one client until it disconnects."""
-    waiting: dict[str, SpdyStream] = {}
-    while (stream := await session.accept()) is not None:
-        kind, request = stream.headers.get("streamtype"), stream.headers.get("requestid", "")
-        port = stream.headers.get("port", "")
-        if kind not in ("error", "data") or not port.isdigit():
-            await stream.reset()
-        elif kind == "error":
-            waiting[request] = stream
-            if len(waiting) > 256:
-                await waiting.pop(next(iter(waiting))).reset()
-        elif request in waiting:
-            tasks.spawn(f"forward/{port}", _forward(waiting.pop(request), stream, int(port), connect))
-        else:
-            await stream.reset()
+    unpaired: dict[str, tuple[SpdyStream, float]] = {}  # by request, each with its deadline; the oldest first
+    async with _connections() as spawn:
+        while (stream := await session.accept()) is not None:
+            now = asyncio.get_running_loop().time()
+            while unpaired and unpaired[oldest := next(iter(unpaired))][1] < now:
+                await _reset(unpaired.pop(oldest)[0])
+            request, port = stream.headers.get("requestid", ""), stream.headers.get("port", "")
+            if _kind(stream) not in ("error", "data") or not _is_port(port):
+                await _reset(stream)
+            elif request not in unpaired:
+                unpaired[request] = stream, now + PAIR_TIMEOUT
+            elif _kind(unpaired[request][0]) == _kind(stream):
+                await _reset(stream)
+            else:
+                pair = {_kind(each): each for each in (unpaired.pop(request)[0], stream)}
+                spawn(_forward(pair["error"], pair["data"], int(port), connect))
+
+
+def _kind(stream: SpdyStream) -> str:
+    return stream.headers.get("streamtype", "")
+
+
+def _is_port(text: str) -> bool:
+    return text.isdecimal() and len(text) <= 5 and 0 < int(text) <= 65535
+
+
+async def _reset(stream: SpdyStream) -> None:
+    with contextlib.suppress(ConnectionError):
+        await stream.reset()
+
+
+@contextlib.asynccontextmanager
+async def _connections() -> AsyncIterator[Callable[[Coroutine[Any, Any, None]], None]]:
+    """Owns the tasks of one client. They end with it, even if the pod keeps its sockets open."""
+    running: set[asyncio.Task[None]] = set()
+
+    def spawn(work: Coroutine[Any, Any, None]) -> None:
+        task = tasks.spawn("connection", work)
+        running.add(task)
+        task.add_done_callback(running.discard)
+
+    async with Background("port-forward") as tasks:
+        yield spawn
+        if running:
+            await asyncio.wait(running, timeout=LAST_DATA)
 
 
 async def _forward(error: SpdyStream, data: SpdyStream, port: int, connect: Connect) -> None:
@@ -104,10 +138,9 @@ async def _forward(error: SpdyStream, data: SpdyStream, port: int, connect: Conn
     except (OSError, TimeoutError) as problem:
         with contextlib.suppress(ConnectionError):
             await error.write(f"error forwarding port {port} to pod: {problem}".encode())
-    finally:
-        for stream in (data, error):
-            with contextlib.suppress(ConnectionError):
-                await stream.finish()
+    for stream in (data, error):
+        with contextlib.suppress(ConnectionError):
+            await stream.close()
 
 
 async def carry(data: Pipe, port: int, connect: Connect) -> None:
@@ -134,17 +167,19 @@ async def _upwards(data: Pipe, remote: RawStream) -> None:
         remote.abort()  # the client has gone: the server in the pod must not keep the connection
 
 
-async def serve_channels(channels: Channels, ports: list[int], connect: Connect, tasks: Background) -> None:
+async def serve_channels(channels: Channels, ports: list[int], connect: Connect) -> None:
     """Serve the older WebSocket protocol.
 
     For the port with index i, channel 2i carries data and 2i+1 errors. Both begin with the port number.
     """
     pipes = {2 * index: ChannelPipe(channels, 2 * index) for index in range(len(ports))}
-    for index, port in enumerate(ports):
-        for channel in (2 * index, 2 * index + 1):
-            await channels.send(channel, struct.pack("<H", port))
-        tasks.spawn(f"forward/{port}", _forward_channel(channels, index, port, pipes[2 * index], connect))
-    await feed(channels, pipes)
+    async with _connections() as spawn:
+        for index, port in enumerate(ports):
+            for channel in (2 * index, 2 * index + 1):
+                await channels.send(channel, struct.pack("<H", port))
+            spawn(_forward_channel(channels, index, port, pipes[2 * index], connect))
+        await feed(channels, pipes)
+        await channels.socket.close()
 
 
 async def _forward_channel(

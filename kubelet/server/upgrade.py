@@ -26,7 +26,6 @@ from componentbase.streams.websocket import (
     WebSocket,
     handshake,
 )
-from componentbase.tasks import Background
 from kubelet.cri.interface import Runtime
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.server import portforward
@@ -80,9 +79,8 @@ def wanted_pipes(query: Query, tty: bool | None = None) -> StreamOptions:
 class Streams:
     """Takes over connections and connects them with the runtime."""
 
-    def __init__(self, runtime: Runtime, tasks: Background) -> None:
+    def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
-        self._tasks = tasks
 
     async def execute(
         self, scope: dict[str, Any], headers: Mapping[str, str], container_id: str, query: Query
@@ -204,8 +202,7 @@ class Streams:
                     for text in query.get("ports", query.get("port", []))
                     for part in text.split(",")
                 ]
-                await portforward.serve_channels(Channels(socket, protocol), ports, connect, self._tasks)
-                await socket.close()
+                await portforward.serve_channels(Channels(socket, protocol), ports, connect)
                 return
             session = Session(Tunnel(socket), client=False)
         else:
@@ -213,7 +210,7 @@ class Streams:
             session = Session(stream, client=False)
         async with asyncio.TaskGroup() as group:
             group.create_task(session.run(), name="client")
-            await portforward.serve_session(session, connect, self._tasks)
+            await portforward.serve_session(session, connect)
 
 
 def _handshake(headers: Mapping[str, str], supported: tuple[str, ...]) -> tuple[bytes, str]:

@@ -15,7 +15,7 @@ async def ask(
 ) -> tuple[int, bytes]:
     """Send one request to the server of the world's kubelet, without authorization."""
     assert world.kubelet is not None
-    server = app.Server(world.kubelet, world.kubelet._tasks)
+    server = app.Server(world.kubelet)
     sent: list[dict[str, Any]] = []
     scope = {
         "type": "http",

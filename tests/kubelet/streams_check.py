@@ -23,7 +23,6 @@ from componentbase.http.server import serve
 from componentbase.streams import websocket
 from componentbase.streams.session import Session
 from componentbase.streams.websocket import Channels, Tunnel, WebSocket, client_headers
-from componentbase.tasks import Background
 from kubelet.cri.client import CriRuntime
 from kubelet.cri.interface import Runtime
 from kubelet.cri.pb import api_pb2 as pb
@@ -149,9 +148,8 @@ async def main(endpoint: str, directory: Path, cgroup: str) -> None:
     async with (
         asyncio.timeout(60),
         running(endpoint, directory, cgroup) as (runtime, sandbox, container),
-        Background("check") as tasks,
     ):
-        streams = Streams(runtime, tasks)
+        streams = Streams(runtime)
 
         async def app(scope: dict[str, Any], receive: Any, send: Any) -> None:
             request = parse_request(scope)

@@ -265,7 +265,7 @@ def test_the_read_only_port_shows_pods_to_anyone_and_runs_nothing(play: Callable
         await world.pod("p")
         await world.until_ready("p")
         assert world.kubelet is not None
-        server = app.Server(world.kubelet, world.kubelet._tasks)
+        server = app.Server(world.kubelet)
         async with httpx.AsyncClient(transport=httpx.ASGITransport(server.serve_read_only)) as http:
             assert {
                 path: (await http.get(f"http://node/{path}")).status_code for path in expected

@@ -19,7 +19,6 @@ from componentbase.http.stream import RawStream
 from componentbase.streams import presence, websocket
 from componentbase.streams.session import Session
 from componentbase.streams.websocket import Channels, WebSocket, client_headers
-from componentbase.tasks import Background
 from kubelet.cri.interface import Runtime
 from kubelet.server.app import parse_request
 from kubelet.server.remotecommand import SPDY_PROTOCOL, accept_streams
@@ -70,8 +69,8 @@ class Deaf(Responding):
 async def serving(runtime: Responding) -> AsyncIterator[str]:
     """Serve exec with this runtime. Yields the URL."""
     ports = runtime.port, free_port()
-    async with asyncio.timeout(20), Background("test") as tasks, asyncio.TaskGroup() as group:
-        streams = Streams(cast(Runtime, runtime), tasks)
+    async with asyncio.timeout(20), asyncio.TaskGroup() as group:
+        streams = Streams(cast(Runtime, runtime))
 
         async def app(scope: dict[str, Any], receive: Any, send: Any) -> None:
             request = parse_request(scope)

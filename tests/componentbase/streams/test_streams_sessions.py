@@ -8,37 +8,9 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from componentbase.streams import websocket
-from componentbase.streams.session import BACKLOG, QUEUE, Session
+from componentbase.streams.session import QUEUE, Session
 from componentbase.streams.websocket import Channels, HandshakeError, Tunnel, WebSocket, handshake
-
-
-class Wire:
-    """One endpoint of a byte stream in memory; `other` is its peer."""
-
-    def __init__(self) -> None:
-        self.inbox: asyncio.Queue[bytes] = asyncio.Queue()
-        self.other: Wire | None = None
-        self.closed = False
-
-    async def read(self) -> bytes:
-        return b"" if self.closed else await self.inbox.get()
-
-    async def write(self, data: bytes) -> None:
-        if self.closed or self.other is None or self.other.closed:
-            raise ConnectionResetError("closed")
-        self.other.inbox.put_nowait(data)
-
-    def close(self) -> None:
-        if not self.closed and self.other is not None:
-            self.other.inbox.put_nowait(b"")
-            self.inbox.put_nowait(b"")
-        self.closed = True
-
-
-def wires() -> tuple[Wire, Wire]:
-    left, right = Wire(), Wire()
-    left.other, right.other = right, left
-    return left, right
+from tests.componentbase.streams.wires import Wire, wires
 
 
 def talk(dialogue: Callable[[Session, Session], Awaitable[None]]) -> None:
@@ -101,9 +73,11 @@ def test_a_stream_ends_with_one_frame(steps: tuple[str, str]) -> None:
     asyncio.run(test())
 
 
-def test_a_stream_beyond_the_limit_is_refused_until_another_is_reset() -> None:
+def test_a_stream_beyond_the_limit_is_refused_until_another_is_reset(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("componentbase.streams.session.MAX_STREAMS", 8)
+
     async def dialogue(client: Session, server: Session) -> None:
-        for _ in range(BACKLOG):
+        for _ in range(8):
             last = await client.open({})
             await server.accept()
         extra = await client.open({})
@@ -113,6 +87,26 @@ def test_a_stream_beyond_the_limit_is_refused_until_another_is_reset() -> None:
         again = await client.open({})
         await again.replied.wait()
         assert not again.broken
+
+    talk(dialogue)
+
+
+@pytest.mark.parametrize("client_first", [True, False])
+def test_a_stream_that_both_ends_have_finished_is_forgotten(
+    client_first: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("componentbase.streams.session.MAX_STREAMS", 2)
+
+    async def dialogue(client: Session, server: Session) -> None:
+        for _ in range(20):
+            mine = await client.open({})
+            theirs = await server.accept()
+            assert theirs is not None
+            first, second = (mine, theirs) if client_first else (theirs, mine)
+            await first.finish()
+            assert await second.read() == b""
+            await second.finish()
+            assert await first.read() == b""
 
     talk(dialogue)
 
