@@ -91,6 +91,9 @@ class Reflector(Generic[ObjectT]):
         self._clock = clock
         # When an API server dies, all its watches fail at once. The jitter spreads their return.
         self._backoff = Backoff(0.2, 5.0, jitter=0.5, rng=rng)
+        # Lists are costly. Events do not reset this one, since a watch can deliver some and still expire.
+        self._relist_backoff = Backoff(0.2, 5.0, jitter=0.5, rng=rng)
+        self._listed_at = 0.0
         self._state = _State.LISTING
 
     @property
@@ -124,9 +127,9 @@ class Reflector(Generic[ObjectT]):
         if self._state is _State.WATCHING and isinstance(error, StatusError) and _needs_new_list(error):
             log.info("Watch expired, listing again", extra={"resource": resource, "err": str(error)})
             self._state = _State.LISTING
-            if not is_gone(error):
-                # The next watch may fail in the same way, and lists are costly.
-                await self._clock.sleep(self._backoff.next())
+            if self._clock.monotonic() - self._listed_at > _HEALTHY_WATCH_SECONDS:
+                self._relist_backoff.reset()
+            await self._clock.sleep(self._relist_backoff.next())
             return
         if lasted > _HEALTHY_WATCH_SECONDS:
             # This is a new failure, so it does not inherit the delay of earlier ones.
@@ -150,6 +153,7 @@ class Reflector(Generic[ObjectT]):
         for change in self.store.replace(cast("list[ObjectT]", items)):
             self._on_change(change)
         self.resource_version = version
+        self._listed_at = self._clock.monotonic()
         self._state = _State.WATCHING
         self._after_list()
         self.has_listed.set()

@@ -380,10 +380,13 @@ class RestClient:
         if self._transport is None:
             raise RuntimeError("the client is not open: use it as an async context manager")
         try:
-            return await send_and_record(self._transport, request, self._host)
+            response = await send_and_record(self._transport, request, self._host)
         except ConnectionFailed as error:
             what = f"{request.method} {self._target.server}{request.path}: {error}"
             raise (NotSent if isinstance(error, NotSent) else ConnectionFailed)(what) from error
+        if response.status == 401 and isinstance(self._target.token, transports.TokenFile):
+            self._target.token.note_refusal()
+        return response
 
 
 def _decode(response: bytes) -> dict[str, Any]:

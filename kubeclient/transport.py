@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
+from apimachinery.userfiles.nodes import decoded
 from componentbase import tlsutil
 from kubeclient.http1.message import Transport
 from kubeclient.http1.pool import LIMIT, Pool
@@ -31,23 +32,33 @@ class NotInCluster(Exception):
 class TokenFile:
     """A bearer token from a file that is read again at intervals."""
 
-    def __init__(self, path: Path, monotonic: Callable[[], float]) -> None:
+    def __init__(self, path: Path, monotonic: Callable[[], float], token: str = "") -> None:
         self._path = path
         self._monotonic = monotonic
-        self._token = ""
+        self._token = token
         self._read_at = float("-inf")
 
     def __call__(self) -> str:
-        """The token. Raises OSError if the file has never been readable."""
+        """The token. While the file is missing or empty, it is the last one. Raises OSError without any."""
         now = self._monotonic()
         if now - self._read_at >= TOKEN_REFRESH:
             try:
-                self._token = self._path.read_text(encoding="ascii").strip()
+                self._token = self._read() or self._token
             except OSError:
                 if not self._token:
                     raise
             self._read_at = now
         return self._token
+
+    def note_refusal(self) -> None:
+        """The server has returned 401, so the next call reads the file."""
+        self._read_at = float("-inf")
+
+    def _read(self) -> str:
+        token = decoded(self._path.read_bytes()).strip()
+        if not token.isascii() or not token.isprintable():
+            raise OSError(f"{self._path}: a token must be one line of ASCII characters")
+        return token
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +86,7 @@ def load_anonymous(path: str | Path, master: str = "") -> Target:
     """The server that `load` finds, without any credentials."""
     if not path and not master:
         return replace(load(path), token=None)
-    return target_of(replace(_configured(path, master), cert_pem=None, key_pem=None, token=None))
+    return target_of(_configured(path, master).anonymous())
 
 
 def load_ca(path: str | Path, master: str = "") -> bytes | None:
@@ -92,7 +103,7 @@ def _configured(path: str | Path, master: str) -> kubeconfig.Kubeconfig:
     # As in client-go, an address without a scheme means plain HTTP, and that gets no credentials.
     server = master.rstrip("/") if "://" in master else f"http://{master.rstrip('/')}"
     config = kubeconfig.load(path, server=server) if path else kubeconfig.Kubeconfig(server)
-    return config if server.startswith("https://") else replace(config, token=None)
+    return config if server.startswith("https://") else config.anonymous()
 
 
 def from_kubeconfig(path: str | Path) -> Target:
@@ -102,20 +113,33 @@ def from_kubeconfig(path: str | Path) -> Target:
 
 def target_of(config: kubeconfig.Kubeconfig) -> Target:
     """The server of a kubeconfig, and the way to it. Raises OSError, ssl.SSLError."""
-    context = _following_ca(config) if config.server.startswith("https://") else None
-    token = config.token
-    http2 = partial(_following_ca, config, http2=True) if context else None
-    return Target(config.server, context, (lambda: token) if token else None, config.proxy, http2)
+    context = following_files(config) if config.server.startswith("https://") else None
+    http2 = partial(following_files, config, http2=True) if context else None
+    return Target(config.server, context, token_source(config), config.proxy, http2)
 
 
-def _following_ca(config: kubeconfig.Kubeconfig, *, http2: bool = False) -> ssl.SSLContext:
-    """As in client-go, a CA file is read again when it changes. An embedded CA is not."""
-    file = config.ca_file
-    if file is None:
-        return tls_context(config, http2=http2)
-    return tlsutil.ReloadingContext(
-        lambda: tls_context(replace(config, ca_pem=file.read_bytes()), http2=http2), file
-    )
+def token_source(config: kubeconfig.Kubeconfig) -> Callable[[], str] | None:
+    """As in client-go, a token file is read again. An embedded token is not."""
+    token = config.token or ""
+    if config.token_file:
+        return TokenFile(config.token_file, time.monotonic, token)
+    return (lambda: token) if token else None
+
+
+def following_files(config: kubeconfig.Kubeconfig, *, http2: bool = False) -> ssl.SSLContext:
+    """As in client-go, the files of the CA, the certificate and its key are read again when they change."""
+
+    def build() -> ssl.SSLContext:
+        current = replace(
+            config,
+            ca_pem=config.ca_file.read_bytes() if config.ca_file else config.ca_pem,
+            cert_pem=config.cert_file.read_bytes() if config.cert_file else config.cert_pem,
+            key_pem=config.key_file.read_bytes() if config.key_file else config.key_pem,
+        )
+        return tls_context(current, http2=http2)
+
+    files = [file for file in (config.ca_file, config.cert_file, config.key_file) if file]
+    return tlsutil.ReloadingContext(build, *files) if files else build()
 
 
 def tls_context(config: kubeconfig.Kubeconfig, *, http2: bool = False) -> ssl.SSLContext:

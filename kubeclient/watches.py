@@ -16,6 +16,7 @@ import ssl
 from collections.abc import AsyncIterator, Callable
 from typing import cast
 
+from componentbase import tlsutil
 from componentbase.grpcwire.keepalive import Keepalive, Watchdog
 from componentbase.http2 import frames
 from componentbase.http2.client import ClientEndpoint
@@ -41,6 +42,7 @@ class SharedWatches:
     def __init__(self, pool: Pool, make_context: Callable[[], ssl.SSLContext]) -> None:
         self._pool, self._make_context = pool, make_context
         self._context: ssl.SSLContext | None = None
+        self._in_force: ssl.SSLContext | None = None  # the one of the last connection
         self._dialling = asyncio.Lock()
         self._failure: NotSent | None = None  # of the last attempt that failed
         self._open: OrderedSet[_Connection] = OrderedSet()
@@ -57,6 +59,8 @@ class SharedWatches:
         """The connection for new watches. Those that wait for an attempt share its NotSent."""
         earlier = self._failure
         async with self._dialling:
+            if tlsutil.in_force(self._context) is not self._in_force:
+                self._retire_all()
             if usable := next((each for each in self._open if each.usable), None):
                 return usable
             if self._failure is not earlier:
@@ -67,8 +71,15 @@ class SharedWatches:
                 self._failure = NotSent(str(error))
                 raise NotSent(str(error)) from error
 
+    def _retire_all(self) -> None:
+        """The certificate has been renewed. Open watches go on, but new ones need a new connection."""
+        for connection in list(self._open):
+            connection.retired = True
+            connection.flush()
+
     async def _dial(self) -> _Connection | None:
         self._context = self._context or self._make_context()
+        self._in_force = tlsutil.in_force(self._context)
         connection = await self._pool.dial(
             lambda: _Connection(self._open, self._pool.close_idle), self._context
         )

@@ -10,6 +10,8 @@ import ssl
 import sys
 import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from cryptography import x509
@@ -18,7 +20,7 @@ from apimachinery import objects
 from apimachinery.errors import StatusError
 from apimachinery.schema import responses
 from componentbase import log as logs
-from componentbase import secureport, tasks, tlsutil
+from componentbase import secureport, tasks
 from componentbase.backoff import Backoff
 from componentbase.clock import RealClock
 from componentbase.flags import Values
@@ -35,6 +37,7 @@ from metricsserver.flags import AGENT, complaint, declare_flags
 from metricsserver.scraper import Kubelets, Scraper, address_of
 from metricsserver.server import Cluster, Server
 from metricsserver.storage import Storage
+from pki.kubeconfig import Kubeconfig
 from pki.kubeconfig import load as load_kubeconfig
 
 AUTHENTICATION = "extension-apiserver-authentication"
@@ -104,17 +107,20 @@ def front_proxy(data: Mapping[str, str]) -> FrontProxy | None:
 
 
 def _kubelet_context(values: Values) -> ssl.SSLContext:
-    cert: Any = values.kubelet_client_certificate or None
-    key: Any = values.kubelet_client_key or None
-    authority: Any = values.kubelet_certificate_authority or None
+    """The flags win over the kubeconfig. Without either, the CA is that of the pod's service account."""
+    config = Kubeconfig("", ca_file=transport.SERVICE_ACCOUNT / "ca.crt")
     if values.kubeconfig:
         config = load_kubeconfig(values.kubeconfig)
-        authority = authority or config.ca_pem
-        if cert is None:
-            cert, key = config.cert_pem, config.key_pem
-    else:
-        authority = authority or transport.SERVICE_ACCOUNT / "ca.crt"
-    return tlsutil.client_context(authority, cert, key, insecure=values.kubelet_insecure_tls)
+    if values.kubelet_certificate_authority:
+        config = replace(config, ca_file=Path(values.kubelet_certificate_authority))
+    if values.kubelet_client_certificate:
+        certificate = Path(values.kubelet_client_certificate)
+        config = replace(
+            config, cert_file=certificate, key_file=Path(values.kubelet_client_key or certificate)
+        )
+    if values.kubelet_insecure_tls:
+        config = replace(config, ca_file=None)
+    return transport.following_files(replace(config, insecure=values.kubelet_insecure_tls, server_name=""))
 
 
 class Replica:

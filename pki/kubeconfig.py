@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import dataclasses
 import logging
 import re
 from collections.abc import Mapping
@@ -36,10 +35,20 @@ class Kubeconfig:
     insecure: bool = False
     server_name: str = ""  # tls-server-name
     proxy: str = ""  # proxy-url
-    ca_file: Path | None = None  # where `ca_pem` came from, unless it is embedded
-    user_files: tuple[Path, ...] = dataclasses.field(
-        default=(), compare=False
-    )  # of certificate, key and token
+    # Where the content above came from, unless it is embedded.
+    ca_file: Path | None = None
+    cert_file: Path | None = None
+    key_file: Path | None = None
+    token_file: Path | None = None
+
+    @property
+    def user_files(self) -> tuple[Path, ...]:
+        return tuple(file for file in (self.cert_file, self.key_file, self.token_file) if file)
+
+    def anonymous(self) -> Kubeconfig:
+        """The same server, without the user's credentials."""
+        without_certificate = replace(self, cert_pem=None, key_pem=None, cert_file=None, key_file=None)
+        return replace(without_certificate, token=None, token_file=None)
 
     def __repr__(self) -> str:
         """Shows the server and no secrets."""
@@ -93,7 +102,6 @@ def _entries(inner: str) -> ListOf:
     return ListOf(Record(*_optional(Anything(), f"name {inner}")))
 
 
-USER_FILES = ("client-certificate", "client-key", "tokenFile")
 UNSUPPORTED = "exec auth-provider username password as as-uid as-groups as-user-extra"
 CONFIG = Record(
     *_optional(Text(), "apiVersion kind current-context"),
@@ -215,12 +223,15 @@ def _credentials(user: _Entry) -> Kubeconfig:
     for field in UNSUPPORTED.split():
         if user.fields[field]:
             raise user.invalid(field, "not supported")
+    token_file = None if user.fields["token"] else user.fields["tokenFile"]
     return Kubeconfig(
         server="",
         cert_pem=user.data("client-certificate"),
         key_pem=user.data("client-key"),
         token=user.fields["token"] or decoded(user.file("tokenFile") or b"").strip() or None,
-        user_files=tuple(user.base / user.fields[name] for name in USER_FILES if user.fields[name]),
+        cert_file=user.source("client-certificate"),
+        key_file=user.source("client-key"),
+        token_file=user.base / token_file if token_file else None,
     )
 
 

@@ -13,6 +13,7 @@ import base64
 import random
 import ssl
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from functools import lru_cache
 
 import orjson
@@ -23,9 +24,8 @@ from apiserver.registry.backends import Backends, NoBackend, authority
 from apiserver.registry.webhookconnections import WebhookConnections, webhook_url
 from apiserver.registry.webhookcredentials import Users, user_for
 from apiserver.registry.webhookresponses import MAX_RESPONSE, Retriable, Unusable, decode_review
-from componentbase import tlsutil
 from componentbase.backoff import Backoff
-from kubeclient.transport import Target
+from kubeclient.transport import Target, following_files, token_source
 from pki.kubeconfig import Kubeconfig
 
 Post = Callable[[Object], Awaitable[Object]]
@@ -69,7 +69,7 @@ class WebhookClient:
             endpoint = authority(random.choice(addresses))
         user = user_for(url, self._users)
         context = trust(config.get("caBundle") or "", server_name, user)
-        target = Target(url, context, _token_source(user.token) if user and user.token else None)
+        target = Target(url, context, _token_source(user) if user else None)
         body = await self._connections.post(
             target, orjson.dumps(review), seconds=seconds, limit=self._max_response, endpoint=endpoint
         )
@@ -82,17 +82,17 @@ def trust(bundle: str, server_name: str = "", user: Kubeconfig | None = None) ->
 
     Connections are kept by their context, so a new bundle gets new connections.
     """
-    pair = (user.cert_pem, user.key_pem) if user else (None, None)
     try:
-        return tlsutil.client_context(base64.b64decode(bundle) or None, *pair, server_name=server_name)
-    except (ValueError, ssl.SSLError) as error:
+        authority = base64.b64decode(bundle) or None
+        return following_files(replace(user or Kubeconfig(""), ca_pem=authority, server_name=server_name))
+    except (ValueError, OSError) as error:
         raise Unusable(f"unable to load root certificates: {error}") from error
 
 
 @lru_cache(CONTEXTS)
-def _token_source(token: str) -> Callable[[], str]:
-    """Connections are kept by this function too, so a token always has the same one."""
-    return lambda: token
+def _token_source(user: Kubeconfig) -> Callable[[], str] | None:
+    """Connections are kept by this function too, so a user always has the same one."""
+    return token_source(user)
 
 
 def poster(

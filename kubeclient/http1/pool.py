@@ -127,11 +127,14 @@ class Pool:
         self._changed = asyncio.Event()  # a dial has ended, or a connection is free
         self._idle: deque[Connection] = deque()
         self._open: OrderedSet[Connection] = OrderedSet()
+        self._in_force = tlsutil.in_force(self._context)
+        self._outdated: set[Connection] = set()  # they have an old certificate, and end with their request
         self._closed = False
         self._all_lost = asyncio.Event()
 
     async def send(self, request: Request) -> Response:
         data = request.encode()
+        self._retire_after_reload()
         if request.stream:
             return await self._stream(request, data)
         await take_slot(self._slots, request.timeout)
@@ -173,6 +176,12 @@ class Pool:
             connection, kept = await self._connect(), False
 
     # -- connections -----------------------------------------------------------------------------------------
+
+    def _retire_after_reload(self) -> None:
+        if (in_force := tlsutil.in_force(self._context)) is not self._in_force:
+            self._in_force = in_force
+            self._outdated = set(self._open)
+            self.close_idle()
 
     async def _wait_or_dial(self, seconds: float) -> tuple[Connection, bool]:
         """A connection that becomes free and True, or a new one and False. Raises NotSent."""
@@ -217,7 +226,7 @@ class Pool:
 
     def give_back(self, connection: Connection) -> None:
         """Return a connection to the pool after its exchange."""
-        if not connection.reusable or self._closed:
+        if not connection.reusable or self._closed or connection in self._outdated:
             connection.close()
             return
         self._idle.append(connection)
@@ -268,6 +277,7 @@ class Pool:
 
     def _lost(self, connection: Connection) -> None:
         self._open.discard(connection)
+        self._outdated.discard(connection)
         with contextlib.suppress(ValueError):
             self._idle.remove(connection)
         if self._closed and not self._open:

@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -86,9 +86,7 @@ class Credentials:
 
     def _anonymous_target(self) -> Target:
         """The bootstrap credentials are meant for the one request, and do not identify this node."""
-        return target_of(
-            replace(load(self.bootstrap), cert_pem=None, key_pem=None, token=None, user_files=())
-        )
+        return target_of(load(self.bootstrap).anonymous())
 
     async def spent(self, node: str, clock: Clock) -> None:
         """Wait until the kubelet must reconnect with other credentials.

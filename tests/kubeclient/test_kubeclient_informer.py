@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
 
+from apimachinery.errors import StatusError
 from apimachinery.objects import key
 from componentbase import virtualtime
 from kubeclient.informer import Informer, InformerFactory
 from kubeclient.resources import NODES, PODS
-from kubeclient.rest import RestClient
+from kubeclient.rest import RestClient, WatchEvent
 from kubeclient.store import CacheMutatedError, Store
 from tests.kubeclient.fakeapi import running
 from tests.kubeclient.loops import eventually, on_loop
@@ -130,6 +132,30 @@ def test_an_error_event_in_the_stream_leads_to_a_new_list() -> None:
                 assert api.lists == 2
 
     on_loop(test)
+
+
+def test_lists_back_off_while_each_watch_expires() -> None:
+    """Each watch delivers an event first, so it seems to work."""
+    listed_at: list[float] = []
+
+    class Expiring:
+        async def list(self, *_: Any, **__: Any) -> Any:
+            listed_at.append(asyncio.get_running_loop().time())
+            await asyncio.sleep(0.001)
+            return {"metadata": {"resourceVersion": "1"}, "items": []}
+
+        async def watch(self, *_: Any, **__: Any) -> AsyncIterator[WatchEvent]:
+            yield WatchEvent("BOOKMARK", {"metadata": {"resourceVersion": "2"}})
+            raise StatusError({"kind": "Status", "code": 410, "reason": "Expired"})
+
+    async def test() -> None:
+        client: Any = Expiring()
+        async with informing(client):
+            await asyncio.sleep(20)
+
+    virtualtime.run(test())
+    pauses = [round(later - earlier, 1) for earlier, later in itertools.pairwise(listed_at)]
+    assert pauses == [0.2, 0.4, 0.8, 1.6, 3.2, 5.0, 5.0]
 
 
 def test_failing_lists_are_tried_again() -> None:

@@ -181,3 +181,15 @@ def test_a_request_without_a_response_leads_to_a_new_connection(
         assert len(kept | {await port_of(b"/200/1/ends")}) == 3
 
     run(certificates, test)
+
+
+def test_one_connection_serves_ten_times_its_limit_of_streams_in_turn(certificates: Certificates) -> None:
+    async def test(transport: Transport) -> None:
+        ports = set()
+        for _ in range(30):
+            response = await watch(transport, "/200/5/ends")
+            await response.read()
+            ports.add(response.headers["port"])
+        assert len(ports) == 1
+
+    run(certificates, test, max_streams=3)
