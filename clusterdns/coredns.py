@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import socket
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from apimachinery import atomicfile
 from clusterdns import app, caddyfile, corefile, daemon, metrics
 from clusterdns.caddyfile import CorefileError
 from clusterdns.corefile import Settings
@@ -43,11 +43,8 @@ class Source:
         """Save the text of settings that work. It blocks."""
         if self.last_good is None:
             return
-        # The pods of one node share the folder.
-        draft = self.last_good.with_name(f"{self.last_good.name}.{socket.gethostname()}")
         try:
-            draft.write_text(settings.text, encoding="utf-8")
-            draft.replace(self.last_good)
+            atomicfile.write_if_changed(self.last_good, settings.text.encode())
         except OSError as error:
             logger.warning("cannot save the last good Corefile: %s", error)
 

@@ -196,6 +196,14 @@ class ReloadingContext(ssl.SSLContext):
         return self._current
 
 
+def in_force(context: ssl.SSLContext | None) -> ssl.SSLContext | None:
+    """The context that a new connection would get. It is another object after each reload.
+
+    A server checks a client's certificate at each request. So a client must give up its old connections then.
+    """
+    return context._fresh() if isinstance(context, ReloadingContext) else context
+
+
 def read_files(files: Iterable[str | Path]) -> list[bytes]:
     """The content of those files that can be read, to notice a change."""
     found = []

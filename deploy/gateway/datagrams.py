@@ -14,7 +14,7 @@ from componentbase.tasks import Background
 from deploy.gateway.services import Target
 
 IDLE = 60.0  # seconds
-MAX_CLIENTS = 1000
+MAX_CLIENTS = 1000  # a further one replaces the client that has been idle longest
 Client = tuple[str, int]
 
 
@@ -45,18 +45,23 @@ class Relays(asyncio.DatagramProtocol):
         self._is_serving = is_serving
         self._background = background
         self._front: asyncio.DatagramTransport | None = None
-        self._waiting: dict[Client, asyncio.Queue[bytes]] = {}
+        # The queue and the task of each client. The one that has been idle longest comes first.
+        self._clients: dict[Client, tuple[asyncio.Queue[bytes], asyncio.Task[None]]] = {}
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._front = cast(asyncio.DatagramTransport, transport)  # uvloop's transport is not a subclass
 
     def datagram_received(self, data: bytes, addr: Client) -> None:
-        if addr not in self._waiting:
-            if len(self._waiting) >= MAX_CLIENTS:
-                return
-            self._waiting[addr] = asyncio.Queue(64)
-            self._background.spawn("datagrams", self._carry(addr, self._waiting[addr]))
-        queue = self._waiting[addr]
+        if addr in self._clients:
+            queue, task = self._clients.pop(addr)
+        else:
+            if len(self._clients) >= MAX_CLIENTS:
+                # A resolver takes a new port for each query, so most clients never send again.
+                _, oldest = self._clients.pop(next(iter(self._clients)))
+                oldest.cancel()
+            queue = asyncio.Queue(64)
+            task = self._background.spawn("datagrams", self._carry(addr, queue))
+        self._clients[addr] = queue, task
         if not queue.full():
             queue.put_nowait(data)
 
@@ -80,6 +85,7 @@ class Relays(asyncio.DatagramProtocol):
         except TimeoutError:
             pass  # idle for IDLE seconds
         finally:
-            del self._waiting[client]
+            if client in self._clients and self._clients[client][0] is queue:
+                del self._clients[client]
             if far is not None:
                 far.close()

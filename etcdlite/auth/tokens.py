@@ -6,23 +6,24 @@ clock, which the caller passes. A restarted member has forgotten all tokens, and
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from typing import Final
 
 IDLE_SECONDS: Final = 300.0  # etcd's simpleTokenTTLDefault
-_SWEEP_AT: Final = 1000
 
 
 class Tokens:
     """The user of each token."""
 
     def __init__(self) -> None:
-        self._users: dict[str, tuple[str, float]] = {}
+        self._users: OrderedDict[str, tuple[str, float]] = OrderedDict()  # by their expiry
 
     def assign(self, token: str, user: str, now: float) -> None:
         """Let a token stand for a user from now on."""
-        if len(self._users) >= _SWEEP_AT:
-            self._users = {each: entry for each, entry in self._users.items() if entry[1] > now}
+        while self._users and next(iter(self._users.values()))[1] <= now:
+            self._users.popitem(last=False)
         self._users[token] = (user, now + IDLE_SECONDS)
+        self._users.move_to_end(token)
 
     def user(self, token: str, now: float) -> str | None:
         """The user of a token, whose time starts again. None if it is unknown or has expired."""
@@ -30,7 +31,7 @@ class Tokens:
         if until <= now:
             self._users.pop(token, None)
             return None
-        self._users[token] = (user, now + IDLE_SECONDS)
+        self.assign(token, user, now)
         return user
 
     def invalidate(self, user: str | None = None) -> None:
@@ -38,4 +39,4 @@ class Tokens:
         if user is None:
             self._users.clear()
         else:
-            self._users = {token: entry for token, entry in self._users.items() if entry[0] != user}
+            self._users = OrderedDict(item for item in self._users.items() if item[1][0] != user)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import socket
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -492,3 +493,31 @@ def test_a_rewrite_keeps_the_question_and_a_hosts_file_is_followed(tmp_path: Pat
         (tmp_path / "hosts").write_text(f"\ufeff{address} db.b\r\n")
         chain.read_hosts()
         assert (addresses(ask("DB.a")), str(DNSRecord.parse(ask("DB.a")).q.qname)) == ([address], "DB.a.")
+
+
+def test_ten_times_the_limits_of_connections_and_forwarded_queries_in_turn(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    for limit in ("server.MAX_TCP_CONNECTIONS", "server.MAX_FORWARDED", "forward.MAX_IN_FLIGHT"):
+        monkeypatch.setattr(f"clusterdns.{limit}", 3)
+
+    async def test() -> None:
+        async with upstream() as server, serving(upstreams=[server]) as (port, _):
+            for number in range(30):
+                (over_tcp,) = await tcp(port, question("web.default.svc.cluster.local"))
+                assert addresses(over_tcp) == ["10.32.0.20"]
+                assert addresses(await udp(port, question(f"{number}.example.org"))) == ["192.0.2.1"]
+
+    on_loop(test)
+
+
+@pytest.mark.needs("ipv6")
+def test_a_wildcard_serves_both_families() -> None:
+    async def test() -> None:
+        async with serving(host="0.0.0.0") as (port, _):
+            query = DNSRecord.question("web.default.svc.cluster.local")
+            for host, over_tcp in itertools.product(("127.0.0.1", "::1"), (False, True)):
+                response = await asyncio.to_thread(query.send, host, port, over_tcp, 5, ":" in host)
+                assert addresses(response) == ["10.32.0.20"]
+
+    on_loop(test)

@@ -17,7 +17,7 @@ import pytest
 from componentbase import virtualtime
 from componentbase.tasks import Background
 from deploy.gateway import portforward as moving
-from deploy.gateway import urls
+from deploy.gateway import relay, urls
 from deploy.gateway.portforward import PortForwarder
 from deploy.gateway.services import Front, PortForward, Settings, Target, forwards, url
 from deploy.gateway.sockets import ClusterNetwork
@@ -261,7 +261,9 @@ class _Echo(asyncio.DatagramProtocol):
         self.transport.sendto(b"<" + data + b">", addr)
 
 
-def test_datagrams_come_back_to_who_asked(tmp_path: Path) -> None:
+def test_datagrams_come_back_to_who_asked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Also to ten times as many clients as the gateway keeps."""
+    monkeypatch.setattr("deploy.gateway.datagrams.MAX_CLIENTS", 2)
     asyncio.run(datagrams_come_back_to_who_asked(tmp_path))
 
 
@@ -273,7 +275,7 @@ async def datagrams_come_back_to_who_asked(tmp_path: Path) -> None:
     async with opened(
         {front: PortForward("default/dns", "", "NodePort", (target,))}, tmp_path / "forwards.json"
     ):
-        for text in (b"one", b"two"):
+        for text in (b"one", b"two") * 10:
             with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as client:
                 client.setblocking(False)
                 await loop.sock_connect(client, (NODE, front.port))
@@ -340,3 +342,20 @@ def test_how_services_are_named(text: str, name: str) -> None:
 def test_what_names_no_service(text: str) -> None:
     with pytest.raises(ValueError, match="is not"):
         urls.parse_service(text)
+
+
+def test_ten_times_the_limit_of_connections_in_turn(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(relay, "MAX_CONNECTIONS", 1)
+
+    async def greet(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        writer.write(b"hello")
+
+    async def test() -> None:
+        sock = socket.create_server(("127.0.0.1", 0))
+        async with relay.serving(sock, greet), asyncio.timeout(20):
+            for _ in range(10):
+                reader, writer = await asyncio.open_connection(*sock.getsockname())
+                assert await reader.read() == b"hello"
+                writer.close()
+
+    asyncio.run(test())

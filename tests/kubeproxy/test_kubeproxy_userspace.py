@@ -247,6 +247,18 @@ def test_more_connections_than_allowed_are_reset(monkeypatch: pytest.MonkeyPatch
     on_loop(test)
 
 
+def test_ten_times_the_allowed_connections_in_turn(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def test() -> None:
+        async with world() as net, serving(named("a")) as end:
+            monkeypatch.setattr("kubeproxy.userspace.tcp.MAX_CONNECTIONS", 1)
+            await net.lead(end)
+            for _ in range(10):
+                assert await net.request() == "a"
+                await eventually(lambda: not net.backend._relays.addresses)
+
+    on_loop(test)
+
+
 def test_affinity_holds_a_client_over_many_connections() -> None:
     async def test() -> None:
         async with world() as net, serving(named("a")) as one, serving(named("b"), "127.77.0.3") as two:

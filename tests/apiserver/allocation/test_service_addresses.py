@@ -226,6 +226,15 @@ def test_a_node_port_without_a_port_is_refused() -> None:
     run(body)
 
 
+def test_ten_times_the_ranges_of_addresses_and_ports_in_turn() -> None:
+    async def body(api: Harness) -> None:
+        for _ in range(60):
+            await api.ok("POST", SERVICES, service("s", type="NodePort"))
+            await api.ok("DELETE", f"{SERVICES}/s")
+
+    run(body, "--service-cluster-ip-range=10.32.0.0/29", "--service-node-port-range=30000-30005")
+
+
 def test_the_lowest_addresses_and_ports_are_chosen_last() -> None:
     async def body(api: Harness) -> None:
         made = [await api.ok("POST", SERVICES, service(f"s{at}", type="NodePort")) for at in range(20)]

@@ -192,6 +192,15 @@ def test_tokens_expire_when_idle_or_when_their_user_changes() -> None:
     assert tokens.user("t", 1.0) is None
 
 
+def test_expired_tokens_make_room_and_used_ones_stay() -> None:
+    tokens = Tokens()
+    tokens.assign("busy", "ann", 0.0)
+    for second in range(10 * int(IDLE_SECONDS)):
+        tokens.assign(str(second), "bob", second)
+        assert tokens.user("busy", second) == "ann"
+    assert len(tokens._users) == IDLE_SECONDS + 1
+
+
 def test_what_is_so_already_keeps_the_revision_and_the_tokens() -> None:
     off = make()
     off.disable()

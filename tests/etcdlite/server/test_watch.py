@@ -207,3 +207,26 @@ def test_a_large_revision_is_split_on_request(
             assert [(len(each.events), each.fragment) for each in await client.responses()] == parts
 
     virtualtime.run(main())
+
+
+def test_a_stream_serves_ten_times_its_limit_of_watches_in_turn(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("etcdlite.server.watch._MAX_WATCHES", 2)
+
+    async def main() -> None:
+        trial, client = Trial(0, tmp_path), ServerStream()
+        for number in range(20):
+            create = rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=b"k"))
+            cancel = rpc.WatchRequest(cancel_request=rpc.WatchCancelRequest(watch_id=number))
+            for request in (create, cancel):
+                client.messages.put_nowait(request.SerializeToString())
+        async with asyncio.TaskGroup() as tasks:
+            stream = tasks.create_task(WatchService(trial.member).watch(client))
+            await virtualtime.running_clock().settle()
+            stream.cancel()
+        responses = map(rpc.WatchResponse.FromString, client.heard)
+        assert [each.watch_id for each in responses if each.created] == list(range(20))
+        trial.close()
+
+    virtualtime.run(main())
