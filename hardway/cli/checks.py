@@ -16,6 +16,8 @@ from deploy.system import packages, provide
 from deploy.topology import Host
 from hardway.cli import output
 from hardway.cli.context import Context
+from hardway.status import quorum
+from hardway.status import report as status_report
 from hardway.status.bare import inspector
 from hardway.status.report import Report, Section
 
@@ -50,7 +52,31 @@ def report(context: Context) -> Report:
             )
     if found.is_up and context.admin_kubeconfig.exists():
         looker.add_objects(found)
+    has_api = any(section.key == "nodes" for section in found.sections)
+    if found.is_up and not has_api and (problem := _lost_quorum_on_machines(context, rows)):
+        found.problems.append(problem)
     return found
+
+
+def lost_quorum(context: Context) -> CheckResult | None:
+    """Ask the members of etcd. Call this only when the API does not work."""
+    if context.topology.on_machines:
+        return _lost_quorum_on_machines(context, units(context))
+    looker = inspector(context.topology, context.state)
+    return status_report.lost_quorum(looker.members(), looker.units())
+
+
+def _lost_quorum_on_machines(context: Context, rows: list[tuple[str, ...]]) -> CheckResult | None:
+    """There a member tells only whether it is healthy. A static pod has no row, and tells nothing."""
+    if context.topology.has_static_pods:
+        return None
+    members = {
+        host.name: quorum.Member(host.name, False, False) for host in context.topology.by_role("controller")
+    }
+    for host, _, unit, state, _, lacking in rows:
+        if unit == quorum.UNIT:
+            members[host] = quorum.Member(host, state == "running", state == "running" and not lacking, state)
+    return quorum.lost(list(members.values()))
 
 
 def units(context: Context) -> list[tuple[str, ...]]:

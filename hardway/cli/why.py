@@ -6,11 +6,12 @@ import argparse
 import contextlib
 from collections.abc import Iterator
 from dataclasses import replace
+from http import HTTPStatus
 
 from apimachinery import objects as o
 from componentbase.tracing.objects import last_write
 from deploy import systemd
-from deploy.access.api import Api, Unreachable
+from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.host import HostAccess
 from deploy.addons import leftout
 from deploy.bringup import diagnostics, pressure
@@ -65,6 +66,16 @@ def _reader(context: Context) -> Iterator[Reader]:
             cause = str(error).rstrip(": ")
             lines = [f"the API does not respond ({cause}).", *_machine(context), _way_to_the_api(context)]
             raise Unreachable("\n".join(lines)) from None
+        except APIError as error:
+            if error.code >= HTTPStatus.INTERNAL_SERVER_ERROR and (cause := _lost_quorum(context)):
+                error.add_note(cause)
+            raise
+
+
+def _lost_quorum(context: Context) -> str:
+    """The cause and the way back, or nothing if etcd has a leader."""
+    problem = checks.lost_quorum(context)
+    return f"{problem.detail}.\n{problem.remedy}" if problem else ""
 
 
 def _machine(context: Context) -> list[str]:
@@ -78,14 +89,20 @@ def _machine(context: Context) -> list[str]:
 
 
 def _way_to_the_api(context: Context) -> str:
-    """Tell a broken balancer from API servers that are down. Local ones can be asked directly."""
+    """Tell a broken balancer from API servers or an etcd that are down. Local ones can be asked directly."""
     topology, general = context.topology, "`hardway status` shows what is down."
-    if not (balancers := topology.by_role("balancer")):
+    balancers = topology.by_role("balancer")
+    servers = (
+        Inspector(topology, context.state).apiservers() if balancers and not topology.on_machines else []
+    )
+    ready = [row[0] for row in servers if WORKS["apiservers"](row)]
+    if not ready and (cause := _lost_quorum(context)):
+        return cause
+    if not balancers:
         return general
     name = balancers[0].name
     if topology.on_machines:
         return f"Requests go through the balancer (haproxy on {name}). {general}"
-    ready = [row[0] for row in Inspector(topology, context.state).apiservers() if WORKS["apiservers"](row)]
     if not ready:
         return f"No API server is ready. {general}"
     return (

@@ -78,6 +78,7 @@ class Sources:
         self.timeline = Timeline()
         self._topology, self._watcher, self._client, self._injector = topology, watcher, client, injector
         self._clock = clock
+        self._hosts: list[view.Data] = []
         self._nodes, self._pods, self._events = (Informer(client, gvr) for gvr in (NODES, PODS, EVENTS))
         self.picture.show("cluster", {"name": topology.name})
 
@@ -111,6 +112,7 @@ class Sources:
             view.host(host.name, host.role, host.address, task.result())
             for host, task in zip(self._topology.hosts, asked, strict=True)
         ]
+        self._hosts = hosts
         self.timeline.hosts(self._clock(), hosts)
         self.picture.show("hosts", hosts)
 
@@ -146,3 +148,4 @@ class Sources:
         members = [view.member(name, reading) for name, reading in readings.items()]
         self.timeline.members(self._clock(), members)
         self.picture.show("members", members)
+        self.picture.show("quorum", view.lost_quorum(members, self._hosts))

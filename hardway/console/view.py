@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
+
+from hardway.status import quorum
 
 Object = Mapping[str, Any]
 Data = dict[str, Any]
@@ -26,6 +28,29 @@ def member(host: str, reading: Mapping[str, Any]) -> Data:
         role = "leader" if reading["leader"] == reading["member"] else "follower"
     kept = ("term", "index", "applied", "revision", "size")
     return {"host": host, "role": role, "id": f"{reading['member']:x}", **{key: reading[key] for key in kept}}
+
+
+def _state_of_member(its_host: Data) -> str:
+    if not its_host["up"]:
+        return quorum.HOST_DOWN
+    return next((unit["state"] for unit in its_host["units"] if unit["name"] == quorum.UNIT), "")
+
+
+def lost_quorum(members: Iterable[Data], hosts: Sequence[Data]) -> str:
+    """The cause and the way back if etcd has no quorum, else nothing. See `member` and `host`."""
+    states = {each["name"]: _state_of_member(each) for each in hosts}
+    problem = quorum.lost(
+        [
+            quorum.Member(
+                each["host"],
+                responds=each["role"] != "unreachable",
+                has_leader=each["role"] not in ("unreachable", "no leader"),
+                state=states.get(each["host"], ""),
+            )
+            for each in members
+        ]
+    )
+    return f"{problem.detail}. {problem.remedy}" if problem else ""
 
 
 def host(name: str, role: str, address: str, reading: Mapping[str, Any]) -> Data:

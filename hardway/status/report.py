@@ -25,17 +25,18 @@ from deploy.plan.state import State
 from deploy.topology import API_PORT, ROUTER, Host, Topology
 from hardway.develop import outdated
 from hardway.develop.daemons import Instance
-from hardway.status import daemons
+from hardway.status import daemons, quorum
 from pki import kubeconfig
 
 TIMEOUT = 3.0
 NO_RESPONSE = (HostDown, Refused, OSError, ValueError, http.client.HTTPException)
 Row = tuple[str, ...]
+NO_LEADER = "no leader"
 NO_NETWORK = "NotReady (no pod network)"  # as the topology wants it, until the user installs one
 # Whether a row of a section shows a part that works. A cluster works without the units of the router.
 WORKS: Mapping[str, Callable[[Row], bool]] = {
     "units": lambda row: row[3] == "running" or row[0] == ROUTER,
-    "members": lambda row: row[2] != "-" and "alarm:" not in row[-1],
+    "members": lambda row: row[2] not in ("-", NO_LEADER) and "alarm:" not in row[-1],
     "apiservers": lambda row: row[2] == "ready",
     "nodes": lambda row: row[1] in ("Ready", NO_NETWORK),
 }
@@ -88,9 +89,25 @@ def member_row(host: str, status: dict[str, Any]) -> Row:
     """The row for a member's response to `Status`, in protobuf's JSON mapping. Pure."""
     header = status.get("header", {})
     member = int(header.get("member_id", 0))
-    role = "leader" if int(status.get("leader", 0)) == member else "follower"
+    role = {member: "leader", 0: NO_LEADER}.get(int(status.get("leader", 0)), "follower")
     last = "; ".join([f"{int(status.get('dbSize', 0)) // 1024} KiB", *status.get("errors", ())])
     return host, f"{member:x}", role, str(status.get("raftTerm", 0)), str(header.get("revision", 0)), last
+
+
+def _state_of_member(host: str, units: Sequence[Row]) -> str:
+    """The state of the member's unit, as `quorum` needs it."""
+    states = {row[2]: row[3] for row in units if row[0] == host}
+    return states.get(quorum.UNIT) or (quorum.HOST_DOWN if states.get("-") == "down" else "")
+
+
+def lost_quorum(members: Sequence[Row], units: Sequence[Row]) -> CheckResult | None:
+    """The problem that the rows of these sections show, if any. Pure."""
+    return quorum.lost(
+        [
+            quorum.Member(host, role != "-", role not in ("-", NO_LEADER), _state_of_member(host, units))
+            for host, _, role, *_ in members
+        ]
+    )
 
 
 def _cause(error: Exception) -> str:
@@ -208,7 +225,7 @@ class Inspector:
                 CheckResult("API", False, "there is no kubeconfig yet, as in the first labs or chapters")
             )
         elif report.is_up:
-            self._add_control_plane(report)
+            self._add_control_plane(report, units)
             self._add_forwards(report)
         if report.is_up:
             report.problems += daemons.unhealthy(self.topology, self.state, self._running(units))
@@ -228,13 +245,16 @@ class Inspector:
                 running += [Instance(host, name, is_static_pod=True) for name in names]
         return running
 
-    def _add_control_plane(self, report: Report) -> None:
-        add = report.sections.append
-        add(
-            Section("members", ("MEMBER", "ID", "ROLE", "TERM", "REVISION", "SIZE / PROBLEM"), self.members())
-        )
-        add(Section("apiservers", ("APISERVER", "URL", "STATE"), self.apiservers()))
-        self.add_objects(report)
+    def _add_control_plane(self, report: Report, units: Sequence[Row]) -> None:
+        add, members, servers = report.sections.append, self.members(), self.apiservers()
+        add(Section("members", ("MEMBER", "ID", "ROLE", "TERM", "REVISION", "SIZE / PROBLEM"), members))
+        add(Section("apiservers", ("APISERVER", "URL", "STATE"), servers))
+        # If an API server is ready, it is only we who cannot reach the members.
+        problem = None if any(map(WORKS["apiservers"], servers)) else lost_quorum(members, units)
+        if problem:
+            report.problems.append(problem)  # and the API would only let us wait
+        else:
+            self.add_objects(report)
 
     def add_objects(self, report: Report) -> None:
         """Add what the API says of nodes and pods."""

@@ -106,6 +106,51 @@ def test_the_state_of_a_node(inspector: report.Inspector, status: Object, state:
     assert inspector.nodes(api) == [("n", state, "-")]
 
 
+def members(*roles: str) -> list[report.Row]:
+    return [(f"c{number}", "1", role) for number, role in enumerate(roles)]
+
+
+def test_a_member_without_a_leader_is_no_follower() -> None:
+    row = report.member_row("c0", {"header": {"member_id": "7"}})
+    assert (row[2], report.WORKS["members"](row)) == ("no leader", False)
+
+
+@pytest.mark.parametrize(
+    ("roles", "cause", "way_back"),
+    [
+        (
+            ("-", "-", "no leader"),
+            "needs 2 of 3 members, and there is no response from c0, c1",
+            "start c0 etcd",
+        ),
+        (("no leader", "-", "-"), "no response from c1, c2", "`hardway up` starts the hosts"),
+        (("no leader", "-", "-"), "no response from c1, c2", "`hardway logs c2 etcdlite`"),
+        (("no leader", "no leader", "-"), "2 of 3 must reach each other", "check the network"),
+    ],
+)
+def test_a_lost_quorum_is_named_with_the_way_back(roles: tuple[str, ...], cause: str, way_back: str) -> None:
+    units = [("c0", "", "etcdlite", "stopped"), ("c1", "", "-", "down"), ("c2", "", "etcdlite", "running")]
+    problem = report.lost_quorum(members(*roles), units)
+    assert problem is not None
+    assert problem.detail.startswith("etcd has no quorum")
+    assert cause in problem.detail
+    assert way_back in problem.remedy
+
+
+def test_a_leader_shows_that_there_is_a_quorum() -> None:
+    assert report.lost_quorum(members("-", "follower", "leader"), []) is None
+    assert report.lost_quorum(members("leader", "-", "-"), []) is None  # after --force-new-cluster
+
+
+def test_status_names_the_lost_quorum_and_does_not_wait_for_the_api(inspector: report.Inspector) -> None:
+    (inspector.state.root / "pki").mkdir()
+    inspector.state.kubeconfig.touch()
+    inspector.state.router_netns.touch()
+    report.probes.get.side_effect = TimeoutError()
+    assert "etcd has no quorum" in inspector.report().text()
+    assert not report.Api.from_kubeconfig.called
+
+
 def test_pods_are_counted_by_namespace_and_phase(inspector: report.Inspector) -> None:
     pods = [{"metadata": {"namespace": name}, "status": {"phase": "Running"}} for name in "bab"]
     assert inspector.pods(pods) == [("a", "Running", "1"), ("b", "Running", "2")]

@@ -308,6 +308,7 @@ const DRAW = {
   cluster: () => { at("cluster").textContent = picture.cluster.name; },
   api: () => { at("connection").textContent = picture.api.error ? `API: ${picture.api.error}` : "API ready"; },
   members: () => { redrawMembers(); announceLeader(); },
+  quorum: () => { at("quorum").textContent = picture.quorum; },
   hosts: () => redraw(at("hosts"), picture.hosts, (host) => host.name, drawHost),
   nodes: drawNodes,
   pods: drawNodes,

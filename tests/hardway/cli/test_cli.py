@@ -193,6 +193,7 @@ def test_why_tells_a_broken_balancer_from_broken_api_servers(
     monkeypatch.setattr(why.Reader, "find", fail(Unreachable("ConnectionResetError: ")))
     monkeypatch.setattr(why, "_decision", fail(why.scheduling.Unknown("no such pod")))
     monkeypatch.setattr(why.Inspector, "apiservers", lambda self: [("controller-0", "", said)])
+    monkeypatch.setattr(why.checks, "lost_quorum", lambda context: None)
     causes: list[CheckResult] = []
     monkeypatch.setattr(why.pressure, "found", lambda cgroup: causes)
     monkeypatch.setattr(why.diagnostics, "free_space", lambda path: why.diagnostics.FreeSpace(1 << 30, None))
@@ -202,4 +203,9 @@ def test_why_tells_a_broken_balancer_from_broken_api_servers(
         why.why(context)
     causes.append(CheckResult("machine", False, "it is busy"))
     with pytest.raises(Unreachable, match=rf"\nThe machine may be the cause: it is busy\.\n.*{words}"):
+        why.why(context)
+    monkeypatch.setattr(
+        why.checks, "lost_quorum", lambda context: CheckResult("etcd", False, "no quorum", "Do")
+    )
+    with pytest.raises(Unreachable, match=words if said == "ready" else r"\nno quorum\.\nDo$"):
         why.why(context)

@@ -39,6 +39,18 @@ def test_a_silent_member_says_why() -> None:
     assert found == {"host": "controller-0", "role": "unreachable", "error": "does not respond"}
 
 
+def test_a_lost_quorum_is_named_with_the_way_back() -> None:
+    members = [view.member(host, {"error": "refused"}) for host in ("c0", "c1")]
+    hosts = [
+        view.host("c0", "controller", "", {"units": {"etcdlite": {"state": "stopped", "restarts": 0}}}),
+        view.host("c1", "controller", "", {"error": "no socket"}),
+    ]
+    text = view.lost_quorum([*members, {"host": "c2", "role": "no leader"}], hosts)
+    assert text.startswith("etcd has no quorum: it needs 2 of 3 members")
+    assert "`hardway start c0 etcdlite`. `hardway up` starts" in text
+    assert view.lost_quorum([*members, {"host": "c2", "role": "leader"}], hosts) == ""
+
+
 def test_a_host_that_is_off_has_no_units() -> None:
     assert view.host("h", "worker", "10.0.0.1", {"error": "not up"}) == {
         "name": "h",
