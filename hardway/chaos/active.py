@@ -183,7 +183,7 @@ def inject(
     CatalogueError, TargetError, FaultError, HostDown, OSError.
     """
     entry = catalogue.entry(fault)
-    wanted = entry.check(cluster, _resolve(cluster, target))
+    wanted = entry.check(cluster, _resolve(cluster, target, entry.only))
     values = entry.values(params)
     owner = 0 if detached else os.getpid()
     lasting = entry.lasting or duration is not None
@@ -205,10 +205,12 @@ def inject(
     return handle
 
 
-def _resolve(cluster: Cluster, target: str | Target | Sequence[Target]) -> tuple[Target, ...]:
+def _resolve(
+    cluster: Cluster, target: str | Target | Sequence[Target], role: str | None
+) -> tuple[Target, ...]:
     if isinstance(target, str):
         view = cluster.view(leaders=needs_leaders([target]))
-        return resolve(target, Choice(view, Random()))
+        return resolve(target, Choice(view, Random()), role)
     return (target,) if isinstance(target, Target) else tuple(target)
 
 

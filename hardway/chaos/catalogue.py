@@ -16,7 +16,7 @@ from componentbase import wellknown
 from hardway.chaos.cluster import Cluster, Layout
 from hardway.chaos.faults import certificates, daemons, disks, hosts, links, machine
 from hardway.chaos.faults.fault import Fault, FaultError
-from hardway.chaos.targets import Target
+from hardway.chaos.targets import Target, unit_name
 
 Value = str | float
 Values = Mapping[str, Value]
@@ -71,7 +71,7 @@ class Entry:
     `target` is the kind of its target. `only` restricts it to one role. `unit` is the default unit. A
     `lasting` fault stays until it is undone. Others happen once; with a duration, their units or hosts stay
     down that long. `needs` is a fault that must be in force first; it is injected if it is not.
-    With `several`, it can strike more than one member at once.
+    With `several`, it can strike more than one unit at once.
     """
 
     name: str
@@ -94,13 +94,21 @@ class Entry:
                 raise CatalogueError(f"{self.name}: no parameter {name!r} (there are: {there})")
         return {name: known[name].parse(given.get(name, known[name].default)) for name in known}
 
+    @property
+    def takes_several(self) -> bool:
+        return self.several or self.target in (HOSTS, CLUSTER)
+
+    def groups(self, targets: tuple[Target, ...]) -> list[tuple[Target, ...]]:
+        """The targets of each injection. A scenario repeats a fault that takes only one for each target."""
+        return [targets] if self.takes_several else [(target,) for target in targets]
+
     def check(self, cluster: Layout, targets: tuple[Target, ...]) -> tuple[Target, ...]:
         """The targets, completed with the default unit. Raises CatalogueError if the fault does not fit."""
         if self.target == CLUSTER:
             if set(targets) != {Target(host.name) for host in cluster.topology.hosts}:
                 raise CatalogueError(f"{self.name}: strikes the whole cluster, so its target is `all`")
             return targets
-        if len(targets) != 1 and self.target != HOSTS and not (self.several and targets):
+        if not targets or (len(targets) > 1 and not self.takes_several):
             raise CatalogueError(f"{self.name}: strikes one target at a time, not {len(targets)}")
         return tuple(self._check_one(cluster, target) for target in targets)
 
@@ -108,7 +116,7 @@ class Entry:
         role = cluster.topology.host(target.host).role
         if self.only is not None and role != self.only:
             raise CatalogueError(f"{self.name}: {target.host} is a {role}, not a {self.only}")
-        unit = target.unit or self.unit
+        unit = unit_name(target.unit) if target.unit else self.unit
         if self.target in (HOST, HOSTS):
             if target.unit is not None:
                 raise CatalogueError(f"{self.name}: strikes a whole host, not the unit {target}")
@@ -134,9 +142,22 @@ PEERS = Parameter(
 )
 
 ENTRIES = (
-    Entry("kill", "kill -9; with a duration, it stays down that long", ANY, daemons.killed, lasting=False),
-    Entry("pause", "SIGSTOP, then SIGCONT: it hangs and keeps its connections", ANY, daemons.paused),
-    Entry("restart", "SIGTERM and start again", UNIT, daemons.restarted, lasting=False),
+    Entry(
+        "kill",
+        "kill -9; with a duration, it stays down that long",
+        ANY,
+        daemons.killed,
+        lasting=False,
+        several=True,
+    ),
+    Entry(
+        "pause",
+        "SIGSTOP, then SIGCONT: it hangs and keeps its connections",
+        ANY,
+        daemons.paused,
+        several=True,
+    ),
+    Entry("restart", "SIGTERM and start again", UNIT, daemons.restarted, lasting=False, several=True),
     Entry(
         "partition",
         "cut off from the network; several hosts stay together on their side",

@@ -35,6 +35,11 @@ class Layout(Protocol):
     def units(self, host: str) -> tuple[str, ...]: ...
 
 
+def hosts_of(cluster: Layout) -> View:
+    """Its hosts by their roles, without leaders."""
+    return View(cluster.hosts("controller"), cluster.hosts("worker"), cluster.hosts("balancer"))
+
+
 @dataclass(frozen=True)
 class Cluster:
     """One cluster. `topology_file` lets another process (the watchdog, the console) load the same one."""

@@ -7,7 +7,7 @@ import functools
 import random
 import signal
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from types import FrameType
 
@@ -17,6 +17,9 @@ from deploy.topology import Topology
 from hardway.chaos import active, catalogue, targets
 from hardway.chaos.catalogue import FAULTS, Entry
 from hardway.chaos.cluster import Cluster
+from hardway.chaos.faults import disks, machine
+from hardway.chaos.faults.fault import FaultError
+from hardway.chaos.running import preflight
 from hardway.chaos.scenarios import schema
 from hardway.chaos.simulation import options as simulation_options
 
@@ -55,7 +58,7 @@ def options(chaos: argparse.ArgumentParser) -> None:
 
 def _fault_command(actions: Commands[argparse.ArgumentParser], entry: Entry) -> None:
     parser = actions.add_parser(entry.name, help=entry.summary)
-    several = entry.target == catalogue.HOSTS or entry.several
+    several = entry.takes_several
     form = "host" if entry.target in (catalogue.HOST, catalogue.HOSTS) else "host/unit"
     who = f"{form}, or a selector such as leader"
     if entry.only == "balancer":
@@ -111,15 +114,61 @@ def _refuse_static_pods(topology: Topology) -> None:
 
 
 def check_runnable(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> None:
-    """Raises ValueError unless the cluster is up, and has all faults of the scenarios."""
+    """Raises ValueError unless the cluster is up, and all faults of the scenarios can strike it."""
     _refuse_static_pods(cluster.topology)
     down = [host.name for host in cluster.topology.hosts if not cluster.is_up(host.name)]
     if down:
         raise ValueError(f"chaos: not up: {', '.join(down)}; `hardway up` starts the cluster")
     for scenario in scenarios:
-        for fault in scenario.faults:
-            if fault not in FAULTS and fault not in catalogue.MAINTENANCE:
-                raise ValueError(f"chaos: {scenario.name}: the fault {fault} needs --simulate")
+        if problem := _why_not_runnable(cluster, scenario):
+            raise ValueError(f"chaos: {scenario.name}: {problem}")
+
+
+def _why_not_runnable(cluster: Cluster, scenario: schema.Scenario) -> str | None:
+    for fault in scenario.faults:
+        if fault not in FAULTS and fault not in catalogue.MAINTENANCE:
+            return f"the fault {fault} needs --simulate"
+    if problem := preflight.why_unfit(scenario, cluster) or preflight.why_destructive(scenario, cluster):
+        return problem
+    try:
+        for step in (step for step in (*scenario.prepare, *scenario.steps) if step.fault in FAULTS):
+            if step.fault in machine.CONTROL_FILES:
+                machine.control_file(cluster, step.fault)
+            # To build a fault touches nothing, but refuses what it cannot do.
+            for group in step.entry.groups(preflight.choices(step, cluster)[0]):
+                step.entry.build(cluster, group, step.values, "preflight")
+    except FaultError as error:
+        return str(error)
+    return None
+
+
+def _shipped_for(cluster: Cluster) -> Iterator[schema.Scenario]:
+    for scenario in schema.for_the_cluster():
+        if problem := _why_not_runnable(cluster, scenario):
+            print(f"{scenario.name} is left out: {problem}")
+        else:
+            yield scenario
+
+
+def _check_load(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> None:
+    """Raises ValueError if the load would wait in vain for a healthy cluster."""
+    for scenario in scenarios:
+        if problem := preflight.why_no_load(scenario, cluster):
+            raise ValueError(f"chaos: {scenario.name}: {problem}")
+    stopped = [
+        host
+        for host in cluster.hosts("controller")
+        if cluster.control(host).call("status")["units"].get(disks.UNIT, {}).get("state") == "stopped"
+    ]
+    if stopped:
+        way = (
+            "`hardway chaos undo` ends the faults in force"
+            if active.active(cluster)
+            else "`hardway up` starts it"
+        )
+        raise ValueError(
+            f"chaos: a scenario needs all etcd members, and etcd is stopped on {', '.join(stopped)}; {way}"
+        )
 
 
 def _run(cluster: Cluster, arguments: argparse.Namespace) -> int:
@@ -128,8 +177,10 @@ def _run(cluster: Cluster, arguments: argparse.Namespace) -> int:
     from hardway.chaos.running import campaign
 
     names: Sequence[str] = arguments.scenarios
-    scenarios = [schema.find_for_the_cluster(name) for name in names] if names else schema.for_the_cluster()
+    scenarios = [schema.find_for_the_cluster(name) for name in names]
     check_runnable(cluster, scenarios)
+    scenarios = scenarios or list(_shipped_for(cluster))
+    _check_load(cluster, scenarios)
     report = arguments.report or campaign.default_report(cluster.folder / "reports")
     on_cluster = campaign.Campaign(
         cluster.topology.name, functools.partial(real.run_scenario, cluster), report
@@ -170,8 +221,11 @@ def _inject(cluster: Cluster, arguments: argparse.Namespace) -> int:
     params = {each.name: given[each.name] for each in entry.parameters if given[each.name] is not None}
     leaders = targets.needs_leaders(arguments.targets)
     choice = targets.Choice(cluster.view(leaders=leaders), random.Random())
-    chosen = [target for spec in arguments.targets for target in targets.resolve(spec, choice)]
+    chosen = [target for spec in arguments.targets for target in targets.resolve(spec, choice, entry.only)]
     where = ", ".join(str(target) for target in chosen)
+    if entry.target == catalogue.ANY and not entry.only and chosen and chosen[0].unit is None:
+        units = cluster.units(chosen[0].host)
+        print(f"A host stands for all its daemons. For one, name it: {arguments.targets[0]}/{units[0]}")
     for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
         signal.signal(number, _on_signal)
     handle: active.Handle | None = None

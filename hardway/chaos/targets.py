@@ -6,12 +6,18 @@ same hosts if the cluster elects the same leaders.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from random import Random
 
 from deploy.plan.units import TRACE_COLLECTOR
+from deploy.systemd import REAL_NAMES
 from deploy.topology.fields import UNITS
+
+ROLES = {"controllers": "controller", "workers": "worker", "balancer": "balancer"}
+CHOICE_TIMEOUT = 20.0  # seconds for which a step waits for a leader
+OF_ANY_ROLE = ("any-host", "next-host", "all")
+_OUR_NAMES = {real: ours for ours, real in REAL_NAMES.items()}
 
 
 class TargetError(ValueError):
@@ -31,6 +37,32 @@ class View:
     @property
     def hosts(self) -> tuple[str, ...]:
         return (*self.controllers, *self.workers, *self.balancers)
+
+    def role_of(self, host: str) -> str:
+        if host in self.controllers:
+            return "controller"
+        return "worker" if host in self.workers else "balancer"
+
+    def named(self, words: str) -> list[str]:
+        """The hosts that a list with commas stands for: `everyone`, roles in the plural, or names."""
+        names: list[str] = []
+        for word in (part.strip() for part in words.split(",")):
+            if word == "everyone" or word in ROLES:
+                names += [
+                    host for host in self.hosts if word == "everyone" or self.role_of(host) == ROLES[word]
+                ]
+            else:
+                names.append(word)
+        return list(dict.fromkeys(names))
+
+    def of_roles(self, roles: Collection[str]) -> View:
+        """The same without the hosts of other roles."""
+        return replace(
+            self,
+            controllers=self.controllers if "controller" in roles else (),
+            workers=self.workers if "worker" in roles else (),
+            balancers=self.balancers if "balancer" in roles else (),
+        )
 
 
 @dataclass(frozen=True, order=True)
@@ -72,6 +104,8 @@ class Choice:
 
     def next(self, hosts: Sequence[str]) -> str:
         """A host that was not chosen yet: the leader first, then in the topology's order."""
+        if not hosts:
+            raise TargetError("there is no such host in this topology")
         left = [host for host in hosts if host not in self.struck] or list(hosts)
         return self.view.leader if self.view.leader in left else left[0]
 
@@ -111,11 +145,17 @@ SELECTORS: Mapping[str, tuple[str, Callable[[Choice], str | Sequence[str]]]] = {
 }
 
 
+def unit_name(name: str) -> str:
+    """Our name of a unit. It may also be given by that of the real daemon, such as `etcd`."""
+    return _OUR_NAMES.get(name, name)
+
+
 def split(spec: str) -> tuple[str, str | None]:
     """Split `who/unit` into (who, unit). Raises TargetError for an empty part or an unknown unit."""
     who, slash, unit = spec.partition("/")
     if not who or (slash and not unit):
         raise TargetError(f"{spec!r} is not <host> or <host>/<unit>")
+    unit = unit_name(unit)
     known = sorted({name for names in UNITS.values() for name in names} | {TRACE_COLLECTOR})
     if unit and unit not in known:
         raise TargetError(f"no unit is called {unit!r} (there are {', '.join(known)})")
@@ -129,10 +169,16 @@ def check(spec: str, hosts: Sequence[str] | None = None) -> None:
         raise TargetError(f"{who!r} is neither a host ({', '.join(hosts)}) nor one of {', '.join(SELECTORS)}")
 
 
-def resolve(spec: str, choice: Choice) -> tuple[Target, ...]:
-    """The current targets of `spec`. Raises TargetError."""
+def resolve(spec: str, choice: Choice, role: str | None = None) -> tuple[Target, ...]:
+    """The current targets of `spec`. Raises TargetError.
+
+    Words such as `any-host` choose only hosts that have the unit, and the `role` that the fault needs.
+    """
     who, unit = split(spec)
     check(spec, choice.view.hosts)
+    roles = [role] if role else [name for name, units in UNITS.items() if unit in units]
+    if who in OF_ANY_ROLE and roles:
+        choice = replace(choice, view=choice.view.of_roles(roles))
     chosen = SELECTORS[who][1](choice) if who in SELECTORS else who
     names = [chosen] if isinstance(chosen, str) else list(chosen)
     return tuple(Target(name, unit) for name in names)

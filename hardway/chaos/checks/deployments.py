@@ -32,6 +32,7 @@ class Rollout:
 
     nodes_ready: float | None = None
     rolled_out: float | None = None
+    began: float = 0.0
 
     @property
     def parts(self) -> dict[str, float | None]:

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from itertools import dropwhile
 
+from hardway.chaos.catalogue import MAINTENANCE
+from hardway.chaos.checks import pods, writes
 from hardway.chaos.checks.counters import longest_gap, lost_writes, stale_reads, watch_violations
 from hardway.chaos.checks.etcd.checks import check_history
 from hardway.chaos.checks.etcd.violation import Violation
-from hardway.chaos.checks.record import CheckResult, Run, Strike
+from hardway.chaos.checks.losses import CPU
+from hardway.chaos.checks.outages import Timeline, timeline
+from hardway.chaos.checks.record import NOT_UNDONE, CheckResult, Outcome, Run, Strike
 from hardway.chaos.scenarios.schema import ALWAYS, ASKED
+from hardway.chaos.targets import CHOICE_TIMEOUT
+
+NEED_OTHER_HOSTS = (*MAINTENANCE, "replace-member", "restore", "stall")
 
 
 @dataclass(frozen=True)
@@ -32,6 +38,16 @@ class Evaluation:
     results: tuple[CheckResult, ...]
     back: Back
     gap: float  # longest time without an acknowledged write to etcd, from the first fault on
+    left_out: tuple[str, ...] = ()  # the faults that other faults have prevented
+    no_verdict: str = ""  # why the run could not start
+
+    @property
+    def passed(self) -> bool:
+        return not self.violations and not self.no_verdict
+
+    @property
+    def not_judged(self) -> list[CheckResult]:
+        return [result for result in self.results if result.why_not_judged]
 
     @property
     def violations(self) -> int:
@@ -123,138 +139,77 @@ def _bound_once(run: Run, wrong: list[Violation]) -> list[str]:
 
 
 def _recovered(run: Run, wrong: list[Violation]) -> list[str]:
-    found = [f"{strike}: {strike.error}" for strike in run.strikes if strike.error]
+    failed = [strike for strike in run.strikes if strike.error and not _is_left_out(run, strike)]
+    found = [f"{strike}: {strike.error}" for strike in failed]
     found += [f"not back: {run.lacking}"] if run.lacking else []
     missing = [name for name, time in back(run, run.healed).parts.items() if time is None]
     return found + ([f"after the last fault: not seen: {', '.join(missing)}"] if missing else [])
 
 
-def _writes_continue(run: Run, wrong: list[Violation]) -> list[str]:
-    return [
-        f"{strike}: no write was acknowledged in {strike.ended - strike.began:.1f} s"
-        for strike in _windows(run)
-        if not any(_inside(strike, call.invoked, call.returned) for call in run.etcd_writes())
-    ]
+def _is_left_out(run: Run, strike: Strike) -> bool:
+    """True if a fault failed because the scenario's other faults had taken away what it needs."""
+    if not strike.error or strike.error.startswith(NOT_UNDONE):
+        return False
+    if strike.had_nothing_to_break:
+        return True
+    since = strike.asked if strike.targets else strike.asked - CHOICE_TIMEOUT
+    lost, hosts = timeline(run, without=strike).during(since, strike.over).possible, run.hosts
+    if not strike.targets and "-holder" not in run.scenario.steps[strike.step].target:
+        return not lost.quorum(hosts) or lost.has_slow_member(hosts) or lost.lacks_anywhere(CPU)
+    if not strike.targets or strike.fault in NEED_OTHER_HOSTS:
+        return bool(lost)
+    return not strike.hosts.isdisjoint({*lost.delays, *(host for host, _ in lost.parts)})
 
 
-def _no_quorum_no_write(run: Run, wrong: list[Violation]) -> list[str]:
-    return [
-        f"{strike}: {call.client} was acknowledged a write made {call.invoked - strike.began:.2f} s in"
-        for strike in _windows(run)
-        for call in run.etcd_writes()
-        if _inside(strike, call.invoked, call.returned)
-    ]
-
-
-def _inside(strike: Strike, invoked: float, returned: float | None) -> bool:
-    return invoked >= strike.began and returned is not None and returned <= strike.ended
-
-
-def _windows(run: Run) -> list[Strike]:
-    """Faults that were in force for some time."""
-    return [strike for strike in run.strikes if strike.ended > strike.began and not strike.error]
-
-
-def _service_continues(run: Run, wrong: list[Violation]) -> list[str]:
-    found = []
-    for strike in _windows(run):
-        for worker in (worker for worker in run.workers if worker not in strike.hosts):
-            responses = (at for at, host, good in run.service.responses if host == worker and good)
-            if not any(strike.began <= at <= strike.ended for at in responses):
-                found.append(f"{strike}: no response from the Service on {worker} meanwhile")
-    return found
-
-
-def _pods_moved(run: Run, wrong: list[Violation]) -> list[str]:
-    return [
-        f"{strike}: the Deployment did not become whole elsewhere in {strike.ended - strike.began:.0f} s"
-        for strike in run.strikes
-        if strike.met is False and run.scenario.steps[strike.step].until != "rolled-out"
-    ]
-
-
-def _rolls_out(run: Run, wrong: list[Violation]) -> list[str]:
-    found = [f"not seen: {name}" for name, seconds in run.rollout.parts.items() if seconds is None]
-    return found + [
-        f"{strike}: the rollout was not done in {strike.ended - strike.began:.0f} s"
-        for strike in run.strikes
-        if strike.met is False and run.scenario.steps[strike.step].until == "rolled-out"
-    ]
-
-
-def _no_restart(run: Run, wrong: list[Violation]) -> list[str]:
-    restarts = max((look.restarts for look in run.service.looks), default=0)
-    return [f"restarts of containers: {restarts}"] if restarts else []
-
-
-def _pods_stay(run: Run, wrong: list[Violation]) -> list[str]:
-    whole = [look.nodes for look in run.service.looks if look.nodes is not None and run.is_whole(look)]
-    if not whole:
-        return ["the Deployment was never whole"]
-    gone = sorted(set(whole[0] or ()) - set(whole[-1] or ()))
-    return [f"pod {uid} was replaced" for uid in gone]
-
-
-def _pods_ready(run: Run, wrong: list[Violation]) -> list[str]:
-    looks = [look for look in run.service.looks if look.nodes is not None]
-    since_whole = list(dropwhile(lambda look: not run.is_whole(look), looks))
-    if not since_whole:
-        return ["the Deployment was never whole"]
-    fewest = min(len(look.nodes or ()) for look in since_whole)
-    return [] if all(map(run.is_whole, since_whole)) else [f"at times only {fewest} pods were Ready"]
-
-
-def _backups_complete(run: Run, wrong: list[Violation]) -> list[str]:
-    """Without a quorum, a backup may fail. It may never lack a write."""
-    found = [] if run.backups else ["no fault lasted, so no backup was made"]
-    for backup in run.backups:
-        if backup.damaged or (backup.refused and "no-quorum-no-write" not in run.scenario.expect):
-            found.append(f"{backup.during}: {backup.damaged or backup.refused}")
-        if backup.numbers is not None:
-            before = {seen.key: seen.number for seen in run.counters.writes if seen.at < backup.began}
-            found += [
-                f"{backup.during}: {key} had {number}, the backup has {backup.numbers.get(key)}"
-                for key, number in before.items()
-                if backup.numbers.get(key, -1) < number
-            ]
-    return found
-
-
-CHECKS: Mapping[str, Callable[[Run, list[Violation]], list[str]]] = {
+ALWAYS_CHECKED: Mapping[str, Callable[[Run, list[Violation]], list[str]]] = {
     "acknowledged": _acknowledged,
     "linearizable": _linearizable,
     "watches": _watches,
     "bound-once": _bound_once,
     "recovered": _recovered,
-    "writes-continue": _writes_continue,
-    "no-quorum-no-write": _no_quorum_no_write,
-    "service-continues": _service_continues,
-    "pods-moved": _pods_moved,
-    "pods-stay": _pods_stay,
-    "pods-ready": _pods_ready,
-    "no-restart": _no_restart,
-    "rolls-out": _rolls_out,
-    "backups-complete": _backups_complete,
+}
+EXPECTATIONS: Mapping[str, Callable[[Run, Timeline], Outcome]] = {
+    "writes-continue": writes.writes_continue,
+    "no-quorum-no-write": writes.no_quorum_no_write,
+    "backups-complete": writes.backups_complete,
+    "service-continues": pods.service_continues,
+    "pods-moved": pods.pods_moved,
+    "pods-stay": pods.pods_stay,
+    "pods-ready": pods.pods_ready,
+    "no-restart": pods.no_restart,
+    "rolls-out": pods.rolls_out,
 }
 
 
-def _check_scenario(run: Run) -> list[CheckResult]:
+def _check_scenario(run: Run) -> Iterator[CheckResult]:
     # Clients that were stopped early have not read the final state, so all their writes would seem lost.
     if run.broken:
-        return [CheckResult("recovered", ALWAYS["recovered"], (run.broken,))]
+        yield CheckResult("recovered", ALWAYS["recovered"], (run.broken,))
+        return
     if run.simulated is not None and run.simulated.cut_short:
-        return []
+        return
     checks = run.scenario.checks
     wrong = check_history(run.etcd) if "linearizable" in checks else []
-    meanings = {**ALWAYS, **ASKED}
-    return [CheckResult(check, meanings[check], tuple(CHECKS[check](run, wrong))) for check in checks]
+    for check in checks:
+        if check in ALWAYS:
+            yield CheckResult(check, ALWAYS[check], tuple(ALWAYS_CHECKED[check](run, wrong)))
+    outages = timeline(run)
+    for check in run.scenario.expect:
+        outcome = EXPECTATIONS[check](run, outages)
+        why_not = "" if outcome.judged or outcome.violations else outcome.why_none
+        yield CheckResult(
+            check, ASKED[check], tuple(outcome.violations), outcome.judged, why_not_judged=why_not
+        )
 
 
 def decide(run: Run) -> Evaluation:
     """Run all checks of the scenario. In a simulation, the results of its judges follow."""
+    if run.could_not_start:
+        return Evaluation((), Back({}), 0.0, no_verdict=run.broken)
     judged = run.simulated.results if run.simulated else []
     results = (*_check_scenario(run), *judged)
     first = min((strike.asked for strike in run.strikes), default=run.start)
     gap = longest_gap(run.etcd_acknowledged(), first, max(run.end, first))
     rollout = run.rollout.parts if "rolls-out" in run.scenario.expect else {}
-    return Evaluation(results, Back({**back(run, run.healed).parts, **rollout}), gap)
+    left_out = tuple(f"{strike}: {strike.error}" for strike in run.strikes if _is_left_out(run, strike))
+    return Evaluation(results, Back({**back(run, run.healed).parts, **rollout}), gap, left_out)

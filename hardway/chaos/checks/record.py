@@ -16,15 +16,18 @@ from hardway.chaos.checks.etcd.violation import Violation
 from hardway.chaos.checks.journal import Journal
 from hardway.chaos.checks.observed import Observed
 from hardway.chaos.scenarios.schema import Scenario
+from hardway.chaos.targets import Target, View
+
+NOT_UNDONE = "could not be undone"  # the beginning of such an error of a fault
 
 
 @dataclass(slots=True)
 class Strike:
     """One injected fault. All times are monotonic seconds.
 
-    `asked` is the start of the injection. `began` is when the fault was in force. `ended` is when it was
-    undone; for a fault that happens once, when it had happened. `met` is True if the condition of `until`
-    came true.
+    `asked` is the start of the injection. `began` is when the fault was in force. `ended` is when its undoing
+    began; for a fault that happens once, when it had happened. `undone` is when that was done. `met` is True
+    if the condition of `until` came true. `had_nothing_to_break` says that its error is no failure.
     """
 
     step: int
@@ -35,6 +38,16 @@ class Strike:
     ended: float = 0.0
     met: bool | None = None
     error: str = ""
+    undone: float = 0.0
+    had_nothing_to_break: bool = False
+
+    @property
+    def over(self) -> float:
+        return max(self.asked, self.ended, self.undone)
+
+    @property
+    def victims(self) -> list[Target]:
+        return [Target(*target.split("/")[:2]) for target in self.targets]
 
     @property
     def hosts(self) -> set[str]:
@@ -64,6 +77,16 @@ class Backup:
     numbers: Mapping[str, int] | None = None
     refused: str = ""  # why there is none
     damaged: str = ""  # why it does not restore
+    ended: float = 0.0
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """What an expectation has found in the `judged` cases. `why_none` explains why there may be none."""
+
+    violations: Sequence[str]
+    judged: int
+    why_none: str = ""
 
 
 @dataclass(frozen=True)
@@ -75,6 +98,7 @@ class CheckResult:
     violations: tuple[str, ...] = ()
     judged: int | None = None  # the number of cases, if the check counts them
     excused: int = 0  # further cases, in which Kubernetes promises nothing
+    why_not_judged: str = ""  # only for an expectation of the scenario that had no case
 
     @property
     def holds(self) -> bool:
@@ -109,6 +133,7 @@ class Run:
     start: float = 0.0
     end: float = 0.0
     strikes: list[Strike] = field(default_factory=list)
+    prepared: list[Strike] = field(default_factory=list)  # their steps are those of `prepare`
     counters: Counters = field(default_factory=Counters)
     stored: dict[str, int] = field(default_factory=dict)
     etcd: History = field(default_factory=History)
@@ -119,10 +144,21 @@ class Run:
     rollout: Rollout = field(default_factory=Rollout)
     members: tuple[str, ...] = ()
     workers: tuple[str, ...] = ()
+    balancers: tuple[str, ...] = ()
     lacking: str = ""  # the part that had not recovered when waiting ended
     broken: str = ""  # the error that stopped the scenario
     simulated: Simulated | None = None
     application: Observed = field(default_factory=Observed)
+
+    @property
+    def hosts(self) -> View:
+        return View(self.members, self.workers, self.balancers)
+
+    @property
+    def could_not_start(self) -> bool:
+        """A simulated cluster is new. If it does not work even without `prepare`, its code is to blame."""
+        is_excused = self.simulated is None or bool(self.scenario.prepare and self.members)
+        return bool(self.broken) and not self.start and is_excused
 
     @property
     def replay(self) -> str:

@@ -57,6 +57,8 @@ def killed(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, o
     def apply() -> None:
         for host, unit in each_unit(cluster, targets):
             cluster.control(host).call("stop", unit=unit, signal=int(signal.SIGKILL))
+        for host, unit in each_unit(cluster, targets):  # all die at once, and only then do we wait
+            stop(cluster, host, unit, signal.SIGKILL)
 
     def undo() -> None:
         for host, unit in each_unit(cluster, targets):

@@ -10,7 +10,7 @@ import signal
 import stat
 import subprocess
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from componentbase import wellknown
@@ -29,6 +29,8 @@ TORN_BYTES = 4096
 WATCHED_TIMEOUT = 30.0
 POLL = 0.05
 ETCDCTL_TIMEOUT = 30.0
+CHANGE_TIMEOUT = 30.0
+CHANGE_INTERVAL = 1.0
 
 
 def data(cluster: Cluster, host: str) -> Path:
@@ -250,12 +252,35 @@ def etcdctl(cluster: Cluster, endpoints: Sequence[str], *arguments: str) -> str:
     return done.stdout
 
 
-def _member_id(cluster: Cluster, host: str, left: Sequence[str]) -> str:
+def _member_id(cluster: Cluster, peer: str, left: Sequence[str]) -> str | None:
     members = json.loads(etcdctl(cluster, left, "member", "list", "-w", "json"))["members"]
-    for member in members:
-        if member.get("name") == host:
-            return f"{int(member['ID']):x}"
-    raise FaultError(f"{host} is no etcd member")
+    return next((f"{int(member['ID']):x}" for member in members if peer in member["peerURLs"]), None)
+
+
+def _remove_member(cluster: Cluster, peer: str, left: Sequence[str]) -> None:
+    if (number := _member_id(cluster, peer, left)) is not None:
+        etcdctl(cluster, left, "member", "remove", number)
+
+
+def _add_member(cluster: Cluster, host: str, peer: str, left: Sequence[str]) -> None:
+    if _member_id(cluster, peer, left) is None:
+        etcdctl(cluster, left, "member", "add", host, f"--peer-urls={peer}")
+
+
+def _insist(change: Callable[[], None]) -> None:
+    """etcd refuses a change of its members during an election, and just after one has returned.
+
+    An attempt that failed may have taken effect, so each one first reads the list. Raises FaultError.
+    """
+    deadline = time.monotonic() + CHANGE_TIMEOUT
+    while True:
+        try:
+            change()
+            return
+        except FaultError:
+            if time.monotonic() > deadline:
+                raise
+        time.sleep(CHANGE_INTERVAL)
 
 
 def replaced(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
@@ -266,14 +291,19 @@ def replaced(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str,
     """
     host = targets[0].host
     left = [name for name in cluster.hosts("controller") if name != host]
+    peer = f"https://{cluster.address(host)}:{wellknown.ETCD_PEER_PORT}"
+    if not left:
+        raise FaultError("replace-member: no other member has the data")
 
     def apply() -> None:
-        number = _member_id(cluster, host, left)
         daemons.stop(cluster, host, UNIT, signal.SIGKILL)
-        etcdctl(cluster, left, "member", "remove", number)
+        try:
+            _insist(lambda: _remove_member(cluster, peer, left))
+        except FaultError:
+            daemons.start(cluster, host, UNIT)
+            raise
         _empty(data(cluster, host))
-        peer = f"https://{cluster.address(host)}:{wellknown.ETCD_PEER_PORT}"
-        etcdctl(cluster, left, "member", "add", host, f"--peer-urls={peer}")
+        _insist(lambda: _add_member(cluster, host, peer, left))
         daemons.start(cluster, host, UNIT, flags={"initial-cluster-state": "existing"})
 
     return Fault("replace member", apply, lambda: None)

@@ -14,6 +14,10 @@ class FaultError(Exception):
     """A fault could not be applied or undone; the message names the command and its error."""
 
 
+class NothingToBreak(FaultError):
+    """With the targets that were chosen, the fault would change nothing."""
+
+
 class Fault:
     """A change to a running system that can be undone.
 

@@ -106,15 +106,13 @@ def clock(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, ob
     target = targets[0]
     host, unit = target.host, str(target.unit)
     seconds = float(str(values["seconds"]))
+    if (
+        unit in ("containerd", "haproxy")
+        or cluster.topology.change_of(cluster.topology.host(host), unit).exec
+    ):
+        raise FaultError(f"clock: {target} is not one of Hardway's own daemons; its clock cannot be shifted")
 
     def apply() -> None:
-        if (
-            unit in ("containerd", "haproxy")
-            or cluster.topology.change_of(cluster.topology.host(host), unit).exec
-        ):
-            raise FaultError(
-                f"clock: {target} is not one of Hardway's own daemons; its clock cannot be shifted"
-            )
         library = faketime_library()
         daemons.stop(cluster, host, unit)
         daemons.start(cluster, host, unit, environment=faketime_environment(library, seconds))

@@ -10,14 +10,13 @@ from typing import Literal, cast
 from componentbase import wellknown
 from deploy.access.control import HostDown
 from deploy.plan import configs
-from hardway.chaos.cluster import Cluster, Layout
-from hardway.chaos.faults.fault import Fault, FaultError
+from hardway.chaos.cluster import Cluster, Layout, hosts_of
+from hardway.chaos.faults.fault import Fault, FaultError, NothingToBreak
 from hardway.chaos.faults.linux import network, stall
 from hardway.chaos.faults.linux.delay import delayed as delayed_link
 from hardway.chaos.targets import Target
 
 NOWHERE = "/nonexistent"  # stands for the namespace of a host that is down: there is nothing to undo
-ROLES = {"controllers": "controller", "workers": "worker", "balancer": "balancer"}
 
 
 def together(name: str, faults: Sequence[Fault]) -> Fault:
@@ -48,18 +47,11 @@ def others(cluster: Layout, side: Iterable[str], wanted: str) -> tuple[str, ...]
 
     Raises FaultError, TopologyError.
     """
-    names: list[str] = []
-    for word in (part.strip() for part in wanted.split(",")):
-        if word == "everyone":
-            names += [host.name for host in cluster.topology.hosts]
-        elif word in ROLES:
-            names += cluster.hosts(ROLES[word])
-        else:
-            names.append(cluster.topology.host(word).name)
     here = set(side)
-    far = tuple(name for name in dict.fromkeys(names) if name not in here)
+    named = (cluster.topology.host(name).name for name in hosts_of(cluster).named(wanted))
+    far = tuple(name for name in named if name not in here)
     if not far:
-        raise FaultError(f"partition: nobody is left to be cut off from ({wanted})")
+        raise NothingToBreak(f"partition: nobody is left to be cut off from ({wanted})")
     return far
 
 

@@ -15,13 +15,20 @@ from hardway.chaos.targets import Target
 BEFORE = "before"  # the key of the setting that the cgroup had without faults
 Find = Callable[[cgroups.Hierarchies, str], Path | None]
 Settings = dict[str, float | None]
+CONTROL_FILES: Mapping[str, Find] = {"starve": cpulimits.quota_file, "sleep": cpulimits.freezer_file}
+
+
+def control_file(cluster: Cluster, fault: str) -> Path:
+    """The file of the cluster's cgroup to which a fault writes. Raises FaultError."""
+    if (file := CONTROL_FILES[fault](cgroups.find(), cluster.state.cgroup)) is None:
+        raise FaultError(f"{fault}: the cluster has no cgroup for this; it must be up, and started by root")
+    return file
 
 
 def _stacked(
     cluster: Cluster,
     name: str,
     own: tuple[str, float],
-    find: Find,
     read: Callable[[Path], float | None],
     write: Callable[[Path, float | None], None],
 ) -> Fault:
@@ -38,15 +45,12 @@ def _stacked(
             record.unlink()
 
     def apply() -> None:
-        if (file := find(cgroups.find(), cluster.state.cgroup)) is None:
-            raise FaultError(
-                f"{name}: the cluster has no cgroup for this; it must be up, and started by root"
-            )
+        file = control_file(cluster, name)
         settings = json.loads(record.read_text()) if record.exists() else {BEFORE: read(file)}
         change(file, {**settings, key: limit})
 
     def undo() -> None:
-        if record.exists() and (file := find(cgroups.find(), cluster.state.cgroup)):
+        if record.exists() and (file := CONTROL_FILES[name](cgroups.find(), cluster.state.cgroup)):
             settings: Settings = json.loads(record.read_text())
             change(file, {other: value for other, value in settings.items() if other != key})
 
@@ -66,7 +70,7 @@ def starved(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, 
             raise FaultError(f"starve: {file}: {error.strerror}. {hint}") from error
 
     cores = float(str(values["percent"])) / 100
-    return _stacked(cluster, "starve", (key, cores), cpulimits.quota_file, cpulimits.read_quota, write)
+    return _stacked(cluster, "starve", (key, cores), cpulimits.read_quota, write)
 
 
 def asleep(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
@@ -75,4 +79,4 @@ def asleep(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, o
     def write(file: Path, limit: float | None) -> None:
         cpulimits.set_frozen(file, limit is not None)
 
-    return _stacked(cluster, "sleep", (key, 0.0), cpulimits.freezer_file, lambda _: None, write)
+    return _stacked(cluster, "sleep", (key, 0.0), lambda _: None, write)

@@ -33,6 +33,8 @@ from hardway.chaos.checks.etcd.model import Compare, Get, Put, Request
 from hardway.chaos.load import recording
 
 REQUEST_TIMEOUT = 8.0
+WRITER_TIMEOUT = 2.0
+WRITER_PAUSE = 1.0
 CONNECT_TIMEOUT = 60.0
 SAMPLE_INTERVAL = 0.25
 CATCH_UP = 60.0
@@ -50,6 +52,7 @@ class Plan:
     pause: float
     seed: int
     sample_interval: float = SAMPLE_INTERVAL
+    writes_to_each: bool = False  # each member gets a `Writer`
 
 
 @dataclass
@@ -137,6 +140,19 @@ class Reader(Client):
 
     async def step(self) -> bool:
         return await self.get(self.random.choice(self.keys))
+
+
+class Writer(Client):
+    """A client that only writes, to one member, at a fixed pace.
+
+    The other clients may all wait for a lost member, or be few and slow. Their silence says nothing of etcd.
+    """
+
+    async def run(self, stop: asyncio.Event) -> None:
+        self.recording.timeout = WRITER_TIMEOUT
+        while not stop.is_set():
+            await self.put(self.random.choice(self.keys))
+            await asyncio.sleep(WRITER_PAUSE)
 
 
 async def follow(
@@ -267,6 +283,8 @@ class Load:
         for number, host in enumerate(self.members):
             etcd = await stack.enter_async_context(self.etcd(number, only=True))
             clients.append(Reader(f"reader of {host}", self.plan, self.recorder, etcd))
+            if self.plan.writes_to_each:
+                clients.append(Writer(f"writer of {host}", self.plan, self.recorder, etcd))
         # One after another: on a busy machine, many handshakes at once would fail.
         for client in clients:
             with contextlib.suppress(EtcdError):
@@ -338,6 +356,7 @@ def _parse(argv: Sequence[str]) -> argparse.Namespace:
         parser.add_argument(f"--{name}", type=int, required=True)
     parser.add_argument("--pause", type=float, required=True)
     parser.add_argument("--sample-interval", type=float, default=SAMPLE_INTERVAL)
+    parser.add_argument("--writes-to-each", action="store_true")
     return parser.parse_args(argv)
 
 
@@ -362,7 +381,14 @@ def main(argv: Sequence[str]) -> int:
         )
 
     plan = Plan(
-        given.prefix, given.pods, given.clients, given.keys, given.pause, given.seed, given.sample_interval
+        given.prefix,
+        given.pods,
+        given.clients,
+        given.keys,
+        given.pause,
+        given.seed,
+        given.sample_interval,
+        given.writes_to_each,
     )
     members = dict(pair.split("=", 1) for pair in given.member)
     load = Load(plan, members, connect)

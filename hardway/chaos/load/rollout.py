@@ -28,6 +28,7 @@ def all_report(nodes: Sequence[Object], leases: Sequence[Object], since: float) 
 async def measure(client: RestClient, namespace: str, result: Rollout, timeout: float) -> None:
     """Create a Deployment, and fill in `result` as its goals are reached, for at most `timeout` seconds."""
     began, since = time.monotonic(), time.time()
+    result.began = began
 
     async def nodes_report() -> bool:
         nodes, leases = await client.list(NODES), await client.list(LEASES, "kube-node-lease")

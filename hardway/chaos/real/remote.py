@@ -19,6 +19,7 @@ from deploy.machines.ssh import MachineError, command_line, explain, user_of
 from deploy.topology import Host, Topology
 from deploy.topology.fields import MACHINE
 from hardway.chaos.catalogue import FAULTS, Entry
+from hardway.chaos.targets import unit_name
 
 LONGEST = 3600.0  # seconds; a machine that nobody reaches any more must not stay broken for ever
 STARTED = "in force"
@@ -139,7 +140,8 @@ def _strike(
     topology: Topology, entry: Entry, target: str, arguments: argparse.Namespace
 ) -> tuple[Host, Strike]:
     """The host of a target, and what happens to it. Raises ValueError, TopologyError."""
-    name, _, unit = target.partition("/")
+    name, _, given_unit = target.partition("/")
+    unit = unit_name(given_unit)
     host = topology.host(name)
     known = [each.name for each in plan.units(topology, host)]
     if unit and (unit not in known or entry.name == "partition"):

@@ -11,7 +11,7 @@ import signal
 import sys
 import tempfile
 from collections.abc import AsyncIterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -41,6 +41,8 @@ class RealTestbed:
     """A `Testbed`, which describes the methods."""
 
     cluster: Cluster
+    _awake: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """A frozen host would carry out a command late, or never. So `sleep` holds this, and others wait."""
 
     def hosts(self, role: str) -> tuple[str, ...]:
         return self.cluster.hosts(role)
@@ -51,9 +53,21 @@ class RealTestbed:
     async def inject(self, step: Step, targets: tuple[Target, ...]) -> Undo:
         duration = None if step.duration is None else step.duration + MARGIN
         values: dict[str, Any] = dict(step.values)
-        injection = asyncio.to_thread(active.inject, self.cluster, step.fault, targets, duration, **values)
-        handle = await api.uninterrupted(injection)  # or the fault could begin after the cleanup
-        return lambda: asyncio.to_thread(handle.undo)
+        async with contextlib.AsyncExitStack() as turn:
+            await turn.enter_async_context(self._awake)
+            injection = asyncio.to_thread(
+                active.inject, self.cluster, step.fault, targets, duration, **values
+            )
+            handle = await api.uninterrupted(injection)  # or the fault could begin after the cleanup
+            if step.fault == "sleep":
+                turn.push_async_callback(asyncio.to_thread, handle.undo)
+                return turn.pop_all().aclose
+
+        async def undo() -> None:
+            async with self._awake:
+                await asyncio.to_thread(handle.undo)
+
+        return undo
 
     async def member_lacking(self, host: str) -> str | None:
         try:
@@ -121,6 +135,7 @@ class RealTestbed:
             f"--seed={plan.seed}",
             f"--sample-interval={plan.sample_interval}",
             f"--out={out}",
+            *(["--writes-to-each"] if plan.writes_to_each else []),
             *members,
         ]
 

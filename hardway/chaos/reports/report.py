@@ -23,11 +23,10 @@ SHOWN = 30
 STYLE = """
 :root { color-scheme: light dark; --bg: #fff; --fg: #1c2126; --dim: #667; --rule: #d9dde3; --card: #f6f7f9;
   --good: #2e9e63; --warn: #d9921a; --bad: #cf3b3b; --etcd: #2d6fd2; --api: #8a4fc9; --band: #cf3b3b14;
-  --h0: #2d6fd2; --h1: #2e9e63; --h2: #c2701c; --h3: #8a4fc9; --h4: #c23f7d; --fault: #f3c1bd; }
+  --leader: #3d4652; --next-leader: #68727f; --fault: #f3c1bd; }
 @media (prefers-color-scheme: dark) { :root { --bg: #14171b; --fg: #e6e9ee; --dim: #98a1ad; --rule: #2c333c;
   --card: #1b2026; --good: #3fae74; --warn: #d9a13f; --bad: #e06060; --etcd: #6aa3f5; --api: #b58af0;
-  --band: #e0606022; --h0: #2f62ac; --h1: #2a7a50; --h2: #9a5d20; --h3: #6c45a0; --h4: #94386a;
-  --fault: #6b2f2f; } }
+  --band: #e0606022; --leader: #4d5866; --next-leader: #6b7685; --fault: #6b2f2f; } }
 body { background: var(--bg); color: var(--fg); font: 15px/1.5 system-ui, sans-serif; margin: 2rem auto;
   max-width: 66rem; padding: 0 1rem; }
 h1 { font-size: 1.5rem; margin: 0; } h2 { font-size: 1.15rem; margin: 0; }
@@ -45,15 +44,25 @@ svg .small { fill: var(--dim); font-size: 10.5px; } svg .on { fill: #fff; }
 svg .grid { stroke: var(--rule); stroke-width: .6; } svg .band { fill: var(--band); }
 svg .fault { fill: var(--fault); } svg .action { fill: var(--etcd); } svg .failed { fill: var(--bad); }
 svg .good { fill: var(--good); opacity: .55; } svg .warn { fill: var(--warn); } svg .bad { fill: var(--bad); }
-svg .unknown { fill: var(--rule); } svg .host0 { fill: var(--h0); } svg .host1 { fill: var(--h1); }
-svg .host2 { fill: var(--h2); } svg .host3 { fill: var(--h3); } svg .host4 { fill: var(--h4); }
+svg .unknown { fill: var(--rule); } svg .reign0 { fill: var(--leader); }
+svg .reign1 { fill: var(--next-leader); }
 svg .line { fill: none; stroke-width: 1.6; } svg .line.etcd { stroke: var(--etcd); }
 svg .line.api { stroke: var(--api); } svg .area.etcd { fill: var(--etcd); opacity: .14; }
 svg .area.api { fill: var(--api); opacity: .14; }
 .item { white-space: nowrap; }
 .key { display: inline-block; width: .8em; height: .8em; border-radius: 2px; margin: 0 .3em 0 .9em; }
 """
+COLUMNS = {
+    "faults": "those that were injected",
+    "writes to etcd": "those of the load that etcd acknowledged",
+    "writes to API": "those that an API server acknowledged",
+    "unknown": "writes without a response, which may have happened or not",
+    "no write for": "the longest gap between two writes to etcd",
+    "back after": "the time from the last fault until the slowest part worked again",
+}
 LEGEND = (
+    ("--fault", "a fault is in force"),
+    ("--leader", "the leader of etcd, with its term; the shade changes with each term"),
     ("--etcd", "writes to etcd"),
     ("--api", "writes through the API"),
     ("--good", "works"),
@@ -74,34 +83,44 @@ def recovery_times(run: Run, evaluation: Evaluation) -> tuple[str, str]:
     return _seconds(evaluation.gap), _seconds(evaluation.back.all)
 
 
+def figures(run: Run, evaluation: Evaluation) -> tuple[object, ...]:
+    """The values of COLUMNS for one run."""
+    unknown = sum(call.unknown for call in run.etcd.calls)
+    unknown += sum(len(each.unknown) for each in run.counters.keys.values())
+    faults = len(run.strikes) - len(evaluation.left_out)
+    return faults, len(run.etcd_writes()), len(run.counters.writes), unknown, *recovery_times(run, evaluation)
+
+
 def count_violations(number: int) -> str:
     return "1 violation" if number == 1 else f"{number} violations"
 
 
+def count_not_judged(number: int) -> str:
+    return "1 expectation not judged" if number == 1 else f"{number} expectations not judged"
+
+
 def _mark(evaluation: Evaluation) -> str:
+    if evaluation.no_verdict:
+        return '<span class="dim">no verdict</span>'
     if evaluation.violations:
         return f'<span class="violated">&#10007; {count_violations(evaluation.violations)}</span>'
-    return '<span class="held">&#10003; held</span>'
+    held = '<span class="held">&#10003; held</span>'
+    return f"{held}, {count_not_judged(len(evaluation.not_judged))}" if evaluation.not_judged else held
 
 
 def _overview(pairs: Sequence[tuple[Run, Evaluation]]) -> str:
     rows = []
     for run, evaluation in pairs:
         name = escape(run.scenario.name)
-        numbers = (
-            len(run.strikes),
-            len(run.etcd_writes()),
-            len(run.counters.writes),
-            *recovery_times(run, evaluation),
-        )
-        cells = "".join(f'<td class="n">{number}</td>' for number in numbers)
+        cells = "".join(f'<td class="n">{number}</td>' for number in figures(run, evaluation))
         link = f'<a href="#{name}">{escape(run.scenario.title)}</a>'
         rows.append(f"<tr><td>{link}</td>{cells}<td>{_mark(evaluation)}</td></tr>")
-    head = "".join(
-        f'<th class="n">{word}</th>'
-        for word in ("faults", "writes to etcd", "writes to API", "no write for", "back after")
+    head = "".join(f'<th class="n">{name}</th>' for name in COLUMNS)
+    meanings = " ".join(f"<em>{name.capitalize()}:</em> {meaning}." for name, meaning in COLUMNS.items())
+    return (
+        f"<table><tr><th>scenario</th>{head}<th>result</th></tr>{''.join(rows)}</table>"
+        f'<p class="small">{meanings}</p>'
     )
-    return f"<table><tr><th>scenario</th>{head}<th>result</th></tr>{''.join(rows)}</table>"
 
 
 def _is_idle(check: CheckResult) -> bool:
@@ -114,6 +133,11 @@ def _check_row(check: CheckResult) -> str:
         mark = '<span class="dim">&ndash;</span>'
     counts = "" if check.judged is None else f"{check.judged} judged, {check.excused} excused"
     broken = ""
+    if check.why_not_judged:
+        counts, broken = (
+            "not judged",
+            f'<br><span class="dim">Not judged: {escape(check.why_not_judged)}.</span>',
+        )
     if check.violations:
         shown = "\n".join(check.violations[:SHOWN])
         more = len(check.violations) - SHOWN
@@ -231,23 +255,39 @@ def _failure(run: Run, evaluation: Evaluation) -> str:
     return failure_page.draw(run, explanation, promise, footer + _log_link(run))
 
 
+def _remarks(evaluation: Evaluation) -> str:
+    remarks = [f"Left out: {fault}" for fault in evaluation.left_out]
+    if evaluation.no_verdict:
+        remarks.append(f"The run could not start: {evaluation.no_verdict}")
+    return "".join(f"<p><strong>{escape(remark)}</strong></p>" for remark in remarks)
+
+
 def _scenario(run: Run, evaluation: Evaluation) -> str:
     scenario = run.scenario
     return (
         f'<section id="{escape(scenario.name)}">'
         f"<h2>{escape(scenario.title)} <small>{_mark(evaluation)}</small></h2>"
-        f"<p>{escape(scenario.why)}</p>{_simulation(run)}{timeline.draw(run)}"
+        f"<p>{escape(scenario.why)}</p>{_remarks(evaluation)}{_simulation(run)}{timeline.draw(run)}"
         f"{_recovery(run, evaluation)}{_checks(run, evaluation)}"
         f"{_strikes(run)}{_actions(run)}{_elections(run)}"
         f'<p class="dim">Again: <code>{escape(run.replay)}</code></p>{_log_link(run)}</section>'
     )
 
 
+def _headline(evaluations: Sequence[Evaluation]) -> tuple[str, str]:
+    """Its style and its text."""
+    if violations := sum(evaluation.violations for evaluation in evaluations):
+        return "violated", count_violations(violations)
+    if unstarted := sum(bool(evaluation.no_verdict) for evaluation in evaluations):
+        return "dim", f"No verdict: {unstarted} of {len(evaluations)} runs could not start"
+    if not_judged := sum(len(evaluation.not_judged) for evaluation in evaluations):
+        return "held", f"0 violations, {count_not_judged(not_judged)}"
+    return "held", "0 violations: everything held"
+
+
 def page(title: str, pairs: Sequence[tuple[Run, Evaluation]]) -> str:
     """The whole HTML file."""
-    violations = sum(evaluation.violations for _, evaluation in pairs)
-    words = count_violations(violations) if violations else "0 violations: everything held"
-    kind = "violated" if violations else "held"
+    kind, words = _headline([evaluation for _, evaluation in pairs])
     legend = " ".join(
         f'<span class="item"><span class="key" style="background: var({colour})"></span>'
         f"{escape(meaning)}</span>"

@@ -138,13 +138,13 @@ class Picture:
         self.parts.append(_text(where, top + 13, violation.rule, "label", anchor))
 
     def leader(self, top: float, height: float) -> None:
-        for reign in leaders(self.run.samples):
+        for number, reign in enumerate(leaders(self.run.samples)):
             if reign.end < self.start:
                 continue
-            x, colour = self.x(reign.start), self.run.members.index(reign.host) % 5
+            x = self.x(reign.start)
             width = max(2.0, self.x(reign.end) - x - 1)
             words = f"{reign.host} leads in term {reign.term}"
-            self.parts.append(_rect(x, top, width, height, f"leader host{colour}", words))
+            self.parts.append(_rect(x, top, width, height, f"leader reign{number % 2}", words))
             label = f"{reign.host} ({reign.term})"
             if width > LETTER * len(label):
                 self.parts.append(_text(x + 5, top + 13, label, "on"))

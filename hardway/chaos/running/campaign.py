@@ -19,6 +19,10 @@ from hardway.chaos.scenarios.schema import Scenario
 from hardway.status.report import table
 
 SHOWN = 8
+COLUMNS = (
+    "ETCD, API: acknowledged writes of the load. UNKNOWN: writes that got no response.\n"
+    "NO WRITE FOR: the longest gap between two writes to etcd. BACK AFTER: the recovery from the last fault."
+)
 OVERHEAD = 15.0  # estimated seconds for the set-up, the recovery and the checks of a scenario
 
 
@@ -60,7 +64,7 @@ def report_title(cluster: str) -> str:
 
 
 def run(campaign: Campaign, scenarios: Sequence[Scenario], *, seed: int | None) -> bool:
-    """Run all scenarios. True if there were no violations.
+    """Run all scenarios. True if each could start, and had no violation.
 
     After Ctrl-C, it reports the finished scenarios, and then passes the KeyboardInterrupt on.
     """
@@ -90,23 +94,36 @@ def _remaining(scenarios: Sequence[Scenario]) -> str:
 
 
 def _report(campaign: Campaign, results: Sequence[Result], started: float) -> bool:
-    """Print the table and write the report. True if there were no violations."""
+    """Print the table and write the report. True if all have passed."""
     print()
     print(summary(results))
+    print(f"\n{COLUMNS}")
     file = campaign.report
     write_report(file, campaign.cluster, results)
     for result in results:
         if result.evaluation.violations and result.run.simulated is None:
             kept = _keep(file, result)
             print(f"what clients of etcd did and saw in {result.run.scenario.name}: {kept}")
-    violations = sum(result.evaluation.violations for result in results)
-    print(f"\n{report.count_violations(violations)}", end=" ")
-    print(f"in {_counted(len(results))}, {time.monotonic() - started:.0f} s. Report: {file}")
-    return violations == 0
+    evaluations = [result.evaluation for result in results]
+    print(f"\n{_totals(evaluations)}, {time.monotonic() - started:.0f} s. Report: {file}")
+    return all(evaluation.passed for evaluation in evaluations)
+
+
+def _totals(evaluations: Sequence[Evaluation]) -> str:
+    started = [evaluation for evaluation in evaluations if not evaluation.no_verdict]
+    parts = []
+    if started:
+        violations = report.count_violations(sum(evaluation.violations for evaluation in started))
+        parts.append(f"{violations} in {_counted(len(started))}")
+    if not_judged := sum(len(evaluation.not_judged) for evaluation in started):
+        parts.append(report.count_not_judged(not_judged))
+    if len(started) < len(evaluations):
+        parts.append(f"no verdict for {_counted(len(evaluations) - len(started))}")
+    return ", ".join(parts)
 
 
 def _one(campaign: Campaign, scenario: Scenario, seed: int) -> Result:
-    """Run one scenario. An error that stops it counts as a violation, and the next scenario still runs."""
+    """Run one scenario. After an error that stops it, the next scenario still runs."""
     print(f"\n{scenario.name} (seed {seed}): {scenario.title}", flush=True)
     try:
         done = campaign.run_scenario(scenario, seed, lambda line: print(f"  {line}", flush=True))
@@ -119,9 +136,13 @@ def _one(campaign: Campaign, scenario: Scenario, seed: int) -> Result:
 
 def print_outcome(result: Result) -> None:
     """Print the violations of a run, and how to repeat it."""
+    if result.evaluation.no_verdict:
+        print(f"  NO VERDICT  the run could not start: {result.evaluation.no_verdict}")
+    for fault in result.evaluation.left_out:
+        print(f"  LEFT OUT  {fault}")
     for check in result.evaluation.results:
         _say(check)
-    if result.evaluation.violations:
+    if not result.evaluation.passed:
         print(f"  replay: {result.run.replay}")
     simulated = result.run.simulated
     if simulated is not None and simulated.history_hash:
@@ -130,6 +151,8 @@ def print_outcome(result: Result) -> None:
 
 
 def _say(result: CheckResult) -> None:
+    if result.why_not_judged:
+        print(f"  NOT JUDGED  {result.check}: {result.why_not_judged}")
     if result.holds:
         return
     print(f"  VIOLATED  {result.check}: {result.meaning}")
@@ -145,13 +168,8 @@ def summary(results: Sequence[Result]) -> str:
     rows = []
     for result in results:
         run, evaluation = result.run, result.evaluation
-        unknown = sum(call.unknown for call in run.etcd.calls)
-        unknown += sum(len(each.unknown) for each in run.counters.keys.values())
-        acknowledged = (len(run.etcd_writes()), len(run.counters.writes))
-        times = report.recovery_times(run, evaluation)
-        rows.append(
-            (run.scenario.name, len(run.strikes), *acknowledged, unknown, *times, evaluation.violations)
-        )
+        violations = "no verdict" if evaluation.no_verdict else evaluation.violations
+        rows.append((run.scenario.name, *report.figures(run, evaluation), violations))
     return table(head, rows)
 
 

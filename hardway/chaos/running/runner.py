@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from apimachinery import errors
 from componentbase.backoff import Backoff
@@ -24,6 +24,7 @@ from kubeclient.rest import ConnectionFailed, RestClient
 
 RECOVERY_TIMEOUT = 120.0
 TIDY_TIMEOUT = 30.0
+ABOUT_WRITES = frozenset({"writes-continue", "no-quorum-no-write"})
 STEADY = 2.0  # seconds of load before the first fault, and after the recovery
 
 
@@ -50,6 +51,7 @@ class Execution:
             self.seed,
             members=self.testbed.hosts("controller"),
             workers=self.testbed.hosts("worker"),
+            balancers=self.testbed.hosts("balancer"),
         )
         self.api = api.Load(
             self.client, self.namespace, writers=work.api_writers, pause=work.pause, seed=self.seed
@@ -68,7 +70,7 @@ class Execution:
         self.run.service = self.service.seen
 
     async def execute(self) -> Run:
-        """Run the scenario; `tidy` must follow. An error that stops it is recorded as a violation."""
+        """Run the scenario; `tidy` must follow. An error that stops it is recorded."""
         try:
             await self.set_up_and_work()
         except Exception as error:
@@ -94,6 +96,7 @@ class Execution:
             pause=work.pause,
             seed=self.seed,
             sample_interval=work.probe_interval / 2,
+            writes_to_each=not ABOUT_WRITES.isdisjoint(self.scenario.expect),
         )
 
     async def work(self) -> None:
@@ -154,7 +157,8 @@ class Execution:
         deadline = strike.began + (step.duration or 0.0)
         if "backups-complete" in self.scenario.expect:  # in its middle; the fault lasts until it is made
             await asyncio.sleep((deadline - time.monotonic()) / 2)
-            self.run.backups.append(await self.testbed.backup(self.namespace, str(strike)))
+            backup = await self.testbed.backup(self.namespace, str(strike))
+            self.run.backups.append(replace(backup, ended=time.monotonic()))
         while time.monotonic() < deadline:
             if step.until == "pods-moved" and self.moved(strike):
                 return True

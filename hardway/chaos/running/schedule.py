@@ -8,23 +8,26 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import math
 import random
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass, field, replace
 
+from apimachinery.errors import StatusError
 from deploy.access.control import HostDown, Refused
 from hardway.chaos import targets
-from hardway.chaos.catalogue import MAINTENANCE
-from hardway.chaos.checks.record import Run, Strike
-from hardway.chaos.faults.fault import FaultError
+from hardway.chaos.catalogue import CLUSTER, MAINTENANCE
+from hardway.chaos.checks.record import NOT_UNDONE, Run, Strike
+from hardway.chaos.faults.fault import FaultError, NothingToBreak
 from hardway.chaos.running.maintenance.faults import Maintenance
 from hardway.chaos.running.testbed import READY_TIMEOUT, Hosts, NotReady, Undo
 from hardway.chaos.scenarios.schema import Moment, Step
+from hardway.chaos.targets import CHOICE_TIMEOUT
+from kubeclient.rest import ConnectionFailed
 
-CHOICE_TIMEOUT = 20.0
 POLL = 0.1
-INJECTING = (FaultError, HostDown, Refused, OSError, ValueError)
+INJECTING = (FaultError, HostDown, Refused, OSError, ValueError, StatusError, ConnectionFailed)
 Say = Callable[[str], None]
 
 
@@ -46,11 +49,21 @@ class Schedule:
     async def prepared(self) -> AsyncIterator[None]:
         """Keep the faults of `prepare` in force. etcd must be healthy before each next target."""
         async with contextlib.AsyncExitStack() as in_force:
-            for step in self.run.scenario.prepare:
-                choice = targets.Choice(await self.testbed.view(leaders=True), random.Random(self.run.seed))
-                for target in targets.resolve(step.target, choice):
-                    in_force.push_async_callback(await self.testbed.inject(step, (target,)))
-                    await self.wait_for(f"{target} after {step.fault}", self.members_lacking, READY_TIMEOUT)
+            for index, step in enumerate(self.run.scenario.prepare):
+                chosen = await self.choose(step, random.Random(self.run.seed), [])
+                if not chosen:
+                    raise NotReady(f"prepare[{index}]: nobody was {step.target} for {CHOICE_TIMEOUT:g} s")
+                for group in [chosen] if step.entry.target == CLUSTER else [(each,) for each in chosen]:
+                    strike = Strike(index, step.fault, tuple(map(str, group)), time.monotonic())
+                    undo = await self.testbed.inject(step, group)
+                    strike.began = time.monotonic()
+                    if step.entry.lasting:
+                        in_force.push_async_callback(undo)
+                        strike.ended = math.inf
+                        self.run.prepared.append(strike)
+                    else:
+                        await undo()
+                    await self.wait_for(f"the members after {strike}", self.members_lacking, READY_TIMEOUT)
             yield
 
     async def members_lacking(self) -> str | None:
@@ -89,11 +102,19 @@ class Schedule:
             self.run.strikes.append(strike)
             struck += strike.hosts
             if chosen:
-                await self.strike(step, strike, functools.partial(self.testbed.inject, step, chosen))
+                await self.strike(step, strike, functools.partial(self.inject, step, chosen))
             elif step.optional:
                 self.run.strikes.remove(strike)
             else:
+                strike.began = strike.ended = strike.asked
                 strike.error = f"nobody was {step.target} for {CHOICE_TIMEOUT:g} s"
+
+    async def inject(self, step: Step, chosen: tuple[targets.Target, ...]) -> Undo:
+        """Put the fault in force on all its targets, or on none."""
+        async with contextlib.AsyncExitStack() as in_force:
+            for group in step.entry.groups(chosen):
+                in_force.push_async_callback(await self.testbed.inject(step, group))
+            return in_force.pop_all().aclose
 
     async def maintain(self, index: int, step: Step, chosen: tuple[targets.Target, ...]) -> None:
         """Rollouts and drains take as long as they need. So each waits for the end of the one before."""
@@ -118,14 +139,14 @@ class Schedule:
                 preferred = sorted(self.preferred_workers().intersection(view.workers))
                 view = replace(view, workers=tuple(preferred) or view.workers)
             try:
-                return targets.resolve(step.target, targets.Choice(view, chance, struck))
+                return targets.resolve(step.target, targets.Choice(view, chance, struck), step.entry.only)
             except targets.TargetError:
                 if step.optional or time.monotonic() > deadline:
                     return ()
             await asyncio.sleep(POLL)
 
     async def strike(self, step: Step, strike: Strike, inject: Callable[[], Awaitable[Undo]]) -> None:
-        """Inject a fault, wait, and undo it. An error is recorded as a violation and does not end the run."""
+        """Inject a fault, wait, and undo it. An error is recorded, and does not end the run."""
         self.say(f"{strike.asked - self.run.start:6.1f} s  {strike}")
         undo: Undo | None = None
         try:
@@ -135,15 +156,17 @@ class Schedule:
                 strike.met = await self.hold(step, strike)
         except INJECTING as error:
             strike.error = f"{type(error).__name__}: {error}"
+            strike.had_nothing_to_break = isinstance(error, NothingToBreak)
         finally:
             # before the undoing, so that checks only cover the time in which the fault was in force
             strike.ended = time.monotonic()
             if undo is not None:
                 await self.end(undo, strike)
             strike.began = strike.began or strike.ended
+            strike.undone = time.monotonic()
 
     async def end(self, undo: Undo, strike: Strike) -> None:
         try:
             await undo()
         except INJECTING as error:
-            strike.error = f"could not be undone: {type(error).__name__}: {error}"
+            strike.error = f"{NOT_UNDONE}: {type(error).__name__}: {error}"

@@ -47,12 +47,12 @@ ALWAYS: Mapping[str, str] = {
     "recovered": "after the last fault: members agree, writes go through, Deployment whole, Service responds",
 }
 ASKED: Mapping[str, str] = {
-    "writes-continue": "etcd acknowledged writes while each fault was in force",
-    "no-quorum-no-write": "no write that began after the fault was in force was acknowledged before its end",
-    "service-continues": "the Service responded on every worker that was up while each fault was in force",
-    "pods-moved": "the Deployment became whole on other nodes while the fault was in force",
-    "pods-stay": "no pod of the Deployment was evicted",
-    "pods-ready": "every pod of the Deployment stayed Ready, so no node was taken for lost",
+    "writes-continue": "etcd acknowledged writes whenever the faults left it a healthy quorum",
+    "no-quorum-no-write": "etcd acknowledged no write while no member could reach a majority",
+    "service-continues": "the Service responded on every worker that the faults left a way to its pods",
+    "pods-moved": "the Deployment became whole on other nodes while a node was lost",
+    "pods-stay": "no pod was evicted from a node that could report in time",
+    "pods-ready": "every pod stayed Ready on a node that could report in time",
     "no-restart": "no container of the Deployment was restarted, though each has a liveness probe",
     "rolls-out": "after the faults: every node reported and was Ready, and a new Deployment rolled out",
     "backups-complete": "a backup during each fault restores, with all writes acknowledged before it began",

@@ -43,7 +43,7 @@ def _read_scenarios(names: list[str], arguments: argparse.Namespace) -> dict[str
         raise ValueError(f"chaos: --length and --only are for the scenario `{GENERATED}`")
     scenarios = {name: schema.find_for_the_cluster(name) for name in names if name != GENERATED}
     for name, scenario in scenarios.items():
-        if problem := faults.why_not_simulated(scenario):
+        if problem := faults.why_not_under_own_load(scenario):
             raise ValueError(f"chaos: {name}: {problem}")
     return scenarios
 

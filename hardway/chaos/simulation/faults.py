@@ -9,18 +9,21 @@ import shutil
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
+from dataclasses import dataclass
 
 from componentbase import wellknown
 from deploy.backup import etcd as backups
+from deploy.topology import Topology
 from etcdlite.client import EtcdError
 from hardway.chaos import targets as selectors
 from hardway.chaos.catalogue import MAINTENANCE, Values
 from hardway.chaos.faults import daemons, disks, links
 from hardway.chaos.faults.fault import FaultError
+from hardway.chaos.running import preflight
 from hardway.chaos.scenarios.schema import Scenario
 from hardway.chaos.simulation import etcdadmin
 from hardway.chaos.simulation.cluster import SimulatedCluster
-from hardway.chaos.simulation.daemons import UNITS
+from hardway.chaos.simulation.daemons import UNITS, make_topology
 from hardway.chaos.simulation.machine.processes import USER
 from hardway.chaos.simulation.settings import Settings
 from hardway.chaos.targets import Target
@@ -54,6 +57,7 @@ class Faults:
         self._on_restore = on_restore
         self._compactable = compactable
         self._amounts: dict[str, list[float]] = {}
+        self._replacing = asyncio.Lock()  # two replacements at once would each wait for the other's member
 
     @contextlib.contextmanager
     def _adding(self, setting: str, amount: float, apply: Callable[[float], None]) -> Iterator[None]:
@@ -99,12 +103,14 @@ class Faults:
 
     @asynccontextmanager
     async def restart(self, targets: Targets, values: Values) -> InForce:
-        (unit,) = daemons.each_unit(self._cluster, targets)
-        self._cluster.terminate(*unit, restart=False)
+        units = list(daemons.each_unit(self._cluster, targets))
+        for unit in units:
+            self._cluster.terminate(*unit, restart=False)
         deadline = time.monotonic() + daemons.STOP_TIMEOUT
-        while self._cluster.is_running(*unit) and time.monotonic() < deadline:  # noqa: ASYNC110
-            await asyncio.sleep(daemons.POLL)
-        with self._down([unit]):
+        for unit in units:
+            while self._cluster.is_running(*unit) and time.monotonic() < deadline:  # noqa: ASYNC110
+                await asyncio.sleep(daemons.POLL)
+        with self._down(units):
             yield
 
     @asynccontextmanager
@@ -249,10 +255,11 @@ class Faults:
     @asynccontextmanager
     async def replace_member(self, targets: Targets, values: Values) -> InForce:
         host = targets[0].host
-        with self._down([(host, MEMBER)]):
-            await etcdadmin.remove_and_add(self._cluster, host)
-            shutil.rmtree(self._cluster.data_dir(host))
-            self._cluster.start(host, MEMBER, {"initial-cluster-state": "existing"})
+        async with self._replacing:
+            with self._down([(host, MEMBER)]):
+                await etcdadmin.remove_and_add(self._cluster, host)
+                shutil.rmtree(self._cluster.data_dir(host))
+                self._cluster.start(host, MEMBER, {"initial-cluster-state": "existing"})
         yield
 
     @asynccontextmanager
@@ -324,9 +331,25 @@ SIMULATED: Mapping[str, Callable[[Faults, Targets, Values], AbstractAsyncContext
 }
 
 
+@dataclass(frozen=True)
+class PlannedCluster:
+    """The `Layout` of a simulated cluster that has not started yet."""
+
+    topology: Topology
+
+    @classmethod
+    def with_workers(cls, workers: int = Settings.workers) -> PlannedCluster:
+        return cls(make_topology(Settings.controllers, workers, {}))
+
+    def hosts(self, role: str) -> tuple[str, ...]:
+        return tuple(host.name for host in self.topology.by_role(role))
+
+    def units(self, host: str) -> tuple[str, ...]:
+        return UNITS[self.topology.host(host).role]
+
+
 def why_not_simulated(scenario: Scenario, workers: int = Settings.workers) -> str | None:
     """The first thing in a scenario that the simulated cluster lacks, or None."""
-    settings = Settings(workers=workers)
     for step in (*scenario.prepare, *scenario.steps):
         if step.fault not in SIMULATED and step.fault not in MAINTENANCE:
             return f"the fault {step.fault} cannot be simulated; it needs a real cluster"
@@ -335,8 +358,9 @@ def why_not_simulated(scenario: Scenario, workers: int = Settings.workers) -> st
         _, unit = selectors.split(step.target)
         if unit is not None and not any(unit in units for units in UNITS.values()):
             return f"the unit {unit} cannot be simulated; it needs a real cluster"
-        try:
-            selectors.check(step.target, settings.hosts("controller") + settings.hosts("worker"))
-        except selectors.TargetError as error:
-            return str(error)
-    return None
+    return preflight.why_unfit(scenario, PlannedCluster.with_workers(workers))
+
+
+def why_not_under_own_load(scenario: Scenario) -> str | None:
+    """The same for a run without `-f`."""
+    return why_not_simulated(scenario) or preflight.why_no_load(scenario, PlannedCluster.with_workers())

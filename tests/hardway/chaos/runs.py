@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
+from hardway.chaos.catalogue import SCHEDULABLE
 from hardway.chaos.checks import deployments
 from hardway.chaos.checks.counters import Counters, Seen
 from hardway.chaos.checks.deployments import Look, Rollout
@@ -62,13 +65,35 @@ def seen() -> deployments.Seen:
     )
 
 
+def fault(
+    run: Run,
+    name: str,
+    targets: str,
+    began: float,
+    ended: float,
+    *,
+    until: str | None = None,
+    **values: object,
+) -> Strike:
+    """Add a fault to the scenario and to its record. `targets` are separated by spaces."""
+    step = Step(began, name, targets, ended - began, SCHEDULABLE[name].values(values), until=until)
+    strike = Strike(len(run.scenario.steps), name, tuple(targets.split()), began, began, ended, undone=ended)
+    run.scenario = replace(run.scenario, steps=(*run.scenario.steps, step))
+    run.strikes.append(strike)
+    return strike
+
+
+def quiet(seconds: float = 300.0) -> Run:
+    """A run in which nothing has happened yet."""
+    scenario = Scenario("quiet", "Quiet", "", seconds, ())
+    return Run(scenario, 1, 0.0, seconds, members=MEMBERS, workers=WORKERS, balancers=("lb",))
+
+
 def good(*, expect: tuple[str, ...] = tuple(ASKED)) -> Run:
-    """A run of 30 seconds. A fault lasts from second 5 to second 10 and has no effect."""
-    step = Step(5.0, "partition", "leader", 5.0)
-    # Both cannot be asked for at once: what holds without a quorum is tested on its own.
-    asked = tuple(name for name in expect if name != "no-quorum-no-write")
+    """A run of 30 seconds. A follower is cut off from second 5 to second 10, which has no effect."""
+    step = Step(5.0, "partition", "follower", 5.0, SCHEDULABLE["partition"].values({}))
     return Run(
-        scenario=Scenario("good", "Good", "It is.", 20.0, (step,), asked),
+        scenario=Scenario("good", "Good", "It is.", 20.0, (step,), expect),
         seed=7,
         start=0.5,
         end=29.5,
@@ -87,4 +112,5 @@ def good(*, expect: tuple[str, ...] = tuple(ASKED)) -> Run:
         rollout=Rollout(0.0, 0.0),
         members=MEMBERS,
         workers=WORKERS,
+        balancers=("lb",),
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -12,7 +13,7 @@ from hardway.chaos.checks.deployments import Look
 from hardway.chaos.checks.etcd.history import Event
 from hardway.chaos.checks.etcd.model import Response
 from hardway.chaos.checks.expectations import back, decide
-from hardway.chaos.checks.record import Backup, Reign, Run, Sample, leaders
+from hardway.chaos.checks.record import Backup, Reign, Run, Sample, Simulated, leaders
 from tests.hardway.chaos import runs
 
 
@@ -78,7 +79,7 @@ def could_not_inject(run: Run) -> None:
 
 
 def store_stands_still(run: Run) -> None:
-    inside = [call for call in run.etcd.calls if 5 <= call.invoked < 10]
+    inside = [call for call in run.etcd.calls if 5 <= call.invoked < 15]
     numbers = {call.response.revision for call in inside if call.response}
     run.etcd.calls = [call for call in run.etcd.calls if call not in inside]
     run.etcd.log = [event for event in run.etcd.log if event.revision not in numbers]
@@ -104,11 +105,9 @@ def bare(event: Event) -> Event:
 
 
 def service_stands_still(run: Run) -> None:
-    run.service.responses = [one for one in run.service.responses if one[1] != "w0" or not 5 <= one[0] <= 10]
-
-
-def did_not_move(run: Run) -> None:
-    run.strikes[0].met = False
+    run.service.responses = [
+        (at, worker, worker != "w0" or not 5 <= at <= 10) for at, worker, _ in run.service.responses
+    ]
 
 
 def was_evicted(run: Run) -> None:
@@ -124,7 +123,7 @@ def backup_is_old(run: Run) -> None:
 
 
 def backup_fails(run: Run) -> None:
-    run.backups = [Backup("partition c0", 7.5, refused="no member")]
+    run.backups = [Backup("partition c0", 9.5, refused="no member")]
 
 
 @pytest.mark.parametrize(
@@ -142,9 +141,8 @@ def backup_fails(run: Run) -> None:
         (no_leader_again, "recovered", "not seen: members agree"),
         (two_leaders_for_ever, "recovered", "not seen: members agree"),
         (could_not_inject, "recovered", "partition c0: FaultError: nft: no"),
-        (store_stands_still, "writes-continue", "no write was acknowledged in 5.0 s"),
+        (store_stands_still, "writes-continue", "no write was acknowledged in 10.1 s"),
         (service_stands_still, "service-continues", "no response from the Service on w0"),
-        (did_not_move, "pods-moved", "did not become whole elsewhere in 5 s"),
         (was_evicted, "pods-stay", "pod p2 was replaced"),
         (was_not_ready, "pods-ready", "only 2 pods were Ready"),
         (backup_is_old, "backups-complete", "w0-k0 had 7, the backup has 6"),
@@ -160,10 +158,32 @@ def test_each_wrong_is_found(spoil: Callable[[Run], None], check: str, words: st
 
 def test_a_write_without_a_quorum() -> None:
     run = runs.good()
-    run.scenario = replace(run.scenario, expect=("no-quorum-no-write",))
-    assert "was acknowledged a write made 0.00 s in" in broken_checks(run)["no-quorum-no-write"]
+    assert [each.check for each in decide(run).not_judged] == ["no-quorum-no-write", "pods-moved"]
+    runs.fault(run, "kill", "c1/etcdlite", 6.5, 9.5)
+    found = next(each for each in decide(run).results if each.check == "no-quorum-no-write")
+    assert [re.search(r"made at (\S+)", each)[1] for each in found.violations] == ["6.50", "7.50", "8.50"]
     store_stands_still(run)
-    assert "no-quorum-no-write" not in broken_checks(run)
+    assert broken_checks(run) == {}
+
+
+@pytest.mark.parametrize(
+    ("name", "targets", "other", "is_left_out"),
+    [
+        ("kill", "", ("kill", "c1/etcdlite"), True),
+        ("kill", "", ("kill", "w0"), False),  # two members should have had a leader
+        ("pause", "w0/kubelet", ("power-off", "w0"), True),
+        ("pause", "w0/kubelet", ("power-off", "w1"), False),
+        ("drain", "w0", ("kill", "lb"), True),
+    ],
+)
+def test_a_fault_that_another_one_prevents_is_no_violation(
+    name: str, targets: str, other: tuple[str, str], is_left_out: bool
+) -> None:
+    run = runs.good(expect=())
+    runs.fault(run, *other, 6.0, 9.0)
+    runs.fault(run, name, targets, 8.0, 8.0).error = "it has failed"
+    evaluation = decide(run)
+    assert (len(evaluation.left_out), evaluation.violated) == ((1, []) if is_left_out else (0, ["recovered"]))
 
 
 def test_a_struck_worker_owes_no_response() -> None:
@@ -185,17 +205,23 @@ def test_how_long_until_each_part_was_back() -> None:
     assert back(run, 99.0).all is None
 
 
-def test_a_run_that_could_not_begin_did_not_hold() -> None:
-    run = runs.good()
-    empty = Run(run.scenario, 1, broken="NotReady: the members")
-    assert broken_checks(empty)["recovered"] == "NotReady: the members"
+def test_a_run_that_could_not_start_has_no_verdict() -> None:
+    evaluation = decide(Run(runs.good().scenario, 1, broken="NotReady: the members"))
+    assert (evaluation.no_verdict, evaluation.violations) == ("NotReady: the members", 0)
+    assert not evaluation.passed
+
+
+def test_a_run_that_breaks_later_or_on_a_new_simulated_cluster_is_a_violation() -> None:
+    scenario = runs.good().scenario
+    assert broken_checks(Run(scenario, 1, start=3.0, broken="Bug")) == {"recovered": "Bug"}
+    assert broken_checks(Run(scenario, 1, broken="Bug", simulated=Simulated())) == {"recovered": "Bug"}
 
 
 def test_the_longest_time_without_a_write() -> None:
     run = runs.good()
     assert decide(run).gap == pytest.approx(1.0)
     store_stands_still(run)
-    assert decide(run).gap == pytest.approx(5.2)  # counted from the first fault on, at 4.9
+    assert decide(run).gap == pytest.approx(10.2)  # counted from the first fault on, at 4.9
 
 
 def test_leaders_are_told_by_rising_terms() -> None:

@@ -19,6 +19,7 @@ from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.load.rollout import all_report
 from hardway.chaos.scenarios import schema
 from hardway.chaos.targets import Target
+from tests.hardway.chaos.runs import fault as add_fault
 from tests.hardway.chaos.runs import good
 
 FILE = topology.TOPOLOGIES / "lab.yaml"
@@ -101,11 +102,15 @@ def test_the_checks_of_a_rollout_and_of_restarts() -> None:
     run.rollout = Rollout(3.0, 42.0)
     assert (violated(run), decide(run).back.all) == ({}, 42.0)
     run.rollout = Rollout(3.0, None)
-    run.scenario = replace(run.scenario, steps=(replace(run.scenario.steps[0], until="rolled-out"),))
-    run.strikes[0].met = False
+    run.strikes.clear()
+    add_fault(run, "starve", "c0 c1 c2 w0 w1 lb", -50.0, 10.0, until="rolled-out").met = False
+    run.rollout.began = -50.0
     run.service.looks[-1] = replace(run.service.looks[-1], restarts=2)
     assert violated(run) == {
-        "rolls-out": ("not seen: new Deployment", "partition c0: the rollout was not done in 5 s"),
+        "rolls-out": (
+            "not seen: new Deployment",
+            "starve c0, c1, c2, w0, w1, lb: the rollout was not done in 60 s",
+        ),
         "no-restart": ("restarts of containers: 2",),
     }
 

@@ -30,7 +30,7 @@ class Nesting(HTMLParser):
 
 
 def test_the_page_is_whole_and_offline() -> None:
-    run = runs.good()
+    run = runs.good(expect=("writes-continue",))
     run.counters.failed_at = [6.0, 7.0]
     page = report.page("lab", [(run, decide(run))])
     nesting = Nesting()
@@ -40,6 +40,23 @@ def test_the_page_is_whole_and_offline() -> None:
     assert "hardway chaos run good --seed 7" in page
     assert not re.search(r"https?://|src=|<script|<link|@import|url\(", page)
     assert "prefers-color-scheme: dark" in page
+
+
+def test_what_was_not_judged_has_not_held() -> None:
+    run = runs.good(expect=("no-quorum-no-write",))
+    page = report.page("lab", [(run, decide(run))])
+    assert "0 violations, 1 expectation not judged" in page
+    assert "Not judged: no fault took the quorum away" in page
+    assert "everything held" not in page
+
+
+def test_the_legend_explains_each_colour_of_the_picture() -> None:
+    run = runs.good()
+    classes = set(" ".join(re.findall(r'<rect class="([^"]*)"', timeline.draw(run))).split())
+    fills = dict(re.findall(r"svg \.(\w+) \{ fill: var\((--[\w-]+)\)", report.STYLE))
+    used = {fills[name] for name in classes & fills.keys()}
+    assert used - {"--band"} <= {colour for colour, _ in report.LEGEND}
+    assert fills["reign0"] == "--leader"
 
 
 def test_violations_are_spelt_out_and_escaped() -> None:

@@ -39,6 +39,7 @@ def test_all_held(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     lines = [line.split() for line in said.splitlines() if line.startswith("good  ")]
     assert lines == [["good", "1", "30", "30", "0", "1.00", "s", "0.20", "s", "0"]] * 2
     assert "0 violations in 2 scenarios" in said
+    assert "  NOT JUDGED  no-quorum-no-write: no fault took the quorum away for certain" in said
     assert seeds == [1, 1]
     assert file.read_text().count("<svg") == 2
     assert [path.name for path in tmp_path.iterdir()] == ["r.html"]
@@ -53,13 +54,22 @@ def test_a_scenario_that_breaks_does_not_end_the_others(
     faked, seeds = outcomes(file, RuntimeError("nobody expected this"), bad, runs.good())
     assert not campaign.run(faked, [bad.scenario] * 3, seed=5)
     said = capsys.readouterr().out
-    assert "RuntimeError: nobody expected this" in said
+    assert "NO VERDICT  the run could not start: RuntimeError: nobody expected this" in said
     assert "VIOLATED  bound-once" in said
     assert "replay: hardway chaos run good --seed 5" in said
-    assert "violations in 3 scenarios" in said
+    assert "1 violation in 2 scenarios, 4 expectations not judged, no verdict for 1 scenario" in said
     assert seeds == [5, 5, 5]
     kept = tmp_path / "r.good.json"
     assert from_json(json.loads(kept.read_text())) is not None
+
+
+def test_a_run_without_a_verdict_does_not_pass(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    faked, _ = outcomes(tmp_path / "r.html", RuntimeError("etcd is down"))
+    assert not campaign.run(faked, [runs.good().scenario], seed=None)
+    said = capsys.readouterr().out
+    assert "\nno verdict for 1 scenario, " in said
+    assert "violation" not in said
+    assert "No verdict: 1 of 1 runs could not start" in (tmp_path / "r.html").read_text()
 
 
 def test_ctrl_c_reports_what_is_done(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -1,0 +1,157 @@
+"""The timeline of a run: who could run and reach whom, at each moment. Pure.
+
+It is made from the faults that really happened, with their real targets and times. Every expectation reads
+it, and none looks at the faults themselves.
+"""
+
+from __future__ import annotations
+
+import bisect
+import math
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import NamedTuple
+
+from hardway.chaos.checks import losses
+from hardway.chaos.checks.losses import Effect, Losses
+from hardway.chaos.checks.record import Run, Strike
+from hardway.chaos.scenarios.schema import Step
+from hardway.chaos.targets import View
+
+RETURN = 5.0  # seconds after a fault in which a daemon starts, connects and catches up
+NOTICE = 20.0  # seconds in which a daemon notices a silent connection
+POWER_FAULTS = ("power-off", "power-on")
+ONLY_STOPPING = ("kill", "balancer", "pause", "restart", "sleep", "power-off")
+"""These start nothing before their end. Other faults may restart a daemon to take effect."""
+
+
+@dataclass(frozen=True)
+class Period:
+    """A time in which nothing changes. `certain` is a part of `possible`. `faults` are their causes."""
+
+    start: float
+    end: float
+    certain: Losses
+    possible: Losses
+    faults: tuple[str, ...]
+
+    @property
+    def seconds(self) -> float:
+        return self.end - self.start
+
+
+@dataclass(frozen=True)
+class Timeline:
+    """The periods follow each other without gaps, from the start of the schedule to the end of the load."""
+
+    hosts: View
+    periods: Sequence[Period]
+
+    def between(self, start: float, end: float) -> Sequence[Period]:
+        """The periods that have a moment in common with this time."""
+        first = bisect.bisect_right(self.periods, start, key=lambda period: period.end)
+        last = bisect.bisect_right(self.periods, end, key=lambda period: period.start)
+        return self.periods[first:last]
+
+    def during(self, start: float, end: float) -> Period:
+        """This time as one period: what was certainly lost all the time, and what possibly at some time."""
+        return joined(self.between(start, end), start, end)
+
+    def first(self, worker: str, *parts: str) -> float:
+        """The first time at which a worker may have lost one of these parts. Infinity if there is none."""
+        return next((each.start for each in self.periods if each.possible.lacks(worker, *parts)), math.inf)
+
+
+def joined(periods: Sequence[Period], start: float, end: float) -> Period:
+    is_covered = bool(periods) and periods[0].start <= start and end <= periods[-1].end
+    return Period(
+        start,
+        end,
+        losses.all_the_time([period.certain for period in periods] if is_covered else []),
+        losses.at_some_time(period.possible for period in periods),
+        tuple(dict.fromkeys(fault for period in periods for fault in period.faults)),
+    )
+
+
+class _Hit(NamedTuple):
+    """One fault on one host."""
+
+    strike: Strike
+    host: str
+    effect: Effect
+
+
+class _Span(NamedTuple):
+    start: float
+    end: float
+    lost: Losses
+    is_certain: bool
+    fault: str
+
+
+def timeline(run: Run, *, without: Strike | None = None) -> Timeline:
+    """The timeline of a run. `without` gives the one that all other faults have made."""
+    scenario, hosts = run.scenario, run.hosts
+    hits = [
+        *_hits(run.prepared, scenario.prepare, hosts),
+        *_hits((strike for strike in run.strikes if strike is not without), scenario.steps, hosts),
+    ]
+    spans = [span for hit in hits for span in _spans(hit, hits) if span.lost and span.end > span.start]
+    changes = {moment for span in spans for moment in (span.start, span.end) if run.start < moment < run.end}
+    return Timeline(hosts, list(_periods(sorted({run.start, *changes, run.end}), spans)))
+
+
+def _hits(strikes: Iterable[Strike], steps: Sequence[Step], hosts: View) -> Iterator[_Hit]:
+    for strike in strikes:
+        effects = losses.effects(strike.fault, steps[strike.step].values, strike.victims, hosts)
+        yield from (_Hit(strike, host, effect) for host, effect in effects.items())
+
+
+def _spans(hit: _Hit, all_hits: Sequence[_Hit]) -> Iterator[_Span]:
+    """A fault that failed may have happened in part. So it takes nothing for certain."""
+    strike, effect, name = hit.strike, hit.effect, str(hit.strike)
+    over = strike.over + RETURN
+    if not strike.error:
+        yield _Span(strike.began, _certain_until(hit, all_hits), effect.certain, True, name)
+    yield _Span(strike.asked, over, effect.possible, False, name)
+    yield _Span(strike.asked, strike.began + RETURN, effect.restarted, False, name)
+    yield _Span(strike.ended, over, effect.restarted, False, name)
+    yield _Span(strike.asked, min(strike.began + NOTICE, over), effect.silenced, False, name)
+
+
+def _certain_until(hit: _Hit, all_hits: Sequence[_Hit]) -> float:
+    """Another fault can end this one early: it starts the same daemon, or boots the host anew."""
+    until = hit.strike.ended
+    for other in all_hits:
+        if other is hit or other.host != hit.host or not _can_end(other, hit):
+            continue
+        strike = other.strike
+        actions = [(strike.ended, strike.over)]
+        if strike.fault not in ONLY_STOPPING or strike.error:
+            actions.append((strike.asked, strike.began))
+        until = min([until, *(start for start, end in actions if end >= hit.strike.asked)])
+    return until
+
+
+def _can_end(other: _Hit, hit: _Hit) -> bool:
+    if other.strike.fault in POWER_FAULTS:
+        return True
+    started = other.effect.possible.parts | other.effect.restarted.parts
+    return hit.strike.fault not in POWER_FAULTS and not started.isdisjoint(hit.effect.certain.parts)
+
+
+def _periods(moments: Sequence[float], spans: Sequence[_Span]) -> Iterator[Period]:
+    coming = sorted(spans, key=lambda span: span.start, reverse=True)
+    current: list[_Span] = []
+    for start, end in pairwise(moments):
+        while coming and coming[-1].start <= start:
+            current.append(coming.pop())
+        current = [span for span in current if span.end > start]
+        yield Period(
+            start,
+            end,
+            losses.together(span.lost for span in current if span.is_certain),
+            losses.together(span.lost for span in current if not span.is_certain),
+            tuple(dict.fromkeys(span.fault for span in current)),
+        )

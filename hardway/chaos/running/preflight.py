@@ -1,0 +1,135 @@
+"""Finds what would keep a scenario from running on a cluster, before anything is broken. Pure."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterator
+from dataclasses import replace
+from random import Random
+
+from componentbase import wellknown
+from deploy.topology import TopologyError
+from hardway.chaos import targets
+from hardway.chaos.catalogue import CatalogueError
+from hardway.chaos.checks import losses
+from hardway.chaos.cluster import ELECTED, Layout, hosts_of
+from hardway.chaos.faults import links
+from hardway.chaos.faults.fault import FaultError
+from hardway.chaos.scenarios.schema import Scenario, Step
+from hardway.chaos.targets import Target
+
+UNFIT = (targets.TargetError, CatalogueError, FaultError, TopologyError)
+OWN_WORKLOADS = ("all", "web")
+SAMPLES = 8  # of the random choices of a selector, for each leader
+ENDS_THE_HEALTH = ("corrupt-wal", "restore")  # beside the faults that take something for certain
+
+
+def choices(step: Step, cluster: Layout) -> list[tuple[Target, ...]]:
+    """Targets that the step can get, with each leader. Raises one of UNFIT if it fits none of them."""
+    hosts = hosts_of(cluster)
+    found: dict[tuple[Target, ...], None] = {}
+    errors = []
+    for leader, seed in itertools.product(hosts.controllers, range(SAMPLES)):
+        view = replace(hosts, leader=leader, holders=dict.fromkeys(ELECTED, leader))
+        try:
+            chosen = targets.resolve(step.target, targets.Choice(view, Random(seed)), step.entry.only)
+            found[_checked(step, chosen, cluster)] = None
+        except UNFIT as error:
+            errors.append(error)
+    if not found:
+        raise errors[0]
+    return list(found)
+
+
+def _checked(step: Step, chosen: tuple[Target, ...], cluster: Layout) -> tuple[Target, ...]:
+    if not chosen:
+        raise targets.TargetError(f"{step.target}: no host of this cluster is one")
+    checked = tuple(each for group in step.entry.groups(chosen) for each in step.entry.check(cluster, group))
+    side = [target.host for target in chosen]
+    for target in checked:
+        if "from" in step.values:
+            is_alone = step.values.get("sides") != "together"
+            links.others(cluster, [target.host] if is_alone else side, str(step.values["from"]))
+        if step.fault == "stall":
+            _check_stall(target, int(step.values["port"]))
+    return checked
+
+
+def _check_stall(target: Target, port: int) -> None:
+    if target.unit == "containerd":
+        raise FaultError("stall: containerd keeps no connection open")
+    if target.unit == losses.MEMBER and port != wellknown.ETCD_PEER_PORT:
+        raise FaultError(f"stall: etcd connects only to its peers, on the port {wellknown.ETCD_PEER_PORT}")
+
+
+def _named_steps(scenario: Scenario) -> Iterator[tuple[str, Step]]:
+    for field, steps in (("prepare", scenario.prepare), ("faults", scenario.steps)):
+        yield from ((f"{field}[{index}]", step) for index, step in enumerate(steps))
+
+
+def why_unfit(scenario: Scenario, cluster: Layout) -> str | None:
+    """The first step whose targets or parameters do not fit the cluster's hosts, with the reason."""
+    for where, step in _named_steps(scenario):
+        try:
+            choices(step, cluster)
+        except UNFIT as error:
+            return f"{where}: {error}"
+    return None
+
+
+def why_no_load(scenario: Scenario, cluster: Layout) -> str | None:
+    """Why Hardway's own load could never begin, or be changed as the scenario says. The steps must fit."""
+    for where, step in _named_steps(scenario):
+        if step.values.get("workload", "all") not in OWN_WORKLOADS:
+            return f"{where}: without -f, the only workload is `web`"
+        if step.fault == "drain" and len(cluster.hosts("worker")) == 1:
+            return f"{where}: a drain needs a second worker"
+        if where.startswith("prepare") and _ends_the_health(step, cluster):
+            return (
+                f"{where}: the load begins only on a healthy cluster, which {step.fault} {step.target} "
+                "prevents; put it into `faults`, with `at: 0s`"
+            )
+    return None
+
+
+def _ends_the_health(step: Step, cluster: Layout) -> bool:
+    if not step.entry.lasting:
+        return False
+    hosts = hosts_of(cluster)
+    for chosen in choices(step, cluster):
+        effects = [losses.effects(step.fault, step.values, [target], hosts) for target in chosen]
+        lost = losses.together(effect.certain for each in effects for effect in each.values())
+        has_members = lost.quorum(hosts) == set(hosts.controllers) and lost.serves_clients(hosts)
+        has_api = lost.has_api(hosts) and all(lost.connects(losses.CLIENTS, each) for each in hosts.balancers)
+        has_proxies = all(lost.reaches_balancer(hosts, each, "kubeproxy") for each in hosts.workers)
+        if has_members and has_api and has_proxies:
+            return step.fault in ENDS_THE_HEALTH
+    return True
+
+
+# On a real cluster, the second of each pair destroys data that the first has moved away or damaged.
+_IN_MEMORY = ("small-disk", "disk-full")
+_DESTRUCTIVE = {
+    **dict.fromkeys(_IN_MEMORY, ("power-off",)),
+    "corrupt-wal": ("corrupt-wal", "torn-wal", "replace-member", *_IN_MEMORY),
+}
+
+
+def why_destructive(scenario: Scenario, cluster: Layout) -> str | None:
+    """Two faults that together would lose a real member's data, which is not etcd's fault."""
+    for (where, first), (other, second) in itertools.permutations(_named_steps(scenario), 2):
+        if second.fault not in _DESTRUCTIVE.get(first.fault, ()):
+            continue
+        is_prepared = "prepare" in where or "prepare" in other
+        overlaps = is_prepared or (first.at <= second.ends and second.at <= first.ends)
+        if overlaps and not _all_hosts(first, cluster).isdisjoint(_all_hosts(second, cluster)):
+            return (
+                f"{other}: {second.fault} during the {first.fault} of {where} could destroy a member's data"
+            )
+    return None
+
+
+def _all_hosts(step: Step, cluster: Layout) -> set[str]:
+    if step.target.startswith(("next-host", "any-host")):
+        return set(hosts_of(cluster).hosts)
+    return {target.host for chosen in choices(step, cluster) for target in chosen}

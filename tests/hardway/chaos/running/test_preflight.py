@@ -1,0 +1,68 @@
+"""A scenario that could not run is refused before its first fault."""
+
+from __future__ import annotations
+
+import pytest
+import yaml
+
+from hardway.chaos.running import preflight
+from hardway.chaos.scenarios import schema
+from hardway.chaos.simulation.faults import PlannedCluster
+
+CLUSTER = PlannedCluster.with_workers()
+
+
+def problem(fields: str) -> str:
+    document = {"name": "x", "title": "x", "length": "60s", **yaml.safe_load(fields)}
+    document.setdefault("faults", [{"fault": "kill", "target": "leader"}])
+    document["faults"] = [{"at": "1s", "for": "5s", **step} for step in document["faults"]]
+    scenario = schema.parse(document)
+    checks = (preflight.why_unfit, preflight.why_no_load, preflight.why_destructive)
+    return next(filter(None, (check(scenario, CLUSTER) for check in checks)), "")
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        "faults: [{fault: kill, target: majority/etcd}]",
+        "faults: [{fault: delay, target: workers}]",
+        "faults: [{fault: disk-full, target: any-host}]",
+        "faults: [{fault: restart, target: all/kubelet}]",
+        "faults: [{fault: partition, target: follower, with: {from: controller-0}}]",
+        "faults: [{fault: disk-full, target: leader}, {fault: power-off, target: workers}]",
+        "faults: [{fault: disk-full, target: leader}, {at: 30s, fault: power-off, target: all}]",
+        "prepare: [{fault: starve, target: all}, {fault: kill, target: leader}]",
+        "prepare: [{fault: loss, target: workers}]",
+    ],
+)
+def test_accepted(fields: str) -> None:
+    assert problem(fields) == ""
+
+
+@pytest.mark.parametrize(
+    ("fields", "words"),
+    [
+        ("faults: [{fault: kill, target: worker-9}]", "faults[0]: 'worker-9' is neither a host"),
+        ("faults: [{fault: kill, target: any-worker/etcd}]", "runs no etcdlite"),
+        ("faults: [{fault: restart, target: leader}]", "restart: strikes a unit"),
+        ("faults: [{fault: partition, target: leader/etcd}]", "strikes a whole host"),
+        ("faults: [{fault: partition, target: all}]", "nobody is left"),
+        ("faults: [{fault: loss, target: leader, with: {from: moon}}]", "moon"),
+        ("faults: [{fault: sleep, target: leader}]", "its target is `all`"),
+        ("faults: [{fault: drain, target: leader}]", "not a worker"),
+        ("faults: [{fault: stall, target: leader/etcd}]", "only to its peers"),
+        ("faults: [{fault: rollout, target: all, with: {workload: shop}}]", "the only workload is `web`"),
+        ("prepare: [{fault: pause, target: follower}]", "prepare[0]: the load begins only on a healthy"),
+        ("prepare: [{fault: power-off, target: worker-0}]", "put it into `faults`"),
+        (
+            "faults: [{fault: disk-full, target: leader}, {fault: power-off, target: follower}]",
+            "faults[1]: power-off during the disk-full of faults[0] could destroy",
+        ),
+    ],
+)
+def test_refused(fields: str, words: str) -> None:
+    assert words in problem(fields)
+
+
+def test_no_shipped_scenario_would_destroy_data() -> None:
+    assert not any(preflight.why_destructive(scenario, CLUSTER) for scenario in schema.shipped())

@@ -1,0 +1,43 @@
+"""Runs several scenarios in a row on one simulated cluster, as `hardway chaos run` does on a real one.
+
+The start of a cluster and its last checks cost more CPU time than a short scenario. Here they are shared.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Sequence
+
+from hardway.chaos.checks.expectations import decide
+from hardway.chaos.checks.record import CheckResult, Run, Simulated
+from hardway.chaos.running.runner import Execution
+from hardway.chaos.scenarios.schema import Scenario
+from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
+from hardway.chaos.simulation.judges.judges import Judges
+from hardway.chaos.simulation.rafttrace import RaftTrace
+from hardway.chaos.simulation.testbed import SimulatedTestbed
+
+
+def run_series(scenarios: Sequence[Scenario], on_run: Callable[[Run], None], *, with_judges: bool) -> None:
+    """Report each run. The first one that fails is the last, since it may leave the cluster broken."""
+
+    async def main(cluster: SimulatedCluster) -> None:
+        judges = Judges(cluster)
+        async with cluster.client() as client, judges.watching() if with_judges else contextlib.nullcontext():
+            for scenario in scenarios:
+                testbed = SimulatedTestbed(cluster, judges, RaftTrace(cluster))
+                execution = Execution(
+                    testbed, scenario, scenario.seed, client, scenario.name, lambda line: None
+                )
+                run = await execution.execute()
+                testbed.add_etcd_record(run)
+                await execution.tidy()
+                if with_judges and scenario is scenarios[-1] and not (run.broken or run.lacking):
+                    await judges.check_convergence()
+                results = [CheckResult(each.rule, "", (each.what,)) for each in judges.violations]
+                run.simulated = Simulated(results=results)
+                on_run(run)
+                if not decide(run).passed:
+                    return
+
+    simulate(scenarios[0].seed, main)
