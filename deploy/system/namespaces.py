@@ -35,7 +35,9 @@ def enter_network(path: str | Path) -> None:
     join(path, CLONE_NEWNET)
 
 
-def socket_in(path: str | Path, family: socket.AddressFamily, kind: socket.SocketKind) -> socket.socket:
+def socket_in(
+    path: str | Path, family: socket.AddressFamily, kind: socket.SocketKind, protocol: int = 0
+) -> socket.socket:
     """A socket of the network namespace at `path`, usable by any thread. Raises OSError.
 
     A namespace belongs to a thread. So a thread of its own enters it, makes the socket and exits.
@@ -45,7 +47,7 @@ def socket_in(path: str | Path, family: socket.AddressFamily, kind: socket.Socke
     def make() -> None:
         try:
             enter_network(path)
-            made.append(socket.socket(family, kind))
+            made.append(socket.socket(family, kind, protocol))
         except OSError as error:
             made.append(error)
 

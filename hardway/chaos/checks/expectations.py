@@ -10,8 +10,8 @@ from hardway.chaos.checks import pods, writes
 from hardway.chaos.checks.counters import longest_gap, lost_writes, stale_reads, watch_violations
 from hardway.chaos.checks.etcd.checks import check_history
 from hardway.chaos.checks.etcd.violation import Violation
-from hardway.chaos.checks.losses import CPU
-from hardway.chaos.checks.outages import Timeline, timeline
+from hardway.chaos.checks.losses import CPU, POWER
+from hardway.chaos.checks.outages import RETURN, Timeline, timeline
 from hardway.chaos.checks.record import NOT_UNDONE, CheckResult, Outcome, Run, Strike
 from hardway.chaos.scenarios.schema import ALWAYS, ASKED
 from hardway.chaos.targets import CHOICE_TIMEOUT
@@ -158,7 +158,15 @@ def _is_left_out(run: Run, strike: Strike) -> bool:
         return not lost.quorum(hosts) or lost.has_slow_member(hosts) or lost.lacks_anywhere(CPU)
     if not strike.targets or strike.fault in NEED_OTHER_HOSTS:
         return bool(lost)
-    return not strike.hosts.isdisjoint({*lost.delays, *(host for host, _ in lost.parts)})
+    is_off = any(lost.lacks(host, POWER) for host in strike.hosts)
+    return is_off or any(_is_in_the_way(other, strike) for other in (*run.prepared, *run.strikes))
+
+
+def _is_in_the_way(other: Strike, strike: Strike) -> bool:
+    """A host has only one delay and one rate, and a member that is being replaced has no log to damage."""
+    is_meanwhile = other.asked <= strike.ended and strike.asked <= other.over + RETURN
+    excludes = other.fault in (strike.fault, "replace-member") and not other.error
+    return excludes and is_meanwhile and not other.hosts.isdisjoint(strike.hosts)
 
 
 ALWAYS_CHECKED: Mapping[str, Callable[[Run, list[Violation]], list[str]]] = {

@@ -26,7 +26,6 @@ import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from componentbase import linux
 from deploy.system import namespaces
 from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.faults.linux.network import run_inside
@@ -151,9 +150,9 @@ def _configure(queue: socket.socket, *attributes: tuple[int, bytes]) -> None:
             raise OSError(code, f"nfnetlink_queue: {os.strerror(code)}")
 
 
-def open_queue() -> socket.socket:
-    """Open the queue of this thread's network namespace. Raises OSError."""
-    queue = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER)
+def open_queue(namespace: str) -> socket.socket:
+    """Open the queue of a network namespace. Raises OSError."""
+    queue = namespaces.socket_in(namespace, socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER)
     queue.bind((0, 0))
     queue.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, BUFFER)
     _configure(queue, (CFG_CMD, struct.pack(">BBH", BIND, 0, 0)))
@@ -204,15 +203,7 @@ def main(argv: Sequence[str]) -> int:
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as end:
         end.bind(_socket_name(name))
         end.listen(1)
-        home = os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
-        namespaces.enter_network(namespace)
-        try:
-            queue = open_queue()
-        finally:
-            # The queue's socket stays in the namespace. The abstract socket `end` needs the caller's network.
-            linux.setns(home, linux.CLONE_NEWNET)
-            os.close(home)
-        with queue:
+        with open_queue(namespace) as queue:
             if os.fork() != 0:
                 return 0
             os.write(1, b"ready\n")

@@ -173,6 +173,8 @@ def test_a_write_without_a_quorum() -> None:
         ("kill", "", ("kill", "w0"), False),  # two members should have had a leader
         ("pause", "w0/kubelet", ("power-off", "w0"), True),
         ("pause", "w0/kubelet", ("power-off", "w1"), False),
+        ("delay", "c2", ("delay", "c2"), True),
+        ("delay", "c2", ("disk-slow", "c2"), False),
         ("drain", "w0", ("kill", "lb"), True),
     ],
 )
