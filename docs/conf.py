@@ -14,16 +14,20 @@ sys.path.append(str(ROOT / "docs"))  # for the extension in sourcepages.py
 
 project = "Hardway"
 release = VERSION
-extensions = ["myst_parser", "sourcepages"]
+extensions = ["myst_parser", "sphinx_copybutton", "sourcepages"]
 root_doc = "README"
 exclude_patterns = [".*", "build", "dist"]
 myst_heading_anchors = 4
-highlight_language = "text"
+highlight_language = "none"  # of indented blocks
 smartquotes = False  # they would turn the dashes of a flag into one
 html_theme = "furo"
 html_title = f"Hardway {VERSION}"
 html_show_copyright = False
 html_copy_source = False
+html_static_path = ["site.css"]
+html_css_files = ["site.css"]
+# In all pages, a block of the language `text` is output, which nobody wants to paste.
+copybutton_selector = "div:not(.highlight-text) > div.highlight > pre"
 
 
 def _sections() -> dict[str, list[str]]:
