@@ -20,11 +20,7 @@ def host(step: int | None) -> Canvas:
     _control_plane(canvas, now)
     _node(canvas, now)
     legend = "An arrow leads from the program that acts. "
-    legend += (
-        f"Orange is new in step {step}, and dashed comes later."
-        if step
-        else "The numbers are the steps of this lab."
-    )
+    legend += f"Orange is new in step {step}." if step else "The numbers are the steps of this lab."
     canvas.text((380, 366), legend, "note")
     return canvas
 

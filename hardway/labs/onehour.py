@@ -12,7 +12,7 @@ import shlex
 import shutil
 import sys
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NoReturn
@@ -27,6 +27,9 @@ from hardway.labs.text import Lab
 
 NUMBER = 0
 TOOLS = ("etcdctl", "curl", "openssl", "kubectl")  # the page needs them, and a cluster does not
+
+Processes = dict[str, tuple[int, Sequence[str]]]
+"""The process id and the arguments of daemons, by their names."""
 
 
 def is_named(arguments: argparse.Namespace) -> bool:
@@ -145,8 +148,14 @@ def due(starts: Sequence[DaemonStart], ever_started: set[str]) -> list[DaemonSta
     return list(latest.values())
 
 
-def complaint(start: DaemonStart, running: Mapping[str, tuple[int, Sequence[str]]], last_words: str) -> str:
-    """What is wrong with a daemon, and the cure. It is empty if nothing is. Pure."""
+def complaint(start: DaemonStart, running: Processes, last_words: str | None) -> str:
+    """What is wrong with a daemon, and the cure. It is empty if nothing is. Pure.
+
+    `last_words` is the last line of its log, or None if it has no log.
+    """
+    if start.daemon not in running and last_words is None:
+        step = solo.DAEMONS.index(start.daemon) + 1
+        return f"{start.daemon} has never been started: go on with step {step} of the page."
     if start.daemon not in running:
         log = f" Its log ends with {last_words!r}." if last_words else ""
         return f"{start.daemon} does not run.{log} On {solo.NAME}, type:\n    {start.command}"
@@ -159,10 +168,10 @@ def complaint(start: DaemonStart, running: Mapping[str, tuple[int, Sequence[str]
     return ""
 
 
-def _running(root: Path) -> dict[str, tuple[int, Sequence[str]]]:
-    """The process id and the arguments of each of the lab's daemons on the host with this file tree."""
+def _running(root: Path) -> Processes:
+    """The lab's daemons that run on the host with this file tree."""
     by_short_name = {name[:15]: name for name in solo.DAEMONS}  # the kernel keeps only so many characters
-    found: dict[str, tuple[int, Sequence[str]]] = {}
+    found: Processes = {}
     for pid in sorted(int(process.name) for process in root.glob("proc/[0-9]*")):
         with contextlib.suppress(OSError):
             name = by_short_name.get((root / f"proc/{pid}/comm").read_text(errors="replace").strip())
@@ -181,7 +190,7 @@ def problems(state: State, lab: Lab) -> Iterator[str]:
     last_words = {name: "".join(tail(log, 1)) for name, log in logs.items() if log.exists()}
     running, starts = _running(plan.root(solo.HOST)), daemon_starts(lab)
     wanted = due(starts, {*last_words, *running})
-    complaints = {start: complaint(start, running, last_words.get(start.daemon, "")) for start in wanted}
+    complaints = {start: complaint(start, running, last_words.get(start.daemon)) for start in wanted}
     wrong = [start for start in wanted if complaints[start]]
     # A check of the page means something only if the daemons before it run.
     end = min((start.line for start in wrong), default=sys.maxsize)

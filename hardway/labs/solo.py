@@ -30,6 +30,7 @@ from deploy.topology import Host
 
 CLUSTER = "lab00"
 NAME = "solo"
+# In the order of the page's steps.
 DAEMONS = ("kubelet", "etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy")
 START_TIMEOUT = 120.0
 

@@ -52,12 +52,12 @@ def test_the_commands_that_the_check_prints_bring_a_reader_back_after_a_reboot(s
     assert "`hardway lab 00` starts it" in hardway(state, "lab", "check", "00", code=1)
     hardway(state, "lab", "00")
     type_blocks(state, on_the_host[:pause])
-    assert hardway(state, "lab", "check", "00", code=1).startswith("kube-proxy does not run")
+    assert hardway(state, "lab", "check", "00", code=1).startswith("kube-proxy has never been started")
 
     hardway(state, "down")
     hardway(state, "lab", "00")
     said = hardway(state, "lab", "check", "00", code=1)
-    *begun, _next_step = [line for line in said.splitlines() if line.startswith("    ")]
+    begun = [line for line in said.splitlines() if line.startswith("    ")]
     assert [line.split()[0] for line in begun] == list(solo.DAEMONS[:-1])
     # The API still has the pods' status of yesterday, until the kubelet has started them again.
     restarted = "kubectl get pods --selector=app=web --no-headers"

@@ -95,6 +95,7 @@ def test_the_check_asks_for_no_more_than_the_next_step(started: int, count: int,
 def test_a_complaint_has_the_cause_and_the_cure() -> None:
     start = onehour.DaemonStart(1, "etcd --data-dir=/a > /log 2>&1 &")
     assert onehour.complaint(start, {"etcd": (7, ["--data-dir=/a", "--debug"])}, "") == ""
+    assert onehour.complaint(start, {}, None).startswith("etcd has never been started")
     assert onehour.complaint(start, {}, "disk full") == (
         f"etcd does not run. Its log ends with 'disk full'. On solo, type:\n    {start.command}"
     )
