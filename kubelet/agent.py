@@ -105,6 +105,9 @@ class Kubelet(Parts):
             group.create_task(eviction, name="eviction")
             # Static pods cannot wait for the API, because the API server may be one of them.
             group.create_task(self._follow_manifests(), name="manifests")
+            if url := self.manifests.url:
+                polling = forever("manifest URL", url.once, self.settings.config.http_check, clock=self.clock)
+                group.create_task(polling, name="manifest-url")
             group.create_task(self._follow_api(), name="pod-informer")
             housekeeping = forever("housekeeping", self._remove_orphans, HOUSEKEEPING, on_beat=True)
             group.create_task(housekeeping, name="housekeeping")

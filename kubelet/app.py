@@ -34,7 +34,7 @@ from kubelet.cri.interface import Runtime
 from kubelet.embedded.endpoint import NAME as EMBEDDED
 from kubelet.embedded.endpoint import parse_endpoint
 from kubelet.embedded.runtime import EmbeddedRuntime
-from kubelet.node import firewall, preflight, watchdog
+from kubelet.node import firewall, preflight, reserved, watchdog
 from kubelet.node.address import choose_node_ips
 from kubelet.server import cri, podresources
 from kubelet.server.podresources import PodResources
@@ -113,6 +113,7 @@ def settings_from(values: Values) -> Settings:
             flag: text
             for flag, text in values.texts().items()
             if flag not in flags.FIELDS or values.changed(flag)  # else the file decides
+            if flag != "manifest-url-header"  # it usually holds a token
         },
         labels=_node_labels(values.node_labels),
         verifies_node_ips=True,
@@ -169,6 +170,7 @@ async def serve_watched(settings: Settings, credentials: Credentials | None) -> 
     settings.root.mkdir(mode=0o750, parents=True, exist_ok=True)
     # A second kubelet would take over the first one's sockets and pods, before it finds its port in use.
     with filelock.locked(settings.root):
+        await reserved.limit_daemons(settings.config)
         async with Background("watchdog") as tasks:
             tasks.spawn("watchdog", watchdog.run(os.environ, RealClock()))
             if settings.config.closes_loopback:

@@ -12,6 +12,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import cast
 
+from apimachinery import objects as o
 from apimachinery.api import Node
 from componentbase.tasks import forever
 from kubeclient.http1.message import NotSent, Request, Response
@@ -41,6 +42,8 @@ def client_without_server() -> RestClient:
 class UnregisteredNode(NodeAgent):
     """A Node that exists only in this process. Admission compares a pod's node selector with its labels."""
 
+    _problem = ""
+
     @property
     def object(self) -> Node:
         return cast(Node, node_object(self._spec, self._machine))
@@ -53,8 +56,14 @@ class UnregisteredNode(NodeAgent):
 
     async def report(self) -> None:
         """Nobody can read a Node's conditions, so the log tells why pods cannot start."""
-        status = await self._status()
-        self._log_if_not_ready(status)
+        ready = o.find_condition((await self._status())["conditions"], "Ready")
+        assert ready is not None
+        problem = "" if self.ready else ready["message"]
+        if problem and problem != self._problem:
+            log.info("Node became not ready", extra={"node": self._spec.name, "err": problem})
+        elif self._problem and not problem:
+            log.info("Node became ready", extra={"node": self._spec.name})
+        self._problem = problem
 
 
 class StandaloneKubelet(Kubelet):
@@ -67,7 +76,8 @@ class StandaloneKubelet(Kubelet):
         return {}
 
     async def _follow_api(self) -> None:
-        source = self.settings.config.static_pod_path
+        config = self.settings.config
+        source = config.static_pod_path or (config.static_pod_url and "its staticPodURL")
         if source:
             log.info("Kubelet is running in standalone mode, with the static pods of %s", source)
         else:

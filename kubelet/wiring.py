@@ -39,6 +39,7 @@ from kubelet.dra.manager import ClaimManager
 from kubelet.linux import cgroups
 from kubelet.linux.driver import CgroupDriver
 from kubelet.linux.userns import UserRanges
+from kubelet.node import reserved
 from kubelet.node.agent import NodeAgent
 from kubelet.node.describe import describe_for_api, describe_for_pods
 from kubelet.node.evictionmanager import EvictionManager, configured_thresholds
@@ -63,6 +64,7 @@ from kubelet.sync.executor import Executor
 from kubelet.sync.housekeeping import Housekeeping
 from kubelet.sync.images import ImagePuller
 from kubelet.sync.manifests import Manifests
+from kubelet.sync.manifesturl import ManifestUrl
 from kubelet.sync.mounting import Mounting
 from kubelet.sync.podsync import PodSyncer
 from kubelet.sync.prober import RunAction, act
@@ -146,6 +148,7 @@ class Parts(ABC):
         self.spec = describe_for_api(self.settings, self.machine)
         self.node_facts = describe_for_pods(self.settings, self.machine)
         self.allocatable = allocatable(self.spec, self.machine)
+        self._share_of_pods = reserved.of_all_pods(self.settings.config, self.machine, self.allocatable)
         self.cgroup_driver = CgroupDriver(lambda: self._runtime_features().systemd_cgroups)
         self.cache = RuntimeCache(self.runtime, self.clock, self._wake_pod, self._termination_message_file)
         self.rates = Rates(self.clock.now())
@@ -227,6 +230,7 @@ class Parts(ABC):
             report_every=config.node_status_report,
             lease_seconds=config.node_lease_seconds,
             registers=config.register_node,
+            pod_cidr=config.pod_cidr,
             verifies_ips=self.settings.verifies_node_ips,
         )
 
@@ -298,15 +302,18 @@ class Parts(ABC):
         return pods, Informer(self.client, SERVICES)
 
     def _make_manifests(self) -> Manifests:
+        config, name = self.settings.config, self.settings.node_name
+        url = ManifestUrl(config.static_pod_url, config.static_pod_headers, name)
         return Manifests(
-            self.settings.config.static_pod_path,
-            self.settings.node_name,
+            config.static_pod_path,
+            name,
             self.client,
             node_object=lambda: self.node.object,
             on_pod=self.handle_pod_update,
             on_gone=lambda pod: self.workers.remove_pod(pod),
             on_mirror=self._report_again,
             terminating=self._has_predecessor,
+            url=url if config.static_pod_url else None,
         )
 
     def _report_again(self, uid: str) -> None:
@@ -515,7 +522,7 @@ class Parts(ABC):
             return
         root = self.node_facts.cgroup_root.rstrip("/")
         # A class's share of the CPU is the sum over its pods, so each pod changes it.
-        tiers = cgroups.of_tiers(self.workers.active_pods(), self.allocatable)
+        tiers = cgroups.of_tiers(self.workers.active_pods(), self._share_of_pods)
         groups = {f"{root}/kubepods/{tier}".rstrip("/"): limits for tier, limits in tiers.items()}
         limits = cgroups.of_pod(pod["spec"], self.node_facts.rules)
         if before_resize is not None:

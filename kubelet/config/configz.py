@@ -14,6 +14,8 @@ def document(config: KubeletConfig, cgroup_driver: str) -> dict[str, Any]:
     fixed = {name: next(filter(None, only.values), only.values[0]) for name, only in FIXED.items()}
     used = {name: _plain(getattr(config, field.attribute)) for name, field in USED.items()}
     simple = {name: value for name, value in (fixed | used).items() if value not in (None, "", [], {})}
+    if config.static_pod_headers:  # they usually hold a token
+        simple["staticPodURLHeader"] = {name: ["<masked>"] for name in config.static_pod_headers}
     if tracing := config.tracing_config:
         simple["tracing"] = {
             "endpoint": tracing.endpoint,
@@ -27,9 +29,10 @@ def document(config: KubeletConfig, cgroup_driver: str) -> dict[str, Any]:
         "resolvConf": config.resolv_conf,
         **_access(config),
         "crashLoopBackOff": {"maxContainerRestartPeriod": format_duration(config.crash_max)},
-        "enforceNodeAllocatable": ["pods"] if config.cgroups_per_qos else [],
+        "enforceNodeAllocatable": list(config.enforced),
         "evictionHard": dict(config.eviction_hard),
         "logging": {"format": config.log_format, "verbosity": config.verbosity},
+        "memorySwap": {"swapBehavior": "LimitedSwap"} if config.limited_swap else {},
         "shutdownGracePeriodByPodPriority": [
             {"priority": each.priority, "shutdownGracePeriodSeconds": int(each.seconds)}
             for each in config.shutdown_periods

@@ -5,11 +5,14 @@ In Kubernetes a zero value usually means the default. Fields for which zero has 
 
 from __future__ import annotations
 
+import ipaddress
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
+from urllib.parse import urlsplit
 
-from componentbase import ciphers, commonflags, wellknown
+from apimachinery import quantity
+from componentbase import ciphers, commonflags
 from componentbase.flags import parse_duration
 from kubelet.config import thresholds
 
@@ -77,6 +80,35 @@ def table(value: Any) -> dict[str, str]:
     return {text(key): str(each) for key, each in value.items()}
 
 
+def quantities(value: Any) -> dict[str, str]:
+    given = table(value)
+    for name, amount in given.items():
+        try:
+            quantity.parse(amount)
+        except ValueError as error:
+            raise ValueError(f"{name}: {error}") from error
+    return given
+
+
+def url(value: Any) -> str:
+    parts = urlsplit(text(value))
+    if value and (parts.scheme not in ("http", "https") or not parts.hostname):
+        raise ValueError("must be a URL that begins with http:// or https://")
+    return str(value)
+
+
+def headers(value: Any) -> dict[str, tuple[str, ...]]:
+    if not isinstance(value, Mapping):
+        raise TypeError("expected a list of values for each header")
+    return {text(name): words(values) for name, values in value.items()}
+
+
+def networks(value: Any) -> str:
+    for each in filter(None, text(value).split(",")):
+        ipaddress.ip_network(each, strict=False)
+    return str(value)
+
+
 def by_signal(check: Reader) -> Reader:
     """Reads a table whose keys are eviction signals. Its values stay text."""
 
@@ -113,6 +145,11 @@ PORT = number(0, 65535)
 USED: Mapping[str, Field] = {
     "enableServer": Field("enable_server", flag, True),
     "staticPodPath": Field("static_pod_path", text),
+    "staticPodURL": Field("static_pod_url", url),
+    "staticPodURLHeader": Field("static_pod_headers", headers),
+    "httpCheckFrequency": Field("http_check", seconds()),
+    "podCIDR": Field("pod_cidr", networks),
+    "volumePluginDir": Field("volume_plugin_dir", text),
     "podLogsDir": Field("log_root", text),
     "syncFrequency": Field("sync_frequency", seconds()),
     "fileCheckFrequency": Field("file_check", seconds()),
@@ -173,8 +210,10 @@ USED: Mapping[str, Field] = {
     "containerLogMaxWorkers": Field("log_workers", number(1), True),
     "containerLogMonitorInterval": Field("log_interval", seconds(3.0), True),
     "configMapAndSecretChangeDetectionStrategy": Field("change_detection", one_of("Watch", "Cache", "Get")),
-    "systemReserved": Field("system_reserved", table),
-    "kubeReserved": Field("kube_reserved", table),
+    "systemReserved": Field("system_reserved", quantities),
+    "kubeReserved": Field("kube_reserved", quantities),
+    "systemReservedCgroup": Field("system_reserved_cgroup", text),
+    "kubeReservedCgroup": Field("kube_reserved_cgroup", text),
     "allowedUnsafeSysctls": Field("allowed_sysctls", words),
     "providerID": Field("provider_id", text),
     "enableSystemLogHandler": Field("system_log_handler", flag, True),
@@ -199,8 +238,6 @@ class Only:
 NONE = Only(("", None))
 EMPTY = Only(({}, [], None))
 FIXED: Mapping[str, Only] = {
-    "staticPodURL": NONE,
-    "staticPodURLHeader": EMPTY,
     "tlsCurvePreferences": EMPTY,
     "imagePullCredentialsVerificationPolicy": Only(("", "NeverVerify")),
     "preloadedImagesVerificationAllowlist": EMPTY,
@@ -217,9 +254,6 @@ FIXED: Mapping[str, Only] = {
     "runOnce": Only((False,)),
     "reservedSystemCPUs": NONE,
     "showHiddenMetricsForVersion": NONE,
-    "systemReservedCgroup": NONE,
-    "kubeReservedCgroup": NONE,
-    "volumePluginDir": Only(("", wellknown.FLEX_VOLUME_PLUGINS)),
     "kernelMemcgNotification": Only((False,)),
     "reservedMemory": EMPTY,
     "memoryReservationPolicy": Only(("", "None")),
@@ -238,8 +272,6 @@ MOOT: Mapping[str, str] = {
     "streamingConnectionIdleTimeout": "Kubernetes does not use it any more",
     "iptablesMasqueradeBit": "Kubernetes does not use it any more",
     "iptablesDropBit": "Kubernetes does not use it any more",
-    "httpCheckFrequency": "it is for staticPodURL, which is not supported",
-    "podCIDR": "the cluster gives each node its range",
     "hairpinMode": "the CNI plugin decides",
     "volumeStatsAggPeriod": "volumes are measured each time storage is looked at",
     "cpuManagerReconcilePeriod": "cpuManagerPolicy is none",

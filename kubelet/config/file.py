@@ -13,7 +13,7 @@ from typing import Any
 from apimachinery.userfiles import configfile
 from componentbase import gates, logconfig, tracing, tracingflags, wellknown
 from kubelet.base import defaults
-from kubelet.config.fields import FIXED, MOOT, MOOT_VALUES, USED, flag, number, seconds, text
+from kubelet.config.fields import FIXED, MOOT, MOOT_VALUES, USED, flag, number, seconds, text, words
 from kubelet.config.graceperiods import GracePeriod, grace_periods
 from kubelet.config.thresholds import DEFAULT_HARD, FOLLOWING, SIGNALS, amount, in_effect
 from kubelet.pods.resources import CPU_PERIOD
@@ -27,6 +27,7 @@ PATH_FIELDS = (
     "resolvConf",
     "podLogsDir",
 )
+RESERVABLE = ("cpu", "memory", "ephemeral-storage", "pid")
 LONGEST_CRASH_BACKOFF = 300.0  # seconds; the configuration can only shorten it
 
 
@@ -95,6 +96,15 @@ class KubeletConfig:
     system_reserved: Mapping[str, str] = field(default_factory=dict)
     kube_reserved: Mapping[str, str] = field(default_factory=dict)
     change_detection: str = "Watch"
+    system_reserved_cgroup: str = ""
+    kube_reserved_cgroup: str = ""
+    enforced: tuple[str, ...] = ("pods",)  # enforceNodeAllocatable
+    limited_swap: bool = False
+    pod_cidr: str = ""
+    volume_plugin_dir: str = wellknown.FLEX_VOLUME_PLUGINS
+    static_pod_url: str = ""
+    static_pod_headers: Mapping[str, tuple[str, ...]] = field(default_factory=dict, repr=False)
+    http_check: float = 20.0
     static_pod_path: str = ""
     file_check: float = 1.0  # can only shorten `CHECK` of kubelet/sync/manifests.py
     sync_frequency: float = 60.0
@@ -206,6 +216,9 @@ def parse(document: Mapping[str, Any]) -> KubeletConfig:
     _depend(document, values)
     notes += logconfig.notes(document.get("logging") or {})
     notes += gates.notes(document.get("featureGates") or {})
+    for name in ("systemReserved", "kubeReserved"):
+        others = (resource for resource in document.get(name) or () if resource not in RESERVABLE)
+        notes += [f"{name}: {resource} changes nothing: it cannot be reserved" for resource in others]
     for name in ("evictionHard", "evictionSoft"):
         ignored = (signal for signal in FOLLOWING if signal in (document.get(name) or {}))
         notes += [f"{name}: {signal} changes nothing: it follows nodefs or imagefs" for signal in ignored]
@@ -227,13 +240,10 @@ def _mapping(value: Any) -> Mapping[str, Any]:
 
 def _depend(document: Mapping[str, Any], values: dict[str, Any]) -> None:
     """Check and set the fields that depend on each other."""
-    enforced = document.get("enforceNodeAllocatable")
-    if enforced not in (None, [], ["none"], ["pods"]):
-        raise ConfigurationError(f"enforceNodeAllocatable: {enforced!r} is not supported, only pods or none")
-    if enforced is not None and (enforced == ["pods"]) != values.get("cgroups_per_qos", True):
-        raise ConfigurationError('enforceNodeAllocatable: must be ["pods"] with cgroupsPerQOS, [] without')
-    if enforced is None and not values.get("cgroups_per_qos", True):
-        raise ConfigurationError("enforceNodeAllocatable: must be [] without cgroupsPerQOS")
+    try:
+        values["enforced"] = _enforced(document.get("enforceNodeAllocatable"), values)
+    except (TypeError, ValueError) as error:
+        raise ConfigurationError(f"enforceNodeAllocatable: {error}") from error
     if "node_status_update" in values:
         values.setdefault("node_status_report", values["node_status_update"])
     if values.get("parallel_pulls", 1) > 1 and values.get("serialize_pulls"):
@@ -249,6 +259,25 @@ def _depend(document: Mapping[str, Any], values: dict[str, Any]) -> None:
         if signal not in values.get("eviction_soft_grace", {}):
             raise ConfigurationError(f"evictionSoftGracePeriod: the soft threshold {signal} needs one")
     values["shutdown_periods"] = _shutdown(document)
+
+
+def _enforced(given: object, values: Mapping[str, Any]) -> tuple[str, ...]:
+    """The parts of the node whose cgroups get limits. Raises TypeError, ValueError."""
+    enforced = ("pods",) if given is None else words(given)
+    if enforced in ((), ("none",)):
+        return ()
+    parts = [name.removesuffix("-compressible") for name in enforced]
+    for name, part in zip(enforced, parts, strict=True):
+        if name != "pods" and part not in ("system-reserved", "kube-reserved"):
+            known = "pods, system-reserved, kube-reserved, their -compressible forms, or none alone"
+            raise ValueError(f"{name!r} is not supported here, only {known}")
+        if parts.count(part) > 1:
+            raise ValueError(f"{part} is given twice")
+        if part != "pods" and not values.get(f"{part.replace('-', '_')}_cgroup"):
+            raise ValueError(f"{name} needs {part.removesuffix('-reserved')}ReservedCgroup")
+    if not values.get("cgroups_per_qos", True):
+        raise ValueError("must be [] without cgroupsPerQOS")
+    return enforced
 
 
 SHUTDOWN = ("shutdownGracePeriod", "shutdownGracePeriodCriticalPods", "shutdownGracePeriodByPodPriority")
@@ -360,8 +389,9 @@ def _tracing(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
 
 
 def _memory_swap(tree: Mapping[str, Any], values: dict[str, Any]) -> None:
-    if (value := tree.get("swapBehavior")) not in (None, "", "NoSwap"):
-        raise ConfigurationError(f"memorySwap.swapBehavior: {value!r} is not supported, only NoSwap")
+    if (value := tree.get("swapBehavior")) not in (None, "", "NoSwap", "LimitedSwap"):
+        raise ConfigurationError(f"memorySwap.swapBehavior: {value!r} is neither NoSwap nor LimitedSwap")
+    values["limited_swap"] = value == "LimitedSwap"
 
 
 def _crash_back_off(tree: Mapping[str, Any], values: dict[str, Any]) -> None:

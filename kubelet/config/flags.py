@@ -50,6 +50,14 @@ def _taint(item: str) -> dict[str, str]:
     return {"key": key, **({"value": value} if value else {}), "effect": effect}
 
 
+def _headers(items: list[str]) -> dict[str, list[str]]:
+    found: dict[str, list[str]] = {}
+    for item in items:
+        for name, value in _pairs([item], ":").items():
+            found.setdefault(name, []).append(value)
+    return found
+
+
 TEXT, NUMBER, SWITCH, LIST = (
     FlagType(Flags.string),
     FlagType(Flags.integer),
@@ -58,6 +66,7 @@ TEXT, NUMBER, SWITCH, LIST = (
 )
 PAIRS, GATES = FlagType(Flags.strings, _pairs), FlagType(Flags.strings, _gates)
 THRESHOLDS = FlagType(Flags.strings, lambda items: _pairs(items, "<"))
+HEADERS = FlagType(Flags.strings, _headers)
 TAINTS = FlagType(Flags.strings, lambda items: [_taint(item) for item in items])
 
 FIELDS: Mapping[str, tuple[str, FlagType]] = {
@@ -117,7 +126,7 @@ FIELDS: Mapping[str, tuple[str, FlagType]] = {
     "local-storage-capacity-isolation": ("localStorageCapacityIsolation", SWITCH),
     "make-iptables-util-chains": ("makeIPTablesUtilChains", SWITCH),
     "manifest-url": ("staticPodURL", TEXT),
-    "manifest-url-header": ("staticPodURLHeader", LIST),
+    "manifest-url-header": ("staticPodURLHeader", HEADERS),
     "max-open-files": ("maxOpenFiles", NUMBER),
     "max-pods": ("maxPods", NUMBER),
     "memory-manager-policy": ("memoryManagerPolicy", TEXT),

@@ -155,6 +155,11 @@ class CriRuntime:
         )
         return response.status
 
+    async def set_pod_cidr(self, ranges: str) -> None:
+        config = pb.RuntimeConfig(network_config=pb.NetworkConfig(pod_cidr=ranges))
+        request = pb.UpdateRuntimeConfigRequest(runtime_config=config)
+        await self._call(lambda runtime, _: runtime.UpdateRuntimeConfig, request, 10)
+
     async def list_sandboxes(self) -> list[pb.PodSandbox]:
         response: pb.ListPodSandboxResponse = await self._call(
             lambda runtime, _: runtime.ListPodSandbox, pb.ListPodSandboxRequest()

@@ -42,6 +42,7 @@ class FakeRuntime:
     pullable: set[str] = field(default_factory=set)
     exec_handler: ExecHandler = _default_exec
     network_ready: bool = True
+    pod_cidrs: tuple[str, ...] = ()  # all that it was told
     able: Features = ABLE
     subnet: str = "10.200.0"
     memory: dict[str, int] = field(default_factory=dict)
@@ -110,6 +111,9 @@ class FakeRuntime:
         if not self.network_ready:
             network.reason, network.message = "NetworkPluginNotReady", "cni plugin not initialized"
         return pb.RuntimeStatus(conditions=[pb.RuntimeCondition(type="RuntimeReady", status=True), network])
+
+    async def set_pod_cidr(self, ranges: str) -> None:
+        self.pod_cidrs += (ranges,)
 
     async def list_sandboxes(self) -> list[pb.PodSandbox]:
         return [

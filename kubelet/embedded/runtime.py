@@ -85,6 +85,9 @@ class EmbeddedRuntime:
             default_seccomp=self.privileges.seccomp,
         )
 
+    async def set_pod_cidr(self, ranges: str) -> None:
+        """Like containerd without a template for CNI, this runtime takes the range from its own settings."""
+
     async def status(self) -> pb.RuntimeStatus:
         network = pb.RuntimeCondition(type="NetworkReady", status=True)
         try:

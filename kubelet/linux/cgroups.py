@@ -71,6 +71,7 @@ def of_tiers(pods: Iterable[Mapping[str, Any]], allocatable: Mapping[str, str]) 
     everything = Limits(
         shares=resources.cpu_shares(resources.milli(allocatable["cpu"])),
         memory=resources.whole(allocatable["memory"]),
+        pids=int(allocatable.get("pid", UNLIMITED)),
     )
     return {"": everything, "burstable": Limits(resources.cpu_shares(burstable)), "besteffort": Limits()}
 

@@ -9,11 +9,10 @@ from apimachinery.api import Pod
 from apimachinery.nodeaffinity import pod_matches_node
 from apimachinery.qos import BEST_EFFORT, BURSTABLE, GUARANTEED, qos_class
 from apimachinery.tolerations import untolerated
-from kubelet.node.eviction import critical
 from kubelet.node.status import extended
 from kubelet.pods.hostports import conflict
 from kubelet.pods.lifecycle import Refusal
-from kubelet.pods.resources import insufficient, pod_request
+from kubelet.pods.resources import critical, insufficient, pod_request
 from kubelet.pods.static import is_static
 
 Object = Mapping[str, Any]

@@ -71,7 +71,9 @@ class NodeAgent:
         lease_seconds: int,
         registers: bool = True,
         verifies_ips: bool = False,
+        pod_cidr: str = "",
     ) -> None:
+        self._configured_cidr, self._told_cidr = pod_cidr, ""
         self._registers = registers
         self._verifies_ips = verifies_ips
         self.restored_labels = platform_labels(machine)
@@ -192,6 +194,7 @@ class NodeAgent:
     async def _status(self) -> Object:
         runtime = version = None
         images: list[Any] = []
+        await self._tell_pod_cidr()
         try:
             runtime = await self._runtime.status()
             self._lacks_network = lacks_network(runtime)
@@ -215,6 +218,19 @@ class NodeAgent:
         if (used := self._volumes_in_use()) or (self._node.get("status") or {}).get("volumesInUse"):
             status["volumesInUse"] = used or None
         return status
+
+    async def _tell_pod_cidr(self) -> None:
+        """Pass the node's pod range on. containerd can write a CNI configuration from it (conf_template)."""
+        ranges = ",".join(o.spec(self._node).get("podCIDRs") or ()) or self._configured_cidr
+        if not ranges or ranges == self._told_cidr:
+            return
+        try:
+            await self._runtime.set_pod_cidr(ranges)
+        except RuntimeFailure as error:
+            log.error("Pod CIDR update failed", extra={"err": error})
+            return
+        log.info("Updating Pod CIDR", extra={"originalPodCIDR": self._told_cidr, "newPodCIDR": ranges})
+        self._told_cidr = ranges
 
     def _may_report_addresses(self) -> bool:
         # A wrong address does not stop the kubelet, because its interface may still come up.

@@ -55,6 +55,7 @@ def describe_for_pods(settings: Settings, machine: Machine) -> NodeFacts:
         cpu_period=round(config.cpu_period * 1_000_000),
         oom_group=cgroups.version() == 2 and not config.single_process_oom_kill,
         swap=cgroups.swap_version(),
+        swap_capacity=machine.swap if config.limited_swap else 0,
         pids=config.pod_pids if config.pod_pids > 0 else cgroups.UNLIMITED,
     )
     return NodeFacts(

@@ -23,6 +23,7 @@ from kubelet.config.thresholds import DISK, MEMORY, SIGNALS, amount
 from kubelet.node.machine import Free, Machine
 from kubelet.pods.resources import (
     binary,
+    critical,
     every_container,
     pod_request,
     pod_storage_limit,
@@ -31,8 +32,6 @@ from kubelet.pods.resources import (
 )
 
 MEASURED = ("memory", "ephemeral-storage")  # resources for which the usage of containers is known
-SYSTEM_PRIORITY = 2_000_000_000
-STATIC = ("kubernetes.io/config.source", "kubernetes.io/config.mirror")
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,13 +130,6 @@ class Pressures:
         for threshold in found:
             self.seen[threshold.condition] = now
         return frozenset(name for name, last in self.seen.items() if now - last < self.hold or last == now)
-
-
-def critical(pod: Pod) -> bool:
-    """True if the pod is never evicted, for pressure or for its storage limits."""
-    annotations = pod["metadata"].get("annotations") or {}
-    static = annotations.get(STATIC[0], "api") != "api" or STATIC[1] in annotations
-    return static or int(pod["spec"].get("priority") or 0) >= SYSTEM_PRIORITY
 
 
 def rank(pods: Iterable[Pod], usage: Mapping[str, Usage], resource: str) -> list[Pod]:

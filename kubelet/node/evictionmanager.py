@@ -28,7 +28,6 @@ from kubelet.node.eviction import (
     Pressures,
     Thresholds,
     Usage,
-    critical,
     disk_usage,
     eviction_message,
     most_urgent,
@@ -40,7 +39,7 @@ from kubelet.node.eviction import (
 from kubelet.node.imagegc import ImageRecords, Policy, excess
 from kubelet.node.machine import Free, Machine, free
 from kubelet.pods import observed
-from kubelet.pods.resources import pod_storage_limit
+from kubelet.pods.resources import critical, pod_storage_limit
 from kubelet.runtime.cache import RuntimeCache
 from ociimage.reference import full_name
 

@@ -19,7 +19,7 @@ PID_LIMITS = ("pid_max", "threads-max")
 
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """Properties that do not change while the kubelet runs. Memory and disk are in bytes."""
+    """Properties that do not change while the kubelet runs. Memory, disk and swap are in bytes."""
 
     cpus: int
     memory: int
@@ -30,6 +30,7 @@ class Machine:
     kernel: str
     os_image: str
     architecture: str
+    swap: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +106,12 @@ def inspect(root: Path) -> Machine:
         kernel=platform.release(),
         os_image=_os_image(),
         architecture=platforms.ours().architecture,
+        swap=_meminfo().get("SwapTotal", 0),
     )
+
+
+def max_pids() -> int:
+    return min(int(_read(f"/proc/sys/kernel/{name}", "4194304")) for name in PID_LIMITS)
 
 
 def free(root: Path, disks: Filesystems | None = None) -> Free:
@@ -116,7 +122,7 @@ def free(root: Path, disks: Filesystems | None = None) -> Free:
         disk=shutil.disk_usage(root).free,
         inodes=os.statvfs(root).f_favail,
         pids=int(running or 0),
-        max_pids=min(int(_read(f"/proc/sys/kernel/{name}", "4194304")) for name in PID_LIMITS),
+        max_pids=max_pids(),
     )
     if disks is None or not disks.images or not (image_root := Path(disks.images)).exists():
         return left

@@ -27,11 +27,19 @@ def check(config: KubeletConfig, proc: Path = Path("/proc"), mount: Path = cgrou
         raise ConfigurationError(
             "running with swap on is not supported, please disable swap or set failSwapOn: false"
         )
+    _refuse_flex_volumes(Path(config.volume_plugin_dir))
     for name, wanted in wellknown.KUBELET_SYSCTLS.items() if config.protect_kernel_defaults else ():
         found = _read(proc / "sys" / name)
         if found != wanted:
             flag = name.replace("/", ".")
             raise ConfigurationError(f"protectKernelDefaults: {flag} is {found or 'absent'}, not {wanted}")
+
+
+def _refuse_flex_volumes(directory: Path) -> None:
+    """Guides name a folder for FlexVolume drivers, and leave it empty. Only a driver would be missed."""
+    driver = next(directory.glob("*~*"), None)  # their folders are called vendor~driver
+    if driver and directory != Path(wellknown.FLEX_VOLUME_PLUGINS):
+        raise ConfigurationError(f"volumePluginDir: FlexVolume is not supported, but {driver} is a driver")
 
 
 def swap_is_on(proc: Path) -> bool:

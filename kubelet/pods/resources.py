@@ -27,6 +27,8 @@ from apimachinery.podresources import (
 from apimachinery.qos import BEST_EFFORT, BURSTABLE, GUARANTEED, qos_class
 from kubelet.cri.pb import api_pb2 as pb
 
+SYSTEM_PRIORITY = 2_000_000_000
+STATIC = ("kubernetes.io/config.source", "kubernetes.io/config.mirror")
 CPU_PERIOD = 100_000  # microseconds
 
 
@@ -54,6 +56,13 @@ def of_pod(spec: Mapping[str, Any], kind: str) -> dict[str, Any]:
     """The pod-level requests or limits (KEP-2837) for CPU, memory and huge pages."""
     held = (spec.get("resources") or {}).get(kind) or {}
     return {name: value for name, value in held.items() if supported_for_pods(name)}
+
+
+def critical(pod: Mapping[str, Any]) -> bool:
+    """True if the pod is never evicted, for pressure or for its storage limits, and never swapped."""
+    annotations = pod["metadata"].get("annotations") or {}
+    static = annotations.get(STATIC[0], "api") != "api" or STATIC[1] in annotations
+    return static or int(pod["spec"].get("priority") or 0) >= SYSTEM_PRIORITY
 
 
 def oom_score(pod: Mapping[str, Any], container: Mapping[str, Any], memory_capacity: int) -> int:
@@ -103,6 +112,8 @@ class Rules:
     """True if all processes of a container are killed when it runs out of memory (cgroup version 2 only)."""
     swap: int = 0
     """The cgroup version for limiting swap; 0 if it cannot be limited."""
+    swap_capacity: int = 0
+    """The bytes of swap that containers share (LimitedSwap)."""
     pids: int = -1
     """The maximum number of processes in a pod (podPidsLimit); -1 means no limit."""
 
@@ -131,10 +142,19 @@ def linux_resources(
         if rules.swap == 1:
             out.memory_swap_limit_in_bytes = limit  # the limit for memory and swap together
     if rules.swap == 2:
-        out.unified["memory.swap.max"] = "0"
+        out.unified["memory.swap.max"] = str(_swap_limit(pod, container, rules))
     if rules.oom_group:
         out.unified["memory.oom.group"] = "1"
     return out
+
+
+def _swap_limit(pod: Mapping[str, Any], container: Mapping[str, Any], rules: Rules) -> int:
+    """A container that may burst gets the same fraction of the swap as it requests of the memory."""
+    request = _request(container, "memory") // 1000
+    limit = whole(((container.get("resources") or {}).get("limits") or {}).get("memory") or 0)
+    if not rules.swap_capacity or critical(pod) or request == limit or request > rules.memory_capacity:
+        return 0
+    return request * rules.swap_capacity // rules.memory_capacity
 
 
 def cpu_quota(milli_cpu: int, period: int) -> int:

@@ -7,6 +7,7 @@ pods. The mirror pod has its own uid from the apiserver, and the static pod's ui
 from __future__ import annotations
 
 import hashlib
+import json
 from collections.abc import Mapping
 from typing import Any, cast
 
@@ -35,7 +36,7 @@ class ManifestError(Exception):
     """The file is not a valid static pod. The message gives the reason."""
 
 
-def static_pod(content: bytes, path: str, node: str) -> tuple[Pod, list[str]]:
+def static_pod(content: bytes, path: str, node: str, source: str = "file") -> tuple[Pod, list[str]]:
     """The pod of a manifest (YAML or JSON), bound to this node, and warnings. Raises `ManifestError`.
 
     It is decoded, defaulted and validated by the rules of the API. Unknown fields are dropped with a warning.
@@ -49,7 +50,7 @@ def static_pod(content: bytes, path: str, node: str) -> tuple[Pod, list[str]]:
         "name": f"{metadata['name']}-{node}",
         "namespace": metadata.get("namespace") or "default",
         "uid": digest,
-        "annotations": {**(metadata.get("annotations") or {}), CONFIG_HASH: digest, CONFIG_SOURCE: "file"},
+        "annotations": {**(metadata.get("annotations") or {}), CONFIG_HASH: digest, CONFIG_SOURCE: source},
     }
     default_pod(cast(Pod, pod))
     spec = pod["spec"]
@@ -61,13 +62,31 @@ def static_pod(content: bytes, path: str, node: str) -> tuple[Pod, list[str]]:
     return cast(Pod, {**pod, "status": {}}), warnings
 
 
-def _decoded(content: bytes) -> tuple[dict[str, Any], list[str]]:
-    repeated: list[nodes.Invalid] = []
+def split_list(content: bytes) -> list[bytes]:
+    """The manifests in a PodList; any other content is one manifest. Raises `ManifestError`.
+
+    Each is hashed by itself, so a change to one pod does not restart the others.
+    """
+    document = _first_document(content, [])
+    if not isinstance(document, dict) or document.get("kind") != "PodList":
+        return [content]
+    items = document.get("items") or []
+    if not isinstance(items, list) or not all(isinstance(item, dict) for item in items):
+        raise ManifestError("items: expected a list of pods")
+    return [json.dumps({"apiVersion": "v1", "kind": "Pod", **item}).encode() for item in items]
+
+
+def _first_document(content: bytes, repeated: list[nodes.Invalid]) -> object:
     try:
         documents = nodes.documents(content, for_api=True, repeated=repeated)
     except nodes.Invalid as error:
         raise ManifestError(nodes.located(error, "")) from error
-    document = documents[0].plain() if documents else None
+    return documents[0].plain() if documents else None
+
+
+def _decoded(content: bytes) -> tuple[dict[str, Any], list[str]]:
+    repeated: list[nodes.Invalid] = []
+    document = _first_document(content, repeated)
     if not isinstance(document, dict) or (document.get("apiVersion"), document.get("kind")) != ("v1", "Pod"):
         raise ManifestError("expected a Pod of v1")
     try:

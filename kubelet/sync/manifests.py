@@ -2,6 +2,7 @@
 
 The directory decides; mirror pods only show the state. A mirror that someone deletes or changes is created
 again. One without a manifest is deleted when its pod has stopped. Static pods run without an apiserver too.
+The pods of `manifesturl.py` count as if they were in the directory.
 
 A manifest that leaves the directory stops its pod, however soon it is back. That is how users restart one.
 """
@@ -33,6 +34,7 @@ from kubelet.pods.static import (
     static_pod,
     with_earlier_runs,
 )
+from kubelet.sync.manifesturl import ManifestUrl
 
 log = logging.getLogger(__name__)
 
@@ -53,10 +55,12 @@ class Manifests:
         on_gone: Callable[[Pod], None],
         on_mirror: Callable[[str], None],
         terminating: Callable[[Pod], bool] = lambda pod: False,
+        url: ManifestUrl | None = None,
     ) -> None:
         """`terminating` is true while an earlier pod with the same name has not left the node yet."""
         self._directory, self._node, self._client = directory, node, client
         self._node_object = node_object
+        self.url = url
         self._on_pod, self._on_gone, self._on_mirror = on_pod, on_gone, on_mirror
         self._terminating = terminating
         self._started: set[str] = set()
@@ -70,7 +74,7 @@ class Manifests:
         self._files: dict[Path, tuple[bytes | str, Pod | None]] = {}  # as last read
         self._refused: dict[str, int] = {}  # uid -> passes since the API first refused its mirror
         self.mirrors_known = False
-        self.scanned = not directory
+        self.scanned = not directory and url is None
 
     def address(self, pod: Pod) -> Pod | None:
         """The API object of this pod: for a static pod its mirror, if it exists; otherwise the pod itself."""
@@ -104,12 +108,15 @@ class Manifests:
 
     async def once(self) -> None:
         """Read the directory once and correct the mirror pods."""
+        found = {_name(pod): pod for pod in self.url.pods or ()} if self.url else {}
+        has_url_responded = self.url is None or self.url.pods is not None
         if self._directory:
             self._stop_removed_pods()
-            unused = not self._files and holds_nothing(self._directory)
-            self._take({} if unused else await asyncio.to_thread(self._read))
-            self._watch_removals()
-            self.scanned = True
+            if self._files or not holds_nothing(self._directory):
+                found |= await asyncio.to_thread(self._read)
+        self._take(found)
+        self._watch_removals()
+        self.scanned = has_url_responded
         if self.mirrors_known and self._node_object():
             await self._reconcile()
 
@@ -199,7 +206,9 @@ class Manifests:
     async def _reconcile(self) -> None:
         on_node = {_name(pod): pod for pod in (*self._pods.values(), *self._stopping.values())}
         for name, mirror in list(self._mirrors.items()):
-            if name not in on_node or self.address(on_node[name]) is None:
+            # Until the URL has responded, a mirror without a manifest may be of one of its pods.
+            is_stale = self.address(on_node[name]) is None if name in on_node else self.scanned
+            if is_stale:
                 await self._delete(mirror)
         for name, pod in self._pods.items():
             if name not in self._mirrors and o.uid(pod) in self._started:

@@ -30,7 +30,7 @@ from componentbase.tasks import Background
 from kubelet.base import metrics
 from kubelet.base.supervisor import supervise
 from kubelet.pods.lifecycle import EVICTED, TERMINAL_PHASES, Admission, Deletion, Failure, WorkerState
-from kubelet.pods.static import is_static
+from kubelet.pods.static import CONFIG_SOURCE, is_static
 from kubelet.sync.executor import describe_error
 from kubelet.sync.podsync import PodSyncer
 from kubelet.sync.statuses import StatusManager
@@ -267,5 +267,5 @@ def _operation_type(work: Work) -> str:
 
 
 def _log_news(phrase: str, pod: Pod) -> None:
-    source = "file" if is_static(pod) else "api"
+    source = pod["metadata"]["annotations"][CONFIG_SOURCE] if is_static(pod) else "api"
     log.log(V2, phrase, extra={"source": source, "pod": kobj(pod)})

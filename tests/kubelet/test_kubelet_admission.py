@@ -10,8 +10,9 @@ import pytest
 
 from kubelet.config.thresholds import MEMORY
 from kubelet.node import admission
-from kubelet.node.eviction import SYSTEM_PRIORITY, admits
+from kubelet.node.eviction import admits
 from kubelet.node.status import extended_allocatable
+from kubelet.pods.resources import SYSTEM_PRIORITY
 from tests.kubelet.builders import container, pod
 from tests.kubelet.world import World
 

@@ -159,7 +159,7 @@ def test_zeros_mean_the_default_as_kubeadm_writes_them() -> None:
         ({"serializeImagePulls": True, "maxParallelImagePulls": 1}, {"parallel_pulls": 1}),
         ({"imageGCLowThresholdPercent": 84}, {"image_gc_low": 84}),
         ({"enforceNodeAllocatable": ["pods"]}, {}),
-        ({"cgroupsPerQOS": False, "enforceNodeAllocatable": []}, {"cgroups_per_qos": False}),
+        ({"cgroupsPerQOS": False, "enforceNodeAllocatable": []}, {"cgroups_per_qos": False, "enforced": ()}),
         ({"evictionHard": {}}, {"eviction_hard": {}}),
         ({"evictionHard": {}, "mergeDefaultEvictionSettings": True}, {}),
         ({"readOnlyPort": 10255}, {"read_only_port": 10255}),
@@ -375,3 +375,11 @@ def test_the_nodes_address(
     monkeypatch.setattr(address, "_is_own", lambda ip: ip != "10.9.9.9")
     monkeypatch.setattr(address, "_address_of_default_route", lambda: "10.0.0.1")
     assert address.choose_node_ips(flag, "node") == (expected,)
+
+
+def test_a_folder_for_flexvolume_is_refused_only_if_it_has_a_driver(tmp_path: Path) -> None:
+    config = parse({**HEAD, "volumePluginDir": str(tmp_path / "exec")})
+    preflight.check(config, tmp_path)
+    (tmp_path / "exec/example~nfs").mkdir(parents=True)
+    with pytest.raises(ConfigurationError, match="volumePluginDir: FlexVolume is not supported"):
+        preflight.check(config, tmp_path)

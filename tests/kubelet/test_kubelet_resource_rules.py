@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from kubelet.node import admission
-from kubelet.node.eviction import SYSTEM_PRIORITY
 from kubelet.pods import resize, resources
+from kubelet.pods.resources import SYSTEM_PRIORITY
 from tests.kubelet.builders import EXITED, container, pod, seen, view
 
 ALLOCATABLE = {"cpu": "4", "memory": "1000", "pods": "3"}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -16,7 +17,7 @@ from kubelet.config.file import GROUP_VERSION, ConfigurationError, KubeletConfig
 from kubelet.server.auth import Denied, Guard
 from kubelet.standalone import client_without_server
 from tests.kubelet.staticpods import MANIFEST, write
-from tests.kubelet.world import World
+from tests.kubelet.world import NODE, World
 
 NO_WEBHOOKS = "authentication: {webhook: {enabled: false}}\nauthorization: {mode: AlwaysAllow}\n"
 
@@ -147,3 +148,20 @@ def test_the_log_names_the_remedy_for_a_refused_request(
 def test_the_log_names_the_defaults_that_are_safer_here(argv: list[str], remedies: list[str]) -> None:
     notes = flags.safer_defaults(app.declare_flags().parse(argv))
     assert all(remedy in note for remedy, note in zip(remedies, notes, strict=True))
+
+
+def test_the_runtime_learns_the_configured_pod_range_and_then_the_nodes(play: Callable[..., None]) -> None:
+    async def scenario(world: World) -> None:
+        await world.api.until(lambda: NODE in world.api.objects)
+        world.config = replace(world.config, pod_cidr="10.1.0.0/24", node_status_update=0.1)
+        await go_standalone(world)
+        await asyncio.sleep(1)
+        assert world.runtime.pod_cidrs == ("10.1.0.0/24",)
+
+        await world.kill()
+        await world.api.write(NODE, {**world.api.objects[NODE], "spec": {"podCIDRs": ["10.2.0.0/24"]}})
+        world.standalone = False
+        await world.start()
+        await until(lambda: world.runtime.pod_cidrs[-1] == "10.2.0.0/24")
+
+    play(scenario)
