@@ -23,6 +23,7 @@ SIGNING_ALGORITHMS = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "PS2
 EVENT_TTL = 3600
 TOLERATION_SECONDS = 300
 REQUEST_SECONDS = 60.0
+KUBELET_SECONDS = 30.0  # Kubernetes has 5 s in its help, but really waits as long as this
 READS_IN_FLIGHT, WRITES_IN_FLIGHT = 400, 200
 AUTHORIZED_TTL, UNAUTHORIZED_TTL = 300.0, 30.0
 BATCH_BUFFER, BATCH_EVENTS, BATCH_BYTES = 10_000, 400, 10 << 20
@@ -115,7 +116,7 @@ def _not_implemented(out: Flags) -> None:
         emulation-forward-compatible=false enable-garbage-collector=true enable-logs-handler=false
         enable-priority-and-fairness=true
         etcd-healthcheck-timeout=2s etcd-readycheck-timeout=2s etcd-servers-overrides= goaway-chance=0.0
-        kubelet-port=10250 kubelet-timeout=5s livez-grace-period=0s
+        kubelet-port=10250 livez-grace-period=0s
         max-connection-bytes-per-sec=0 min-request-timeout=1800 peer-advertise-ip= peer-advertise-port=
         peer-ca-file= runtime-config-emulation-forward-compatible=false shutdown-send-retry-after=false
         shutdown-watch-termination-grace-period=0s storage-backend=|etcd3
@@ -229,6 +230,7 @@ def _serving(out: Flags) -> None:
     out.string("kubelet-certificate-authority", "", "CA of the kubelets' serving certificates.")
     out.string("kubelet-client-certificate", "", "Client certificate for kubelets.")
     out.string("kubelet-client-key", "", "Its private key.")
+    out.duration("kubelet-timeout", KUBELET_SECONDS, "Time in which a kubelet must take a connection.")
     out.strings(
         "kubelet-preferred-address-types",
         ["Hostname", "InternalDNS", "InternalIP", "ExternalDNS", "ExternalIP"],
@@ -369,6 +371,8 @@ def check(values: Values) -> list[str]:
     ]
     if values.authorization_config and values.changed("authorization-mode"):
         wrong.append("--authorization-config and --authorization-mode cannot be given both")
+    if values.kubelet_timeout < 0:
+        wrong.append("--kubelet-timeout must not be negative")
     if values.trace_objects and not values.tracing_config_file:
         wrong.append("--trace-objects needs --tracing-config-file")
     wrong += [*_range_flaws(values), *_elsewhere_flaws(values)]
@@ -493,8 +497,11 @@ def _range_flaws(values: Values) -> list[str]:
         ipaddress.ip_address(values.advertise_address or "0.0.0.0")
     except ValueError:
         wrong.append(f'--advertise-address: failed to parse IP: "{values.advertise_address}"')
+    first, _, second = values.service_cluster_ip_range.partition(",")
+    if second:
+        wrong.append("--service-cluster-ip-range: dual-stack is not supported; give only the IPv4 range")
     try:
-        ipaddress.ip_network(values.service_cluster_ip_range)
+        ipaddress.ip_network(first if second else values.service_cluster_ip_range)
     except ValueError as error:
         wrong.append(f"--service-cluster-ip-range[0] is not a valid cidr: {error}")
     try:

@@ -57,7 +57,7 @@ def add_delegating(flags: Flags, *, tolerates_lookup_failure: bool) -> None:
         authentication-tolerate-lookup-failure={str(tolerates_lookup_failure).lower()}""",
     )
     flags.refuse(
-        """authentication-token-webhook-cache-ttl=10s authorization-always-allow-paths=/healthz,/readyz,/livez
+        """authentication-token-webhook-cache-ttl=10s
         authorization-webhook-cache-authorized-ttl=10s authorization-webhook-cache-unauthorized-ttl=10s
         requestheader-uid-headers="""
     )

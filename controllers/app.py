@@ -62,8 +62,8 @@ class Manager(process.Manager):
 
 def _check(options: Options) -> None:
     """Find now what would stop a controller once the lease is won. Raises ValueError, OSError."""
-    if options.cluster_signing_cert_file:
-        load_signer(Path(options.cluster_signing_cert_file), Path(options.cluster_signing_key_file))
+    for cert, key in set(options.signing_files.values()):
+        load_signer(Path(cert), Path(key))
     if options.service_account_private_key_file:
         load_signing_key(Path(options.service_account_private_key_file))
     if options.allocate_node_cidrs:

@@ -7,12 +7,20 @@ from pathlib import Path
 from componentbase import commonflags, tracingflags, wellknown
 from componentbase.flags import Flags, Values
 from componentbase.version import VERSION_LINE
+from controllers.certificates import signing
 from controllers.options import Options
 from kubeclient.manager import process
 from kubeclient.manager.process import BadFlags
 
 AGENT = "kube-controller-manager"
 DEFAULTS = Options()
+# The signers by their names in flags.
+SIGNERS = {
+    "kube-apiserver-client": signing.CLIENT,
+    "kubelet-client": signing.KUBELET_CLIENT,
+    "kubelet-serving": signing.KUBELET_SERVING,
+    "legacy-unknown": signing.LEGACY,
+}
 
 
 def declare_flags() -> Flags:
@@ -51,18 +59,19 @@ def _declare_not_implemented(flags: Flags) -> None:
     flags.refuse(
         """cidr-allocator-type=RangeAllocator disable-force-detach-on-timeout=false
         enable-dynamic-provisioning=true enable-garbage-collector=true enable-hostpath-provisioner=false
-        enable-leader-migration=false leader-migration-config= node-cidr-mask-size-ipv4=0
+        enable-leader-migration=false leader-migration-config=
         pv-recycler-increment-timeout-nfs=30 pv-recycler-minimum-timeout-hostpath=60
         pv-recycler-minimum-timeout-nfs=300 pv-recycler-pod-template-filepath-hostpath=
         pv-recycler-pod-template-filepath-nfs= pv-recycler-timeout-increment-hostpath=30"""
     )
-    for signer in ("kube-apiserver-client", "kubelet-client", "kubelet-serving", "legacy-unknown"):
-        flags.refuse(f"cluster-signing-{signer}-cert-file= cluster-signing-{signer}-key-file=")
 
 
 def _declare_signing(flags: Flags) -> None:
     flags.string("cluster-signing-cert-file", "", "CA certificate that signs approved requests.")
     flags.string("cluster-signing-key-file", "", "Its key.")
+    for part, signer in SIGNERS.items():
+        flags.string(f"cluster-signing-{part}-cert-file", "", f"CA certificate of {signer} alone.")
+        flags.string(f"cluster-signing-{part}-key-file", "", "Its key.")
     flags.duration(
         "cluster-signing-duration",
         DEFAULTS.cluster_signing_duration,
@@ -177,6 +186,7 @@ def _declare_nodes(flags: Flags) -> None:
     flags.string("cluster-cidr", "", "CIDR of all pods.")
     flags.string("service-cluster-ip-range", "", "Range of cluster IPs, which no node gets.")
     flags.integer("node-cidr-mask-size", DEFAULTS.node_cidr_mask_size, "Prefix length of a node's pod CIDR.")
+    flags.integer("node-cidr-mask-size-ipv4", 0, "The same, as clusters with two IP families name it.")
     flags.string("cloud-provider", "", "external: a cloud-controller-manager runs.", choices=("", "external"))
 
 
@@ -193,10 +203,36 @@ def to_options(values: Values) -> Options:
     for name, value in given.items():
         if name.startswith(("concurrent_", "mirroring_concurrent_")) and value < 1:
             raise BadFlags(f"--{name.replace('_', '-')} must be at least 1")
-    if bool(values.cluster_signing_cert_file) != bool(values.cluster_signing_key_file):
-        raise BadFlags("--cluster-signing-cert-file and --cluster-signing-key-file go together")
+    if values.allocate_node_cidrs and "," in values.cluster_cidr:
+        raise BadFlags("--cluster-cidr: dual-stack is not supported; give only the IPv4 range")
+    given["node_cidr_mask_size"] = _mask_size(values)
     if values.legacy_service_account_token_clean_up_period <= 0:
         raise BadFlags("--legacy-service-account-token-clean-up-period must be greater than 0")
     ca = Path(values.root_ca_file).read_text() if values.root_ca_file else ""
     known = {name: given[name] for name in Options.__dataclass_fields__ if name in given}
-    return Options(**known, root_ca_pem=ca)
+    return Options(**known, root_ca_pem=ca, signing_files=_signing_files(values))
+
+
+def _mask_size(values: Values) -> int:
+    """The prefix length of a node's range. 0 means that a flag is not set."""
+    general = values.node_cidr_mask_size if values.changed("node-cidr-mask-size") else 0
+    if general and values.node_cidr_mask_size_ipv4:
+        raise BadFlags("--node-cidr-mask-size-ipv4 is not allowed if --node-cidr-mask-size is set")
+    return general or values.node_cidr_mask_size_ipv4 or DEFAULTS.node_cidr_mask_size
+
+
+def _signing_files(values: Values) -> dict[str, tuple[str, str]]:
+    """The certificate and key of each signer that has them."""
+
+    def pair(start: str) -> tuple[str, str]:
+        cert, key = (getattr(values, f"{start}_{end}_file".replace("-", "_")) for end in ("cert", "key"))
+        if bool(cert) != bool(key):
+            raise BadFlags(f"--{start}-cert-file and --{start}-key-file go together")
+        return cert, key
+
+    shared = pair("cluster-signing")
+    own = {signer: pair(f"cluster-signing-{part}") for part, signer in SIGNERS.items()}
+    own = {signer: files for signer, files in own.items() if all(files)}
+    if all(shared) and own:
+        raise BadFlags("--cluster-signing-cert-file cannot be given with the files of single signers")
+    return dict.fromkeys(SIGNERS.values(), shared) if all(shared) else own

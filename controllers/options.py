@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 
 from componentbase import wellknown
 
@@ -54,8 +55,7 @@ class Options:
     node_cidr_mask_size: int = 24
     cluster_name: str = wellknown.CLUSTER_NAME
     root_ca_pem: str = ""
-    cluster_signing_cert_file: str = ""
-    cluster_signing_key_file: str = ""
+    signing_files: Mapping[str, tuple[str, str]] = field(default_factory=dict)  # signer -> certificate, key
     cluster_signing_duration: float = 8760 * 3600.0
     service_account_private_key_file: str = ""
     legacy_service_account_token_clean_up_period: float = 8760 * 3600.0

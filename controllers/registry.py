@@ -52,7 +52,7 @@ def _ipam(options: Options) -> str:
 
 
 def _signing(options: Options) -> str:
-    return "" if options.cluster_signing_cert_file else "--cluster-signing-cert-file"
+    return "" if options.signing_files else "--cluster-signing-cert-file"
 
 
 def _account_key(options: Options) -> str:

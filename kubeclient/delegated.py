@@ -9,7 +9,7 @@ SubjectAccessReview then authorizes the request. Results are cached for ten seco
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import unquote
@@ -26,7 +26,7 @@ from kubeclient.rest import ConnectionFailed, RestClient
 CACHE = 4096  # cached results of each kind
 TTL = 10.0  # seconds
 
-OPEN = frozenset({"healthz", "livez", "readyz"})  # paths without authentication
+HEALTH = ("/healthz", "/readyz", "/livez")
 App = Callable[[Scope, Receive, Send], Awaitable[None]]
 
 
@@ -207,15 +207,16 @@ def proxied_user(headers: Mapping[str, Collection[str]], proxy: FrontProxy) -> U
 class Guarded:
     """An ASGI application with access control.
 
-    Health is open to everybody. All other paths need a right to the non-resource URL, such as `get`.
+    `open_paths` are open to everybody. All other paths need a right to the non-resource URL, such as `get`.
     """
 
     app: App
     delegated: Delegated
+    open_paths: Sequence[str] = HEALTH
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         path = str(scope["path"])
-        if path.strip("/").partition("/")[0] in OPEN:
+        if self._is_open(path):
             await self.app(scope, receive, send)
             return
         verb = "get" if scope["method"] == "HEAD" else scope["method"].lower()
@@ -231,6 +232,16 @@ class Guarded:
             await respond(send, 403, f'forbidden: User "{user.name}" cannot {verb} path "{path}"\n'.encode())
         else:
             await self.app(scope, receive, send)
+
+    def _is_open(self, path: str) -> bool:
+        asked = path.strip("/")
+        for given in self.open_paths:
+            name = given.lstrip("/")
+            # A health endpoint comes with its single checks, such as /healthz/ping.
+            is_check = f"/{name}" in HEALTH and asked.startswith(f"{name}/")
+            if is_check or (name and asked == name) or (name.endswith("*") and asked.startswith(name[:-1])):
+                return True
+        return False
 
     async def _may(self, user: User, verb: str, path: str) -> bool:
         # As upstream, this group needs no review. So it can read the metrics while the API server is down.

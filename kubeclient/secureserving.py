@@ -10,7 +10,7 @@ from componentbase import secureport
 from componentbase.clientcerts import AuthorityFile
 from componentbase.flags import Flags, Values
 from componentbase.health import Receive, Scope, Send
-from kubeclient.delegated import App, Delegated, FrontProxy, Guarded
+from kubeclient.delegated import HEALTH, App, Delegated, FrontProxy, Guarded
 from kubeclient.rest import RestClient
 
 
@@ -19,12 +19,24 @@ def add_flags(flags: Flags, port: int) -> None:
     secureport.add_flags(flags, port)
     flags.string("authentication-kubeconfig", "", "Kubeconfig to check tokens with (default: the daemon's).")
     flags.string("authorization-kubeconfig", "", "Kubeconfig to authorize with (default: the daemon's).")
+    flags.strings(
+        "authorization-always-allow-paths",
+        HEALTH,
+        "Paths that anyone may read. A * at the end matches any rest.",
+        check=_check_paths,
+    )
     flags.string("client-ca-file", "", "CA of client certificates that may read /metrics.")
     flags.string("requestheader-client-ca-file", "", "CA of front proxies, which name the user in headers.")
     flags.strings("requestheader-allowed-names", [], "Common names of front proxies; empty: all.")
     flags.strings("requestheader-username-headers", ["X-Remote-User"], "Headers that name the user.")
     flags.strings("requestheader-group-headers", ["X-Remote-Group"], "Headers that name groups.")
     flags.strings("requestheader-extra-headers-prefix", ["X-Remote-Extra-"], "Prefixes of further headers.")
+
+
+def _check_paths(paths: list[str]) -> None:
+    for path in paths:
+        if "*" in path.removesuffix("*"):
+            raise ValueError(f'only trailing * allowed in "{path}"')
 
 
 async def serve(app: App, values: Values, name: str, own: RestClient, client_ca: bytes | None = None) -> None:
@@ -45,7 +57,7 @@ async def serve(app: App, values: Values, name: str, own: RestClient, client_ca:
             time.monotonic,
             authorizer=await client(values.authorization_kubeconfig),
         )
-        guarded = Guarded(app, delegated)
+        guarded = Guarded(app, delegated, values.authorization_always_allow_paths)
 
         async def with_current_authorities(scope: Scope, receive: Receive, send: Send) -> None:
             delegated.trust(await users.current() or b"", _front_proxy(values, await proxies.current()))

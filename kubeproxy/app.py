@@ -32,8 +32,9 @@ from kubeclient.rest import NotInCluster, RestClient
 from kubeproxy import backends, conntrack, iptables, metrics
 from kubeproxy.backends import Mode
 from kubeproxy.compiler import Settings
-from kubeproxy.config import Config, ConfigError
+from kubeproxy.config import PRIMARY, Config, ConfigError
 from kubeproxy.healthcheck import HealthChecks
+from kubeproxy.nodeip import wait_for_primary_ip
 from kubeproxy.options import configuration, declare_flags
 from kubeproxy.policy_agent import PolicyAgent
 from kubeproxy.proxy import UNSYNCED_IS_SICK, Proxy
@@ -89,12 +90,19 @@ async def run(config: Config, kubeconfig: str, node: str, pages: Pages) -> None:
     _enable_forwarding()
     settings = Settings(
         config.cluster_cidrs,
-        config.node_port_addresses,
+        await _node_port_ranges(config, kubeconfig, node),
         config.masquerade_all,
         config.conntrack.tcp_be_liberal,
     )
     async with backends.chosen(config.mode, settings, config.ipvs) as backend:
         await _reconnecting(kubeconfig, lambda: _serve(config, settings, backend, kubeconfig, node, pages))
+
+
+async def _node_port_ranges(config: Config, kubeconfig: str, node: str) -> tuple[str, ...]:
+    if config.node_port_addresses != (PRIMARY,):
+        return config.node_port_addresses
+    async with _connect(config, kubeconfig) as client:
+        return (f"{await wait_for_primary_ip(client, node, RealClock())}/32",)
 
 
 async def run_policies(config: Config, kubeconfig: str, node: str) -> None:

@@ -21,6 +21,7 @@ class ConfigError(ValueError):
 
 
 USUAL_SCHEDULER = "rr"
+PRIMARY = "primary"  # in nodePortAddresses: the first address of the Node
 DEFAULT_MODE = "iptables"  # as upstream; a topology always names its mode
 MIN_SYNC_PERIOD, SYNC_PERIOD = 1.0, 30.0
 
@@ -169,7 +170,7 @@ def parse(document: Mapping[str, Any], default_mode: str = DEFAULT_MODE) -> Conf
         hostname_override=str(document.get("hostnameOverride") or ""),
         healthz_bind_address=_bind(document, "healthzBindAddress", defaults.healthz_bind_address),
         metrics_bind_address=_bind(document, "metricsBindAddress", defaults.metrics_bind_address),
-        node_port_addresses=_networks(document.get("nodePortAddresses") or [], "nodePortAddresses"),
+        node_port_addresses=_node_port_addresses(document.get("nodePortAddresses") or []),
         masquerade_all=bool(backend.get("masqueradeAll")),
         min_sync_period=min_sync_period,
         sync_period=sync_period,
@@ -288,11 +289,17 @@ def _backend(document: Mapping[str, Any], mode: str) -> tuple[str, Mapping[str, 
     return section, backend
 
 
+def _node_port_addresses(texts: list[str]) -> tuple[str, ...]:
+    if PRIMARY not in texts:
+        return _networks(texts, "nodePortAddresses")
+    if len(texts) > 1:
+        raise ConfigError(f"nodePortAddresses: {PRIMARY} cannot be combined with ranges")
+    return (PRIMARY,)
+
+
 def _networks(texts: list[str], field: str) -> tuple[str, ...]:
     found = []
     for text in texts:
-        if text == "primary":
-            raise ConfigError(f"{field}: primary is not supported, only ranges are")
         if not text.strip():
             continue
         try:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from apimachinery import errors
 from apiserver.request.message import AnyResponse, Request, Response, Taken
-from componentbase.http.client import Headers, dial, read_refusal
+from componentbase.http.client import DIAL_TIMEOUT, Headers, dial, read_refusal
 from componentbase.http.stream import CLOSE_TIMEOUT, RawStream
 
 if TYPE_CHECKING:
@@ -38,16 +38,19 @@ async def tunnel(
     headers: Headers,
     *,
     connect_to: tuple[str, int] | None = None,
+    seconds: float = DIAL_TIMEOUT,
 ) -> AnyResponse:
     """Take over the client's connection and join it with a new one to `url`.
 
     If the other server refuses, its response is returned. Raises 400 if the request is no upgrade, OSError or
-    ValueError if the server cannot be reached.
+    ValueError if the server cannot be reached, or has not responded in `seconds`.
     """
     take = request.extensions.get("hardway.upgrade")
     if take is None:
         raise errors.bad_request("Upgrade request required")
-    status, response, upstream = await dial(url, context, headers, request.method, connect_to=connect_to)
+    status, response, upstream = await dial(
+        url, context, headers, request.method, connect_to=connect_to, seconds=seconds
+    )
     if status != 101:
         refused = await read_refusal(status, response, upstream)
         return Response(refused.status, refused.body, response.get("content-type", "text/plain"))

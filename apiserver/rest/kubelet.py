@@ -30,7 +30,6 @@ from componentbase import features, tlsutil
 
 RESOLVE_TIMEOUT = 2.0
 DEFAULT_PORT = 10250
-CONNECT_SECONDS = 10.0
 UPGRADES = {"exec": "exec", "attach": "attach", "portforward": "portForward"}
 GATED_PROTOCOLS = {
     "v5.channel.k8s.io": "TranslateStreamCloseWebsocketRequests",
@@ -71,8 +70,13 @@ class NodeProxy:
         *,
         insecure_context: ssl.SSLContext,
         skip_unknown_names: bool,
+        timeout: float,
     ) -> None:
-        """`insecure_context` has our client certificate too, but accepts any certificate of a kubelet."""
+        """`insecure_context` has our client certificate too, but accepts any certificate of a kubelet.
+
+        `timeout` limits the time to connect. A log or a command may then last as long as it likes.
+        """
+        self._timeout = timeout
         self._insecure_context = insecure_context
         self._skip_unknown_names = skip_unknown_names
         self._registry = registry
@@ -138,7 +142,7 @@ class NodeProxy:
         base = (await self._kubelet_of_node(node)).url
         host, _, own = base.removeprefix("https://").rpartition(":")
         if not port or port == own:
-            return await hand_on(request, base, self._context)
+            return await hand_on(request, base, self._context, self._timeout)
         if not routable(host.strip("[]")):
             raise errors.bad_request("address not allowed")
         return await hand_on(request, f"{scheme}://{host}:{port}", unverified())
@@ -177,7 +181,7 @@ class NodeProxy:
         headers["connection"] = "Upgrade"
         url = f"{kubelet.url}{path}?{urlencode(query)}" if query else kubelet.url + path
         try:
-            response = await tunnel(request, url, self._context, headers)
+            response = await tunnel(request, url, self._context, headers, seconds=self._timeout)
         except (OSError, ValueError) as error:
             raise errors.status(500, "", f"error dialing backend: {kubelet.explain(error)}") from error
         if isinstance(response, Response) and response.status >= 400 and "json" not in response.content_type:
@@ -195,7 +199,7 @@ class NodeProxy:
         import httpx
 
         client = httpx.AsyncClient(
-            verify=context, timeout=httpx.Timeout(CONNECT_SECONDS, read=None), trust_env=False
+            verify=context, timeout=httpx.Timeout(self._timeout, read=None), trust_env=False
         )
         built = client.build_request(
             "GET",

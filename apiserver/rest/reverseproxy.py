@@ -16,6 +16,7 @@ from apiserver.request import dialerrors
 from apiserver.request.message import AnyResponse, Request, Response, Stream
 from apiserver.request.relay import HOP_HEADERS, chunks, tunnel
 from apiserver.rest.linkrewriting import Front, rewritten
+from componentbase.http.client import DIAL_TIMEOUT
 
 if TYPE_CHECKING:
     import httpx
@@ -29,21 +30,30 @@ DROPPED = frozenset(
 CORS = "access-control-"
 
 
-async def hand_on(request: Request, base: str, context: ssl.SSLContext) -> AnyResponse:
-    """The response of the server at `base` (scheme and authority). Raises 503 if it cannot be reached."""
+async def hand_on(
+    request: Request, base: str, context: ssl.SSLContext, seconds: float | None = None
+) -> AnyResponse:
+    """The response of the server at `base` (scheme and authority). Raises 503 if it cannot be reached.
+
+    `seconds` replaces the usual time limit for the connection.
+    """
     import httpx
 
     path = request.scope["raw_path"].decode("latin-1").partition("?")[0]
     query = request.scope["query_string"].decode("latin-1")
     suffix = f"?{query}" if query else ""
     if "hardway.upgrade" in request.extensions:
-        return await _upgrade(request, f"{base}/{request.info.tail}{suffix}", context)
+        return await _upgrade(
+            request, f"{base}/{request.info.tail}{suffix}", context, seconds or DIAL_TIMEOUT
+        )
     if not request.info.tail and not path.endswith("/") and request.method in ("GET", "HEAD"):
         return Response(301, b"", headers={"location": f"{path}/{suffix}"})
     tail = f"/{request.info.tail}"
     prefix = path.removesuffix(tail)
     client = httpx.AsyncClient(
-        verify=context, timeout=httpx.Timeout(CONNECT_SECONDS, read=None, write=None), trust_env=False
+        verify=context,
+        timeout=httpx.Timeout(seconds or CONNECT_SECONDS, read=None, write=None),
+        trust_env=False,
     )
     try:
         built = client.build_request(
@@ -77,11 +87,11 @@ def _stream(client: httpx.AsyncClient, response: httpx.Response, front: Front) -
     return Stream(body, media, response.status_code, passed)
 
 
-async def _upgrade(request: Request, url: str, context: ssl.SSLContext) -> AnyResponse:
+async def _upgrade(request: Request, url: str, context: ssl.SSLContext, seconds: float) -> AnyResponse:
     headers = {name: value for name, value in request.headers.items() if name not in HOP_HEADERS}
     headers["connection"] = "Upgrade"
     try:
-        return await tunnel(request, url, context, headers)
+        return await tunnel(request, url, context, headers, seconds=seconds)
     except (OSError, ValueError) as error:
         text = f"error dialing backend: {error}"
         raise errors.status(500, "InternalError", f"Internal error occurred: {text}", details={}) from error

@@ -36,6 +36,7 @@ async def dial(
     method: str = "GET",
     *,
     connect_to: tuple[str, int] | None = None,
+    seconds: float = DIAL_TIMEOUT,
 ) -> tuple[int, dict[str, str], RawStream]:
     """Connect to `url`, send one request, and return the response's status, headers and stream.
 
@@ -51,7 +52,7 @@ async def dial(
     secure = parts.scheme == "https"
     host, port = connect_to or (parts.hostname, parts.port or (443 if secure else 80))
     context = (ssl_context or tlsutil.client_context(None)) if secure else None
-    async with deadline(DIAL_TIMEOUT, f"dial {host}:{port}"):
+    async with deadline(seconds, f"dial {host}:{port}"):
         _, stream = await asyncio.get_running_loop().create_connection(
             RawStream, host, port, ssl=context, server_hostname=parts.hostname if secure else None
         )

@@ -14,7 +14,6 @@ from controllers.runtime import Context, Controller, Periodic, TryAgain, ignore_
 from kubeclient.resources import CERTIFICATESIGNINGREQUESTS, SUBJECTACCESSREVIEWS
 from pki.signer import load_signer
 
-SIGNERS = (signing.CLIENT, signing.KUBELET_CLIENT, signing.KUBELET_SERVING, signing.LEGACY)
 PERIOD = 600.0
 DONE, PENDING = 3600.0, 24 * 3600.0  # seconds that decided and undecided requests are kept
 _APPROVALS = (
@@ -104,21 +103,21 @@ class CSRSigner(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx)
-        options = ctx.options
-        self.authority = load_signer(
-            Path(options.cluster_signing_cert_file), Path(options.cluster_signing_key_file)
-        )
+        files = ctx.options.signing_files
+        loaded = {(cert, key): load_signer(Path(cert), Path(key)) for cert, key in set(files.values())}
+        self.authorities = {signer: loaded[pair] for signer, pair in files.items()}
         self.requests = self.watch(CERTIFICATESIGNINGREQUESTS, self.enqueue)
 
     async def sync(self, key: str) -> float | None:
         csr = self.requests.store.get(key)
         if csr is None or not has(csr, "Approved") or has(csr, "Denied") or has(csr, "Failed"):
             return None
-        if o.status(csr).get("certificate") or o.spec(csr).get("signerName") not in SIGNERS:
+        authority = self.authorities.get(o.spec(csr).get("signerName", ""))
+        if o.status(csr).get("certificate") or authority is None:
             return None
         now = self.clock.now()
         try:
-            pem = signing.sign(csr, self.authority, self.ctx.options.cluster_signing_duration, now)
+            pem = signing.sign(csr, authority, self.ctx.options.cluster_signing_duration, now)
         except signing.Refused as refused:
             new = with_condition(csr, "Failed", "SignerValidationFailure", str(refused), now)
         else:

@@ -20,6 +20,7 @@ from controllers import accounttokens
 from controllers.accounttokens import TokensController
 from controllers.certificates import CSRApprover, CSRSigner, signing
 from controllers.certificates.controllers import is_due
+from controllers.flags import SIGNERS
 from controllers.options import Options
 from kubeclient.resources import CERTIFICATESIGNINGREQUESTS, SECRETS, SERVICEACCOUNTS
 from pki.ca import Authority, certificate_pem, key_pem
@@ -175,7 +176,7 @@ def test_approval_checks_rbac_and_the_signer_follows(
         authority = Authority.create("ca", KEY, now=dt.datetime.fromtimestamp(world.clock.now(), dt.UTC))
         cert.write_bytes(certificate_pem(authority.certificate))
         key.write_bytes(key_pem(KEY))
-        options = Options(cluster_signing_cert_file=str(cert), cluster_signing_key_file=str(key))
+        options = Options(signing_files=dict.fromkeys(SIGNERS.values(), (str(cert), str(key))))
         api.put(CERTIFICATESIGNINGREQUESTS, csr(username=username))
         async with world.running(CSRApprover, CSRSigner, options=options):
             await world.settle()
@@ -188,6 +189,22 @@ def test_approval_checks_rbac_and_the_signer_follows(
     run(scenario())
 
 
+def test_a_signer_without_a_key_leaves_its_requests_alone(tmp_path: Path) -> None:
+    cert, key = tmp_path / "ca.pem", tmp_path / "ca-key.pem"
+    cert.write_bytes(certificate_pem(Authority.create("ca", KEY, now=START).certificate))
+    key.write_bytes(key_pem(KEY))
+
+    async def scenario() -> None:
+        world = World()
+        options = Options(signing_files={SIGNERS["legacy-unknown"]: (str(cert), str(key))})
+        approved = world.api.put(CERTIFICATESIGNINGREQUESTS, csr(conditions=("Approved",)))
+        async with world.running(CSRSigner, options=options):
+            await world.settle()
+            assert world.api.get(CERTIFICATESIGNINGREQUESTS, "csr") == approved
+
+    run(scenario())
+
+
 def test_an_approved_request_the_signer_refuses_fails(tmp_path: Path) -> None:
     cert, key = tmp_path / "ca.pem", tmp_path / "ca-key.pem"
     cert.write_bytes(certificate_pem(Authority.create("ca", KEY, now=START).certificate))
@@ -195,7 +212,7 @@ def test_an_approved_request_the_signer_refuses_fails(tmp_path: Path) -> None:
 
     async def scenario() -> None:
         world = World()
-        options = Options(cluster_signing_cert_file=str(cert), cluster_signing_key_file=str(key))
+        options = Options(signing_files=dict.fromkeys(SIGNERS.values(), (str(cert), str(key))))
         world.api.put(CERTIFICATESIGNINGREQUESTS, csr(org="system:masters", conditions=("Approved",)))
         async with world.running(CSRSigner, options=options):
             await world.settle()

@@ -65,6 +65,8 @@ def test_what_is_refused_because_its_kind_is_not_served_is_not_served() -> None:
         (["--kubeconfig=x", "--max-endpoints-per-slice=5000"], "--max-endpoints-per-slice"),
         (["--kubeconfig=x", "--tls-cert-file=a"], "--tls-private-key-file"),
         (["--kubeconfig=x", "--cluster-signing-key-file=a"], "--cluster-signing-cert-file"),
+        (["--kubeconfig=x", "--node-cidr-mask-size=24", "--node-cidr-mask-size-ipv4=24"], "not allowed"),
+        (["--kubeconfig=x", "--allocate-node-cidrs", "--cluster-cidr=10.0.0.0/8,fd00::/48"], "dual-stack"),
     ],
 )
 def test_flags_that_do_not_go_together(argv: list[str], complaint: str) -> None:
@@ -130,3 +132,20 @@ def test_a_new_role_reaches_the_aggregated_one() -> None:
             assert found is not None and found["rules"] == []
 
     run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("argv", "size"),
+    [([], 24), (["--node-cidr-mask-size=25"], 25), (["--node-cidr-mask-size-ipv4=26"], 26)],
+)
+def test_either_flag_sets_the_size_of_a_nodes_range(argv: list[str], size: int) -> None:
+    assert to_options(declare_flags().parse(["--kubeconfig=x", *argv])).node_cidr_mask_size == size
+
+
+def test_a_signer_can_have_files_of_its_own() -> None:
+    argv = [f"--cluster-signing-kubelet-serving-{part}-file={part}" for part in ("cert", "key")]
+    options = to_options(declare_flags().parse(["--kubeconfig=x", *argv]))
+    assert options.signing_files == {"kubernetes.io/kubelet-serving": ("cert", "key")}
+    argv += ["--cluster-signing-cert-file=c", "--cluster-signing-key-file=k"]
+    with pytest.raises(BadFlags, match="single signers"):
+        to_options(declare_flags().parse(["--kubeconfig=x", *argv]))

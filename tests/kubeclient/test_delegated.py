@@ -110,6 +110,15 @@ def test_health_is_open_and_the_rest_is_reviewed() -> None:
             assert await status("/metrics", authorization="Bearer good") == 200
             assert await status("/metrics", "DELETE", authorization="Bearer good") == 403
 
+            paths = ("/healthz", "/healthz/ping", "/livez", "/metrics", "/metrics/slis")
+            for open_paths, expected in (
+                (["/healthz", "/metrics"], [200, 200, 403, 200, 403]),
+                (["metrics*"], [403, 403, 403, 200, 200]),
+                ([], [403] * 5),
+            ):
+                guarded = Guarded(Health(), Delegated(rest, lambda: 0.0), open_paths)
+                assert [await status(path) for path in paths] == expected
+
     asyncio.run(scenario())
 
 

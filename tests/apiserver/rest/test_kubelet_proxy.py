@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import socket
 from pathlib import Path
 
 import pytest
@@ -173,3 +174,21 @@ def test_a_client_may_ask_for_the_log_of_an_untrusted_kubelet(tmp_path: Path) ->
             assert response.status_code == code
 
     asyncio.run(with_node(tmp_path, test, authority="front-proxy-ca"))
+
+
+def test_a_silent_kubelet_is_given_up_after_the_timeout(tmp_path: Path) -> None:
+    """Its port takes connections, but nothing answers the handshake."""
+
+    async def test(api: Harness, port: int) -> None:
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            node = await api.ok("GET", "/api/v1/nodes/n1")
+            node["status"]["daemonEndpoints"]["kubeletEndpoint"]["Port"] = silent.getsockname()[1]
+            await api.ok("PUT", "/api/v1/nodes/n1/status", node)
+            async with asyncio.timeout(8):  # less than any limit that would hold without the flag
+                for path in (f"{PODS}/p/log", "/api/v1/nodes/n1/proxy/pods"):
+                    assert "i/o timeout" in (await api.call("GET", path)).text
+                url = f"http://127.0.0.1:{port}{PODS}/p/exec?command=sh"
+                refused = await read_refusal(*await dial(url, headers={"Upgrade": "echo"}, method="POST"))
+                assert b"i/o timeout" in refused.body
+
+    asyncio.run(with_node(tmp_path, test, "--kubelet-timeout=20ms"))

@@ -23,6 +23,7 @@ from controllers.disruption import DisruptionController
 from controllers.endpoints import EndpointsController
 from controllers.endpointslicemirroring import EndpointSliceMirroringController
 from controllers.endpointslices import EndpointSliceController
+from controllers.flags import SIGNERS
 from controllers.garbage import GarbageCollector
 from controllers.legacytokens import INVALID_SINCE, TRACKING, LegacyTokenCleaner
 from controllers.namespace import NamespaceController
@@ -91,8 +92,7 @@ def with_keys(files: Path) -> Options:
         cert.write_bytes(certificate_pem(authority.certificate))
         key.write_bytes(key_pem(private))
     return Options(
-        cluster_signing_cert_file=str(cert),
-        cluster_signing_key_file=str(key),
+        signing_files=dict.fromkeys(SIGNERS.values(), (str(cert), str(key))),
         service_account_private_key_file=str(key),
         root_ca_pem="PEM",
     )

@@ -1,0 +1,38 @@
+"""Finds the address that `nodePortAddresses: [primary]` means. Upstream: `GetNodeHostIPs`."""
+
+from __future__ import annotations
+
+import logging
+
+from apimachinery import objects as o
+from apimachinery.api import Node
+from apimachinery.errors import StatusError
+from componentbase.backoff import Backoff
+from componentbase.clock import Clock
+from kubeclient.resources import NODES
+from kubeclient.rest import ConnectionFailed, RestClient
+
+log = logging.getLogger(__name__)
+
+
+def primary_ip(node: Node) -> str | None:
+    """The Node's first internal IPv4 address, or else its first external one."""
+    for kind in ("InternalIP", "ExternalIP"):
+        for each in o.status(node).get("addresses") or ():
+            if each["type"] == kind and ":" not in each["address"]:
+                return each["address"]
+    return None
+
+
+async def wait_for_primary_ip(client: RestClient, name: str, clock: Clock) -> str:
+    """The proxy may start before the kubelet has registered its Node."""
+    backoff = Backoff(0.5, 10.0)
+    while True:
+        try:
+            if address := primary_ip(await client.get(NODES, name)):
+                return address
+            problem = "the Node has no IPv4 address yet"
+        except (StatusError, ConnectionFailed) as error:
+            problem = str(error)
+        log.warning("Waiting for the primary address of the node", extra={"node": name, "err": problem})
+        await clock.sleep(backoff.next())
