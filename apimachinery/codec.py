@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import math
 import re
 from collections.abc import Mapping, Sequence
 from operator import itemgetter
@@ -108,8 +109,29 @@ class Pairs(list[tuple[str, Any]]):
 
 
 def parse_pairs(body: bytes) -> Any:
-    """A document that `parse_json` accepts, with `Pairs` in place of each dict."""
-    return json.loads(_with_whole_characters(body), object_pairs_hook=Pairs)
+    """A document that `parse_json` accepts, with `Pairs` in place of each dict.
+
+    It may have numbers that are out of range, too. They become infinite.
+    """
+    return json.loads(_with_whole_characters(body), object_pairs_hook=Pairs, parse_int=_integer_or_infinite)
+
+
+def _integer_or_infinite(text: str) -> float:
+    return float(text) if math.isinf(float(text)) else int(text)
+
+
+# A string needs no end here. Otherwise each quote in an unfinished one would start another search.
+_STRING_OR_NUMBER = re.compile(rb'"(?:[^"\\]++|\\.)*+"?|-?(?:0|[1-9]\d*+)(?:\.\d++)?(?:[eE][-+]?\d++)?')
+
+
+def without_overflows(body: bytes) -> bytes:
+    """The body with 0 in place of each number that no float can hold, such as 1e999."""
+
+    def mend(found: re.Match[bytes]) -> bytes:
+        overflows = not found[0].startswith(b'"') and math.isinf(float(found[0]))
+        return b" 0 " if overflows else found[0]
+
+    return _STRING_OR_NUMBER.sub(mend, body)
 
 
 class Duplicate(str):

@@ -12,13 +12,14 @@ A string names a scalar of the schema table (`extend.SCALARS`), "raw" for any va
 Go's rules:
 
 - A value of the wrong type fails the whole response. Nothing is converted: `"false"` is no boolean.
-- Unknown fields are dropped.
+- Unknown fields are dropped. Their values are not converted, so they may hold a number such as 1e999.
 - A field that is null is absent. In a list or a map, null is the zero value.
 - A repeated field is decoded each time: objects are merged, and other values are replaced.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
@@ -70,12 +71,20 @@ def decode(body: bytes, schema: Schema, *, ignore_case: bool = False) -> Any:
     uses Go's `encoding/json`.
     """
     try:
-        document, duplicates = codec.parse_json(body, find_duplicates=True)
+        document = _parse(body)
     except StatusError as error:
         raise Malformed(str(error)) from None
-    if duplicates:
-        document = codec.parse_pairs(body)
     return decode_parsed(document, schema, ignore_case=ignore_case)
+
+
+def _parse(body: bytes) -> Any:
+    """Raises StatusError."""
+    try:
+        document, duplicates = codec.parse_json(body, find_duplicates=True)
+    except StatusError:
+        codec.parse_json(codec.without_overflows(body))  # raises unless such numbers are the only fault
+        return codec.parse_pairs(body)
+    return codec.parse_pairs(body) if duplicates else document
 
 
 def decode_parsed(document: Any, schema: Schema, *, ignore_case: bool = False) -> Any:
@@ -160,6 +169,8 @@ def _without_pairs(sent: Any) -> Any:
         return {key: _without_pairs(item) for key, item in sent}
     if isinstance(sent, list):
         return [_without_pairs(item) for item in sent]
+    if isinstance(sent, float) and math.isinf(sent):
+        raise Mismatch("the number is out of range")
     return sent
 
 

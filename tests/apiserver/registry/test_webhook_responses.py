@@ -94,6 +94,28 @@ def test_a_refusal_is_read_in_each_format_of_kube_apiserver(form: str) -> None:
     assert (response["uid"], response["allowed"], response["status"]["message"]) == ("u", False, "never")
 
 
+@pytest.mark.parametrize(
+    "number", ["1e999", "-1E+999", "9" * 5000, '[{"a": 1e999, "a": 1}]'], ids=lambda n: n[:9]
+)
+@pytest.mark.parametrize("before", ['"response"', '"uid"', '"message"'])
+def test_a_refusal_holds_with_any_number_in_an_unknown_field(number: str, before: str) -> None:
+    body = REFUSAL.replace("never", "1e999").replace(before, f'"score": {number}, {before}')
+    response = asyncio.run(webhookresponses.decode_review(body.encode(), SCHEMA, REVIEW))["response"]
+    assert (response["allowed"], response["status"]["message"]) == (False, "1e999")
+
+
+@pytest.mark.parametrize("schema", ["int32", "number", "string", "quantity", "raw", {"b": "raw"}, ["raw"]])
+def test_a_known_field_takes_no_number_that_is_out_of_range(schema: Any) -> None:
+    with pytest.raises(webhookresponses.Unusable, match="json: a: "):
+        webhookresponses.decode(b'{"a": 1e999}', {"a": schema})
+
+
+@pytest.mark.parametrize("rest", ["NaN", "Infinity", "01e999", "[" * 300 + "]" * 300], ids=lambda n: n[:9])
+def test_such_a_number_excuses_no_other_fault(rest: str) -> None:
+    with pytest.raises(webhookresponses.Unusable):
+        webhookresponses.decode(f'{{"b": 1e999, "c": {rest}}}'.encode(), {"a": "int32"})
+
+
 @pytest.mark.parametrize("form", REFUSALS)
 def test_a_damaged_review_is_read_or_unusable(form: str) -> None:
     rng = random.Random(1)
