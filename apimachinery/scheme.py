@@ -182,6 +182,13 @@ class Kind:
     )
     # Converts objects between the stored apiVersion and this one.
     converter: Converter | None = None
+    # Traits of some built-in kinds. They are never decided by name, since a custom resource can have any.
+    expires: bool = (
+        False  # etcd deletes its objects after --event-ttl, and the garbage collector ignores them
+    )
+    has_consequences: bool = True  # False if no controller acts on a write, so that no trace is passed on
+    returns_deleted: bool = False  # a DELETE returns the object, not a Status
+    has_owned_spec: bool = True  # False if managedFields name neither the spec nor the status of its creator
     name_rule: str = "subdomain"  # a key of meta.NAME_RULES: the format of metadata.name
     api_version: str = field(init=False)
     group_resource: str = field(init=False)

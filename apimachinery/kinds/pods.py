@@ -92,6 +92,7 @@ KINDS = (
         kind="Pod",
         resource="pods",
         namespaced=True,
+        returns_deleted=True,
         short_names=("po",),
         categories=common.ALL,
         subresources=(

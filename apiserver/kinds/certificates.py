@@ -223,6 +223,7 @@ KINDS = (
         kind="CertificateSigningRequest",
         resource="certificatesigningrequests",
         namespaced=False,
+        has_owned_spec=False,
         short_names=("csr",),
         subresources=("approval", "status"),
         columns=(

@@ -28,6 +28,7 @@ KINDS = (
         kind="Lease",
         resource="leases",
         namespaced=True,
+        has_consequences=False,
         columns=(common.NAME, column("Holder", common.text("spec", "holderIdentity")), common.AGE),
         strategy=Strategy(
             validate=_validate,

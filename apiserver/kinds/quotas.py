@@ -237,6 +237,7 @@ RESOURCE_QUOTA = Kind(
     kind="ResourceQuota",
     resource="resourcequotas",
     namespaced=True,
+    returns_deleted=True,
     short_names=("quota",),
     subresources=("status",),
     columns=(

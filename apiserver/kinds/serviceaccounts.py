@@ -33,6 +33,7 @@ KINDS = (
         kind="ServiceAccount",
         resource="serviceaccounts",
         namespaced=True,
+        returns_deleted=True,
         short_names=("sa",),
         subresources=("token",),
         columns=(

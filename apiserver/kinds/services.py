@@ -128,6 +128,7 @@ SERVICE = Kind(
     kind="Service",
     resource="services",
     namespaced=True,
+    returns_deleted=True,
     storage_prefix="services/specs",
     short_names=("svc",),
     categories=common.ALL,

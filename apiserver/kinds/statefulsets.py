@@ -197,6 +197,7 @@ POD_TEMPLATE = Kind(
     kind="PodTemplate",
     resource="podtemplates",
     namespaced=True,
+    returns_deleted=True,
     columns=(
         common.NAME,
         column("Containers", common.containers_cell("template", "spec")),

@@ -104,6 +104,7 @@ CSI_DRIVER = Kind(
     kind="CSIDriver",
     resource="csidrivers",
     namespaced=False,
+    returns_deleted=True,
     columns=(
         common.NAME,
         column("AttachRequired", lambda item: bool(dig(item, "spec", "attachRequired")), "boolean"),
@@ -169,6 +170,7 @@ CSI_NODE = Kind(
     kind="CSINode",
     resource="csinodes",
     namespaced=False,
+    returns_deleted=True,
     columns=(
         common.NAME,
         column("Drivers", lambda item: len(spec_of(item).get("drivers") or ()), "integer"),
@@ -233,6 +235,7 @@ VOLUME_ATTACHMENT = Kind(
     kind="VolumeAttachment",
     resource="volumeattachments",
     namespaced=False,
+    returns_deleted=True,
     subresources=("status",),
     columns=(
         common.NAME,

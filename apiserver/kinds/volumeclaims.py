@@ -173,6 +173,7 @@ KINDS = (
         kind="PersistentVolumeClaim",
         resource="persistentvolumeclaims",
         namespaced=True,
+        returns_deleted=True,
         short_names=("pvc",),
         subresources=("status",),
         columns=(

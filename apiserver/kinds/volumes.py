@@ -183,6 +183,7 @@ PERSISTENT_VOLUME = Kind(
     kind="PersistentVolume",
     resource="persistentvolumes",
     namespaced=False,
+    returns_deleted=True,
     short_names=("pv",),
     subresources=("status",),
     columns=(

@@ -47,7 +47,7 @@ def plan(kind: Kind, stored: Object, options: DeleteOptions, now: float) -> Dele
     """Decide what to do with the stored object; `now` in Unix seconds."""
     fields = dict(stored["metadata"])
     obj = {**stored, "metadata": fields}  # nothing below is changed in place, only replaced
-    if kind.storage_prefix != "events":  # the garbage collector ignores them, so its finalizer would stay
+    if not kind.expires:  # the garbage collector ignores them, so its finalizer would stay
         _set_finalizers(kind, fields, options.propagation)
     _keep_until_cleaned(kind, fields)
     grace = _grace_seconds(kind, obj, options)

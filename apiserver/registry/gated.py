@@ -84,7 +84,7 @@ FIELDS: Mapping[tuple[str, str, str], Mapping[str, str]] = {
 
 def drop_disabled_fields(kind: Kind, new: Object, old: Object | None = None, subresource: str = "") -> None:
     if (
-        kind.kind == "ReplicaSet"
+        kind.group_resource == "replicasets.apps"
         and not subresource
         and (controller_of(new) or {}).get("kind") == "Deployment"
     ):

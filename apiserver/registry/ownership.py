@@ -92,7 +92,7 @@ class Ownership:
 
 def _ignored(kind: Kind, subresource: str, live: Object) -> FieldSet | None:
     """The fields that this kind of write ignores (GetResetFields of Kubernetes' strategies)."""
-    if kind.resource == "certificatesigningrequests" and not subresource:
+    if not kind.has_owned_spec and not subresource:
         return {**SPEC, **STATUS}  # clients do not own the request or its status
     if subresource in ("status", "approval"):
         if kept := kind.strategy.status_keeps_metadata:

@@ -16,7 +16,6 @@ from apimachinery.scheme import Kind
 from componentbase import tracing
 from componentbase.tracing import objects, spans
 
-WITHOUT_CONSEQUENCES = frozenset({"events", "leases"})
 MAX_ANNOTATION_BYTES = 256 * 1024
 _BOOKKEEPING = frozenset({"managedFields", "resourceVersion", "generation", "observedGeneration"})
 # Any other value may be a secret, so a span has only the name of its field.
@@ -39,7 +38,7 @@ def keep_stored(new: Object, old: Object | None) -> None:
 def stamp(kind: Kind, obj: Object, old: Object | None = None) -> None:
     """Note the current span in an object that is about to be stored, and its changes in the span."""
     traceparent = tracing.current()
-    if not traceparent or kind.resource in WITHOUT_CONSEQUENCES:
+    if not traceparent or not kind.has_consequences:
         return
     span = spans.current_span()
     if old is None:

@@ -196,7 +196,7 @@ class Storage:
 
     async def _compare_and_swap(self, call: Call, new: Object, old: Object | None) -> Stored:
         value = await self._encode(call, new, old)
-        ttl = self._event_ttl if call.kind.resource == "events" else 0  # etcd deletes Events by itself
+        ttl = self._event_ttl if call.kind.expires else 0  # etcd deletes Events by itself
         if old is None:
             return await _note_outcome(call, self._store.create(_key_of(call), value, ttl=ttl))
         return await _note_outcome(call, self._store.update(_key_of(call), value, _revision_of(old), ttl=ttl))

@@ -153,6 +153,7 @@ class Resources:
 def _scope_fits(kind: Kind, info: RequestInfo) -> bool:
     if kind.is_custom and kind.namespaced and not info.namespace:
         return info.verb in ("list", "watch")
+    # In any group, the URL `.../namespaces/NAME` is read as having the namespace NAME.
     if kind.namespaced or kind.resource == "namespaces":
         return True
     return not info.namespace

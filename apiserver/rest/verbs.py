@@ -47,27 +47,6 @@ from componentbase.tracing.spans import current_span
 OK = 200
 CREATED = 201
 ACCEPTED = 202
-
-RETURNS_DELETED = frozenset(
-    {
-        "pods",
-        "podtemplates",
-        "services",
-        "serviceaccounts",
-        "resourcequotas",
-        "persistentvolumeclaims",
-        "persistentvolumes",
-        "storageclasses",
-        "csidrivers",
-        "csinodes",
-        "volumeattachments",
-        "volumeattributesclasses",
-        "deviceclasses",
-        "resourceclaims",
-        "resourceclaimtemplates",
-        "resourceslices",
-    }
-)
 """A DELETE of these returns the removed object, and of all others a Status (`ReturnDeletedObject`)."""
 
 
@@ -199,7 +178,7 @@ class Verbs:
         media_type, include = _negotiate_response(request, kind)
         call = await self._make_deletion_call(request, kind, "delete")
         obj, is_gone = await self.registry.delete(call, call.options)
-        if is_gone and kind.resource not in RETURNS_DELETED:
+        if is_gone and not kind.returns_deleted:
             return render.respond(_make_success_status(kind, obj), media_type)
         # Any unfinished deletion deserves a 202. For old clients, upstream gives it only with this option.
         status = ACCEPTED if call.options.cascades and not is_gone else OK

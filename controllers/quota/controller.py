@@ -121,7 +121,9 @@ class ResourceQuotaController(Controller):
         namespace, now = o.namespace(quota), self.clock.now()
 
         def sum_of(gvr: GVR, informer: Informer, usage: Callable[[Object], qu.Usage]) -> qu.Usage:
-            mine = (obj for obj in in_namespace(informer, namespace) if qu.in_scope(quota, obj, gvr.resource))
+            mine = (
+                obj for obj in in_namespace(informer, namespace) if qu.in_scope(quota, obj, gvr.qualified)
+            )
             return qu.total(mine, usage)
 
         used = sum_of(PODS, self.pods, lambda pod: qu.pod_usage(pod, now))
@@ -209,7 +211,7 @@ class ResourceQuotaController(Controller):
         def on_update(old: Object, new: Object) -> None:
             quotas = in_namespace(self.quotas, o.namespace(new))
             moved = (
-                qu.in_scope(each, old, gvr.resource) != qu.in_scope(each, new, gvr.resource)
+                qu.in_scope(each, old, gvr.qualified) != qu.in_scope(each, new, gvr.qualified)
                 for each in quotas
             )
             if quotas and (usage(old) != usage(new) or any(moved)):

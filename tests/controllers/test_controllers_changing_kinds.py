@@ -128,3 +128,17 @@ def test_the_log_says_that_a_dead_apiservice_keeps_a_namespace(caplog: pytest.Lo
         f"deletion of namespace old failed: unable to retrieve the complete list of server APIs: {NEW.group}"
     )
     assert any(getattr(record, "err", "").startswith(cause) for record in caplog.records)
+
+
+def test_the_scopes_of_pods_do_not_hold_for_a_custom_resource_of_that_name() -> None:
+    async def scenario() -> None:
+        api, namesake = ChangingApi(), NEW._replace(resource="pods", kind="Pod")
+        api.serve(namesake)
+        api.put(namesake, {"metadata": make.meta("a"), "spec": {}})
+        spec = {"hard": {f"count/{namesake.qualified}": "5"}, "scopes": ["NotTerminating"]}
+        api.put(RESOURCEQUOTAS, {"metadata": make.meta("quota"), "spec": spec})
+        async with managing(api, ResourceQuotaController):
+            await asyncio.sleep(60)
+            assert used(api) == {"0"}
+
+    virtualtime.run(scenario())

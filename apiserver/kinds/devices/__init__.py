@@ -33,6 +33,7 @@ KINDS = (
         kind="DeviceClass",
         resource="deviceclasses",
         namespaced=False,
+        returns_deleted=True,
         columns=(common.NAME, common.AGE),
         strategy=Strategy(validate=claims.validate_class),
     ),
@@ -42,6 +43,7 @@ KINDS = (
         kind="ResourceClaim",
         resource="resourceclaims",
         namespaced=True,
+        returns_deleted=True,
         subresources=("status",),
         columns=(common.NAME, column("State", _state), common.AGE),
         strategy=Strategy(
@@ -62,6 +64,7 @@ KINDS = (
         kind="ResourceClaimTemplate",
         resource="resourceclaimtemplates",
         namespaced=True,
+        returns_deleted=True,
         columns=(common.NAME, common.AGE),
         strategy=Strategy(
             default=claims.default_template,
@@ -76,6 +79,7 @@ KINDS = (
         kind="ResourceSlice",
         resource="resourceslices",
         namespaced=False,
+        returns_deleted=True,
         columns=(
             common.NAME,
             column("Node", common.text("spec", "nodeName")),
