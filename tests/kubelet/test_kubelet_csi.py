@@ -24,9 +24,11 @@ from hardway.chaos.simulation.storage.objects import NODE_LABEL, ZONE_LABEL
 from hardway.chaos.simulation.storage.services import rpc_error
 from kubelet.base import pluginmanager
 from kubelet.server.stats import summary
-from kubelet.volumes import attachments, expansion, reconciler
+from kubelet.volumes import attachments, expansion, mounts, reconciler
 from kubelet.volumes.csi import registration
+from kubelet.volumes.manager import SUB_PATHS
 from tests.kubelet.csidriver import NAME, NODE_ID, SocketDriver
+from tests.kubelet.mounts import in_own_mounts
 from tests.kubelet.world import NODE, World
 
 CSI_NODE = "/apis/storage.k8s.io/v1/csinodes/worker-0"
@@ -232,6 +234,32 @@ def test_two_pods_share_one_staged_volume(play_csi: Callable[..., None]) -> None
         assert not driver.disk.staged
 
     play_csi(scenario)
+
+
+def test_sub_paths_are_unmounted_before_the_driver_gets_its_volume_back(
+    play_csi: Callable[..., None],
+) -> None:
+    """A subPath is a bind mount of its own. It would keep the disk in use after the unstage."""
+
+    async def scenario(world: World, driver: SocketDriver) -> None:
+        await provide(world)
+        await world.pod("a", volumes=[BY_CLAIM], containers=[CONTAINER])
+        await world.until_ready("a")
+        (directory,) = (world.root / "pods").iterdir()
+        (world.root / "disk").mkdir()
+        mounts.bind_sub_path(world.root / "disk", "part", directory / SUB_PATHS / "v")
+        assert mounted_below(directory / SUB_PATHS)
+        respond, still_mounted = driver.respond, {}
+
+        def note_and_respond(call: Call) -> Any:
+            still_mounted[call.method] = list(mounted_below(directory / SUB_PATHS))
+            return respond(call)
+
+        driver.respond = note_and_respond  # type: ignore[method-assign]
+        await gone(world, "a")
+        assert still_mounted["NodeUnpublishVolume"] == still_mounted["NodeUnstageVolume"] == []
+
+    in_own_mounts(lambda: play_csi(scenario))
 
 
 def test_a_volume_is_mounted_only_when_it_is_attached(play_csi: Callable[..., None]) -> None:

@@ -133,3 +133,19 @@ def test_a_local_directory_belongs_to_its_first_writer(tmp_path: Path) -> None:
         assert key.exists(), "a bind mount looks like a directory, but no clean-up may enter it"
 
     in_own_mounts(lambda: asyncio.run(scenario()))
+
+
+@pytest.mark.needs("root")
+def test_two_volumes_on_one_device_each_get_their_fs_group(tmp_path: Path) -> None:
+    groups = {"first": 1000, "second": 2000}
+
+    async def scenario() -> None:
+        for name, group in groups.items():
+            (tmp_path / name).mkdir()
+            (tmp_path / name / "key").touch(0o600)
+            backing = Backing("local", {"path": str(tmp_path / name)}, name)
+            await set_up(tmp_path, pod_volume(name, backing, fsGroup=group))
+        for name, group in groups.items():
+            assert group_and_mode(tmp_path / name / "key") == (group, 0o660)
+
+    in_own_mounts(lambda: asyncio.run(scenario()))
