@@ -24,7 +24,7 @@ from componentbase import installed
 from tests.programs import go, identity, pins
 
 ROOT = Path(__file__).resolve().parents[2]
-RELEASES = ("c2e36aa", "aa5f57c", "a82b17a9", "7acfdb7b", "3a829118", "e8a527a5", "9974761b")
+RELEASES = ("c2e36aa", "aa5f57c", "a82b17a9", "7acfdb7b", "3a829118", "e8a527a5", "9974761b", "cf0b0b43")
 NOBODY = 65534
 PREFIX = "needs "
 
