@@ -14,7 +14,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -179,6 +179,9 @@ class Transformers:
 
     def __init__(self, by_resource: Mapping[str, Transformer]) -> None:
         self._by_resource = dict(by_resource)
+
+    def __iter__(self) -> Iterator[Transformer]:
+        return iter(self._by_resource.values())
 
     def of(self, group_resource: str) -> Transformer:
         found = self._by_resource.get(group_resource)

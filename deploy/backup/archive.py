@@ -2,14 +2,17 @@
 
     about.json           the format, the cluster's addresses, its images, and the parts that were left out
     *.pem, *.yaml        the keys that sign tokens and certificates, and encrypt Secrets
+    keys.json            other such keys that the controllers use: path -> content in base64
     snapshot.db          etcd
     addons.json          the user's add-ons: file name -> content in base64
     volumes/HOST.tar     the volumes of the default class on one host
+    hostpaths/HOST.tar   its other volumes, with the paths that they have in the host's folder
     images/NAME.tar      loaded images, the oldest first
     registry.tar         the storage of the local registry
     SHA256SUMS           as `sha256sum` writes it
 
-Format 1 has only the first three kinds. Its snapshot has a checksum of its own.
+Format 2 lacks keys.json and hostpaths/. Format 1 has only about.json, the keys and the snapshot, which has a
+checksum of its own.
 """
 
 from __future__ import annotations
@@ -28,10 +31,11 @@ from pathlib import Path, PurePosixPath
 from typing import IO, Any
 
 from apimachinery import atomicfile
+from deploy.inventory.keys import ENCRYPTION
 from ociimage import streams
 from ociimage.errors import BadImage
 
-FORMAT = 2
+FORMAT = 3
 ABOUT, SNAPSHOT, ADDONS, REGISTRY, SUMS = (
     "about.json",
     "snapshot.db",
@@ -39,12 +43,12 @@ ABOUT, SNAPSHOT, ADDONS, REGISTRY, SUMS = (
     "registry.tar",
     "SHA256SUMS",
 )
-VOLUMES, IMAGES = "volumes", "images"
+OTHER_KEYS = "keys.json"
+VOLUMES, HOST_PATHS, IMAGES = "volumes", "hostpaths", "images"
 SIGNING = ("ca.pem", "ca-key.pem", "service-account.pem", "service-account-key.pem")
-ENCRYPTION = "encryption-config.yaml"
 KEYS = (*SIGNING, ENCRYPTION)
-SINGLE = (ABOUT, SNAPSHOT, ADDONS, REGISTRY, SUMS, *KEYS)
-SEVERAL = re.compile(r"volumes/[a-z0-9][a-z0-9.-]*\.tar|images/loaded-[0-9a-f]+\.tar")
+SINGLE = (ABOUT, SNAPSHOT, ADDONS, REGISTRY, SUMS, OTHER_KEYS, *KEYS)
+SEVERAL = re.compile(r"(volumes|hostpaths)/[a-z0-9][a-z0-9.-]*\.tar|images/loaded-[0-9a-f]+\.tar")
 
 
 class BackupError(ValueError):
@@ -53,7 +57,10 @@ class BackupError(ValueError):
 
 @dataclass(frozen=True)
 class About:
-    """The description of a backup. `loaded` and `pushed` name the images, also if they were left out."""
+    """The description of a backup. `loaded` and `pushed` name the images, also if they were left out.
+
+    `lacks` has a line for each volume or object whose data the backup does not have.
+    """
 
     format: int
     cluster: str
@@ -61,6 +68,7 @@ class About:
     without: list[str] = field(default_factory=list)
     loaded: list[str] = field(default_factory=list)
     pushed: list[str] = field(default_factory=list)
+    lacks: list[str] = field(default_factory=list)
 
     def encoded(self) -> bytes:
         """The content of about.json."""
@@ -77,7 +85,7 @@ class Writer:
 
     def __init__(self, file: IO[bytes]) -> None:
         self._file = file
-        self._sums: dict[str, str] = {}
+        self._places: dict[str, tuple[int, int]] = {}  # the start and the size of each member's content
 
     def add(self, name: str, content: bytes) -> None:
         """Add a small member."""
@@ -86,7 +94,7 @@ class Writer:
 
     @contextlib.contextmanager
     def member(self, name: str) -> Iterator[IO[bytes]]:
-        """The file, to which the block or its programs append a member. After an error, there is none."""
+        """The file, to which the block appends a member. After an error, there is none."""
         if not is_member(name):
             raise BackupError(f"a backup cannot have {name!r}, since `restore` would not read it")
         file, info = self._file, tarfile.TarInfo(name)
@@ -104,12 +112,31 @@ class Writer:
         info.size = os.fstat(file.fileno()).st_size - start
         file.seek(head)
         file.write(info.tobuf(tarfile.GNU_FORMAT))
-        self._sums[name] = _copy(file, None)
+        file.seek(0, os.SEEK_END)
         file.write(bytes(-info.size % tarfile.BLOCKSIZE))
+        self._places[name] = start, info.size
+
+    @contextlib.contextmanager
+    def all_or_none(self) -> Iterator[None]:
+        """After an error in the block, none of the members that it has added stays."""
+        end, before = self._file.seek(0, os.SEEK_END), dict(self._places)
+        try:
+            yield
+        except Exception:
+            self._file.truncate(end)
+            self._places = before
+            raise
+
+    def _checksum(self, start: int, size: int) -> str:
+        digest = hashlib.sha256()
+        self._file.seek(start)
+        for offset in range(0, size, streams.CHUNK):
+            digest.update(self._file.read(min(streams.CHUNK, size - offset)))
+        return digest.hexdigest()
 
     def finish(self) -> None:
-        """Add the checksums and the end of the tar."""
-        self.add(SUMS, _listed(self._sums))
+        """Add the checksums and the end of the tar. They come only now, so that no pause lasts longer."""
+        self.add(SUMS, _listed({name: self._checksum(*place) for name, place in self._places.items()}))
         self._file.write(bytes(2 * tarfile.BLOCKSIZE))
         self._file.flush()
 
@@ -118,13 +145,12 @@ def _listed(sums: Mapping[str, str]) -> bytes:
     return "".join(f"{digest}  {name}\n" for name, digest in sums.items()).encode()
 
 
-def _copy(source: IO[bytes], target: IO[bytes] | None) -> str:
-    """Read the rest of a file, and return its checksum."""
+def _copy(source: IO[bytes], target: IO[bytes]) -> str:
+    """Copy the rest of a file, and return its checksum."""
     digest = hashlib.sha256()
     while piece := source.read(streams.CHUNK):
         digest.update(piece)
-        if target is not None:
-            target.write(piece)
+        target.write(piece)
     return digest.hexdigest()
 
 
@@ -153,6 +179,7 @@ class Content:
     folder: Path
     names: tuple[str, ...]
     addons: Mapping[str, bytes]
+    other_keys: Mapping[str, bytes]  # by their path on a controller, without the first slash
 
     @property
     def snapshot(self) -> Path:
@@ -160,7 +187,7 @@ class Content:
         return self.folder / SNAPSHOT
 
     def below(self, part: str) -> list[Path]:
-        """The files of VOLUMES or IMAGES."""
+        """The files of VOLUMES, HOST_PATHS or IMAGES."""
         return [self.folder / name for name in self.names if name.startswith(f"{part}/")]
 
 
@@ -173,7 +200,7 @@ def read(path: Path, folder: Path) -> Content:
         if about is None or about.format <= FORMAT:
             _check(sums, folder, has_sums=SUMS in sums or about is None or about.format > 1)
             assert about is not None
-            return Content(about, folder, tuple(sums), _addons(folder / ADDONS))
+            return Content(about, folder, tuple(sums), _files(folder / ADDONS), _files(folder / OTHER_KEYS))
     except (BadImage, ValueError, TypeError, AttributeError, RecursionError) as error:
         cause = error.__cause__ if isinstance(error, BadImage) and error.__cause__ else error
         raise BackupError(f"{path}: is no backup of `hardway backup`, or is damaged ({cause})") from None
@@ -202,7 +229,8 @@ def _about(path: Path) -> About:
     if document["format"] > FORMAT:
         return About(document["format"], "", {})
     about = About(**document)
-    if not all(isinstance(each, str) for each in (*about.network.values(), *about.loaded, *about.pushed)):
+    texts = (*about.network.values(), *about.loaded, *about.pushed, *about.lacks)
+    if not all(isinstance(each, str) for each in texts):
         raise ValueError(f"{ABOUT} has a field of a wrong type")
     if not all(re.fullmatch(r"localhost(:\d+)?/.+", name) for name in about.pushed):
         raise ValueError(f"{ABOUT} names a pushed image of another registry")
@@ -221,13 +249,13 @@ def _check(sums: Mapping[str, str], folder: Path, *, has_sums: bool) -> None:
                 raise ValueError(f"{name!r} has another checksum" if name in sums else f"it lacks {name!r}")
 
 
-def encoded_addons(files: Mapping[str, bytes]) -> bytes:
-    """The content of addons.json."""
+def encoded_files(files: Mapping[str, bytes]) -> bytes:
+    """The content of addons.json or keys.json."""
     return json.dumps({name: base64.b64encode(data).decode() for name, data in files.items()}).encode()
 
 
-def _addons(path: Path) -> dict[str, bytes]:
+def _files(path: Path) -> dict[str, bytes]:
     files = json.loads(path.read_bytes()) if path.exists() else {}
     if any(PurePosixPath(name).is_absolute() or ".." in PurePosixPath(name).parts for name in files):
-        raise ValueError(f"{ADDONS} names a file outside of its folder")
+        raise ValueError(f"{path.name} names a file outside of its folder")
     return {name: base64.b64decode(text) for name, text in files.items()}

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import shlex
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
+from typing import IO
 
 from apimachinery.objects import Object
-from apimachinery.protobuf import envelope
 from deploy.access.control import HostDown
 from deploy.backup import programs
-from deploy.backup.archive import ENCRYPTION, SNAPSHOT, BackupError, Writer
+from deploy.backup.archive import BackupError
 from deploy.backup.programs import Failed, Way
-from deploy.plan.units import ETC, ETCDCTL, units_for
+from deploy.inventory.keys import Keyring
+from deploy.plan.units import ETCDCTL, units_for
 from deploy.topology import Host, Topology
 
 # A member responds to this read only with a quorum, and only once it has applied all acknowledged writes.
@@ -29,25 +29,17 @@ REVISIONS = 1_000_000_000
 """More revisions than a cluster writes after a backup. Clients must not see one of them twice."""
 
 
-def save(topology: Topology, way: Way, writer: Writer, say: Callable[[str], None]) -> None:
-    """Add a snapshot of the first member that is known to be up to date. Raises BackupError, OSError.
+def save(topology: Topology, way: Way, file: IO[bytes], say: Callable[[str], None]) -> Host:
+    """Write a snapshot of the first member that is known to be up to date. Returns that member's host.
 
-    The key of its Secrets comes from the same host, where the user may have rotated it.
+    Raises BackupError, OSError.
     """
-    host = _save_snapshot(topology, way, writer, say)
-    try:
-        with writer.member(ENCRYPTION) as file:
-            programs.append(way(host, f"cat {ETC}/{ENCRYPTION}"), file)
-    except (HostDown, Failed) as error:
-        raise BackupError(f"{host.name}: its encryption key cannot be read: {error}") from None
-
-
-def _save_snapshot(topology: Topology, way: Way, writer: Writer, say: Callable[[str], None]) -> Host:
     problems: dict[str, str] = {}
     for host in list(topology.by_role("controller")) * ROUNDS:
         try:
-            with writer.member(SNAPSHOT) as file:
-                programs.append(way(host, SAVE), file)
+            file.seek(0)
+            file.truncate()
+            programs.append(way(host, SAVE), file)
             return host
         except HostDown:
             problems[host.name] = "it is down"
@@ -59,36 +51,28 @@ def _save_snapshot(topology: Topology, way: Way, writer: Writer, say: Callable[[
     raise BackupError(f"no etcd member gives a snapshot with all writes: {said}")
 
 
-def objects(snapshot: Path, prefixes: Iterable[str]) -> dict[str, Object]:
-    """The objects of a snapshot by their keys. Raises BackupError.
-
-    Objects that are encrypted are left out.
-    """
+def values(snapshot: Path) -> dict[str, bytes]:
+    """The values of a snapshot by their keys. Raises BackupError."""
     from etcdlite.mvcc.errors import DatabaseDamaged
     from etcdlite.tools import offline
 
     try:
-        values = offline.values(snapshot, tuple(prefix.encode() for prefix in prefixes))
+        found = offline.values(snapshot, (b"",))
     except DatabaseDamaged as error:
         raise BackupError(f"the snapshot cannot be restored: {error}") from None
-    found = {}
-    for key, value in values.items():
-        with contextlib.suppress(ValueError):
-            found[key.decode()] = (
-                envelope.read(value) if value.startswith(envelope.MAGIC) else json.loads(value)
-            )
-    return found
+    return {key.decode(errors="backslashreplace"): value for key, value in found.items()}
 
 
-def change(snapshot: Path, changed: Mapping[str, Object]) -> None:
-    """Replace objects that `objects` has returned."""
+def change_volumes(snapshot: Path, changed: Mapping[str, Object], keyring: Keyring) -> None:
+    """Replace PersistentVolumes, by their keys."""
     from etcdlite.tools import offline
 
-    if changed:
-        values = {
-            key.encode(): json.dumps(each, separators=(",", ":")).encode() for key, each in changed.items()
-        }
-        offline.replace_values(snapshot, values)
+    stored = {}
+    for key, volume in changed.items():
+        plain = json.dumps(volume, separators=(",", ":")).encode()
+        stored[key.encode()] = keyring.sealed("persistentvolumes", key, plain)
+    if stored:
+        offline.replace_values(snapshot, stored)
 
 
 def make_member(snapshot: Path, topology: Topology, host: Host, data_dir: Path, *, bump: bool = True) -> None:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import math
 import os
+import select
 import subprocess
 import tempfile
 import time
@@ -26,13 +28,24 @@ class Failed(Exception):
         self.code = code
 
 
-def append(command: Sequence[str], target: IO[bytes], exit_codes: Sequence[int] = (0,)) -> None:
+def append(
+    command: Sequence[str],
+    target: IO[bytes],
+    exit_codes: Sequence[int] = (0,),
+    on_progress: Callable[[], None] = lambda: None,
+) -> None:
     """Append the output of a program to a file. Raises Failed, OSError."""
     with tempfile.TemporaryFile() as errors:
-        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=target, stderr=errors)
+        # It writes to a pipe. Given the file itself, a child that outlives it would go on writing there.
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors)
+        assert process.stdout is not None
         try:
-            code = _wait(process, target)
+            _copy(process.stdout.fileno(), target, on_progress)
+            code = process.wait(SILENCE)
+        except subprocess.TimeoutExpired:
+            raise Failed(f"it has not exited in {SILENCE:g} s") from None
         finally:
+            process.stdout.close()
             _stop(process)
         errors.seek(0)
         lines = errors.read().decode(errors="replace").strip().splitlines()
@@ -43,16 +56,19 @@ def append(command: Sequence[str], target: IO[bytes], exit_codes: Sequence[int] 
         raise Failed(causes[-1] if causes else f"exit code {code}", code)
 
 
-def _wait(process: subprocess.Popen[bytes], target: IO[bytes]) -> int:
-    size, since = -1, 0.0
+def _copy(source: int, target: IO[bytes], on_progress: Callable[[], None]) -> None:
+    """Copy to the end of the pipe. It reports progress once in LOOK seconds."""
+    reported = -math.inf
     while True:
-        try:
-            return process.wait(LOOK)
-        except subprocess.TimeoutExpired:
-            if (now := os.fstat(target.fileno()).st_size) != size:
-                size, since = now, time.monotonic()
-            elif time.monotonic() - since > SILENCE:
-                raise Failed(f"nothing has come for {SILENCE:g} s") from None
+        if not select.select([source], [], [], SILENCE)[0]:
+            raise Failed(f"nothing has come for {SILENCE:g} s")
+        if not (piece := os.read(source, 1 << 20)):
+            target.flush()
+            return
+        target.write(piece)
+        if time.monotonic() > reported + LOOK:
+            on_progress()
+            reported = time.monotonic()
 
 
 def _stop(process: subprocess.Popen[bytes]) -> None:

@@ -1,11 +1,13 @@
-"""Begins a new cluster with the content of a backup, before its first `up`."""
+"""Builds a cluster from a backup, before its first `up`. It checks the whole file before all else."""
 
 from __future__ import annotations
 
 import contextlib
 import os
+import shlex
 import subprocess
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -13,14 +15,23 @@ from deploy.addons.folders import PRIVATE
 from deploy.backup import archive, etcd, images, plan, volumes
 from deploy.backup.archive import BackupError, Content
 from deploy.backup.save import addresses
+from deploy.bringup import handover
 from deploy.bringup.registries import CERTS_D
 from deploy.gateway.plan import REGISTRY_PORT
 from deploy.hosts.start import write_files
+from deploy.inventory import keys, objects, places, replacement
+from deploy.inventory.folders import Inventory
+from deploy.inventory.keys import Keyring
+from deploy.inventory.volumes import some
 from deploy.plan import folder, losses
 from deploy.plan.state import State
-from deploy.plan.units import ADDONS
-from deploy.topology import Topology
+from deploy.plan.units import ADDONS, ETC
+from deploy.topology import Host, Topology
 from ociimage.errors import BadImage
+
+
+class ClusterExists(BackupError):
+    """The backup is whole, but the state folder has a cluster. The message says how to replace it."""
 
 
 @dataclass(frozen=True)
@@ -65,13 +76,11 @@ def check(about: archive.About, topology: Topology) -> None:
 @contextlib.contextmanager
 def prepared(file: Path, topology: Topology, state: State) -> Iterator[Restoration]:
     """Unpack and check a backup in the state folder, until the block ends. Raises BackupError, OSError."""
-    if has_cluster(state.root):
-        raise BackupError(
-            f"restore: cluster {topology.name!r} exists already; `hardway clean` removes it with its data"
-        )
     state.make()
+    replacement.finish(state)
     scratch = state.root / losses.RESTORING
-    folder.remove(scratch)  # of a restore that was killed
+    was_interrupted, had_cluster = scratch.exists(), has_cluster(state.root)
+    folder.remove(scratch)
     scratch.mkdir(mode=0o700)
     finished = False
     try:
@@ -82,21 +91,25 @@ def prepared(file: Path, topology: Topology, state: State) -> Iterator[Restorati
     except BadImage as error:
         raise BackupError(f"{file}: {error}") from None
     finally:
-        folder.remove(scratch)
-        if not finished and has_cluster(state.root):
-            scratch.mkdir()  # a part is in place, so `up` must see that the rest is not
+        if not (scratch / losses.READY).exists():  # otherwise the next command goes on with it
+            folder.remove(scratch)
+            if not finished and (was_interrupted or (has_cluster(state.root) and not had_cluster)):
+                scratch.mkdir()  # a part may be in place, so `up` must see that the rest is not
 
 
 def _fitted(content: Content, topology: Topology) -> Restoration:
-    stored = etcd.objects(content.snapshot, (plan.STORED_VOLUMES, plan.STORED_PODS))
+    values, keyring = etcd.values(content.snapshot), Keyring((content.folder / keys.ENCRYPTION).read_bytes())
+    stored = objects.decoded(values, keyring)
     saved = {tar: volumes.names(tar) for tar in content.below(archive.VOLUMES)}
     workers = [host.name for host in topology.nodes]
     placement = plan.place(stored, {tar.stem: names for tar, names in saved.items()}, workers)
-    etcd.change(content.snapshot, placement.changed)
+    etcd.change_volumes(content.snapshot, placement.changed, keyring)
     registry = "" if topology.on_machines else topology.local_registry_name or ""
-    gone = (*placement.gone, *plan.losses(content.about, stored, registry))
+    gone = [*placement.gone, *plan.losses(content.about, stored, registry)]
+    if content.about.format < 3 and (closed := keyring.unreadable(values)):  # later ones name them
+        gone.append(f"a key that opens {some(closed)}")
     return Restoration(
-        content, placement, saved, gone, plan.former_registries(content.about, stored, registry)
+        content, placement, saved, tuple(gone), plan.former_registries(content.about, stored, registry)
     )
 
 
@@ -108,33 +121,81 @@ def write_keys(content: Content, pki: Path) -> None:
             file.write((content.folder / name).read_bytes())
 
 
-def into_local_cluster(file: Path, topology: Topology, state: State) -> list[str]:
+def into_local_cluster(
+    file: Path,
+    topology: Topology,
+    state: State,
+    *,
+    stop_old: Callable[[], AbstractContextManager[object]] | None = None,
+    record: Callable[[Path], None] = lambda root: None,
+) -> list[str]:
     """Restore a cluster of simulated hosts. Returns the lines for the user. Raises BackupError, OSError.
 
-    All is built beside its place, and gets there at the end. So a failure leaves no half cluster.
+    All is built beside its place, and gets there at the end. So a failure leaves no half cluster. A cluster
+    that is there is replaced only with `stop_old`, in whose block it is down. `record` writes the applied
+    topology into a folder.
     """
     with prepared(file, topology, state) as made:
-        content, new = made.content, State(state.name, made.content.folder / "new")
-        for host in topology.by_role("controller"):
-            etcd.make_member(content.snapshot, topology, host, new.host(host.name) / "var-lib" / "etcd")
-            files = {name: (data, PRIVATE) for name, data in content.addons.items()}
-            write_files(new.host(host.name) / ADDONS.lstrip("/"), files)
-        for host in topology.nodes:
-            _fill_worker(made, topology, new, host.name)
-        if archive.REGISTRY in content.names:
-            _run(
-                volumes.unpack_script(str(images.storage(new)), owners=False),
-                content.folder / archive.REGISTRY,
-            )
-        write_keys(content, new.root / "pki")
-        images.bring_back(content.below(archive.IMAGES), state.images)
-        for name in ("pki", "hosts"):
-            (new.root / name).rename(state.root / name)
-        return made.report()
+        exists = has_cluster(state.root)
+        if exists and stop_old is None:
+            raise ClusterExists(_exists_already(file, topology, state))
+        new = State(state.name, made.content.folder / "new")
+        _build(made, topology, new)
+        record(new.root)
+        images.bring_back(made.content.below(archive.IMAGES), state.images)
+        with stop_old() if exists and stop_old else contextlib.nullcontext():
+            state.refuse_running()
+            old = replacement.commit(state, new.root)
+        kept = [f"The volumes, keys and etcd's data of the old cluster are in {old}."] if old else []
+        return [*made.report(), *kept]
+
+
+def _exists_already(file: Path, topology: Topology, state: State) -> str:
+    found = Inventory.of(topology, state, objects.current(topology, state)).volumes
+    titles = [volume.title for volume in found if volume.persistent is not None]
+    return (
+        f"restore: the backup is whole, but cluster {topology.name!r} exists already"
+        + (f", with {some(titles)}" if titles else "")
+        + f". `hardway restore --replace {shlex.quote(str(file))}` replaces it, and keeps its data aside"
+    )
+
+
+def _build(made: Restoration, topology: Topology, new: State) -> None:
+    content = made.content
+    for host in topology.by_role("controller"):
+        etcd.make_member(content.snapshot, topology, host, keys.etcd_folder(topology, new, host))
+        files = {name: (data, PRIVATE) for name, data in content.addons.items()}
+        write_files(new.host(host.name) / ADDONS.lstrip("/"), files)
+        for path, data in keys_of_controller(content, topology, new, host).items():
+            write_files(new.host(host.name), {str(places.folder_of(path)): (data, PRIVATE)})
+    for host in topology.nodes:
+        _fill_worker(made, topology, new, host.name)
+    # A host that the topology lacks gets its folder too. So it is a former worker, and `up` hands over.
+    for tar in content.below(archive.HOST_PATHS):
+        unpack_host_paths(tar, new.host(tar.stem))
+        if (successor := made.placement.hosts.get(tar.stem, tar.stem)) != tar.stem:
+            handover.name_successor(new, tar.stem, successor)
+    if archive.REGISTRY in content.names:
+        script = volumes.unpack_script(str(images.storage(new)), owners=False)
+        _run(script, content.folder / archive.REGISTRY)
+    write_keys(content, new.root / "pki")
+
+
+def keys_of_controller(content: Content, topology: Topology, new: State, host: Host) -> dict[str, bytes]:
+    """The keys at paths that `up` does not know, by those paths."""
+    configuration = (content.folder / keys.ENCRYPTION).read_bytes()
+    paths = keys.encryption_paths(topology, new, host)
+    found = {path: configuration for path in paths if path != f"{ETC}/{keys.ENCRYPTION}"}
+    return found | {f"/{path}": data for path, data in content.other_keys.items()}
+
+
+def unpack_host_paths(tar: Path, base: Path) -> None:
+    """Unpack the other volumes of a host into a folder like that of a host. Raises BackupError."""
+    _run(volumes.unpack_script(str(base), owners=_has_users()), tar)
 
 
 def _fill_worker(made: Restoration, topology: Topology, state: State, host: str) -> None:
-    directory = str(volumes.local_path(state, host))
+    directory = str(places.provisioned(state, host))
     for tar in made.tars(host):
         _run(volumes.unpack_script(directory, owners=_has_users()), tar)
     if empty := made.placement.empty.get(host):

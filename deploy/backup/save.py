@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -9,15 +10,22 @@ from pathlib import Path
 from deploy import addons
 from deploy.access.control import Control
 from deploy.addons.folders import REMOVED, Folders
-from deploy.backup import archive, etcd, images, volumes
-from deploy.backup.archive import About
+from deploy.backup import archive, etcd, images, keys, volumes
+from deploy.backup.archive import About, BackupError, Writer
 from deploy.backup.programs import Way
+from deploy.bringup import handover
 from deploy.images import stored
+from deploy.inventory import objects
+from deploy.inventory.folders import Inventory
+from deploy.inventory.keys import BY_A_PLUGIN, ENCRYPTION
+from deploy.inventory.volumes import some
+from deploy.plan import folder, losses
 from deploy.plan.state import State
 from deploy.system import namespaces
 from deploy.topology import Host, Topology
 
 PARTS = (archive.VOLUMES, archive.IMAGES)  # that the user can leave out
+UNREADABLE = "unreadable"  # so can objects that no key opens
 
 
 @dataclass(frozen=True)
@@ -56,25 +64,58 @@ def addresses(topology: Topology) -> dict[str, str]:
 
 
 def save(source: Source, file: Path, without: Collection[str], say: Callable[[str], None]) -> About:
-    """Write a backup. Raises BackupError, OSError."""
+    """Write a backup. The caller has the cluster's lock. Raises BackupError, OSError."""
     topology, state = source.topology, source.state
-    keys = {name: (state.root / "pki" / name).read_bytes() for name in archive.SIGNING}
+    if handover.is_unfinished(state) or (state.root / losses.RESTORING / losses.READY).exists():
+        raise BackupError("a command was interrupted while it moved data: `hardway up` finishes that")
+    signing = {name: (state.root / "pki" / name).read_bytes() for name in archive.SIGNING}
     with (
         stored.alone(state.images, lambda: say("a load is under way: waiting")),
         archive.writing(file) as writer,
     ):
-        names = images.loaded(state), images.pushed(topology, state)
-        about = About(archive.FORMAT, topology.name, addresses(topology), sorted(without), *names)
-        small = {
-            archive.ABOUT: about.encoded(),
-            **keys,
-            archive.ADDONS: archive.encoded_addons(source.addons),
-        }
-        for name, content in small.items():
+        for name, content in {**signing, archive.ADDONS: archive.encoded_files(source.addons)}.items():
             writer.add(name, content)
-        etcd.save(topology, source.way, writer, say)
-        for host in () if archive.VOLUMES in without else source.workers:
-            volumes.save(host, state, source.way, writer)
+        inventory, lacks = _save_objects(source, writer, without, say)
+        if archive.VOLUMES not in without:
+            lacks += inventory.outside([host.name for host in source.workers])
+            for host in source.workers:
+                volumes.save(host, inventory, source.way, writer)
         if archive.IMAGES not in without:
             images.save(state, writer)
+        names = images.loaded(state), images.pushed(topology, state)
+        about = About(archive.FORMAT, topology.name, addresses(topology), sorted(without), *names, lacks)
+        writer.add(archive.ABOUT, about.encoded())
     return about
+
+
+def _save_objects(
+    source: Source, writer: Writer, without: Collection[str], say: Callable[[str], None]
+) -> tuple[Inventory, list[str]]:
+    """Add a snapshot and its keys. Returns its inventory, and lines for the objects that cannot be read."""
+    topology, state, way = source.topology, source.state, source.way
+    scratch = state.root / folder.SAVING
+    folder.remove(scratch)  # of a backup that was killed
+    scratch.mkdir(mode=0o700)
+    try:
+        with (scratch / archive.SNAPSHOT).open("w+b") as snapshot:
+            host = etcd.save(topology, way, snapshot, say)
+            snapshot.seek(0)
+            with writer.member(archive.SNAPSHOT) as member:
+                shutil.copyfileobj(snapshot, member)
+        values = etcd.values(scratch / archive.SNAPSHOT)
+    finally:
+        folder.remove(scratch)
+    choice = keys.choose(topology, state, way, host, values)
+    if choice.unreadable and UNREADABLE not in without:
+        raise BackupError(
+            f"no key of the cluster opens {some(choice.unreadable)}. "
+            f"Put their key back into {choice.origin}, or delete them. "
+            f"`--without {UNREADABLE}` saves the rest"
+        )
+    writer.add(ENCRYPTION, choice.keyring.configuration)
+    others = {path.lstrip("/"): content for path, content in keys.others(topology, state, way, host).items()}
+    writer.add(archive.OTHER_KEYS, archive.encoded_files(others))
+    lacks = [f"a key that opens {some(choice.unreadable)}"] if choice.unreadable else []
+    if any(value.startswith(BY_A_PLUGIN) for value in values.values()):
+        lacks.append("the keys of the KMS plugin, which its objects need")
+    return Inventory.of(topology, state, objects.decoded(values, choice.keyring)), lacks

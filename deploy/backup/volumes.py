@@ -1,7 +1,8 @@
-"""The volumes of our StorageClasses in a backup: one tar for each host, made and unpacked by GNU tar.
+"""The volumes in a backup: tars for each host, made and unpacked by GNU tar.
 
-The containers that use them are stopped while they are copied. So the copy is what a sudden end of these
-programs would leave, from which a database recovers. A copy of files that change would be no such state.
+The containers that use them are paused while they are copied. So the copy is what a sudden end of these
+programs would leave, from which a database recovers. A copy of files that change would be no such state. So
+it counts only if no file has changed since it began.
 """
 
 from __future__ import annotations
@@ -11,45 +12,30 @@ import tarfile
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from controllers.localpath.plan import Settings
-from deploy.access.control import HostDown
-from deploy.backup import programs
-from deploy.backup.archive import VOLUMES, BackupError, Writer
+from deploy.backup import pause, programs
+from deploy.backup.archive import HOST_PATHS, VOLUMES, BackupError, Writer
 from deploy.backup.programs import Failed, Way
-from deploy.plan.state import State
+from deploy.inventory import places
+from deploy.inventory.folders import Inventory
 from deploy.topology import Host
 from ociimage import streams
 
-DIRECTORY = Settings().directory
+DIRECTORY = places.PROVISIONED
 REPLACED = f"{DIRECTORY}-replaced"
 OPTIONS = "--numeric-owner --xattrs --xattrs-include='*' --acls"
 ATTEMPTS = 3
 CHANGED = 1  # the exit code of tar for files that changed while it read them
-# Stops each process that has one of the volumes "$@" mounted in a container. A new round finds the children
-# that were started meanwhile. The kubelet's own mounts do not count: the host's services see them too.
-HOLD = """
-held=
-trap '[ -z "$held" ] || kill -CONT $held 2> /dev/null' EXIT
-trap 'exit 2' HUP INT TERM PIPE
-for round in $(seq 100); do
-  running=
-  for pid in $(grep -sHF "$(printf '%s\\n' "$@")" /proc/[0-9]*/mountinfo | cut -d' ' -f1,5 |
-      grep -v ' .*/var/lib/kubelet/' | cut -d/ -f3 | sort -un); do
-    [ /proc/$pid/root -ef / ] || grep -qs '^State:.[TtZ]' /proc/$pid/status ||
-      { held="$pid $held" running=1; kill -STOP $pid 2> /dev/null; }
-  done
-  [ -n "$running" ] || break
-  sleep 0.02
-done
+# Copies the files "$@". The times of files have steps of some milliseconds, hence the sleep.
+COPY = f"""
+began=$(date +%s.%N) && sleep 0.02
+tar -c -b 128 --format=posix --sparse {OPTIONS} -f - -- "$@" || exit
+changed=$(find "$@" \\( -type f -o -type d \\) -newerct "@$began" ! -newerct now -print -quit) ||
+  exit {CHANGED}
+[ -z "$changed" ] || {{ echo "$changed has changed during the copy" >&2; exit {CHANGED}; }}
 """
 
 
-def local_path(state: State, host: str) -> Path:
-    """The volumes of a simulated host, as a folder of the machine."""
-    return state.host(host) / "var-lib" / Path(DIRECTORY).name
-
-
-def copy_script(directory: str, *, hold: bool) -> str:
+def copy_script(directory: str) -> str:
     """A shell command that writes the volumes in `directory` as a tar, or nothing if there are none."""
     place = shlex.quote(directory)
     return f"""
@@ -57,30 +43,42 @@ def copy_script(directory: str, *, hold: bool) -> str:
 cd {place} || exit 2
 set -- pvc-*
 [ -e "$1" ] || exit 0
-{HOLD if hold else ""}
-tar -c --format=posix --sparse {OPTIONS} -f - -- "$@"
-"""
+{COPY}"""
 
 
-def save(host: Host, state: State, way: Way, writer: Writer) -> None:
-    """Add the volumes of one host. Raises BackupError, OSError."""
+def save(host: Host, inventory: Inventory, way: Way, writer: Writer) -> None:
+    """Add the volumes of one host, all of one moment. Raises BackupError, OSError."""
     for attempts_left in reversed(range(ATTEMPTS)):
         try:
-            with writer.member(f"{VOLUMES}/{host.name}.tar") as file:
-                programs.append(_copy_command(host, state, way), file)
+            with writer.all_or_none():
+                _save_once(host, inventory, way, writer)
             return
         except Failed as error:
-            if error.code != CHANGED or not attempts_left:
+            may_succeed = error.code == CHANGED or isinstance(error, pause.Expired)
+            if not may_succeed or not attempts_left:
                 raise BackupError(
                     f"{host.name}: its volumes cannot be copied: {error}. `--without volumes` saves the rest"
                 ) from None
 
 
-def _copy_command(host: Host, state: State, way: Way) -> Sequence[str]:
-    try:
-        return way(host, copy_script(DIRECTORY, hold=True))
-    except HostDown:  # a simulated host, on which nothing runs
-        return ["sh", "-c", copy_script(str(local_path(state, host.name)), hold=False)]
+def _save_once(host: Host, inventory: Inventory, way: Way, writer: Writer) -> None:
+    state, folders = inventory.state, inventory.host_paths(host.name)
+    copies: dict[str, Sequence[str]] = {}
+    if inventory.topology.on_machines:
+        copies[VOLUMES] = way(host, copy_script(DIRECTORY))
+    elif any(places.provisioned(state, host.name).glob("pvc-*")):
+        copies[VOLUMES] = ["sh", "-c", copy_script(str(places.provisioned(state, host.name)))]
+    if folders:
+        # From the host's folder, since the host itself also sees the machine's files at these paths.
+        script = f"cd {shlex.quote(str(state.host(host.name)))} || exit 2\n{COPY}"
+        copies[HOST_PATHS] = ["sh", "-c", script, "sh", *map(str, folders)]
+    if not copies:
+        return
+    paths = [DIRECTORY, *(str(places.path_of(folder)) for folder in folders)]
+    with pause.paused(host, state, way, paths) as on_progress:
+        for part, command in copies.items():
+            with writer.member(f"{part}/{host.name}.tar") as file:
+                programs.append(command, file, on_progress=on_progress)
 
 
 def names(archive: Path) -> set[str]:

@@ -46,19 +46,22 @@ class Snapshot:
     def of(cls, file: Path) -> Snapshot:
         return cls(file.absolute(), decoded(content_of(file)) if file.is_file() else None)
 
-    def record(self, root: Path) -> None:
-        """Make this the applied topology of the cluster in `root`. Raises OSError."""
+    def record(self, root: Path, into: Path | None = None) -> None:
+        """Make this the applied topology of the cluster in `root`. Raises OSError.
+
+        With `into`, the file is written to that folder, from which it gets to `root` later.
+        """
         if self.text is None:
-            forget(root)
+            forget(into or root)
         elif self.file != root / APPLIED:
             is_named = self.file not in (clusters.DEFAULT, root / clusters.KEPT)
-            _write(root, self.text, Origin(self.file, is_named))
-        (root / folder.RECOVERED).unlink(missing_ok=True)
+            _write(root, self.text, Origin(self.file, is_named), into)
+        ((into or root) / folder.RECOVERED).unlink(missing_ok=True)
 
 
-def _write(root: Path, text: str, source: Origin) -> None:
+def _write(root: Path, text: str, source: Origin, into: Path | None = None) -> None:
     content = text.removesuffix("\n") + source.line(root)
-    atomicfile.write_for_owner(root / APPLIED, content.encode(), atomicfile.PUBLIC)
+    atomicfile.write_for_owner((into or root) / APPLIED, content.encode(), atomicfile.PUBLIC)
 
 
 def forget(root: Path) -> None:

@@ -117,8 +117,8 @@ def _refuse_fewer(before: sizes.Document, wanted: sizes.Document) -> None:
     ]
     if members[0] != members[1]:
         raise TopologyError(
-            f"--controllers: the cluster has {len(members[0])} etcd members; another number needs"
-            " `hardway clean` first"
+            f"--controllers: the cluster has {len(members[0])} etcd members. For another number, run "
+            "`hardway backup FILE`, and `hardway restore FILE --name NEW --controllers NUMBER`"
         )
     gone = {host["name"] for host in before["hosts"]} - {host["name"] for host in wanted["hosts"]}
     if gone:

@@ -19,13 +19,24 @@ from pathlib import Path
 from typing import Any
 
 from componentbase import installed
+from deploy import ROOT
 from deploy.access.control import Control
 from deploy.bringup import diagnostics, extras
 from deploy.bringup.checkresult import CheckResult
 from deploy.gateway import claim
 from deploy.plan.configs import CNI_BIN, Machine
 from deploy.plan.state import State
-from deploy.system import cgroups, debs, interpreters, kernel, packages, preflight, rootless, statedir
+from deploy.system import (
+    cgroups,
+    debs,
+    generated,
+    interpreters,
+    kernel,
+    packages,
+    preflight,
+    rootless,
+    statedir,
+)
 from deploy.topology import Topology
 
 CAP_SYS_RESOURCE = 24
@@ -343,6 +354,8 @@ def capability_note() -> CheckResult:
 def examine(topology: Topology, state: Path, *, cluster_up: bool) -> Iterator[CheckResult]:
     """Run all checks, basic ones first. The port is checked only while no cluster uses it."""
     yield _python()
+    if stale := generated.problem(ROOT):
+        yield CheckResult("generated code", False, stale, generated.remedy(ROOT))
     root = _root()
     yield root
     absent = packages.missing(runtime=topology.runtime, proxy_mode=topology.network.proxy_mode)

@@ -6,15 +6,18 @@ import contextlib
 import os
 import signal
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
 from deploy.access import kubeconfig
 from deploy.access.control import Control, HostDown, Refused
+from deploy.bringup import grace
 from deploy.hosts import network, staticpods, storage
 from deploy.hosts import start as hosts
+from deploy.inventory import objects
+from deploy.inventory.folders import Inventory
 from deploy.plan import configs, folder
 from deploy.plan.state import State
 from deploy.plan.units import static_units
@@ -84,16 +87,43 @@ def _still_runs(control: Control, unit: str) -> bool:
         return False
 
 
-def stop(state: State, topology: Topology) -> Stopped:
-    """Stop the processes of all hosts, then remove the outer namespace, the cgroups and the sockets.
+def stop_pods(
+    state: State, topology: Topology, workers: Sequence[Host], limit: float | None, say: Callable[[str], None]
+) -> None:
+    """Give the pods of these workers their grace period, but at most `limit` seconds."""
+    running = [host for host in workers if Control(host.name, state.socket(host.name)).is_up()]
+    if limit == 0 or not running:
+        return
+    stored = objects.current(topology, state)
+    for volume in Inventory.of(topology, state, stored).in_memory():
+        say(f"warning: {volume.title}: its data in {volume.path} is only in memory, and ends with its host")
+    if seconds := configs.shutdown_seconds(topology):
+        # The kubelets do it themselves, and can still report to the API how their pods terminated.
+        seconds = min(seconds, limit or seconds)
+        say(f"waiting up to {seconds:g} s for the kubelets to stop their pods")
+        hosts.stop_hosts(state, [host.name for host in running], grace=seconds + hosts.STOP_GRACE)
+    else:
+        grace.stop_pods(
+            running,
+            stored,
+            limit,
+            say,
+            start=partial(grace.start_on_local_host, topology, state),
+            stop_kubelet=lambda host: Control(host.name, state.socket(host.name)).stop("kubelet"),
+        )
+
+
+def stop(
+    state: State, topology: Topology, *, limit: float | None = None, say: Callable[[str], None] = print
+) -> Stopped:
+    """Stop all pods and hosts, then remove the outer namespace, the cgroups and the sockets.
 
     Each host exits with its pid 1. Processes that are still in the cluster's cgroups are killed as well.
     """
-    grace = configs.shutdown_seconds(topology)
-    if grace:
-        # Pods get their grace period, and the kubelets can still report to the API how they terminated.
-        workers = [host.name for host in topology.by_role("worker")]
-        hosts.stop_hosts(state, workers, grace=grace + hosts.STOP_GRACE)
+    try:
+        stop_pods(state, topology, topology.by_role("worker"), limit, say)
+    except Exception as error:  # the hosts must stop whatever is broken, also a source that it imports
+        say(f"warning: pods get no grace period: {type(error).__name__}: {error}")
     release_leases(state, topology)
     names = known_hosts(state, topology)
     stopped = hosts.stop_hosts(state, names)

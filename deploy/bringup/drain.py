@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy.access.api import Api, APIError
 from deploy.hosts import start as hosts
-from deploy.plan import folder
+from deploy.hosts import storage
+from deploy.inventory import volumes
 from deploy.plan.state import State
 from deploy.system import cgroups
 
@@ -31,7 +33,7 @@ def _moves(pod: Object) -> bool:
 
 
 class Drain:
-    """Moves the pods of one node away."""
+    """Moves the pods of one node away. A pod whose volume is tied to the node can only be evicted."""
 
     def __init__(self, api: Api, node: str, timeout: float, say: Callable[[str], None]) -> None:
         self._api = api
@@ -49,8 +51,18 @@ class Drain:
     def _move(self, pod: Object) -> None:
         self._until(f"pod {o.key(pod)} cannot be evicted", lambda: self._evicted(pod))
         self._until(f"pod {o.key(pod)} does not terminate", lambda: self._gone(pod))
+        if self._has_tied_volume(pod):
+            self._say(f"{o.key(pod)} is evicted; its volume is on {self._node}")
+            return
         self._until(f"nothing replaces pod {o.key(pod)}", lambda: self._replaced(pod))
-        self._say(f"{o.key(pod)} has moved")
+        self._say(f"{o.key(pod)} " + ("has moved" if _owner(pod)["kind"] == "ReplicaSet" else "is evicted"))
+
+    def _has_tied_volume(self, pod: Object) -> bool:
+        if not (claims := volumes.claims_of(pod)):
+            return False
+        found = self._api.get(volumes.COLLECTIONS[volumes.STORED_VOLUMES])["items"]
+        bound = (o.spec(each).get("claimRef") or {} for each in found if volumes.host_of(each) == self._node)
+        return any(f"{claim.get('namespace')}/{claim.get('name')}" in claims for claim in bound)
 
     def _pods(self) -> list[Object]:
         found = self._api.get(f"/api/v1/pods?fieldSelector=spec.nodeName%3D{self._node}")["items"]
@@ -86,7 +98,7 @@ class Drain:
 
     def _replaced(self, pod: Object) -> bool:
         """True if the pod's ReplicaSet has as many ready pods as it wants, or if the pod has none."""
-        owner = next(iter(pod["metadata"].get("ownerReferences") or ()), {"kind": ""})
+        owner = _owner(pod)
         if owner["kind"] != "ReplicaSet":
             return True
         namespace = f"namespaces/{pod['metadata']['namespace']}"
@@ -98,6 +110,10 @@ class Drain:
             raise
         pods = self._api.get(f"/api/v1/{namespace}/pods")["items"]
         return sum(_serves(each, owner["uid"]) for each in pods) >= int(wanted.get("replicas", 1))
+
+
+def _owner(pod: Object) -> Object:
+    return next(iter(pod["metadata"].get("ownerReferences") or ()), {"kind": ""})
 
 
 def _serves(pod: Object, owner: str) -> bool:
@@ -112,19 +128,34 @@ def _path(pod: Object) -> str:
     return f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods/{pod['metadata']['name']}"
 
 
-def forget(api: Api, name: str) -> None:
-    """Delete the node, if it is there. Raises Unreachable, APIError."""
+@contextlib.contextmanager
+def unless_gone() -> Iterator[None]:
+    """Leave the block quietly if the API lacks an object."""
     try:
-        api.request("DELETE", f"/api/v1/nodes/{name}")
+        yield
     except APIError as error:
         if error.code != 404:
             raise
 
 
-def remove_host(state: State, api: Api, name: str) -> None:
-    """Stop the host of a drained node and delete the node. Raises HostError, Unreachable, APIError."""
+def forget(api: Api, name: str) -> None:
+    """Delete the node, if it is there. Raises Unreachable, APIError."""
+    with unless_gone():
+        api.request("DELETE", f"/api/v1/nodes/{name}")
+
+
+def forget_with_pods(api: Api, name: str) -> None:
+    """Delete the node of a host that is known to be down, and its pods at once."""
+    forget(api, name)
+    for pod in api.get(f"/api/v1/pods?fieldSelector=spec.nodeName%3D{name}")["items"]:
+        options = {"gracePeriodSeconds": 0, "preconditions": {"uid": o.uid(pod)}}
+        with contextlib.suppress(APIError):  # it is gone, or the pod garbage collector will delete it
+            api.request("DELETE", _path(pod), options)
+
+
+def stop_host(state: State, name: str) -> None:
+    """Stop the host of a drained node. Its folder stays. Raises HostError."""
     hosts.stop_hosts(state, [name])
     cgroups.remove(cgroups.find(), state.host_cgroup(name))
-    forget(api, name)
-    folder.remove(state.host(name))
+    storage.log_out(state.host(name))
     state.socket(name).unlink(missing_ok=True)

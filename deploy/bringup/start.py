@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from deploy.access import runtimes
 from deploy.access.goals import Reporter
 from deploy.addons import leftout
-from deploy.bringup import apiclients, doctor, podnetwork, preload
+from deploy.bringup import apiclients, applied, doctor, podnetwork, preload
 from deploy.bringup.checkresult import render
 from deploy.bringup.plan import Plan
 from deploy.gateway import claim, router
@@ -28,7 +28,7 @@ from deploy.images import stock
 from deploy.plan import configs, losses
 from deploy.plan.units import OUTSIDE_FD_VARIABLE, Unit, packages_of
 from deploy.system import cgroups
-from deploy.topology import Host
+from deploy.topology import Host, changes
 
 CONTAINERD = "var-lib/containerd"  # its images, below a host's state
 
@@ -64,6 +64,9 @@ class Start:
     def _check_data(self) -> None:
         root = self.plan.state.root
         losses.check_members(root, [host.name for host in self.plan.topology.by_role("controller")])
+        before = applied.load(root) if losses.has_members(root) else None
+        if before and (refused := changes.refused(before, self.plan.topology)):
+            raise UpError("\n         ".join(map(str, refused)))
         if losses.etcd_is_gone(root):
             self.report.step("warning: no controller has etcd's data any more: the cluster begins empty")
 

@@ -15,9 +15,10 @@ from deploy.access.control import HostDown, Refused
 from deploy.access.goals import Goal, Missed, Reporter, pursue
 from deploy.addons import leftout
 from deploy.addons.folders import Folders
-from deploy.bringup import apiclients, imagegoals, podnetwork, pressure, renewal, updates
+from deploy.bringup import apiclients, applied, imagegoals, podnetwork, pressure, renewal, updates
 from deploy.bringup.crashloop import Watch
 from deploy.bringup.goals import Goals, now
+from deploy.bringup.handover import Handover
 from deploy.bringup.plan import Plan
 from deploy.bringup.progress import Progress
 from deploy.bringup.start import Start, UpError
@@ -25,6 +26,7 @@ from deploy.gateway import router
 from deploy.hosts import started
 from deploy.hosts.edits import Edits
 from deploy.images import origins, stored
+from deploy.inventory import keys, replacement
 from deploy.plan.units import static_units
 from deploy.system import sources
 from deploy.topology import Host, Topology
@@ -54,7 +56,9 @@ class BringUp:
         It calls `on_accepted` once nothing speaks against the topology, before it changes any host.
         Raises UpError, CannotStart, and errors of the parts.
         """
-        topology = self.plan.topology
+        topology, state = self.plan.topology, self.plan.state
+        if note := replacement.settle(state):
+            self.report.step(note)
         up = [host for host in topology.hosts if self.plan.control(host).is_up()]
         down = [host for host in topology.hosts if host not in up]
         holds = not topology.has_static_pods and not any(host.role == "controller" for host in up)
@@ -62,7 +66,9 @@ class BringUp:
         self.refuse_changes(up)
         self.refuse_bare(up)
         start.preflight(down)
-        self.plan.state.make()
+        state.make()
+        handover, copies = Handover(topology, state, self.report.step), keys.copies(state)
+        handover.before_the_start(applied.load(state.root))
         on_accepted()
         changed = self.plan.make_certificates(self.report).changed
         with imagegoals.building(self.plan) as images:
@@ -75,8 +81,11 @@ class BringUp:
             self._renew_certificates(up, goals)
             controls = [*map(self.plan.control, topology.hosts), router.control(self.plan.state)]
             watch = Watch(self.plan.state, controls, self.report.step)
+            for copy in sorted(keys.copies(state) - copies):
+                self.report.step(f"a key on a host was replaced by the cluster's; the old one is in {copy}")
             if not (missed := self.pursue(goals.all(), (watch.check, images.check))):
                 watch.settle()
+                handover.after_the_start(goals.api)
             return missed
 
     def pursue(self, goals: Sequence[Goal], checks: Sequence[Callable[[], None]] = ()) -> Sequence[Missed]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import resource
 import select
@@ -89,8 +90,23 @@ def prepare(state: State, plan: HostPlan) -> None:
     store = base / "var-lib/etcd"
     if store.is_dir():
         store.chmod(0o700)  # restored from a backup, or of the first release, it is open to other users
+    _drop_damaged_cni_results(base)
     files.prepare(base, plan.files, plan.units if plan.has_services else ())
     (base / (MANIFESTS if plan.runs_pods else ETC).lstrip("/")).mkdir(parents=True, exist_ok=True)
+
+
+def _drop_damaged_cni_results(base: Path) -> None:
+    """libcni does not sync its cache, so a power loss leaves empty files there.
+
+    With such a file, containerd can never stop the pod's sandbox. Without it, it can.
+    """
+    for file in base.glob("var-lib/cni/results/*"):
+        try:
+            json.loads(file.read_bytes())
+        except ValueError:
+            file.unlink()
+        except IsADirectoryError:
+            continue
 
 
 def _mount_tree(state: State, plan: HostPlan, table: int) -> Tree:

@@ -22,6 +22,8 @@ from componentbase import mountinfo
 MARK = "hardway-state.json"
 FORMAT = 1
 RECOVERED = "hardway-recovered.yaml"  # see deploy/bringup/applied.py
+SAVING = "saving"  # the scratch folder of `hardway backup`
+HANDOVER = "handover.json"  # see deploy/bringup/handover.py
 # Every name that a cluster makes directly in its folder. `clean` removes these and no others.
 OWN = frozenset(
     {
@@ -30,14 +32,17 @@ OWN = frozenset(
         "chaos",
         "drill-state",
         "environment",
+        HANDOVER,
         "hardway-applied.yaml",
         RECOVERED,
         "hosts",
         "images",
+        "kept",
         "lock",
         "pki",
         "restoring",
         "rootless.lock",
+        SAVING,
         "smoke",
         "topology.new",
         "topology.yaml",

@@ -13,6 +13,7 @@ from deploy.plan import folder
 from pki.layout import Part
 
 RESTORING = "restoring"  # the scratch folder of `hardway restore`
+READY = "ready"  # in that folder: a restored cluster that is whole
 _MEMBER = "var-lib/*/member"  # after a restore, the data directory often has another name than `etcd`
 _ENCRYPTION = "encryption-config.yaml"
 
@@ -21,15 +22,24 @@ class Lost(ValueError):
     """The cluster must not start as it is. The message says what to do."""
 
 
+def has_members(root: Path) -> bool:
+    """True if a simulated host has data of etcd."""
+    return any(root.glob(f"hosts/*/{_MEMBER}"))
+
+
 def check_keys(root: Path, parts: Collection[Part] = tuple(Part)) -> None:
     """Call this before `parts` of the PKI are completed. Raises Lost."""
     had_up = any(root.glob("pki/*.kubeconfig"))
+    if (root / RESTORING / READY).exists():
+        raise Lost(f"a restore into {root} was interrupted: `hardway up` finishes it")
     if (root / RESTORING).exists() and not had_up:
-        raise Lost(f"a restore into {root} was interrupted: run `hardway clean`, and restore again")
+        if folder.examine(root).machines:  # they have a part of the backup, and nothing else
+            raise Lost(f"a restore into {root} was interrupted: run `hardway clean`, and restore again")
+        raise Lost(f"a restore into {root} was interrupted: run `hardway restore --replace FILE`")
     if Part.ENCRYPTION not in parts or (root / "pki" / _ENCRYPTION).exists():
         return
     # A new key would replace the controllers' copies, which may be the last ones.
-    if any(root.glob(f"hosts/*/{_MEMBER}")) or (had_up and folder.examine(root).machines):
+    if has_members(root) or (had_up and folder.examine(root).machines):
         copies = sorted(root.glob(f"hosts/*/etc/kubernetes/{_ENCRYPTION}"))
         source = copies[0] if copies else "a backup, or a controller's /etc/kubernetes"
         raise Lost(f"{root / 'pki' / _ENCRYPTION} is gone, and Secrets need its key: copy it from {source}")
@@ -48,4 +58,4 @@ def check_members(root: Path, controllers: Sequence[str]) -> None:
 
 def etcd_is_gone(root: Path) -> bool:
     """True if etcd has run here, and no host has its data. Hosts must start all the same, for a restore."""
-    return any(root.glob("hosts/*/var-log/etcdlite.log")) and not any(root.glob(f"hosts/*/{_MEMBER}"))
+    return any(root.glob("hosts/*/var-log/etcdlite.log")) and not has_members(root)

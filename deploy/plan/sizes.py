@@ -62,7 +62,7 @@ def sized(document: Mapping[str, Any], controllers: int | None, workers: int | N
 def with_host(document: Mapping[str, Any], role: str, name: str = "") -> Document:
     """Add a host of a role, called `name` or by the next free number. Raises TopologyError."""
     if name and any(host["name"] == name for host in document["hosts"]):
-        raise TopologyError(f"there is a host {name} already")
+        raise TopologyError(f"there is a host {name} already: if it is down, `hardway up` starts it")
     found = next(_free(document, role), None)
     if found is None:
         raise TopologyError(f"no more than {MOST[role]} {role}s")

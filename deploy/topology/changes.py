@@ -102,6 +102,7 @@ RULES: Mapping[str, Rule] = {
     "units": Rule(Needs.RESTART, lambda topology, host: _units(topology.units)),
     "kubelet": Rule(Needs.RESTART, lambda topology, host: topology.kubelet),
 }
+ANOTHER_CLUSTER = "take that change back, or start a new cluster in another state folder"
 Values = Mapping[str, Mapping[str, str]]
 """The text of each value, by its field and by its key in that field. A single value has the key ""."""
 
@@ -115,10 +116,13 @@ class Change(NamedTuple):
     needs: Needs
 
     def __str__(self) -> str:
-        return (
-            f"{self.where}: the cluster is up with {self.before}, the topology asks for {self.after}: "
-            f"that needs {self.needs.value}"
-        )
+        asked = f"the topology asks for {self.after}"
+        if self.needs is not Needs.NEW_CLUSTER:
+            return (
+                f"{self.where}: the cluster is up with {self.before}, {asked}: that needs {self.needs.value}"
+            )
+        # It does not offer `clean`, since that would delete the cluster's data.
+        return f"{self.where}: the cluster was made with {self.before}, {asked}: {ANOTHER_CLUSTER}"
 
 
 def values(topology: Topology, host: Host) -> Values:
@@ -143,3 +147,15 @@ def changes(recorded: Values, topology: Topology, host: Host) -> Iterator[Change
             if before.get(key) != after.get(key):
                 where = field.replace("[]", f"[{host.name}]") + (key and f".{key}")
                 yield Change(where, before.get(key, "none"), after.get(key, "none"), RULES[field].needs)
+
+
+def refused(applied: Topology, topology: Topology) -> list[Change]:
+    """The changes that a cluster with data cannot take, even while it is down."""
+    before = {host.name: host for host in applied.hosts}
+    found = [
+        change
+        for host in topology.hosts
+        if host.name in before
+        for change in changes(values(applied, before[host.name]), topology, host)
+    ]
+    return [change for change in dict.fromkeys(found) if change.needs is Needs.NEW_CLUSTER]

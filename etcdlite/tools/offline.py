@@ -19,6 +19,18 @@ def values(snapshot: Path, prefixes: tuple[bytes, ...]) -> dict[bytes, bytes]:
         return {key: kv.value for key, (_, kv) in _newest(backend, prefixes).items()}
 
 
+def member_values(data_dir: Path, prefixes: tuple[bytes, ...], scratch: Path) -> dict[bytes, bytes]:
+    """The same from a member's database, of ours or of the real etcd. Raises DatabaseDamaged, OSError."""
+    ours, real = data_dir / "member" / "db", data_dir / "member" / "snap" / "db"
+    with contextlib.ExitStack() as stack:
+        if ours.exists():
+            backend = Backend(ours, map_bytes=ours.stat().st_size + (1 << 20), readonly=True)
+            stack.callback(backend.close)
+        else:
+            backend = stack.enter_context(file.loaded(real, scratch / "db", check_hash=False))
+        return {key: kv.value for key, (_, kv) in _newest(backend, prefixes).items()}
+
+
 def replace_values(snapshot: Path, changed: Mapping[bytes, bytes]) -> None:
     """Give existing keys other values, at their revisions. Raises DatabaseDamaged, KeyError, OSError."""
     with _database(snapshot, snapshot.parent) as backend:

@@ -2,21 +2,46 @@
 
 from __future__ import annotations
 
+import argparse
+import math
 import sys
+from functools import partial
 
 from deploy import topology
 from deploy.access import kubeconfig
-from deploy.bringup import down
+from deploy.bringup import down, grace
 from deploy.machines import facts, roster, up
+from deploy.machines import grace as machine_grace
 from deploy.topology import Host, origin
 from hardway.chaos import commands as chaos
 from hardway.cli.context import Context
 
 
+def _seconds(text: str) -> float:
+    seconds = float(text)
+    if not 0 <= seconds < math.inf:
+        raise argparse.ArgumentTypeError(f"{text!r} is not 0 or more seconds")
+    return seconds
+
+
+def options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--grace-period",
+        type=_seconds,
+        metavar="SECONDS",
+        help=f"the most time that a pod gets to stop (default: {grace.WITH_A_VOLUME:g} with a volume, "
+        f"else {grace.WITHOUT_A_VOLUME:g})",
+    )
+
+
 def stop(context: Context) -> int:
+    return _stop(context, context.arguments.grace_period)
+
+
+def _stop(context: Context, limit: float | None) -> int:
     chaos.before_down(context.topology, context.state, context.arguments)
     with context.lock():
-        stopped = down.stop(context.state, context.topology)
+        stopped = down.stop(context.state, context.topology, limit=limit, say=partial(print, flush=True))
     for name in stopped.leftovers:
         print(f"could not remove cgroup {name}", file=sys.stderr)
     print(f"stopped {len(stopped.hosts)} hosts" if stopped.hosts else "the cluster was down already")
@@ -25,7 +50,7 @@ def stop(context: Context) -> int:
 
 def clean(context: Context) -> int:
     down.refuse_foreign(context.state)
-    code = stop(context)
+    code = _stop(context, 0)  # nothing that a pod saves would stay
     forget_context(context)
     with context.lock():
         try:
@@ -50,6 +75,9 @@ def down_on_machines(context: Context, word: str = "stop") -> int:
     for host in given_up:
         print(f"{host.name}: left alone, since it is not reachable, and the topology no longer lists it")
     with context.lock():
+        if word == "stop":
+            workers = [host for host in context.topology.by_role("worker") if host not in given_up]
+            machine_grace.stop_pods(context.state, workers, context.arguments.grace_period, print)
         for role in ("worker", "balancer", "controller"):
             hosts = [host for host in context.topology.by_role(role) if host not in given_up]
             stopped = up.each(hosts, lambda host: up.take_down(host, context.state, word))

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 
 from componentbase import linux
 from componentbase.forwarder import Forwarder
-from deploy import systemd
+from deploy import ROOT, systemd
 from deploy.access.code import check_before_restart, start_from_disk
 from deploy.access.goals import tail
 from deploy.hosts import staticpods
@@ -22,6 +22,7 @@ from deploy.system import cgroups, namespaces
 from deploy.systemd import services
 from deploy.topology import ROUTER, Host
 from hardway.cli.context import Context
+from hardway.develop import schema
 from hardway.observe import logfiles, mergedlogs
 
 ADMIN = f"{ETC}/admin.kubeconfig"
@@ -190,6 +191,7 @@ def stop(context: Context) -> int:
 
 def start(context: Context) -> int:
     staticpods.refuse(context.topology, context.host(), _local_unit(context))
+    schema.refresh_checkout(ROOT)
     check_before_restart(context.control(), _local_unit(context))
     start_from_disk(context.control(), _local_unit(context), fresh=context.arguments.fresh)
     return 0

@@ -54,7 +54,7 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
                 labs.options, labs.lab, None, reads=("list",),
                 alone=labs.without_cluster, is_alone=labs.needs_no_cluster, applies=labs.starts_hosts),
         Command("down", "stop the cluster and keep its state",
-                None, down.stop, down.down_on_machines),
+                down.options, down.stop, down.down_on_machines),
         Command("clean", "stop the cluster and remove its state",
                 None, down.clean, down.clean_on_machines),
     ),

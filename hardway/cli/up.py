@@ -10,14 +10,23 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from deploy import topology
+from deploy import ROOT, topology
 from deploy.access import kubeconfig
 from deploy.access.api import Api, Unreachable
 from deploy.access.goals import Goal, Reporter, pursue
 from deploy.access.readiness import not_isolated
 from deploy.addons import leftout
-from deploy.backup import volumes
-from deploy.bringup import applied, clusters, diagnostics, drain, pressure, settlement, updates
+from deploy.bringup import (
+    applied,
+    clusters,
+    diagnostics,
+    down,
+    drain,
+    handover,
+    pressure,
+    settlement,
+    updates,
+)
 from deploy.bringup.checkresult import render
 from deploy.bringup.crashloop import CannotStart
 from deploy.bringup.plan import Plan
@@ -27,6 +36,8 @@ from deploy.gateway import urls
 from deploy.hosts import files
 from deploy.images import stored
 from deploy.images.nodes import Catch
+from deploy.inventory import kept, objects
+from deploy.inventory.folders import Inventory, former_workers
 from deploy.machines import roster
 from deploy.machines.remote import Machine
 from deploy.machines.ssh import Remote
@@ -35,11 +46,9 @@ from deploy.plan import folder, sizes
 from deploy.system import packages, searchpath, statedir, terminal
 from deploy.topology.origin import APPLIED
 from hardway.cli.context import Context
+from hardway.develop import schema
 
-WAYS_ON = (
-    "`hardway status` shows what runs. `hardway up` goes on from here, `hardway down` stops it, and "
-    "`hardway clean` removes it."
-)
+WAYS_ON = "`hardway status` shows what runs. `hardway up` goes on from here, and `hardway down` stops it."
 MEMBER_LIST = (
     "etcdctl --cacert=/etc/etcd/ca.pem --cert=/etc/etcd/peer.pem --key=/etc/etcd/peer-key.pem member list"
 )
@@ -66,6 +75,7 @@ def up(context: Context) -> int:
     for note in (*context.notes, *files.overrides(context.state, context.topology)):
         report.step(note)
     timeout = context.arguments.timeout or default_timeout(context.topology)
+    schema.refresh_checkout(ROOT)
     with context.lock(), _with_advice(context):
         missed = BringUp(
             Plan(context.topology, context.state), report, timeout, not context.arguments.timeout
@@ -194,7 +204,9 @@ def worker_options(parser: argparse.ArgumentParser) -> None:
     add = actions.add_parser("add", help="add a worker")
     add.add_argument("worker", nargs="?", default="", help="its name (default: the next number)")
     add.set_defaults(verbose=False)
-    remove = actions.add_parser("remove", help="move a worker's pods to other nodes, and remove it")
+    remove = actions.add_parser(
+        "remove", help="move a worker's pods and volumes to other nodes, and remove it"
+    )
     remove.add_argument("worker", help="such as worker-2")
     for action in (add, remove):
         action.add_argument(
@@ -212,20 +224,42 @@ def worker(context: Context) -> int:
     name, report = context.arguments.worker, Reporter()
     if context.arguments.action == "add":
         return up(_resized(context, sizes.with_host(document, "worker", name)))
-    rest = sizes.without_worker(document, name)
-    topology.parse(rest)  # if a host port or a share names the worker, refuse before the drain
+    # A former worker has left the file already, by an edit or by a command that was interrupted.
+    if name not in former_workers(topology.load(file), context.state):
+        document = sizes.without_worker(document, name)
+    topology.parse(document)  # if a host port or a share names the worker, refuse before the drain
     with context.lock():
         api = Api.from_kubeconfig(context.admin_kubeconfig)
-        drain.Drain(api, name, context.arguments.timeout, report.step).run()
-        changed = _resized(context, rest)
-        applied.remove_host(context.state.root, name)
+        _take_out(context, api, name, report)
+        changed = _resized(context, document)
+        applied.remove_host(root, name)
         updates.of_hosts(changed.topology, context.state, changed.topology.hosts)
-        lost = sorted(path.name for path in volumes.local_path(context.state, name).glob("pvc-*"))
-        drain.remove_host(context.state, api, name)
-    report.step(
-        f"{name} has stopped" + (f"; its volumes are gone with it: {', '.join(lost)}" if lost else "")
-    )
+        _hand_over(changed, api, name, report)
+    report.step(f"{name} has stopped")
     return 0
+
+
+def _take_out(context: Context, api: Api, name: str, report: Reporter) -> None:
+    """Drain a worker if it is up, and stop it."""
+    api.get("/api/v1/nodes")  # without the API, nothing may change
+    running = [host for host in context.topology.hosts if host.name == name and context.control(host).is_up()]
+    if running:
+        drain.Drain(api, name, context.arguments.timeout, report.step).run()
+        down.stop_pods(context.state, context.topology, running, None, report.step)  # those of DaemonSets
+    drain.stop_host(context.state, name)
+
+
+def _hand_over(context: Context, api: Api, name: str, report: Reporter) -> None:
+    """Give a former worker's volumes to another, and keep the rest of its data aside."""
+    drain.forget_with_pods(api, name)
+    handover.Handover(context.topology, context.state, report.step).run(api)
+    inventory = Inventory.of(context.topology, context.state, objects.from_api(api))
+    left = handover.left_behind(inventory, name)
+    if place := kept.keep_worker(inventory, name):
+        for title, part in left:
+            report.step(f"warning: {title}: no other worker has its data of {name}. It is in {place / part}")
+        if not left:
+            report.step(f"the files that were written on {name} are in {place}")
 
 
 def _resized(context: Context, document: sizes.Document) -> Context:
@@ -246,9 +280,13 @@ def worker_on_machines(context: Context) -> int:
     with context.lock():
         Remote(host).run("true")  # a kubelet that stays would register again at its next start
         drain.Drain(api, host.name, context.arguments.timeout, report.step).run()
+        found = objects.from_api(api)
         ask(host, "remove")
         drain.forget(api, host.name)
         applied.remove_host(context.state.root, host.name)
+    for volume in Inventory.of(context.topology, context.state, found).volumes:
+        if volume.path and volume.host == host.name:
+            report.step(f"warning: {volume.title}: its data stays in {volume.path} on {host.name}")
     file = applied.named_file(context.state.root) or context.arguments.topology
     report.step(f"{host.name} has stopped" + (f"; remove it from {file} too" if listed else ""))
     return 0

@@ -1,4 +1,4 @@
-"""Generates the API's schema and types again before a restart, if one of their sources has changed."""
+"""Generates the API's schema and types again before a start, if one of their sources has changed."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 from apimachinery.schema import TABLE_NAME
-from deploy.system import importcheck, sources
+from deploy.system import generated, importcheck, sources
 
 # It runs in a new interpreter, since `restart --watch` has imported older code.
 # An installed package lacks Kubernetes' OpenAPI document. `additions.py` works without it.
@@ -22,8 +22,16 @@ table.load()
 """
 
 
+def refresh_checkout(root: Path) -> None:
+    """`refresh`, unless Hardway is an installed package, where no `git pull` changes sources."""
+    if generated.is_checkout(root):
+        refresh(root)
+
+
 def refresh(root: Path) -> None:
-    """Raises BrokenCode."""
+    """Call this before a daemon starts. It also refuses outdated protobuf modules. Raises BrokenCode."""
+    if stale := generated.problem(root):
+        raise importcheck.BrokenCode(f"{stale}: {generated.remedy(root)}")
     folder = root / "apimachinery" / "schema"
     table = folder / TABLE_NAME
     generated_at = table.stat().st_mtime if table.exists() else 0.0
@@ -42,7 +50,7 @@ def refresh(root: Path) -> None:
     except subprocess.CalledProcessError as error:
         cause = "\n".join(error.stderr.splitlines()[-4:])
         raise importcheck.BrokenCode(
-            f"the schema has a mistake, so the daemon stays as it is:\n{cause}"
+            f"the schema has a mistake, so no daemon starts with it:\n{cause}"
         ) from None
     with contextlib.suppress(OSError):
         table.touch()  # the generator leaves a file alone whose content stays

@@ -8,6 +8,7 @@ import pytest
 
 from deploy.access.api import Api, APIError
 from deploy.bringup.drain import Drain, DrainError
+from tests.deploy.backup.objects import volume
 
 RS = {"kind": "ReplicaSet", "name": "web", "uid": "rs"}
 
@@ -45,6 +46,8 @@ class Cluster:
                 self.pods["new"] = pod("new", "other", owner=RS)
 
     def get(self, path: str) -> Any:
+        if path.endswith("/persistentvolumes"):
+            return {"items": [volume("pvc-a", "old")]}
         if "replicasets" in path:
             return {"spec": {"replicas": 1}}
         if "fieldSelector" in path:
@@ -73,9 +76,15 @@ def test_pods_move_one_after_another_and_daemons_stay() -> None:
         pod("static", "old", **mirror),
         pod("far", "other"),
     )
-    assert drain(cluster) == ["default/web-0 has moved", "default/plain has moved"]
+    assert drain(cluster) == ["default/web-0 has moved", "default/plain is evicted"]
     assert cluster.said[0] == "PATCH /api/v1/nodes/old"
     assert set(cluster.pods) == {"agent", "static", "far", "new"}
+
+
+def test_a_pod_that_must_wait_for_its_volume_is_not_said_to_have_moved() -> None:
+    database = pod("db", "old", owner=RS)
+    database["spec"]["volumes"] = [{"name": "v", "persistentVolumeClaim": {"claimName": "of-pvc-a"}}]
+    assert drain(Cluster(database, replaces=False)) == ["default/db is evicted; its volume is on old"]
 
 
 @pytest.mark.parametrize(

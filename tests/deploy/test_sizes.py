@@ -271,7 +271,7 @@ def test_a_refused_restore_leaves_the_topology_alone(
     before = file.read_text()
     (tmp_path / "pki").mkdir()
     assert main(["--state", str(tmp_path), "restore", "lab.tar", "--workers=3"]) == 1
-    assert "exists already" in capsys.readouterr().err and file.read_text() == before
+    assert "lab.tar" in capsys.readouterr().err and file.read_text() == before
 
 
 @pytest.mark.parametrize("word", ["y", "n", "012345678901", "1e3", "0o17", "on", "2026-01-01"])

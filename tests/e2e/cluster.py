@@ -130,7 +130,7 @@ def run(
     return text if warnings else done.stdout
 
 
-def eventually(what: str, probe: Callable[[], object], timeout: float = 60) -> None:
+def eventually(what: str, probe: Callable[[], object], timeout: float = 60, pause: float = 0.2) -> None:
     """Wait until the probe is true. A failing assertion inside it means "not yet"."""
     deadline = time.monotonic() + timeout
     last = ""
@@ -140,5 +140,5 @@ def eventually(what: str, probe: Callable[[], object], timeout: float = 60) -> N
                 return
         except (AssertionError, KeyError, IndexError, ValueError) as error:
             last = f"\nlast: {error}"
-        time.sleep(0.2)
+        time.sleep(pause)
     raise AssertionError(f"{what}: not within {timeout:g} s{last}")

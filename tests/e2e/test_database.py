@@ -37,6 +37,26 @@ spec:
   - metadata: {name: data}
     spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 """
+# With its default settings, Redis writes to its disk only now and then, and when it is asked to stop.
+CACHE = """
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: cache}
+spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: cache}
+spec:
+  containers:
+  - name: redis
+    image: redis:test
+    command: [redis-server]
+    workingDir: /data
+    lifecycle: {preStop: {exec: {command: [redis-cli, set, hook, ran]}}}
+    volumeMounts: [{name: data, mountPath: /data}]
+  volumes: [{name: data, persistentVolumeClaim: {claimName: cache}}]
+"""
 BACKUP = """
 apiVersion: v1
 kind: Pod
@@ -135,7 +155,13 @@ def test_no_acknowledged_write_is_lost(cluster: Cluster, tmp_path: Path) -> None
         cluster.kubectl("rollout", "status", "statefulset/db")
     assert cluster.get("pod", "db-0")["metadata"]["uid"] != first["metadata"]["uid"]
 
+    def cache(*words: str) -> list[str]:
+        return cluster.kubectl("exec", "cache", "--", "redis-cli", *words).split()
+
+    cluster.kubectl("apply", "-f", "-", stdin=CACHE)
+    eventually("the cache takes a write", lambda: cache("set", "last", "write") == ["OK"], 180)
     with client.writing():
         cluster.hardway("down")
         cluster.hardway("up")
+    eventually("the cache has its last write", lambda: cache("mget", "last", "hook") == ["write", "ran"], 180)
     print(f"{sum(client.acknowledged)} acknowledged writes")

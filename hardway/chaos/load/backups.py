@@ -8,6 +8,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from deploy.backup import archive, etcd, save
+from deploy.inventory import objects
+from deploy.inventory.keys import Keyring
 from deploy.topology import Topology
 from hardway.chaos.checks.record import Backup
 from hardway.chaos.cluster import Cluster
@@ -39,7 +41,7 @@ def examine(backup: Backup, snapshot: Path, topology: Topology, namespace: str) 
     """Restore a member beside the snapshot, and add the load's numbers to `backup`. Blocks."""
     try:
         etcd.make_member(snapshot, topology, topology.by_role("controller")[0], snapshot.with_name("member"))
-        stored = etcd.objects(snapshot, [f"/registry/configmaps/{namespace}/"])
+        stored = objects.decoded(etcd.values(snapshot), Keyring(b""), (f"/registry/configmaps/{namespace}/",))
     except (archive.BackupError, OSError) as error:
         return replace(backup, damaged=str(error))
     return replace(backup, numbers=numbers(stored.values()))

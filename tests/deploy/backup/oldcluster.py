@@ -13,14 +13,14 @@ import pytest
 from deploy import topology
 from deploy.access.control import HostDown
 from deploy.addons.folders import Folders
-from deploy.backup import archive, images, programs, save
+from deploy.backup import images, programs, save
 from deploy.bringup.clusters import DEFAULT
 from deploy.images.load import Loader
 from deploy.plan.state import State
 from deploy.topology import Host
 from pki import layout
 from tests.deploy import archives
-from tests.deploy.backup.objects import volume
+from tests.deploy.backup.objects import by_hand, volume
 from tests.etcdlite.server.members import running
 from tests.etcdlite.server.walker import Walker
 
@@ -39,8 +39,8 @@ class Old:
     def way(self, host: Host, script: str) -> Sequence[str]:
         if host.role != "controller":
             raise HostDown(host.name)
-        if script.endswith(archive.ENCRYPTION):
-            return ["cat", str(self.state.root / "pki" / archive.ENCRYPTION)]
+        if script.startswith("cat "):
+            return ["cat", str(self.state.root / "pki" / Path(script).name)]
         assert script.index(" get ") < script.index("snapshot save")
         good = f"cat {self.snapshot}"
         return [
@@ -68,6 +68,8 @@ def _fill(state: State, folder: Path) -> None:
         (data / "rows").write_text(f"rows of {name}")
         (data / ".wh.link").symlink_to("/etc/passwd")
         os.chown(data, 999, 998)
+    (state.host("worker-2") / "root/mnt/rows").mkdir(parents=True)
+    (state.host("worker-2") / "root/mnt/rows/table").write_text("rows of a hostPath")
     for text in (b"old", b"new"):
         names = ("docker.io/library/web:1", f"docker.io/library/web:{text.decode()}")
         Loader(state.images, (), embedded=True).run(
@@ -87,6 +89,8 @@ def old(tmp_path_factory: pytest.TempPathFactory) -> Old:
         put("put", "/registry/a", "1")
         for name, host in (("pvc-a", "worker-0"), ("pvc-b", "worker-2"), ("pvc-deleted", "worker-1")):
             put("put", f"/registry/persistentvolumes/{name}", json.dumps(volume(name, host)))
+        put("put", "/registry/persistentvolumes/rows", json.dumps(by_hand("rows", "/mnt/rows", "worker-2")))
+        put("put", "/registry/persistentvolumes/tmp", json.dumps(by_hand("tmp", "/tmp/data")))
         put("del", "/registry/persistentvolumes/pvc-deleted")
         put("snapshot", "save", str(folder / "snapshot"))
         member.stop()

@@ -44,7 +44,10 @@ def test_a_new_cluster_has_all_of_the_old_one(
     assert old.file.stat().st_mode & 0o777 == 0o600
     assert run_restore(tmp_path, old.file) == 0
     command = shlex.join(["hardway", "--state", str(tmp_path / "new"), "up"])
-    assert capsys.readouterr().out.endswith(f"`{command}` starts it.\n")
+    assert capsys.readouterr().out.endswith(
+        f"`{command}` starts it.\nThese are gone:\n"
+        "  claim default/of-tmp: its data is in /tmp/data, which a host keeps only in memory\n"
+    )
     state = State("lab", tmp_path / "new")
     for host in TOPOLOGY.by_role("controller"):
         data = state.host(host.name) / "var-lib" / "etcd"
@@ -60,8 +63,7 @@ def test_a_new_cluster_has_all_of_the_old_one(
     ]
     assert images.pushed(TOPOLOGY, state) == ["localhost:5000/shop/web:1"]
     assert list(Folders(TOPOLOGY, state).where()) == ["mine.yaml"]
-    assert run_restore(tmp_path, old.file) == 1
-    assert "cluster 'lab' exists already; `hardway clean`" in capsys.readouterr().err
+    assert (state.host("worker-2") / "root/mnt/rows/table").read_text() == "rows of a hostPath"
 
 
 def test_a_folder_of_the_user_is_not_called_a_cluster(
@@ -95,6 +97,7 @@ def test_volumes_move_in_a_smaller_cluster(
     assert "The volumes of worker-2 are now on worker-1." in capsys.readouterr().out
     state = State("lab", tmp_path / "new")
     assert (volumes_of(state, "worker-1") / "pvc-b/data/rows").read_text() == "rows of pvc-b"
+    assert (state.host("worker-2") / "successor").read_text() == "worker-1", "`up` gives it the hostPath too"
     assert not state.host("controller-1").exists()
     data = state.host("controller-0") / "var-lib/etcd"
     [line] = list(dump_database(data, prefix=b"/registry/persistentvolumes/pvc-b", values=True))[1:]
@@ -156,8 +159,8 @@ def test_objects_that_do_not_fit_to_the_network_are_refused(old: Old, tmp_path: 
             lambda data: data.replace(b"aescbc", b"aescbd").replace(b"secretbox", b"secretboy"),
             "encryption-config",
         ),
-        (lambda data: data.replace(b'"format": 2', b'"format": 9'), "has format 9, and only those up to 2"),
-        (lambda data: data.replace(b'"format": 2', b'"format": 1'), "'about.json' has another checksum"),
+        (lambda data: data.replace(b'"format": 3', b'"format": 9'), "has format 9, and only those up to 3"),
+        (lambda data: data.replace(b'"format": 3', b'"format": 1'), "'about.json' has another checksum"),
         (lambda data: changed(data, lambda files: files.pop("ca-key.pem")), "lacks ca-key.pem"),
         (lambda data: changed(data, lambda files: files.pop("registry.tar")), "lacks 'registry.tar'"),
         (lambda data: changed(data, lambda files: files.pop("SHA256SUMS")), "lacks SHA256SUMS"),

@@ -34,7 +34,10 @@ def test_data_outside_of_the_default_class_is_listed() -> None:
     elsewhere["spec"]["local"]["path"] = "/mnt/disk"
     objects = stored(elsewhere, {"metadata": {"name": "remote"}, "spec": {"nfs": {}}})
     for namespace in ("default", "kube-system"):
-        spec = {"volumes": [{"hostPath": {"path": f"/{namespace}"}}, {"emptyDir": {}}]}
+        spec = {
+            "volumes": [{"name": "v", "hostPath": {"path": f"/{namespace}"}}, {"emptyDir": {}}],
+            "containers": [{"image": "a", "volumeMounts": [{"name": "v"}]}],
+        }
         objects[f"{plan.STORED_PODS}{namespace}/p"] = {"metadata": {"namespace": namespace}, "spec": spec}
     assert plan.place(objects, {}, ["w1"]) == plan.Placement({"w1": "w1"})
     assert list(

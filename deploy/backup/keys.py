@@ -1,0 +1,75 @@
+"""The keys in a backup. Those of Secrets are tried on the snapshot, which proves that they are right."""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from deploy.access.control import HostDown
+from deploy.backup import programs
+from deploy.backup.archive import SIGNING, BackupError
+from deploy.backup.programs import Failed, Way
+from deploy.inventory import keys
+from deploy.inventory.keys import Keyring
+from deploy.plan.state import State
+from deploy.plan.units import PKI
+from deploy.topology import Host, Topology
+
+
+@dataclass(frozen=True)
+class Choice:
+    """An encryption configuration, the place where it was found, and the objects that it does not open."""
+
+    keyring: Keyring
+    origin: str
+    unreadable: Sequence[str]
+
+
+def _read(way: Way, host: Host, path: str) -> bytes | None:
+    """The content of a file of a host. None if it cannot be read."""
+    with contextlib.suppress(HostDown, Failed), tempfile.TemporaryFile() as file:
+        programs.append(way(host, f"cat {shlex.quote(path)}"), file)
+        file.seek(0)
+        return file.read()
+    return None
+
+
+def _configurations(topology: Topology, state: State, way: Way, first: Host) -> Iterator[tuple[str, bytes]]:
+    """Each encryption configuration with its place: those that the API servers have, then earlier ones."""
+    controllers = sorted(topology.by_role("controller"), key=lambda host: host != first)
+    for host in controllers:
+        for path in keys.encryption_paths(topology, state, host):
+            if (content := _read(way, host, path)) is not None:
+                yield f"{host.name}:{path}", content
+    for host in controllers:
+        yield from ((str(file), file.read_bytes()) for file in keys.encryption_files(topology, state, host))
+
+
+def choose(topology: Topology, state: State, way: Way, first: Host, values: Mapping[str, bytes]) -> Choice:
+    """The first configuration that opens all of etcd's values, or else the one that opens the most.
+
+    `first` is the controller that gave the snapshot. Raises BackupError, OSError.
+    """
+    # Only the plugin of the provider kms can open its values.
+    ours = {key: value for key, value in values.items() if not value.startswith(keys.BY_A_PLUGIN)}
+    choices = []
+    for origin, content in _configurations(topology, state, way, first):
+        keyring = Keyring(content)
+        names_a_plugin = len(ours) < len(values) and b"kms" in content
+        choice = Choice(keyring, origin, () if names_a_plugin else keyring.unreadable(values))
+        if not choice.unreadable and content.strip():
+            return choice
+        choices.append(choice)
+    if not choices:
+        raise BackupError(f"{first.name}: its encryption configuration cannot be read")
+    return min(choices, key=lambda choice: len(choice.unreadable))
+
+
+def others(topology: Topology, state: State, way: Way, host: Host) -> dict[str, bytes]:
+    """The files for tokens and certificates that a controller uses, and the state's `pki` lacks. By path."""
+    usual = {f"{PKI}/{name}": (state.root / "pki" / name).read_bytes() for name in SIGNING}
+    found = {path: _read(way, host, path) for path in keys.signing_paths(topology, state, host)}
+    return {path: content for path, content in found.items() if content and content != usual.get(path)}

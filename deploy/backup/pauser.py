@@ -1,0 +1,130 @@
+"""Runs on a host, and pauses the containers that have certain folders mounted.
+
+    python3 -c "<this text>" RECORD SECONDS FOLDER...
+
+It prints `paused`. Each byte on its input then extends the pause by SECONDS. It lets all go on when its input
+ends or that time has passed, so no end of `hardway backup` leaves a container stopped. Its exit code is 0 if
+the pause has lasted to the end of the input.
+
+The kubelet stops first and goes on last. Otherwise a liveness probe would fail, and the kubelet would start a
+new container, which writes. RECORD lists the stopped processes, in case this program is killed too.
+
+It gets to the host as text, since a machine may have another version. So it imports nothing of ours.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import select
+import signal
+import sys
+import time
+from collections.abc import Iterator, Sequence
+from pathlib import Path, PurePosixPath
+from typing import NamedTuple
+
+EXPIRED = 3  # the exit code
+ROUNDS, ROUND_SECONDS = 250, 0.02  # a process stops only once its system call has ended
+SETTLE_SECONDS = 0.1  # for containers to respond to the probes that were under way
+
+
+class Mount(NamedTuple):
+    device: str
+    root: PurePosixPath  # the folder of its file system that it shows
+    place: PurePosixPath
+    is_writable: bool
+
+
+def mounts_of(process: Path) -> Iterator[Mount]:
+    for line in (process / "mountinfo").read_bytes().splitlines():
+        fields = [re.sub(rb"\\([0-7]{3})", lambda code: bytes([int(code[1], 8)]), f) for f in line.split()]
+        device, root, place, options = map(os.fsdecode, fields[2:6])
+        yield Mount(device, PurePosixPath(root), PurePosixPath(place), options.startswith("rw"))
+
+
+def identify(folder: str) -> tuple[str, PurePosixPath]:
+    """A folder as its device and its path there. A container's mount of it shows the same two."""
+    path = PurePosixPath(os.path.realpath(folder))
+    above = [mount for mount in mounts_of(Path("/proc/self")) if path.is_relative_to(mount.place)]
+    mount = max(reversed(above), key=lambda each: len(each.place.parts))
+    return mount.device, mount.root / path.relative_to(mount.place)
+
+
+def may_write(process: Path, folders: Sequence[tuple[str, PurePosixPath]]) -> bool:
+    """True for a process of a container that has one of the folders, or a part of one, mounted."""
+    if (process / "root").samefile("/"):
+        return False
+    return any(
+        mount.device == device and mount.root.is_relative_to(folder)
+        for mount in mounts_of(process)
+        # A storage driver sees the kubelet's mounts for all pods, and writes to none of them.
+        if mount.is_writable and "/var/lib/kubelet/" not in str(mount.place)
+        for device, folder in folders
+    )
+
+
+def is_kubelet(process: Path) -> bool:
+    words = (process / "cmdline").read_bytes().split(b"\0")
+    has_the_name = (process / "comm").read_bytes() == b"kubelet\n" or words[1:3] == [b"-m", b"kubelet"]
+    return has_the_name and (process / "ns/pid").samefile("/proc/self/ns/pid")
+
+
+def runs(process: Path) -> bool:
+    """True if one of its threads is neither stopped nor dead."""
+    states = (file.read_bytes().rpartition(b") ")[2][:1] for file in process.glob("task/*/stat"))
+    return any(state not in b"TtZX" for state in states)
+
+
+class Pause:
+    def __init__(self, record: Path) -> None:
+        self.record = record
+        self.stopped: list[int] = []
+
+    def stop(self, folders: Sequence[tuple[str, PurePosixPath]] | None) -> None:
+        """Stop the kubelet, or the writers of `folders`. A new round finds those that were forked since."""
+        for _ in range(ROUNDS):
+            running = []
+            for process in Path("/proc").glob("[0-9]*"):
+                with contextlib.suppress(OSError):  # it has exited
+                    is_meant = is_kubelet(process) if folders is None else may_write(process, folders)
+                    if is_meant and runs(process):
+                        running.append(int(process.name))
+            if not running:
+                return
+            self.stopped = [*(pid for pid in running if pid not in self.stopped), *self.stopped]
+            self.record.write_text(" ".join(map(str, self.stopped)))
+            send(running, signal.SIGSTOP)
+            time.sleep(ROUND_SECONDS)
+
+    def end(self) -> None:
+        send(self.stopped, signal.SIGCONT)
+        self.record.unlink(missing_ok=True)
+
+
+def send(pids: Sequence[int], number: int) -> None:
+    for pid in pids:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, number)
+
+
+def main(record: str, seconds: str, *folders: str) -> int:
+    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: sys.exit(EXPIRED))
+    pause = Pause(Path(record))
+    try:
+        pause.stop(None)
+        time.sleep(SETTLE_SECONDS)
+        pause.stop([identify(folder) for folder in folders])
+        print("paused", flush=True)
+        while select.select([0], [], [], float(seconds))[0]:
+            if not os.read(0, 4096):
+                return 0
+        return EXPIRED
+    finally:
+        pause.end()
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))

@@ -1,0 +1,132 @@
+"""Gives the pods of workers their stop signal and a bounded grace period, before their hosts stop.
+
+The kubelet stops first, since it would start the containers again. `kubelet.stopcontainers` does the rest.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import select
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from deploy.access.control import Control, HostDown, Refused
+from deploy.inventory import keys, volumes
+from deploy.plan.state import State
+from deploy.plan.units import CONTAINERD_SOCKET
+from deploy.system import cgroups, namespaces
+from deploy.topology import Host, Topology
+
+PROGRAM = "kubelet.stopcontainers"
+# The most seconds that a pod gets. A container such as `sleep` ignores its signal, and takes them all.
+WITH_A_VOLUME, WITHOUT_A_VOLUME = 30.0, 5.0
+USUAL_GRACE = 30.0  # the API's default
+SLACK = 20.0  # seconds for the program's start, and for the runtime to kill what is left
+QUIET = 1.0  # seconds of waiting that need no word
+Program = subprocess.Popen[bytes]
+
+
+def seconds_for(pod: Object, limit: float | None) -> float:
+    """A pod's grace period: its own, up to a limit. It is 0 for a pod that just ends with its host."""
+    has_claims = bool(volumes.claims_of(pod))
+    if o.status(pod).get("phase") in ("Succeeded", "Failed"):
+        return 0
+    if pod["metadata"].get("namespace") == volumes.SYSTEM and not has_claims:
+        return 0  # the others may need cluster DNS and the pod network to their end
+    has_volume = has_claims or any(each.get("hostPath") for each in o.spec(pod).get("volumes") or ())
+    if limit is None:
+        limit = WITH_A_VOLUME if has_volume else WITHOUT_A_VOLUME
+    own = float(o.spec(pod).get("terminationGracePeriodSeconds", USUAL_GRACE))
+    return min(max(own, 1.0), limit)
+
+
+def stop_pods(
+    workers: Sequence[Host],
+    stored: Mapping[str, Object],
+    limit: float | None,
+    say: Callable[[str], None],
+    *,
+    start: Callable[[Host], Program | None],
+    stop_kubelet: Callable[[Host], None] = lambda host: None,
+) -> None:
+    """Stop the pods among `stored` on these workers. A worker that does not respond is skipped.
+
+    `start` starts PROGRAM on a host. Unless it stops the kubelet too, `stop_kubelet` must.
+    """
+    pods = [each for key, each in stored.items() if key.startswith(volumes.STORED_PODS)]
+    started: list[tuple[Host, Program, list[Object]]] = []
+    with contextlib.ExitStack() as stack:
+        for host in workers:
+            own = [pod for pod in pods if o.spec(pod).get("nodeName") == host.name]
+            requests = [{"pod": pod, "grace": grace} for pod in own if (grace := seconds_for(pod, limit))]
+            if requests and (program := start(host)):
+                stack.enter_context(program)
+                stack.callback(program.kill)
+                started.append((host, program, requests))
+        for host, program, requests in started:
+            assert program.stdin is not None
+            with contextlib.suppress(HostDown, Refused, OSError), program.stdin:
+                stop_kubelet(host)
+                program.stdin.write(json.dumps(requests).encode())
+        waiting = {o.key(each["pod"]): each["grace"] for _, _, requests in started for each in requests}
+        _wait([program for _, program, _ in started], waiting, say)
+
+
+def start_on_local_host(topology: Topology, state: State, host: Host) -> Program | None:
+    """Start PROGRAM, and ask the kubelet to stop meanwhile. The calling process must have one thread."""
+    control = Control(host.name, state.socket(host.name))
+    lines = keys.command_lines(topology, state, host, "kubelet")
+    endpoints = (each for line in lines for each in keys.flag_values(line, "container-runtime-endpoint"))
+    command = [sys.executable, "-m", PROGRAM, next(endpoints, CONTAINERD_SOCKET)]
+    # From outside the host's cgroup, the embedded runtime could run no hook.
+    join = partial(cgroups.join, cgroups.find(), state.host_cgroup(host.name))
+    with (
+        contextlib.suppress(HostDown, Refused, OSError, subprocess.SubprocessError),
+        state.log(host.name, "kubelet").open("ab") as log,
+    ):
+        control.call("stop", unit="kubelet")
+        return subprocess.Popen(
+            namespaces.inside(control.pid(), command),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=log,
+            preexec_fn=join if namespaces.has_own_cgroups(control.pid()) else None,
+        )
+    return None
+
+
+def _wait(programs: Sequence[Program], waiting: dict[str, float], say: Callable[[str], None]) -> None:
+    """Wait until the programs have reported on all pods. `waiting` has each pod's grace period."""
+    began = time.monotonic()
+    deadline = began + max(waiting.values(), default=0) + SLACK
+    outputs = {program.stdout.fileno(): b"" for program in programs if program.stdout}
+    has_spoken = False
+    while outputs and waiting and time.monotonic() < deadline:
+        for descriptor in select.select(list(outputs), [], [], QUIET / 4)[0]:
+            if not (more := os.read(descriptor, 1 << 16)):
+                del outputs[descriptor]
+                continue
+            *lines, outputs[descriptor] = (outputs[descriptor] + more).split(b"\n")
+            for line in lines:
+                _report(line.decode(), waiting, say)
+        if waiting and not has_spoken and time.monotonic() > began + QUIET:
+            has_spoken = True
+            say(f"waiting up to {max(waiting.values()):g} s for pods to stop: {volumes.some(waiting)}")
+    if waiting:
+        say(f"warning: {volumes.some(waiting)} could not be stopped gracefully")
+
+
+def _report(line: str, waiting: dict[str, float], say: Callable[[str], None]) -> None:
+    result, _, pod = line.partition(" ")
+    if result == "failed" or pod not in waiting:
+        return
+    seconds = waiting.pop(pod)
+    if result == "killed":
+        say(f"{pod} did not stop in {seconds:g} s, and was killed")

@@ -1,0 +1,84 @@
+"""The inventory itself: which folders of which hosts have a cluster's volumes, and which lie elsewhere."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+
+from apimachinery.objects import Object
+from deploy.inventory import places, volumes
+from deploy.inventory.places import Place
+from deploy.inventory.volumes import Volume
+from deploy.plan.state import State
+from deploy.topology import ROUTER, Topology
+
+_PROVISIONED = places.folder_of(places.PROVISIONED)
+
+
+@dataclass(frozen=True)
+class Inventory:
+    """The volumes of a cluster at one moment."""
+
+    topology: Topology
+    state: State
+    volumes: Sequence[Volume]
+
+    @classmethod
+    def of(cls, topology: Topology, state: State, stored: Mapping[str, Object]) -> Inventory:
+        """From the objects that `deploy.inventory.objects` has read."""
+        return cls(topology, state, volumes.find(stored))
+
+    def place(self, volume: Volume, host: str) -> Place:
+        return places.find(self.topology, self.state, host, volume.path)
+
+    def on(self, host: str) -> Iterator[tuple[Volume, PurePosixPath]]:
+        """The volumes that have a folder on a host, each with that folder, relative to the host's."""
+        for volume in self.volumes:
+            if volume.path and volume.host in ("", host):
+                folder = self.place(volume, host).folder
+                if folder and folder != _PROVISIONED and os.path.lexists(self.state.host(host) / folder):
+                    yield volume, folder
+
+    def host_paths(self, host: str) -> list[PurePosixPath]:
+        """The folders of a host that are not of the default class. None of them lies in another."""
+        found = {folder for _, folder in self.on(host) if not _is_provisioned(folder)}
+        return sorted(folder for folder in found if found.isdisjoint(folder.parents))
+
+    def outside(self, hosts: Sequence[str]) -> Iterator[str]:
+        """A line for each volume whose data no folder of these hosts has, so that it cannot be copied."""
+        for volume in self.volumes:
+            if volume.keeper:
+                yield f"{volume.title}: {volume.keeper} has its data"
+            elif volume.host and volume.host not in hosts:
+                yield f"{volume.title}: its data is on {volume.host}, which is no worker of the cluster"
+            elif not volume.is_of_a_node and not volume.is_provisioned:
+                reasons = (self.place(volume, host).reason for host in self._hosts_of(volume, hosts))
+                if reason := next(filter(None, reasons), ""):
+                    yield f"{volume.title}: its data is in {volume.path}, {reason}"
+
+    def in_memory(self) -> Iterator[Volume]:
+        """The volumes whose data ends with their host."""
+        workers = [host.name for host in self.topology.nodes]
+        for volume in self.volumes:
+            hosts = self._hosts_of(volume, workers) if volume.path and not volume.is_of_a_node else ()
+            if any(self.place(volume, host).is_in_memory for host in hosts):
+                yield volume
+
+    @staticmethod
+    def _hosts_of(volume: Volume, hosts: Sequence[str]) -> Sequence[str]:
+        return [volume.host] if volume.host else hosts
+
+
+def _is_provisioned(folder: PurePosixPath) -> bool:
+    return folder.is_relative_to(_PROVISIONED) and folder.relative_to(_PROVISIONED).parts[0].startswith(
+        "pvc-"
+    )
+
+
+def former_workers(topology: Topology, state: State) -> list[str]:
+    """The workers that the topology no longer has, and whose folder is still there."""
+    present = {ROUTER, *(host.name for host in topology.hosts)}
+    folders = (path for path in state.root.glob("hosts/*") if path.name not in present and path.is_dir())
+    return sorted(path.name for path in folders if not any(path.glob("var-lib/*/member")))

@@ -1,0 +1,157 @@
+"""Finds a cluster's keys by the real flags of its daemons, and tries them on etcd's values."""
+
+from __future__ import annotations
+
+import contextlib
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import yaml
+
+from apimachinery.protobuf import envelope
+from deploy.access.control import Control, HostDown, Refused
+from deploy.hosts import keycopies, staticpods
+from deploy.inventory import places
+from deploy.plan.state import State
+from deploy.plan.units import ETC, Unit, static_units, units_for
+from deploy.systemd import services, unitfile
+from deploy.topology import Host, Topology
+
+if TYPE_CHECKING:
+    from apiserver.storage.transform import Transformers
+
+ENCRYPTION = "encryption-config.yaml"
+ENCRYPTION_FLAG = "encryption-provider-config"
+# The flags whose files sign or check tokens and certificates. `up` can make all other keys anew.
+SIGNING_FLAGS = {
+    "apiserver": ("service-account-key-file", "service-account-signing-key-file", "client-ca-file"),
+    "controllers": (
+        *("service-account-private-key-file", "root-ca-file"),
+        *("cluster-signing-cert-file", "cluster-signing-key-file"),
+    ),
+}
+ENCRYPTED, BY_A_PLUGIN = b"k8s:enc:", b"k8s:enc:kms:"
+
+
+# -- flags -------------------------------------------------------------------------------------------------
+
+
+def flag_values(arguments: Sequence[str], flag: str) -> list[str]:
+    """The values of a flag on a command line, as `--flag=value` or as `--flag value`."""
+    found = []
+    for word, following in zip(arguments, [*arguments[1:], ""], strict=False):
+        name, has_value, value = word.partition("=")
+        if name == f"--{flag}":
+            found.append(value if has_value else following)
+    return [value for value in found if value]
+
+
+def command_lines(topology: Topology, state: State, host: Host, unit: str) -> Iterator[Sequence[str]]:
+    """The arguments of a daemon: as it runs, as the host's files have them, and as the topology has them.
+
+    They differ after an edit on the host, or between an edit and the restart.
+    """
+    if not topology.on_machines:
+        with contextlib.suppress(HostDown, Refused, OSError):
+            described = Control(host.name, state.socket(host.name)).call("describe", unit=unit)
+            yield Unit.from_json(described["unit"]).argv
+        with contextlib.suppress(OSError, ValueError, LookupError, TypeError, yaml.YAMLError):
+            yield _written_command_line(topology, state.host(host.name), unit)
+    planned = (*units_for(topology, host, cgroup_root="/"), *static_units(topology, host))
+    yield from (each.argv for each in planned if each.name == unit)
+
+
+def _written_command_line(topology: Topology, base: Path, unit: str) -> Sequence[str]:
+    def read(path: str) -> str:
+        return (base / places.folder_of(path)).read_text(encoding="utf-8-sig", errors="replace")
+
+    if topology.has_static_pods:
+        container = yaml.safe_load(read(staticpods.manifest_path(unit)))["spec"]["containers"][0]
+        return [str(word) for word in (*container.get("command", ()), *container.get("args", ()))]
+    texts = [path.read_text(encoding="utf-8-sig") for path in services.files(unit, base / "systemd")]
+    return unitfile.parse(unit, texts, read, {}).argv
+
+
+def _paths(topology: Topology, state: State, host: Host, unit: str, flags: Sequence[str]) -> list[str]:
+    lines = list(command_lines(topology, state, host, unit))
+    values = (value for line in lines for flag in flags for value in reversed(flag_values(line, flag)))
+    return list(dict.fromkeys(f"/{value.lstrip('/')}" for value in values))  # daemons run in /
+
+
+def encryption_paths(topology: Topology, state: State, host: Host) -> list[str]:
+    """The paths at which a controller may have the keys of Secrets, the likeliest first."""
+    named = _paths(topology, state, host, "apiserver", [ENCRYPTION_FLAG])
+    return list(dict.fromkeys([*named, f"{ETC}/{ENCRYPTION}"]))
+
+
+def signing_paths(topology: Topology, state: State, host: Host) -> list[str]:
+    """The paths of a controller's files that sign or check tokens and certificates."""
+    by_unit = (_paths(topology, state, host, unit, flags) for unit, flags in SIGNING_FLAGS.items())
+    return list(dict.fromkeys(path for paths in by_unit for path in paths))
+
+
+def etcd_folder(topology: Topology, state: State, host: Host) -> Path:
+    """The data directory of a simulated controller's member."""
+    path = next(iter(_paths(topology, state, host, "etcdlite", ["data-dir"])), "/var/lib/etcd")
+    return state.host(host.name) / places.folder_of(path)
+
+
+def encryption_files(topology: Topology, state: State, host: Host) -> list[Path]:
+    """The encryption configurations in the state folder that a controller has or once had."""
+    base = state.host(host.name)
+    named = [base / places.folder_of(path) for path in encryption_paths(topology, state, host)]
+    copies = [path for path in keycopies.found(base) if path.name.startswith(ENCRYPTION)]
+    return [path for path in (*named, *copies, state.root / "pki" / ENCRYPTION) if path.is_file()]
+
+
+def copies(state: State) -> set[Path]:
+    """The copies of replaced keys on all hosts."""
+    return {copy for base in state.root.glob("hosts/*") for copy in keycopies.found(base)}
+
+
+# -- what keys open ----------------------------------------------------------------------------------------
+
+
+class Keyring:
+    """The keys in the text of an encryption configuration. One that cannot be read has none."""
+
+    def __init__(self, configuration: bytes) -> None:
+        self.configuration = configuration
+
+    @cached_property
+    def _transformers(self) -> Transformers:
+        from apiserver import encryptionconfig  # it takes a second, which most commands need not spend
+        from apiserver.storage.transform import Transformers
+
+        with tempfile.NamedTemporaryFile() as file:
+            file.write(self.configuration)
+            file.flush()
+            try:
+                return encryptionconfig.load(file.name)
+            except encryptionconfig.ConfigurationError:
+                return Transformers({})
+
+    def opened(self, key: str, value: bytes) -> bytes | None:
+        """A value of etcd in plain. None if no key opens it."""
+        if not value.startswith(ENCRYPTED):
+            return value
+        from apiserver.storage.interface import Undecodable
+
+        for transformer in self._transformers:
+            with contextlib.suppress(Undecodable):
+                plain = transformer.from_storage(key, value)
+                if plain.startswith((b'{"', envelope.MAGIC)):  # AES-CBC does not always notice a wrong key
+                    return plain
+        return None
+
+    def sealed(self, resource: str, key: str, plain: bytes) -> bytes:
+        """A value as the API server would store it."""
+        return self._transformers.of(resource).to_storage(key, plain)
+
+    def unreadable(self, values: Mapping[str, bytes]) -> list[str]:
+        """The keys of the values that it does not open, as `secrets/NAMESPACE/NAME`."""
+        closed = (key for key, value in values.items() if self.opened(key, value) is None)
+        return sorted(key.removeprefix("/registry/") for key in closed)

@@ -1,0 +1,98 @@
+"""Says where a path of a simulated host lies on the machine. `deploy.hosts.tree` mounts it so."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass
+from pathlib import Path, PurePosixPath
+
+from componentbase import wellknown
+from controllers.localpath.plan import Settings
+from deploy.hosts.layers import is_below
+from deploy.plan.state import State
+from deploy.topology import Topology
+
+PROVISIONED = Settings().directory  # it has the volumes of the default class, each in a folder `pvc-<uid>`
+# The parts of a host's folder in the state. The first that fits has the path.
+PARTS = {"/var/lib": "var-lib", "/var/log": "var-log", "/etc": "etc", "/": "root"}
+IN_MEMORY = ("/tmp", "/run", "/dev", "/proc", "/sys")
+# What the node itself keeps. A new node makes these anew, and must not get those of another.
+OF_THE_NODE = (
+    *(wellknown.KUBELET_ROOT, wellknown.EMBEDDED_ROOT, "/var/lib/containerd", "/var/lib/cni"),
+    *("/var/lib/hardway", "/var/log/pods", "/var/log/containers", "/etc", "/opt/cni", "/usr/local/bin"),
+)
+OF_A_CONTROLLER = ("/var/lib/etcd",)
+MAXIMUM_LINKS = 40  # as in the kernel
+
+
+@dataclass(frozen=True)
+class Place:
+    """`folder` lies in the host's folder, and is relative to it. Or `reason` says where the path is."""
+
+    folder: PurePosixPath | None = None
+    reason: str = ""
+    is_in_memory: bool = False
+
+
+def folder_of(path: str | PurePosixPath) -> PurePosixPath:
+    """The place for a host's writes to a path without links, relative to the host's folder."""
+    top = next(top for top in PARTS if PurePosixPath(path).is_relative_to(top))
+    return PARTS[top] / PurePosixPath(path).relative_to(top)
+
+
+def path_of(folder: PurePosixPath) -> PurePosixPath:
+    """The reverse of `folder_of`."""
+    top = next(top for top, part in PARTS.items() if part == folder.parts[0])
+    return PurePosixPath(top, *folder.parts[1:])
+
+
+def is_on_overlay(folder: PurePosixPath) -> bool:
+    """True if the folder lies in an upper layer, above the machine's files."""
+    return folder.parts[0] in (PARTS["/"], PARTS["/etc"])
+
+
+def provisioned(state: State, host: str) -> Path:
+    """The folder with a host's volumes of the default class."""
+    return state.host(host) / folder_of(PROVISIONED)
+
+
+def find(topology: Topology, state: State, host: str, given: str) -> Place:
+    """The place of a path on a host, which may be down. The folder need not exist."""
+    if topology.on_machines:
+        return Place(reason="which is a folder of the machine")
+    path = _resolved(state.host(host), PurePosixPath("/", given))
+    for share in topology.shares:
+        if path.is_relative_to(share.at) and (host in share.hosts or not share.hosts):
+            return Place(reason=f"which is the machine's folder {share.folder}")
+    if is_below(Path(path), IN_MEMORY):
+        return Place(reason="which a host keeps only in memory", is_in_memory=True)
+    has_a_part = any(PurePosixPath(top).is_relative_to(path) for top in PARTS)
+    is_controller = any(each.name == host for each in topology.by_role("controller"))
+    if has_a_part or is_below(Path(path), (*OF_THE_NODE, *(OF_A_CONTROLLER if is_controller else ()))):
+        return Place(reason="which has the node's own files")
+    return Place(folder_of(path))
+
+
+def _resolved(base: Path, path: PurePosixPath) -> PurePosixPath:
+    """Follow links as the host would. From here, a link with a full path would lead to the machine."""
+    done, ahead, links = PurePosixPath("/"), list(path.parts[1:]), 0
+    while ahead:
+        name = ahead.pop(0)
+        step = done.parent if name == ".." else done / name
+        target = _link_at(base, step)
+        if target is None or links == MAXIMUM_LINKS:
+            done = step
+            continue
+        links += 1
+        if target.is_absolute():
+            done, target = PurePosixPath("/"), target.relative_to("/")
+        ahead = [*target.parts, *ahead]
+    return done
+
+
+def _link_at(base: Path, path: PurePosixPath) -> PurePosixPath | None:
+    folder = folder_of(path)
+    seen = base / folder
+    if not os.path.lexists(seen) and folder.parts[0] == "root" and not is_below(Path(path), IN_MEMORY):
+        seen = Path(path)  # the machine's file shows through
+    return PurePosixPath(seen.readlink()) if os.path.islink(seen) else None  # noqa: PTH114 - may be closed

@@ -1,0 +1,139 @@
+"""Finds the volumes of a cluster in its objects. Pure."""
+
+from __future__ import annotations
+
+import copy
+import re
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from controllers.localpath import plan as localpath
+
+STORED_VOLUMES, STORED_PODS = "/registry/persistentvolumes/", "/registry/pods/"
+STORED_DAEMON_SETS = "/registry/daemonsets/"
+# A workload has its hostPath also while it has no pod. Each key in etcd has its path in the API.
+COLLECTIONS = {
+    STORED_VOLUMES: "/api/v1/persistentvolumes",
+    STORED_PODS: "/api/v1/pods",
+    STORED_DAEMON_SETS: "/apis/apps/v1/daemonsets",
+    "/registry/deployments/": "/apis/apps/v1/deployments",
+    "/registry/statefulsets/": "/apis/apps/v1/statefulsets",
+    "/registry/cronjobs/": "/apis/batch/v1/cronjobs",
+}
+SETTINGS = localpath.Settings()
+SYSTEM = "kube-system"
+WITHOUT_DATA = ("Socket", "CharDevice", "BlockDevice")  # types of a hostPath
+SHOWN = 8  # names in one line
+_PROVISIONED_NAME = re.compile(r"pvc-[a-z0-9-]+")
+
+
+@dataclass(frozen=True)
+class Volume:
+    """Data that outlasts a pod. `title` names it for the user."""
+
+    title: str
+    path: str = ""
+    """Its folder on a host. Without one, `keeper` says who has the data."""
+    keeper: str = ""
+    host: str = ""
+    """The host to which its PersistentVolume is tied. Without one, each host may have a folder."""
+    persistent: Object | None = None
+    """Its PersistentVolume. None for the hostPath of a pod."""
+    is_of_a_node: bool = False
+    """True for a hostPath of a node's agent, or one that pods only read. Its absence is no loss."""
+
+    @property
+    def is_provisioned(self) -> bool:
+        """True for a volume of the default class."""
+        return self.persistent is not None and is_provisioned(self.persistent)
+
+
+def is_provisioned(volume: Object) -> bool:
+    """True if our provisioner has made this PersistentVolume, in its usual folder."""
+    name, path = o.name(volume), (o.spec(volume).get("local") or {}).get("path")
+    is_usual = _PROVISIONED_NAME.fullmatch(name) and path == localpath.path_of(name, SETTINGS)
+    return bool(is_usual and localpath.is_ours(volume, SETTINGS) and host_of(volume))
+
+
+def host_of(volume: Object) -> str:
+    """The host of a PersistentVolume whose node affinity is just one host name."""
+    required = (o.spec(volume).get("nodeAffinity") or {}).get("required") or {}
+    match required.get("nodeSelectorTerms"):
+        case [{"matchExpressions": [{"key": localpath.HOSTNAME, "operator": "In", "values": [name]}]}]:
+            return str(name)
+    return ""
+
+
+def moved(volume: Object, host: str) -> Object:
+    """The PersistentVolume, tied to another host."""
+    changed = copy.deepcopy(volume)
+    changed["spec"]["nodeAffinity"] = localpath.affinity(host)
+    return changed
+
+
+def title_of(volume: Object) -> str:
+    """The name of a PersistentVolume for the user, who knows it by its claim."""
+    claim = o.spec(volume).get("claimRef")
+    return f"claim {claim.get('namespace')}/{claim.get('name')}" if claim else f"volume {o.name(volume)}"
+
+
+def find(stored: Mapping[str, Object]) -> list[Volume]:
+    """The volumes that these objects name. `stored` has them by their keys in etcd."""
+    found = [_persistent(each) for key, each in stored.items() if key.startswith(STORED_VOLUMES)]
+    by_path: dict[str, Volume] = {}
+    for key, each in stored.items():
+        for volume in _host_paths(key, each):
+            if volume.path not in by_path or by_path[volume.path].is_of_a_node:
+                by_path[volume.path] = volume
+    return [*found, *by_path.values()]
+
+
+def _persistent(volume: Object) -> Volume:
+    spec = o.spec(volume)
+    if source := spec.get("local") or spec.get("hostPath"):
+        return Volume(title_of(volume), str(source.get("path")), host=host_of(volume), persistent=volume)
+    keeper = f"the driver {spec['csi'].get('driver')}" if spec.get("csi") else "its server"
+    return Volume(title_of(volume), keeper=keeper, persistent=volume)
+
+
+def _host_paths(key: str, workload: Object) -> Iterator[Volume]:
+    spec: Any = o.spec(workload)
+    for template in ("jobTemplate", "template"):
+        spec = (spec.get(template) or {}).get("spec") or spec
+    metadata = workload["metadata"]
+    owners = {owner.get("kind") for owner in metadata.get("ownerReferences") or ()}
+    is_agent = (
+        key.startswith(STORED_DAEMON_SETS) or "DaemonSet" in owners or metadata.get("namespace") == SYSTEM
+    )
+    written = {
+        mount.get("name")
+        for container in (*(spec.get("initContainers") or ()), *(spec.get("containers") or ()))
+        for mount in container.get("volumeMounts") or ()
+        if not mount.get("readOnly")
+    }
+    for volume in spec.get("volumes") or ():
+        source = volume.get("hostPath")
+        if source and source.get("type") not in WITHOUT_DATA:
+            title = f"the hostPath of {metadata.get('namespace')}/{metadata.get('name')}"
+            is_of_a_node = is_agent or volume.get("name") not in written
+            yield Volume(title, str(source.get("path")), is_of_a_node=is_of_a_node)
+
+
+def claims_of(pod: Object) -> set[str]:
+    """The claims of a pod, as `namespace/name`."""
+    namespace, names = pod["metadata"].get("namespace"), set()
+    for volume in o.spec(pod).get("volumes") or ():
+        if volume.get("persistentVolumeClaim"):
+            names.add(volume["persistentVolumeClaim"]["claimName"])
+        elif volume.get("ephemeral"):
+            names.add(f"{o.name(pod)}-{volume['name']}")
+    return {f"{namespace}/{name}" for name in names}
+
+
+def some(names: Collection[str]) -> str:
+    """The first of many names, for a message."""
+    shown = ", ".join(sorted(names)[:SHOWN])
+    return shown + (f" and {len(names) - SHOWN} more" if len(names) > SHOWN else "")

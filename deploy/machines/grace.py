@@ -1,0 +1,40 @@
+"""Gives the pods on machines their grace period before `down`. `deploy.bringup.grace` has the rules."""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+import subprocess
+from collections.abc import Callable, Sequence
+
+from deploy.access.api import Api, APIError, Unreachable
+from deploy.bringup import grace
+from deploy.inventory import objects
+from deploy.machines import facts, plan, up
+from deploy.machines.ssh import MachineError, command_line
+from deploy.plan.state import State
+from deploy.plan.units import CONTAINERD_SOCKET
+from deploy.topology import Host
+from pki.ca import PKIError
+
+PROGRAM = shlex.join([f"{plan.PYTHON}/python", "-m", grace.PROGRAM, CONTAINERD_SOCKET])
+
+
+def stop_pods(state: State, workers: Sequence[Host], limit: float | None, say: Callable[[str], None]) -> None:
+    """Stop the pods on these workers. Without the API they are not known, and `down` kills them."""
+
+    def start(host: Host) -> grace.Program | None:
+        with contextlib.suppress(MachineError):  # the stop of its units reports it
+            if not facts.is_of_another_cluster(up.facts_of(host), up.authority(state)):
+                command = command_line(host, f"systemctl stop kubelet && exec {PROGRAM}")
+                return subprocess.Popen(
+                    command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
+                )
+        return None
+
+    try:
+        with contextlib.closing(Api.from_kubeconfig(state.kubeconfig)) as api:
+            stored = objects.from_api(api)
+    except (Unreachable, APIError, PKIError, OSError):
+        return
+    grace.stop_pods(workers, stored, limit, say, start=start)

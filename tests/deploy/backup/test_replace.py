@@ -1,0 +1,76 @@
+"""`restore` over a cluster checks the file first, and always leaves one whole cluster."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+from pathlib import Path
+
+import pytest
+
+from deploy.backup import restore
+from deploy.inventory import replacement
+from deploy.plan import losses
+from deploy.plan.state import State
+from hardway.cli.app import main
+from tests.deploy.backup.oldcluster import TOPOLOGY, Old, volumes_of
+
+pytestmark = pytest.mark.needs("root", "etcdctl")
+
+
+@pytest.fixture
+def state(old: Old, tmp_path: Path) -> State:
+    """A cluster that has written more since its backup."""
+    made = State("lab", tmp_path / "state")
+    restore.into_local_cluster(old.file, TOPOLOGY, made)
+    made.exported_kubeconfig.write_text("with the user's other clusters")
+    (volumes_of(made, "worker-0") / "pvc-a/later").touch()
+    return made
+
+
+def test_a_damaged_file_gets_no_advice_to_replace_the_cluster(
+    old: Old, state: State, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "bad.tar").write_bytes(old.file.read_bytes()[:-5000])
+    for options in ([], ["--replace"]):
+        assert main(["--state", str(state.root), "restore", *options, str(tmp_path / "bad.tar")]) == 1
+        said = capsys.readouterr().err
+        assert "is damaged" in said and "replace" not in said.replace(str(tmp_path), "")
+    assert main(["--state", str(state.root), "restore", str(old.file), "--workers=2"]) == 1
+    assert not (state.root / "topology.yaml").exists(), "the cluster keeps its size"
+    said = capsys.readouterr().err
+    assert "exists already, with claim default/of-pvc-a" in said, (
+        "it knows the claims of a cluster that is down"
+    )
+    assert f"restore --replace {old.file}`" in said and "clean" not in said
+    assert (volumes_of(state, "worker-0") / "pvc-a/later").exists()
+    losses.check_keys(state.root)
+
+
+def test_a_kill_at_any_rename_leaves_a_whole_cluster(
+    old: Old, state: State, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    rename, copies = Path.rename, []
+
+    def copy_and_rename(path: Path, target: Path) -> Path:
+        """A copy of the folder is what a kill at this moment would leave."""
+        if path.is_dir():
+            copies.append(State("lab", tmp_path / str(len(copies))))
+            shutil.copytree(
+                state.root, copies[-1].root, symlinks=True, ignore=shutil.ignore_patterns("member")
+            )
+        return rename(path, target)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "rename", copy_and_rename)
+        said = restore.into_local_cluster(old.file, TOPOLOGY, state, stop_old=contextlib.nullcontext)
+    assert said[-1].endswith(f"{state.root}/kept/before-restore.")
+    outcomes = []
+    for each in (*copies, state):
+        replacement.settle(each)
+        [later] = each.root.glob("**/pvc-a/later")
+        outcomes.append(later.relative_to(each.root).parts[0])
+        assert (volumes_of(each, "worker-0") / "pvc-a/data/rows").exists()
+        assert each.exported_kubeconfig.read_text() == "with the user's other clusters"
+        assert not (each.root / losses.RESTORING).exists()
+    assert outcomes == sorted(outcomes) and set(outcomes) == {"hosts", "kept"}
