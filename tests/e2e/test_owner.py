@@ -1,0 +1,16 @@
+"""No order of commands loses a write or a key, even if some are killed. `tests/e2e/owner` has the rules."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.e2e.owner.commands import new_cluster, play
+
+pytestmark = [pytest.mark.needs("root", "containerd", "kubectl"), pytest.mark.timeout(1800)]
+LONG = pytest.mark.needs("HARDWAY_LONG=1")
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=LONG) for seed in range(1, 20))])
+def test_an_owner_loses_nothing(seed: int) -> None:
+    with new_cluster() as owner:
+        play(owner, seed)
