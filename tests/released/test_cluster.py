@@ -148,7 +148,8 @@ def run_its_two_lines(release: Version, cluster: Cluster) -> None:
 
 def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> None:
     then, backup = release.python("-m", "deploy", *where(cluster)), cluster.state.parent / "backup.tar"
-    has_backups = "hardway backup" in release.etcd_page()
+    manual = release.etcd_page() + release.page("docs/backup.md")
+    has_backups = "hardway backup" in manual
     programs_then = debs.unpacked("containerd") / "usr/bin"  # the releases used the distribution's containerd
     run(["env", f"PATH={programs_then}:{os.environ['PATH']}", *then, "up"], timeout=400)
     assert runs_containerd(cluster, programs_then / "containerd")
@@ -180,3 +181,5 @@ def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> No
         cluster.hardway("restore", str(backup))
         cluster.hardway("up")
         eventually("the pod runs again", lambda: inside(cluster, "echo $word") == "released\n", 120)
+        if "--without volumes" in manual:
+            assert inside(cluster, "cat /data/file") == "written\n"
