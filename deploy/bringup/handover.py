@@ -70,8 +70,8 @@ class Handover:
         Raises OSError.
         """
         workers = self.topology.by_role("worker")
-        new = [host for host in workers if not self._has_started(host.name)]
-        addresses = {host.name: host.address for host in applied.hosts} if applied else {}
+        addresses = {host.name: host.address for host in (applied or self.topology).hosts}
+        new = [host for host in workers if host.name not in addresses or not self._has_started(host.name)]
         for name in former_workers(self.topology, self.state) if new else ():
             is_renamed, is_restored = name in addresses, len(new) == len(workers)
             if (is_renamed or is_restored) and not self._successor(name):

@@ -34,8 +34,11 @@ class Inventory:
         return places.find(self.topology, self.state, host, volume.path)
 
     def on(self, host: str) -> Iterator[tuple[Volume, PurePosixPath]]:
-        """The volumes that have a folder on a host, each with that folder, relative to the host's."""
-        for volume in self.volumes:
+        """The volumes that have a folder on a host, each with that folder, relative to the host's.
+
+        One that lies in another comes after it.
+        """
+        for volume in sorted(self.volumes, key=lambda each: len(PurePosixPath(each.path).parts)):
             if volume.path and volume.host in ("", host):
                 folder = self.place(volume, host).folder
                 if folder and folder != _PROVISIONED and os.path.lexists(self.state.host(host) / folder):

@@ -98,6 +98,15 @@ def test_the_folder_of_another_volume_is_not_overwritten(tmp_path: Path) -> None
     assert any("of-tied: its data of worker-0 stays in" in line for line in said)
 
 
+def test_a_volume_inside_another_does_not_keep_that_one_from_moving(tmp_path: Path) -> None:
+    state, cluster = state_with_data(tmp_path), Cluster()
+    cluster.volumes = {"inner": by_hand("inner", "/mnt/tied/inner", "worker-0"), **cluster.volumes}
+    for name in ("inner", "outer"):
+        (state.host("worker-0") / "root/mnt/tied" / name).mkdir()
+    Handover(AFTER, state, lambda line: None).run(cast(Api, cluster))
+    assert sorted(path.name for path in state.host("worker-2").glob("root/mnt/tied/*")) == ["inner", "outer"]
+
+
 def test_a_renamed_worker_gets_all_its_volumes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     document = clusters.read(clusters.DEFAULT)
     next(host for host in document["hosts"] if host["name"] == "worker-0")["name"] = "renamed"
