@@ -273,7 +273,7 @@ class Server:
             types,
             insecure_context=tls.kubelet_context(values, verify=False),
             skip_unknown_names=not given,
-            timeout=values.kubelet_timeout or options.KUBELET_SECONDS,
+            timeout=values.kubelet_timeout,
         )
 
     def _key_documents(self) -> tuple[Any, Any, int]:

@@ -23,7 +23,6 @@ SIGNING_ALGORITHMS = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "PS2
 EVENT_TTL = 3600
 TOLERATION_SECONDS = 300
 REQUEST_SECONDS = 60.0
-KUBELET_SECONDS = 30.0  # Kubernetes has 5 s in its help, but really waits as long as this
 READS_IN_FLIGHT, WRITES_IN_FLIGHT = 400, 200
 AUTHORIZED_TTL, UNAUTHORIZED_TTL = 300.0, 30.0
 BATCH_BUFFER, BATCH_EVENTS, BATCH_BYTES = 10_000, 400, 10 << 20
@@ -230,7 +229,9 @@ def _serving(out: Flags) -> None:
     out.string("kubelet-certificate-authority", "", "CA of the kubelets' serving certificates.")
     out.string("kubelet-client-certificate", "", "Client certificate for kubelets.")
     out.string("kubelet-client-key", "", "Its private key.")
-    out.duration("kubelet-timeout", KUBELET_SECONDS, "Time in which a kubelet must take a connection.")
+    out.duration(
+        "kubelet-timeout", 0.0, "Time to connect to a kubelet; 0: 10 s, and 30 s for exec and the like."
+    )
     out.strings(
         "kubelet-preferred-address-types",
         ["Hostname", "InternalDNS", "InternalIP", "ExternalDNS", "ExternalIP"],

@@ -25,8 +25,9 @@ from apiserver.request.relay import HOP_HEADERS, tunnel
 from apiserver.rest import logoptions, websockets
 from apiserver.rest.connect import admitted
 from apiserver.rest.resources import Endpoint
-from apiserver.rest.reverseproxy import closing, hand_on
+from apiserver.rest.reverseproxy import CONNECT_SECONDS, closing, hand_on
 from componentbase import features, tlsutil
+from componentbase.http.client import DIAL_TIMEOUT
 
 RESOLVE_TIMEOUT = 2.0
 DEFAULT_PORT = 10250
@@ -74,7 +75,7 @@ class NodeProxy:
     ) -> None:
         """`insecure_context` has our client certificate too, but accepts any certificate of a kubelet.
 
-        `timeout` limits the time to connect. A log or a command may then last as long as it likes.
+        `timeout` replaces the usual limits on the time to connect, unless it is 0. It never ends a stream.
         """
         self._timeout = timeout
         self._insecure_context = insecure_context
@@ -181,7 +182,9 @@ class NodeProxy:
         headers["connection"] = "Upgrade"
         url = f"{kubelet.url}{path}?{urlencode(query)}" if query else kubelet.url + path
         try:
-            response = await tunnel(request, url, self._context, headers, seconds=self._timeout)
+            response = await tunnel(
+                request, url, self._context, headers, seconds=self._timeout or DIAL_TIMEOUT
+            )
         except (OSError, ValueError) as error:
             raise errors.status(500, "", f"error dialing backend: {kubelet.explain(error)}") from error
         if isinstance(response, Response) and response.status >= 400 and "json" not in response.content_type:
@@ -199,7 +202,9 @@ class NodeProxy:
         import httpx
 
         client = httpx.AsyncClient(
-            verify=context, timeout=httpx.Timeout(self._timeout, read=None), trust_env=False
+            verify=context,
+            timeout=httpx.Timeout(self._timeout or CONNECT_SECONDS, read=None),
+            trust_env=False,
         )
         built = client.build_request(
             "GET",

@@ -30,12 +30,10 @@ DROPPED = frozenset(
 CORS = "access-control-"
 
 
-async def hand_on(
-    request: Request, base: str, context: ssl.SSLContext, seconds: float | None = None
-) -> AnyResponse:
+async def hand_on(request: Request, base: str, context: ssl.SSLContext, seconds: float = 0.0) -> AnyResponse:
     """The response of the server at `base` (scheme and authority). Raises 503 if it cannot be reached.
 
-    `seconds` replaces the usual time limit for the connection.
+    `seconds` replaces the usual time limit for the connection, unless it is 0.
     """
     import httpx
 
