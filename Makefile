@@ -101,7 +101,7 @@ test-real test-e2e test-bare test-random bench robustness: programs
 # Beyond what `make test` uses, each part brings its own packages (tests/programs/system.py).
 test-e2e test-browser test-labs labs pictures: $(GROUP)manual
 test-browser pictures: $(GROUP)browser
-test-machines test-bare test-released test-install: $(GROUP)hosts
+test-real test-machines test-bare test-released test-install: $(GROUP)hosts
 
 test-slow: $(TESTS)
 	@$(PYTEST) $(TWO) --part slow
