@@ -56,8 +56,8 @@ chaos: $(READY) ## Inject faults under load, and check that no acknowledged writ
 	@$(BIN)/hardway chaos
 
 labs: $(TESTS) ## Run every command of every lab on new hosts, and compare the output
-	@$(BIN)/hardway --state .state/labs clean > /dev/null
-	@$(BIN)/hardway --state .state/labs lab run; code=$$?; $(BIN)/hardway --state .state/labs clean > /dev/null; exit $$code
+	@$(BIN)/hardway --state .state/labs-test clean > /dev/null
+	@$(BIN)/hardway --state .state/labs-test lab run; code=$$?; $(BIN)/hardway --state .state/labs-test clean > /dev/null; exit $$code
 
 LISTED := $(if $(SKIPS),--skips="$(SKIPS)")
 PYTEST := $(BIN)/pytest -q $(LISTED)

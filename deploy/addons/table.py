@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
-from deploy.plan.steps import CLUSTER_DNS, CONTROL_PLANE, Step
+from deploy.plan.steps import CLUSTER_DNS, POD_NETWORK, REMOTE_ACCESS, WORKERS, Step
 
 
 @dataclass(frozen=True)
@@ -23,9 +23,9 @@ DNS = AddOn("20-cluster-dns", CLUSTER_DNS, has_pods=True, field="dns")
 ADDONS: Mapping[str, AddOn] = {
     addon.name: addon
     for addon in (
-        AddOn("10-apiserver-to-kubelet", CONTROL_PLANE),
-        AddOn("12-cloud-controller-manager", CONTROL_PLANE, local_only=True),
-        AddOn("15-network-policy", CONTROL_PLANE),
+        AddOn("10-apiserver-to-kubelet", REMOTE_ACCESS),
+        AddOn("12-cloud-controller-manager", WORKERS, local_only=True),
+        AddOn("15-network-policy", POD_NETWORK),
         DNS,
         AddOn("30-local-path", CLUSTER_DNS, has_pods=True, field="storage"),
         AddOn("30-metrics-server", CLUSTER_DNS, field="metrics"),

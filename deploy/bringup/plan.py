@@ -165,11 +165,15 @@ class Plan:
     def addon_values(self) -> dict[str, str]:
         """The values of this cluster for the manifests of add-ons."""
         authority = self.inventory.path("ca.pem").read_bytes()  # of the metrics-servers, too
+        return self.addon_values_with(base64.b64encode(authority).decode())
+
+    def addon_values_with(self, authority: str) -> dict[str, str]:
+        """Those values, with this text for the certificate of the cluster's authority."""
         return {
             "CLUSTER_DNS": self.topology.network.cluster_dns,
             "CLUSTER_DOMAIN": self.topology.network.cluster_domain,
             "DNS_IMAGE": self.daemons_image.references[0],
             "INGRESS_PORTS": addons.INGRESS_HOST_PORTS if self.topology.on_machines else "[]",
             "METRICS_PORT": str(METRICS_PORT),
-            "CLUSTER_CA": base64.b64encode(authority).decode(),
+            "CLUSTER_CA": authority,
         }

@@ -57,11 +57,10 @@ CONTROL_PLANE = Step(
     files=(
         "/etc/kubernetes/audit-policy.yaml",
         "/etc/kubernetes/scheduler-config.yaml",
-        "/etc/kubernetes/cloud-config.yaml",
         "/etc/kubernetes/tracing-config.yaml",
         "/etc/haproxy/haproxy.cfg",
     ),
-    units=("apiserver", "controllers", "scheduler", "cloudcontroller", "haproxy"),
+    units=("apiserver", "controllers", "scheduler", "haproxy"),
 )
 WORKERS = Step(
     lab=8,
@@ -71,9 +70,16 @@ WORKERS = Step(
         "/etc/containerd/handlers/*",
         "/etc/cni/net.d/10-bridge.conflist",
         "/etc/kubernetes/kubelet-config.yaml",
-        "/etc/kubernetes/kube-proxy-config.yaml",
+        "/etc/kubernetes/cloud-config.yaml",
     ),
-    units=("containerd", "kubelet", "kubeproxy", "overlay"),
+    units=("containerd", "kubelet", "cloudcontroller", "overlay"),
+)
+REMOTE_ACCESS = Step(lab=9, name="remote access")
+POD_NETWORK = Step(
+    lab=10,
+    name="pod network",
+    files=("/etc/kubernetes/kube-proxy-config.yaml",),
+    units=("kubeproxy",),
 )
 CLUSTER_DNS = Step(
     lab=11,
@@ -88,6 +94,8 @@ STEPS: tuple[Step, ...] = (
     ETCD,
     CONTROL_PLANE,
     WORKERS,
+    REMOTE_ACCESS,
+    POD_NETWORK,
     CLUSTER_DNS,
 )
 
@@ -111,8 +119,3 @@ def of_unit(name: str) -> Step:
 def before(lab: int) -> tuple[Step, ...]:
     """The steps of the labs before number `lab`."""
     return tuple(step for step in STEPS if step.lab < lab)
-
-
-def at(lab: int) -> Step | None:
-    """The step of lab number `lab`, or None if that lab adds nothing to the cluster."""
-    return next((step for step in STEPS if step.lab == lab), None)

@@ -6,26 +6,22 @@ import argparse
 import os
 import shlex
 import signal
-import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
-from componentbase import linux
-from componentbase.forwarder import Forwarder
 from deploy import ROOT, systemd
+from deploy.access import enter
 from deploy.access.code import check_before_restart, start_from_disk
+from deploy.access.control import HostDown
 from deploy.access.goals import tail
 from deploy.hosts import staticpods
 from deploy.machines import plan
 from deploy.machines.ssh import Remote, command_line
-from deploy.plan.units import ETC
-from deploy.system import cgroups, namespaces
 from deploy.systemd import services
 from deploy.topology import ROUTER, Host
 from hardway.cli.context import Context
 from hardway.develop import schema
+from hardway.labs import ownstate
 from hardway.observe import logfiles, mergedlogs
-
-ADMIN = f"{ETC}/admin.kubeconfig"
 
 
 def host_options(parser: argparse.ArgumentParser) -> None:
@@ -68,49 +64,16 @@ def fresh_option(parser: argparse.ArgumentParser) -> None:
 
 def _enter(context: Context, command: Sequence[str], *, is_shell: bool = False) -> int:
     """Run a command inside a host (`router`: the outer network namespace); return its exit code."""
-
-    def execute() -> int:
-        os.environ["PATH"] = namespaces.search_path()
-        os.execvp(command[0], list(command))
-
-    def join_the_host(pid: int) -> None:
-        if namespaces.has_own_cgroups(pid):  # from outside its root, a runtime could start no container
-            cgroups.join(cgroups.find(), context.state.host_cgroup(context.host().name))
-        namespaces.enter(pid)
-        os.chdir("/")
-        # The caller's kubeconfig is for the machine, and may lead to any cluster. So may ~/.kube/config.
-        if not os.environ.get("KUBECONFIG", "").startswith(ETC):
-            os.environ["KUBECONFIG"] = ADMIN
-
-    def on_the_host(pid: int) -> int:
-        with Forwarder() as forwarder:
-            join_the_host(pid)
-            return _in_a_child(forwarder, command[0], execute)
-
+    _refuse_stopped_labs(context)
     if context.arguments.host == ROUTER:
-        with Forwarder(is_shell=is_shell) as forwarder:
-            namespaces.enter_network(context.state.router_netns)
-            os.environ["KUBECONFIG"] = os.devnull  # it has the machine's files, and no kubeconfig of its own
-            return _in_a_child(forwarder, command[0], execute)
-    context.control().refresh()
-    pid = context.control().pid()
-    # This process keeps the machine's files: after sudo, it has some to give back to the user.
-    with Forwarder(is_shell=is_shell) as forwarder:
-        return _in_a_child(forwarder, context.arguments.host, lambda: on_the_host(pid))
+        return enter.on_router(context.state, command, is_shell=is_shell)
+    return enter.on_host(context.state, context.host().name, command, is_shell=is_shell)
 
 
-def _in_a_child(forwarder: Forwarder, name: str, work: Callable[[], int]) -> int:
-    """The exit code of a child that does `work`."""
-
-    def be_the_child() -> int:
-        try:
-            linux.control(linux.PR_SET_PDEATHSIG, signal.SIGTERM)  # nobody can forward SIGKILL
-            return work()
-        except OSError as error:
-            print(f"{name}: {error.strerror}", file=sys.stderr)
-            return 127
-
-    return forwarder.fork(be_the_child)
+def _refuse_stopped_labs(context: Context) -> None:
+    """A reader of the labs who comes back after a reboot must not be led to `up`. Raises HostDown."""
+    if not context.control().is_up() and (advice := ownstate.how_to_resume(context.state.root)):
+        raise HostDown(f"host {context.arguments.host} is not up: {advice}")
 
 
 def command_in(arguments: argparse.Namespace) -> Sequence[str]:

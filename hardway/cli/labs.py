@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import argparse
+import os
+from pathlib import Path
 
 from hardway.cli import output
 from hardway.cli.context import Context
 from hardway.labs import command as labs
-from hardway.labs import onehour, text
+from hardway.labs import onehour, shell, text
 from hardway.labs.exercises import command as exercises
 from hardway.labs.exercises import workspace
 from hardway.labs.exercises.catalogue import EXERCISES
@@ -28,11 +30,11 @@ def names_exercise(arguments: argparse.Namespace) -> bool:
 
 
 def needs_no_cluster(arguments: argparse.Namespace) -> bool:
-    """True for lab 00, which makes its own, and for a call that begins or checks an exercise."""
+    """True for `lab env`, for lab 00, which makes its own, and to begin or check an exercise."""
     named = names_exercise(arguments)
     if arguments.no_simulation and not (named and arguments.action == "check"):
         raise ValueError("lab: --no-simulation is only for `lab check` of one exercise")
-    return named or onehour.is_named(arguments)
+    return named or arguments.action == "env" or onehour.is_named(arguments)
 
 
 def starts_hosts(arguments: argparse.Namespace) -> bool:
@@ -43,7 +45,18 @@ def without_cluster(arguments: argparse.Namespace) -> int:
     _refuse_output(arguments)
     if onehour.is_named(arguments):
         return onehour.command(arguments)
-    return _exercise(arguments)
+    return _environment(arguments) if arguments.action == "env" else _exercise(arguments)
+
+
+def _environment(arguments: argparse.Namespace) -> int:
+    if arguments.numbers or arguments.name:
+        raise ValueError("lab env: takes no lab and no --name; --state chooses another folder")
+    chosen = arguments.state or os.environ.get("HARDWAY_STATE")
+    code, warning = shell.environment(Path(chosen) if chosen else None)
+    if warning:
+        output.warn(warning)
+    print(code, end="")
+    return 0
 
 
 def _exercise(arguments: argparse.Namespace) -> int:

@@ -1,4 +1,4 @@
-"""`hardway lab check NN`: checks the reader's work. Each result is a sentence that names the problem.
+"""`hardway lab check NN`: checks the reader's work. Each result names a problem and its cure.
 
 The expected files and units are those of the bring-up's own plan (`Plan.files`, `Plan.units`). The expected
 results are its goals, except for goals that would do the work themselves. For these, this module only looks
@@ -7,28 +7,31 @@ at the result.
 
 from __future__ import annotations
 
+import shlex
 import stat
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from deploy import systemd
+from deploy import addons, systemd
 from deploy.access.api import Api, APIError, Unreachable, collection_path
 from deploy.access.control import HostDown
-from deploy.access.goals import pursue
+from deploy.access.goals import Goal, pursue
 from deploy.addons import table
 from deploy.bringup import doctor
 from deploy.bringup.goals import Goals
 from deploy.bringup.imagegoals import Building, ImageImport, Images
 from deploy.bringup.plan import Plan
 from deploy.images import standard
-from deploy.plan import configs
-from deploy.plan.steps import WORKERS, Step
+from deploy.plan import configs, steps
+from deploy.plan.state import IMAGES
+from deploy.plan.steps import CLUSTER_DNS, ENCRYPTION, ETCD, HOSTS, WORKERS, Step
 from deploy.plan.units import Unit
 from deploy.system.background import Background
+from deploy.systemd import services
 from deploy.topology import Host
-from hardway.labs import commandlines
+from hardway.labs import commandlines, given
 from hardway.labs.prepare import states
 from pki import encryption, kubeconfig, layout
 from pki.ca import in_traditional_form, utc_now
@@ -65,6 +68,21 @@ def lacks(wanted: object, found: object, path: str = "") -> str | None:
     return None if wanted == found else f"{path.lstrip('.')} is {found!r}, must be {wanted!r}"
 
 
+def _on(host: Host, script: str) -> str:
+    """A cure, as the reader types it. `hardway lab env` defines the function."""
+    return f"`on {host.name} {shlex.quote(script)}`"
+
+
+def earliest_problems(plan: Plan, number: int) -> list[str]:
+    """The problems of the first lab up to `number` that has any. Later ones may only be their effects."""
+    for step in steps.before(number + 1):
+        check = Check(replace(plan, steps=(step,)))
+        if wrong := list(check.problems()) or list(check.results()):
+            is_earlier = step.lab < number
+            return [f"lab {step.lab:02} is not complete: {wrong[0]}", *wrong[1:]] if is_earlier else wrong
+    return []
+
+
 @dataclass
 class Check:
     """Checks the work of the only step of a plan."""
@@ -82,21 +100,21 @@ class Check:
                 yield from self._files(host, root, inventory)
                 yield from self._units(host, root)
             except HostDown as error:
-                yield f"{error}: `hardway lab hosts` raises it"
+                yield f"{error}: `hardway lab hosts` starts it, with all your work"
 
     def _pki(self, part: Part, inventory: Inventory) -> Iterator[str]:
         if part is Part.CERTIFICATES:
             for row in rows(inventory, utc_now()):
                 if row.problem:
-                    yield f"{row.file}: {row.problem}"
+                    yield f"{row.file}: {row.problem}. Issue it again, and send it to the hosts again"
         elif part is Part.ENCRYPTION:
             path = inventory.path("encryption-config.yaml")
             if flaw := encryption.flaw(path):
-                yield f"{path} {flaw}"
+                yield f"{path} {flaw}. {'Make' if not path.exists() else 'Correct'} it, and send it"
         else:
             for file, stem, user, server in layout.kubeconfigs(inventory.names):
                 if flaw := kubeconfig_flaw(inventory, file, stem, user, server):
-                    yield f"{inventory.path(file)}: {flaw}"
+                    yield f"{inventory.path(file)}: {flaw}. Write it again, and send it to the hosts again"
 
     def _files(self, host: Host, root: Path, inventory: Inventory) -> Iterator[str]:
         try:
@@ -106,7 +124,18 @@ class Check:
             return
         for path, (content, mode) in files.items():
             if flaw := self._file_flaw(root / path.lstrip("/"), content, mode, inventory, host, path):
-                yield f"{host.name}: {path} {flaw}"
+                yield f"{host.name}: {path} {flaw}. {self._file_cure(host, path, mode)}"
+
+    def _file_cure(self, host: Host, path: str, mode: int) -> str:
+        [step] = self.plan.steps
+        if step is ENCRYPTION:
+            return "Send it again, unless the host's file has a key of yours that Secrets need"
+        if step.makes is not None:
+            return f"Send it as lab {step.lab:02} does, and restart each daemon that has read a wrong one"
+        if step is HOSTS:
+            return f"`hardway lab {step.lab + 1:02}` writes it"
+        install = f"on {host.name} install -D -m {mode:o} {given.copy_of(path)} {path}"
+        return f"`{install}` puts the right one there; then restart its daemon"
 
     def _file_flaw(
         self, file: Path, content: bytes, mode: int, inventory: Inventory, host: Host, path: str
@@ -133,45 +162,73 @@ class Check:
     def _unit(self, host: Host, root: Path, unit: Unit, state: Mapping[str, Any] | None) -> Iterator[str]:
         file = root / systemd.DIRECTORY.lstrip("/") / f"{unit.name}.service"
         name = f"{host.name}: {unit.name}.service"
+        install = f"cp {given.copy_of(file.name)} {systemd.DIRECTORY}/; systemctl daemon-reload"
         if not file.exists():
-            yield f"{name} is not in {systemd.DIRECTORY}"
+            cure = _on(host, f"{install}; systemctl enable --now {unit.name}")
+            yield f"{name} is not in {systemd.DIRECTORY}: {cure}"
             return
+        is_right = file.read_text(errors="replace") == services.of_the_labs(unit.name)
+        restart = f"{'systemctl daemon-reload' if is_right else install}; systemctl restart {unit.name}"
         if state is None or state["state"] != "running":
-            why = (
-                f" ({state['last_exit']}; see /var/log/{unit.name}.log)"
-                if state and state["last_exit"]
-                else ""
-            )
-            yield f"{name} does not run{why}: systemctl start {unit.name}"
+            has_exited = state and state["last_exit"]
+            why = f" ({state['last_exit']}; see /var/log/{unit.name}.log)" if state and has_exited else ""
+            yield f"{name} does not run{why}: {_on(host, restart)}"
             return
         link = root / systemd.WANTS.lstrip("/") / f"{unit.name}.service"
         if not link.is_symlink():
-            yield f"{name} is not enabled, so it stays away when its host is started again"
+            cure = _on(host, f"systemctl enable {unit.name}")
+            yield f"{name} is not enabled, so it stays away when its host is started again: {cure}"
         running = commandlines.running(root, int(state["pid"]))
         if difference := commandlines.difference(commandlines.wanted(unit), running):
-            yield f"{host.name}: {unit.name} {difference}"
+            cause = "Its file is right, but a daemon gets flags only at its start" if is_right else "The cure"
+            yield f"{host.name}: {unit.name} {difference}. {cause}: {_on(host, restart)}"
 
     # -- results ------------------------------------------------------------------------------------------
 
     def results(self) -> Iterator[str]:
         """The results of the step that are missing. Waits up to WAIT_TIMEOUT seconds for them."""
         [step], directory = self.plan.steps, self.plan.state.images
+        if step.lab < ETCD.lab:  # no daemon runs yet
+            return
         images = Images(
             Building("basic images", Background("", lambda: None), standard.basic(directory)),
             Building("image of cluster DNS", Background("", lambda: None), self.plan.daemons_image),
         )
-        if table.of_steps([step]) or step is WORKERS:
-            api = Api.from_kubeconfig(self.plan.state.kubeconfig)
-            yield from self._addons(api, step)
-            if step is WORKERS:
-                yield from self._pod_networks(api)
-                yield from self._images(images.basic)
+        if undone := list(self._undone(step, images)):  # the goals would wait for these in vain
+            yield from undone
+            return
         goals = [goal for goal in Goals(self.plan, images).of_step(step) if not goal.acts]
         for missed in pursue(goals, timeout=WAIT_TIMEOUT, on_reached=lambda goal: None):
-            yield f"{missed.goal.name}: not so, {missed.lacking}"
+            yield f"{missed.goal.name}: not so, {missed.lacking}{self._goal_cure(step, missed.goal)}"
 
-    def _addons(self, api: Api, step: Step) -> Iterator[str]:
-        for obj in (obj for addon in table.of_steps([step]) for obj in self.plan.addon(addon.name)):
+    def _goal_cure(self, step: Step, goal: Goal) -> str:
+        state, controllers = self.plan.state, self.plan.topology.by_role("controller")
+        if step is ETCD and not any(state.log(host.name, "apiserver").exists() for host in controllers):
+            return (
+                ". A member keeps the --initial-* flags of its first start in its data. No API server has "
+                "stored anything yet, so let all begin anew: `on controllers systemctl stop etcdlite; "
+                "on controllers 'rm -rf /var/lib/etcd/member; systemctl start etcdlite'`"
+            )
+        return "".join(f". See {log}" for log in goal.logs[:1])
+
+    def _undone(self, step: Step, images: Images) -> Iterator[str]:
+        """The reader's work that needs the API or a container runtime."""
+        if not table.of_steps([step]):
+            return
+        api = Api.from_kubeconfig(self.plan.state.kubeconfig)
+        if step is WORKERS:
+            yield from self._images(images.basic)
+            yield from self._pod_networks(api)
+        if step is CLUSTER_DNS:
+            yield from self._images(images.dns)
+        for addon in table.of_steps([step]):
+            cure = f"`on controller-0 kubectl apply -f {given.FOLDER}/addons/{addon.name}.yaml`"
+            if given.AUTHORITY in addons.render(addon.name, self.plan.addon_values_with(given.AUTHORITY)):
+                cure = f"fill {given.AUTHORITY} into {addon.name}.yaml, as lab {step.lab:02} does"
+            yield from (f"{problem}: {cure}" for problem in self._objects(api, addon.name))
+
+    def _objects(self, api: Api, addon: str) -> Iterator[str]:
+        for obj in self.plan.addon(addon):
             kind, metadata = obj["kind"], obj["metadata"]
             path = f"{collection_path(kind, metadata.get('namespace'))}/{metadata['name']}"
             try:
@@ -190,15 +247,21 @@ class Check:
             except (Unreachable, APIError) as error:
                 yield f"node {host.name} cannot be read: {error}"
                 continue
-            file = self.plan.root(host) / configs.CNI_CONF.lstrip("/")
             if not cidr:
-                yield f"node {host.name} has no podCIDR"
-            elif not file.exists():
-                yield f"{host.name}: {configs.CNI_CONF} is absent"
-            elif file.read_text() != (
-                text := configs.local_conflist(self.plan.topology, cidr, configs.Machine(restrict_oom=False))
-            ):
-                yield f"{host.name}: {configs.CNI_CONF} {text_difference(text.encode(), file.read_bytes())}"
+                yield f"node {host.name} has no podCIDR: see /var/log/controllers.log on the controllers"
+            elif flaw := self._conflist_flaw(host, cidr):
+                fill = f"sed s,{given.POD_RANGE},{cidr}, {given.copy_of(configs.CNI_CONF)}"
+                cure = _on(host, f"{fill} | install -D -m 600 /dev/stdin {configs.CNI_CONF}")
+                yield f"{host.name}: {configs.CNI_CONF} {flaw}: {cure}"
+
+    def _conflist_flaw(self, host: Host, cidr: str) -> str | None:
+        file, machine = self.plan.root(host) / configs.CNI_CONF.lstrip("/"), doctor.machine()
+        if not file.exists():
+            return "is absent"
+        by_hand = given.conflist(self.plan, cidr, machine).encode()
+        if file.read_bytes() in (by_hand, configs.local_conflist(self.plan.topology, cidr, machine).encode()):
+            return None
+        return text_difference(by_hand, file.read_bytes())
 
     def _images(self, building: Building) -> Iterator[str]:
         for host in self.plan.topology.by_role("worker"):
@@ -206,7 +269,10 @@ class Check:
             if isinstance(present, str):
                 yield f"{host.name}: {present}"
             elif missing := [name for name in building.archive.references if name not in present]:
-                yield f"{host.name}: image {missing[0]} is not imported"
+                cure = _on(
+                    host, f"ctr --namespace k8s.io images import {IMAGES}/{building.archive.path.name}"
+                )
+                yield f"{host.name}: image {missing[0]} is not imported: {cure}"
 
 
 def kubeconfig_flaw(inventory: Inventory, file: str, stem: str, user: str, server: str) -> str | None:

@@ -13,30 +13,35 @@ from deploy.access.goals import Reporter
 from deploy.bringup import applied, doctor, imagegoals
 from deploy.bringup.plan import Plan
 from deploy.bringup.start import UpError
+from deploy.hosts import started
 from deploy.plan import steps
 from deploy.plan.state import State
 from deploy.system import invoker
 from deploy.topology import Topology
-from hardway.labs import executor, onehour, sourcecopy, text
-from hardway.labs.check import Check
+from hardway.labs import executor, onehour, ownstate, sourcecopy, text
+from hardway.labs.check import earliest_problems
 from hardway.labs.prepare import Prepare
 from hardway.labs.text import Lab
 
 PREPARE_TIMEOUT = 180.0
+BUILDING = range(2, 13)  # each of these labs builds on all before it
+SHOWN_PROBLEMS = 6
 MEMBERS = 3  # of etcd, in the text of the labs
 
 
 def options(lab: argparse.ArgumentParser) -> None:
     """Declare the actions of `lab`, which `run` executes, except for `list`."""
     lab.description = (
-        "`lab 08` does the work of the labs before 08. `lab check 08` names the problems in your "
-        "work on 08. `lab hosts` starts hosts without daemons. `lab folder` prints the directory for "
-        "certificates. `lab run [08 ...]` runs every command of the labs. `lab list` lists them. "
+        "`lab env` prints the shell code that gives the labs a state folder of their own. "
+        "`lab 08` does the work of the labs before 08. `lab check 08` names the first problem in your "
+        "work up to 08. `lab hosts` starts the hosts, also after a reboot. `lab folder` prints the "
+        "directory for certificates. `lab run [08 ...]` runs every command of the labs. "
+        "`lab list` lists them. "
         "`lab 00` starts the one host of lab 00, beside any cluster, and opens a terminal on it. "
         "Labs 31 to 40 are exercises: `lab 31` empties functions in ~/hardway-exercises, or in "
         "$HARDWAY_EXERCISES, and `lab check 31` grades what you write there."
     )
-    lab.add_argument("action", help="NN, check, hosts, folder, run or list")
+    lab.add_argument("action", help="NN, check, env, hosts, folder, run or list")
     lab.add_argument(
         "--patience", type=float, default=1.0, help="for run: multiplies every wait, on a busy machine"
     )
@@ -62,6 +67,7 @@ def _numbers(words: Sequence[str], labs: Sequence[Lab]) -> list[Lab]:
 
 def folder(state: State) -> Path:
     """The directory of the cluster's keys and certificates, readable by its owner only."""
+    ownstate.refuse_foreign(state.root)
     state.make()
     path = state.root / "pki"
     path.mkdir(exist_ok=True)
@@ -69,13 +75,30 @@ def folder(state: State) -> Path:
     return path
 
 
+def _refuse_taken_address(topology: Topology, state: State) -> None:
+    """Only one cluster can listen on the API's address. Raises ValueError."""
+    address = ":".join(map(str, topology.outside))
+    balancer = topology.by_role("balancer")[0]
+    if Plan(topology, state).control(balancer).is_up() or doctor.port_free(*topology.outside):
+        return
+    for other in started.clusters():
+        if other.root != state.root and started.api_address(other.run) == address:
+            stop = shlex.join(["hardway", "--state", str(other.root), "down"])
+            raise ValueError(
+                f"lab: another cluster listens on {address}. `{stop}` stops it, and keeps its data"
+            )
+
+
 def prepare(topology: Topology, state: State, lab: Lab, topology_file: Path | None = None) -> int:
     """Do the work of the labs before this one; return the exit code. Raises ValueError."""
+    ownstate.refuse_change(state.root)
     members = len(topology.by_role("controller"))
     if lab.number > steps.ETCD.lab and members != MEMBERS:
         raise ValueError(
             f"lab: the labs' service files are for {MEMBERS} controllers; this cluster has {members}"
         )
+    if steps.before(lab.number):
+        _refuse_taken_address(topology, state)
     report = Reporter()
     with state.lock():
         if topology_file is not None:
@@ -107,7 +130,9 @@ def prepare_copy(lab: Lab) -> int:
 
 
 def start_hosts(topology: Topology, state: State) -> int:
-    """Start bare hosts; return the exit code."""
+    """Start the hosts that are down, with the services that the reader has enabled; return the exit code."""
+    ownstate.refuse_change(state.root)
+    _refuse_taken_address(topology, state)
     with state.lock():
         state.make()
         # The reader builds these hosts and removes them by hand, so only the reader's file lists them.
@@ -119,20 +144,15 @@ def start_hosts(topology: Topology, state: State) -> int:
 
 
 def sentences(topology: Topology, state: State, lab: Lab, topology_file: Path) -> Iterator[str]:
-    """The problems of the reader's work on a lab: first from the bring-up's plan, then from the lab's own
-    checks.
+    """The problems of the reader's work on a lab: first from the bring-up's plan for it and the labs
+    before, then from the lab's own checks.
     """
     if lab.number == 1:
         results = doctor.examine(topology, state.root, cluster_up=True)
         yield from (f"{one.name}: {one.detail}" for one in results if not one.ok and one.fatal)
-    step = steps.at(lab.number)
-    if step is not None:
-        check = Check(Plan(topology, state, (step,)))
-        wrong = list(check.problems())
+    if lab.number in BUILDING and (wrong := earliest_problems(Plan(topology, state), lab.number)):
         yield from wrong
-        if wrong:
-            return
-        yield from check.results()
+        return
     terminal = executor.Terminal(topology_file, topology, state)
     try:
         for command in (command for command in lab.commands if command.check):
@@ -153,8 +173,8 @@ def check(topology: Topology, state: State, lab: Lab, topology_file: Path) -> in
         return 0
     print(wrong[0])
     if len(wrong) > 1:
-        print(f"({len(wrong) - 1} more; the first is often the cause. They are:)")
-        print("\n".join(f"    {sentence}" for sentence in wrong[1:]))
+        print(f"({len(wrong) - 1} more; the first is often the cause. The next are:)")
+        print("\n".join(f"    {sentence}" for sentence in wrong[1:SHOWN_PROBLEMS]))
     return 1
 
 
@@ -163,6 +183,8 @@ def run_labs(
 ) -> int:
     """Run labs and print the table; return the exit code."""
     on_hosts = [lab for lab in labs if not lab.changes_code]
+    if on_hosts:
+        ownstate.refuse_change(state.root)
     if on_hosts and on_hosts[0].number > 2 and prepare(topology, state, on_hosts[0], topology_file) != 0:
         return 1
     terminal = executor.Terminal(topology_file, topology, state, patience=patience)
@@ -198,5 +220,7 @@ def run(topology: Topology, state: State, topology_file: Path, given: argparse.N
     if chosen[0].changes_code:
         raise UpError(f"lab {what}: this lab works on your copy of the source; its section Verify checks it")
     if what == "check":
+        if chosen[0].number in BUILDING:
+            ownstate.refuse_foreign(state.root)
         return check(topology, state, chosen[0], topology_file)
     return prepare(topology, state, chosen[0], topology_file)

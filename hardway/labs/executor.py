@@ -14,7 +14,7 @@ from pathlib import Path
 from deploy import ROOT
 from deploy.plan.state import State
 from deploy.topology import Topology, TopologyError
-from hardway.labs import sourcecopy
+from hardway.labs import ownstate, sourcecopy
 from hardway.labs.exercises import workspace
 from hardway.labs.pattern import compare
 from hardway.labs.session import Outcome, Session, SessionLost
@@ -31,6 +31,7 @@ OUTSIDE = "127.0.0.1:6443"
 # ourselves gets the commands' own file instead.
 EXPORTED_KUBECONFIG = "$(hardway kubeconfig)"
 OWN_KUBECONFIG = f'$(dirname "{EXPORTED_KUBECONFIG}")/{COMMANDS_KUBECONFIG}'
+OWN_ENTER = f"{ownstate.ENTER}; KUBECONFIG=${{KUBECONFIG%/*}}/{COMMANDS_KUBECONFIG}"
 
 
 @dataclass(frozen=True)
@@ -111,7 +112,7 @@ class Terminal:
         if session is None:
             session = self._sessions[host] = self._open(host)
         if host == WORKSTATION:
-            text = text.replace(EXPORTED_KUBECONFIG, OWN_KUBECONFIG)
+            text = text.replace(EXPORTED_KUBECONFIG, OWN_KUBECONFIG).replace(ownstate.ENTER, OWN_ENTER)
         try:
             return session.run(self.localized(host, text), timeout=TIMEOUT * self.patience)
         except (SessionLost, KeyboardInterrupt):  # no signal of ours reaches the shell's own session

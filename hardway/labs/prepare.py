@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Any
 
 from deploy import systemd
@@ -16,34 +17,42 @@ from deploy.access.goals import Goal, Missed, Reporter, pursue
 from deploy.bringup import doctor, imagegoals
 from deploy.bringup.goals import Goals, now
 from deploy.bringup.imagegoals import Images
-from deploy.bringup.plan import Plan
+from deploy.bringup.plan import Files, Plan
 from deploy.bringup.start import Start, UpError
 from deploy.hosts import start as hosts
 from deploy.hosts.start import HostPlan
 from deploy.plan import configs
-from deploy.plan.steps import HOSTS
+from deploy.plan.steps import ENCRYPTION, HOSTS
 from deploy.plan.units import Unit
 from deploy.systemd import systemctl
 from deploy.topology import Host
-from hardway.labs import commandlines
+from hardway.labs import commandlines, given
 
-# Files that every new machine has. The reader makes the others.
-GIVEN = ("/etc/hostname", "/etc/machine-id", "/etc/resolv.conf")
+ENCRYPTION_CONFIG = ENCRYPTION.files[0]
+# Files that every new machine has. The reader makes or copies the others.
+PRESENT = ("/etc/hostname", "/etc/machine-id", "/etc/resolv.conf")
 
 
 class BareStart(Start):
-    """Starts hosts without units, and with the files of GIVEN only."""
+    """Starts hosts without units, and with the files of PRESENT only."""
 
     def host_plan(self, host: Host, machine: configs.Machine) -> HostPlan:
         rendered = configs.files_for(self.plan.topology, host, machine)
-        given = {path: (rendered[path].encode(), 0o644) for path in GIVEN}
-        return replace(super().host_plan(host, machine), units=(), files=given)
+        present = {path: (rendered[path].encode(), 0o644) for path in PRESENT}
+        return replace(super().host_plan(host, machine), units=(), files=present)
 
 
 def states(plan: Plan, host: Host) -> Mapping[str, Mapping[str, Any]]:
     """The state of each unit that the host's supervisor knows. Raises HostDown."""
     units: Mapping[str, Mapping[str, Any]] = plan.control(host).call("status")["units"]
     return units
+
+
+def _content(root: Path, path: str) -> bytes | None:
+    try:
+        return (root / path.lstrip("/")).read_bytes()
+    except FileNotFoundError:
+        return None
 
 
 @dataclass
@@ -74,8 +83,18 @@ class Prepare:
         start.preflight(down)
         if down:
             start.fork(down)
+        self._give()
         if missed := self._pursue([Goal(one.name, one.work.lacking) for one in (images.basic, images.dns)]):
             raise UpError(f"{missed[0].goal.name}: {missed[0].lacking}")
+
+    def _give(self) -> None:
+        """Write the given files. The variables of the service files stay as the reader may have set them."""
+        machine, naming = doctor.machine(), replace(self.plan, steps=(HOSTS,))
+        for host in self.plan.topology.hosts:
+            root, files = self.plan.root(host), given.files(self.plan, host, machine)
+            if _content(root, configs.HOST_ENV) is None:
+                files[configs.HOST_ENV] = naming.files(host, machine)[configs.HOST_ENV]
+            hosts.write_files(root, files)
 
     def _pursue(self, goals: Sequence[Goal]) -> Sequence[Missed]:
         return pursue(goals, timeout=self.timeout, on_reached=lambda goal: self.report.step(goal.name))
@@ -83,16 +102,30 @@ class Prepare:
     def _install(self) -> None:
         """Write the steps' files on the hosts, and start their daemons as services."""
         machine = doctor.machine()
+        mended = set()
         for host in self.plan.topology.hosts:
-            hosts.write_files(self.plan.root(host), self.plan.files(host, machine))
+            root, files = self.plan.root(host), self._without_keys_in_use(host, machine)
+            if any(_content(root, path) not in (None, content) for path, (content, _) in files.items()):
+                mended.add(host)
+            hosts.write_files(root, files)
         for host in self.plan.topology.hosts:
             units = self.plan.units(host)
             for unit in units:
-                self._install_service(host, unit)
+                self._install_service(host, unit, restarts=host in mended)
             if units:
                 self.report.step(f"{host.name}: {', '.join(unit.name for unit in units)}")
 
-    def _install_service(self, host: Host, unit: Unit) -> None:
+    def _without_keys_in_use(self, host: Host, machine: configs.Machine) -> Files:
+        """The files to write. An API server may have encrypted Secrets with a key that only it has."""
+        files = self.plan.files(host, machine)
+        found = _content(self.plan.root(host), ENCRYPTION_CONFIG)
+        is_other = found and ENCRYPTION_CONFIG in files and found != files[ENCRYPTION_CONFIG][0]
+        if is_other and self.plan.state.log(host.name, "apiserver").exists():
+            self.report.step(f"{host.name}: your {ENCRYPTION_CONFIG} stays, since Secrets may need its keys")
+            del files[ENCRYPTION_CONFIG]
+        return files
+
+    def _install_service(self, host: Host, unit: Unit, *, restarts: bool) -> None:
         file = f"{systemd.DIRECTORY}/{unit.name}.service"
         root = self.plan.root(host)
         service = (systemd.HERE / f"{unit.name}.service").read_bytes()
@@ -107,7 +140,7 @@ class Prepare:
             state = states(self.plan, host).get(unit.name)
             if state and state["state"] == "running":
                 running = commandlines.running(root, int(state["pid"]))
-                if commandlines.difference(commandlines.wanted(unit), running):
+                if restarts or commandlines.difference(commandlines.wanted(unit), running):
                     systemctl.stop(control, unit.name)
             control.call("start", unit=unit.name)
         except Refused as error:

@@ -1,29 +1,24 @@
-"""The command blocks of README.md and docs/clients.md work as written, and print what the README shows."""
+"""The command blocks of README.md and docs/clients.md work as written. See also `test_first_day.py`."""
 
 from __future__ import annotations
 
 import os
-import re
 import shlex
 import stat
 import subprocess
 import sys
-import tempfile
 from pathlib import Path
 
 import pytest
 
-from hardway.labs import pattern
 from tests.e2e.cluster import OUTSIDE, Cluster, run
 from tests.programs.identity import assert_real_etcd
-from tests.support import netns, pages
+from tests.support import pages
 from tests.support.ports import free_port
 
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text()
 BLOCKS = dict(pages.RUN.findall(README + (ROOT / "docs/clients.md").read_text()))
-WITH_OUTPUT = re.compile(r"```sh\n(.*?)```\n(?:```text\n(.*?)```)?", re.S)
-NEXT_BLOCK = "=== next block ==="
 ROLL_OUT_AND_DELETE = """
 kubectl get nodes -o wide
 curl --fail $(.venv/bin/hardway open web --url)
@@ -42,53 +37,20 @@ def test_there_are_blocks() -> None:
         "kubectl",
         "request",
         "chaos",
-        "bare",
         "simulate",
         "edit",
+        "bare",
+        "token",
         "curl",
         "etcdctl",
         "realetcd",
     ]
-    assert len(WITH_OUTPUT.findall(README)) == len(pages.RUN.findall(README))
+    assert len(pages.WITH_OUTPUT.findall(README)) == len(pages.RUN.findall(README))
 
 
-@pytest.mark.install
-@pytest.mark.timeout(1800)
-@pytest.mark.needs("git", "make", "apt")
-def test_the_readme_works_as_pasted_into_one_shell_in_a_clean_clone() -> None:
-    """Only `make test` is left out. The shell has a network of its own, in which port 6443 is free."""
-    blocks = WITH_OUTPUT.findall(README)
-    pasted = f"echo; echo {NEXT_BLOCK}\n".join(commands for commands, _ in blocks)
-    script = f"""
-        ip link set lo up
-        sudo() {{ [ "$*" = "make test" ] || "$@"; }}
-        # The application has a finding, for which the exit code is 1.
-        hardway() {{
-            if [[ "$*" = *maintenance* ]]; then command hardway "$@" || [ $? = 1 ]; return; fi
-            command hardway "$@"
-        }}
-        trap '.venv/bin/hardway bare clean; .venv/bin/hardway clean' EXIT
-        {pasted}
-    """
-    with tempfile.TemporaryDirectory(prefix="hardway-readme-") as clone, netns.namespace() as holder:
-        run(["git", "clone", "--quiet", str(ROOT), clone])
-        unset = [f"--unset={name}" for name in ("HARDWAY_STATE", "HARDWAY_TOPOLOGY", "MAKEFLAGS")]
-        newcomer = ["env", f"--chdir={clone}", *unset, "PATH=/usr/local/bin:/usr/bin:/usr/sbin:/bin:/sbin"]
-        print(run([*newcomer, "make", ".venv/.system-packages"], timeout=900))  # the downloads of `make up`
-        offline = ["nsenter", f"--net=/proc/{holder}/ns/net", *newcomer]
-        transcript = run([*offline, "bash", "-euo", "pipefail", "-c", script], timeout=900)
-    print(transcript)
-    for (commands, shown), printed in zip(blocks, transcript.split(NEXT_BLOCK), strict=True):
-        assert pattern.compare(as_pattern(shown), printed) is None, commands
-
-
-def as_pattern(shown: str) -> str:
-    """The README shows an excerpt of one run. Other runs have other numbers."""
-    lines = [re.sub(r"\d+", "<number>", line).replace("…", "<any>") for line in shown.splitlines()]
-    return "\n".join([pattern.GAP, *lines, pattern.GAP])
-
-
-@pytest.mark.parametrize("name", [pytest.param("kubectl", marks=pytest.mark.core), "curl", "etcdctl"])
+@pytest.mark.parametrize(
+    "name", [pytest.param("kubectl", marks=pytest.mark.core), "token", "curl", "etcdctl"]
+)
 def test_block(cluster: Cluster, tmp_path: Path, name: str) -> None:
     """Run a block as written. Only the path of `hardway` and the port are replaced for this cluster."""
     wrapper = tmp_path / "hardway"
@@ -103,7 +65,7 @@ def test_block(cluster: Cluster, tmp_path: Path, name: str) -> None:
         capture_output=True,
         text=True,
         timeout=300,
-        env={**os.environ, "HOME": str(tmp_path)},
+        env={**os.environ, "HOME": str(tmp_path), "PATH": f"{tmp_path}:{os.environ['PATH']}"},
         check=False,
     )
     assert done.returncode == 0, f"{done.stdout}\n{done.stderr}"
@@ -116,7 +78,7 @@ def test_a_cluster_of_its_own_on_the_real_etcd(tmp_path: Path) -> None:
     state = tmp_path / "state"
     state.mkdir()
     script = BLOCKS["realetcd"].replace(".state/", f"{state}/").replace(":6453", f":{free_port()}")
-    script = script.replace(".venv/bin/hardway", f"{shlex.quote(sys.executable)} -m deploy")
+    script = script.replace("{ hardway ", f"{{ {shlex.quote(sys.executable)} -m deploy ")
     done = subprocess.run(
         ["bash", "-euo", "pipefail", "-c", f"trap 'onetcd clean' EXIT; {script}"],
         capture_output=True,

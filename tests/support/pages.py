@@ -13,6 +13,7 @@ _CODE = re.compile(r"^```sh[^\n]*\n(.*?)^```|^    (?! )([^\n]+)", re.M | re.S)
 _HARDWAY = re.compile(r"(?:^|\$\(|sudo |\.venv/bin/)hardway ((?:'[^']*'|\"[^\"]*\"|(?!2>)[^|<>;&)`])*)")
 _GAP = re.compile(r"[$…]|\.\.\.|\b[A-Z]{3,}\b")
 RUN = re.compile(r"<!-- run: (\w+) -->\n```sh\n(.*?)```", re.S)
+WITH_OUTPUT = re.compile(r"```sh\n(.*?)```\n(?:```text\n(.*?)```)?", re.S)
 _parser = functools.cache(app.parser)
 
 

@@ -53,10 +53,10 @@ subprocess.Popen = Popen
 """
 EXEC = """
 import os
-from hardway.cli.hosts import Forwarder, _in_a_child
+from deploy.access.enter import Forwarder, in_a_child
 def wrap(work):
     with Forwarder() as forwarder:
-        return _in_a_child(forwarder, "sh", work)
+        return in_a_child(forwarder, "sh", work)
 wrap(lambda: wrap(lambda: os.execlp("sh", "sh", "-c", script)))
 """
 

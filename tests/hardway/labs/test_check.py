@@ -5,6 +5,7 @@ Directories replace the hosts. They get all files of the bring-up, then the test
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
@@ -15,12 +16,11 @@ from deploy import systemd
 from deploy.bringup import doctor
 from deploy.bringup.plan import Plan
 from deploy.hosts.start import write_files
-from deploy.plan import steps
 from deploy.plan.state import State
 from deploy.plan.steps import CERTIFICATES, CONTROL_PLANE, ENCRYPTION, ETCD, HOSTS, KUBECONFIGS, STEPS, Step
 from deploy.topology import TOPOLOGIES, Host, load
 from hardway.labs import commandlines
-from hardway.labs.check import Check, lacks, text_difference
+from hardway.labs.check import Check, earliest_problems, lacks, text_difference
 from hardway.labs.commandlines import difference
 from pki import layout
 from pki.ca import ensure_authority, ensure_leaf, utc_now
@@ -236,8 +236,23 @@ def test_no_sentence_shows_a_secret(work: Work) -> None:
     assert secret not in said and "secret:" not in said
 
 
-def test_every_step_can_be_checked() -> None:
-    assert [steps.at(step.lab) for step in STEPS] == list(STEPS)
+def test_a_skipped_lab_is_named_before_its_effects(work: Work, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Check, "results", lambda check: [])
+    work.pki("encryption-config.yaml").unlink()
+    work.stopped.add(("controller-0", "apiserver"))
+    problems = earliest_problems(OnFolders(TOPOLOGY, work.state), 7)
+    assert problems[0].startswith("lab 05 is not complete: ")
+    assert "apiserver" not in "".join(problems)
+
+
+def test_a_corrected_file_needs_a_restart(work: Work) -> None:
+    other_flag(work)
+    restart = "systemctl daemon-reload; systemctl restart etcdlite'`"
+    [before] = work.problems(ETCD)
+    assert before.endswith(f"'cp /etc/hardway/given/etcdlite.service /etc/systemd/system/; {restart}")
+    shutil.copy(systemd.HERE / "etcdlite.service", work.on("controller-0", systemd.DIRECTORY))
+    [after] = work.problems(ETCD)
+    assert after.endswith(f"`on controller-0 '{restart}")
 
 
 def test_differences_of_texts() -> None:

@@ -19,10 +19,13 @@ import yaml
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from deploy.plan import configs
+from deploy.bringup.plan import Plan
+from deploy.plan import configs, steps
 from deploy.plan.configs import Machine
+from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
-from hardway.labs import text
+from hardway.labs import given, shell, text
+from hardway.labs.prepare import PRESENT
 from pki import encryption, kubeconfig, layout
 from pki.ca import in_traditional_form, load_certificate
 from pki.layout import Inventory
@@ -30,25 +33,20 @@ from tests.support.needs import require
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 NAMES = TOPOLOGY.cluster_names()
-CONFIGURATION = re.compile(r"cat > (/etc/(?!systemd)\S+) <<'EOF'\n(.*?)^EOF$", re.DOTALL | re.MULTILINE)
-# These depend on the running host: its address and the node's range.
-COMPUTED = {configs.HOST_ENV, configs.CNI_CONF}
-# Takes the place of the command: hosts are folders.
+CONFIGURATION = re.compile(r"put \w+ (/etc/(?!systemd)\S+).*? <<'EOF'\n(.*?)^EOF$", re.DOTALL | re.MULTILINE)
+# Takes the place of the command: hosts are folders. It ignores a command that names no file of a host.
 FAKE = """#!/bin/bash
-set -e
 case "$1 $2" in
+"lab env") cat "$FUNCTIONS" ;;
 "lab folder") echo "$PKI" ;;
+"lab check") ;;
 "exec "*)
-    root=$ROOTS/$2; shift 3; mkdir -p "$root"
-    case "$1" in
-    tar) tar -C "$root" -x ;;
-    install) install -D -m "$4" /dev/stdin "$root$6" ;;
-    *) exit 0 ;;
-    esac ;;
-"pki status") ;;
+    root=$ROOTS/$2; shift 3
+    case $* in *kubectl*) ;; *) exec "${@//\\/etc\\//$root/etc/}" ;; esac ;;
 *) echo "fake: $*" >&2; exit 1 ;;
 esac
 """
+FAKE_FUNCTIONS = """kubectl() { :; }; lab_exec() { hardway exec "$1" -- "${@:2}"; }\n"""
 
 
 class Made:
@@ -58,19 +56,22 @@ class Made:
         self.state, self.roots = folder / "state", folder / "roots"
 
     def run(self, folder: Path) -> None:
-        (self.state / "pki").mkdir(parents=True)
+        (self.state / "pki").mkdir(parents=True, exist_ok=True)
         (folder / "bin").mkdir()
         (folder / "bin" / "hardway").write_text(FAKE)
         (folder / "bin" / "hardway").chmod(0o755)
+        (folder / "functions").write_text(shell.FUNCTIONS + FAKE_FUNCTIONS)
         environment = {
+            "FUNCTIONS": str(folder / "functions"),
             "PATH": f"{folder / 'bin'}:{os.environ['PATH']}",
             "PKI": str(self.state / "pki"),
             "ROOTS": str(self.roots),
         }
         for number in (3, 4, 5):
             lab = text.load()[number]
-            typed = [c.text for c in lab.commands if c.where == text.WORKSTATION and c.expected is None]
-            script = "set -e\numask 022\n" + "\n".join(typed)
+            # A block with expected output may fail on purpose.
+            typed = [f"set {'-e' if c.expected is None else '+e'}\n{c.text}" for c in lab.commands]
+            script = "umask 022\n" + "\n".join(typed)
             subprocess.run(["bash", "-c", script], env=environment, cwd=folder, check=True, timeout=60)
 
 
@@ -155,17 +156,30 @@ def test_each_host_gets_the_files_of_the_bring_up_and_no_other(made: Made, host:
             assert stat.S_IMODE(found[path].stat().st_mode) == 0o600, path
 
 
-def test_configurations_in_the_labs_are_those_of_the_bring_up() -> None:
-    planned: dict[str, set[str]] = {}
-    for host in TOPOLOGY.hosts:
-        for path, content in configs.files_for(TOPOLOGY, host, Machine(restrict_oom=False)).items():
-            planned.setdefault(path, set()).add(content)
-    labs = text.load()
-    written: set[str] = set()
-    for lab in labs:
-        if 1 <= lab.number <= 12:
-            for path, content in CONFIGURATION.findall(lab.path.read_text()):
-                assert content in planned[path], f"{lab.path.name}: {path}"
-                written.add(path)
-    given = {"/etc/hostname", "/etc/machine-id", "/etc/resolv.conf"}
-    assert written == set(planned) - given - COMPUTED
+def test_each_configuration_of_the_bring_up_is_typed_or_copied(tmp_path: Path) -> None:
+    plan, machine = Plan(TOPOLOGY, State("lab", tmp_path)), Machine(restrict_oom=False)
+    pages = {lab.number: "".join(command.text for command in lab.commands) for lab in text.load()}
+    for host in (TOPOLOGY.by_role(role)[0] for role in ("controller", "worker", "balancer")):
+        provided = given.files(plan, host, machine)
+        for path, content in configs.files_for(TOPOLOGY, host, machine).items():
+            page = pages[steps.of_file(path).lab]
+            if path in (typed := dict(CONFIGURATION.findall(page))):
+                assert typed[path] == content
+            elif path not in (*PRESENT, configs.HOST_ENV):
+                assert provided[given.copy_of(path)][0].decode() == content
+                name = re.escape(Path(path).name)
+                assert re.search(rf" {name} ({path}|{Path(path).parent}/)$", page, re.MULTILINE), path
+
+
+def test_a_lab_that_is_pasted_again_replaces_no_key(made: Made, tmp_path: Path) -> None:
+    again = Made(tmp_path)
+    shutil.copytree(made.state, again.state)
+    with pytest.raises(subprocess.CalledProcessError):  # lab 05 refuses
+        again.run(tmp_path)
+    keys = [
+        *made.state.rglob("*-key.pem"),
+        *made.state.rglob("*ca.pem"),
+        made.state / "pki/encryption-config.yaml",
+    ]
+    for path in keys:
+        assert (again.state / path.relative_to(made.state)).read_bytes() == path.read_bytes(), path

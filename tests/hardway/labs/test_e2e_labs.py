@@ -4,6 +4,9 @@ mistakes.
 
 from __future__ import annotations
 
+import base64
+import contextlib
+import re
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,7 +14,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from deploy.topology import TOPOLOGIES
+from deploy.plan.state import State
+from deploy.topology import TOPOLOGIES, load
+from hardway.labs import executor, ownstate, text
 from tests.e2e.cluster import Cluster, CommandFailed
 from tests.support.ports import free_port
 
@@ -34,6 +39,40 @@ def cluster() -> Iterator[Cluster]:
                 made.hardway("clean", timeout=120)
             except CommandFailed as error:
                 print(f"the cluster could not be removed: {error}")
+
+
+def cure(cluster: Cluster, number: str, sentence: str) -> None:
+    """`lab check` begins with this sentence. Type the command that it names."""
+    first = cluster.hardway("lab", "check", number, timeout=200, code=1).splitlines()[0]
+    assert sentence in first
+    type_in(cluster, re.findall("`([^`]+)`", first)[-1])
+
+
+def type_in(cluster: Cluster, commands: str) -> None:
+    terminal = executor.Terminal(cluster.topology, load(cluster.topology), State("lab", cluster.state))
+    with contextlib.closing(terminal):
+        outcome = terminal.type(text.WORKSTATION, f"{ownstate.ENTER}\n{commands}")
+    assert not outcome.failed, outcome.output
+
+
+def test_a_mistyped_token_of_etcd_is_cured(cluster: Cluster) -> None:
+    """The member keeps the wrong token in its data, so a right file and a restart are not enough."""
+    cluster.hardway("lab", "06", timeout=400)
+    type_in(
+        cluster,
+        "on controllers cp /etc/hardway/given/etcdlite.service /etc/systemd/system/\n"
+        "on controller-1 sed -i s/hardway-lab/hardway-lap/ /etc/systemd/system/etcdlite.service\n"
+        "on controllers 'systemctl daemon-reload; systemctl enable --now etcdlite'\n"
+        "retry on controller-1 curl -sS http://127.0.0.1:2381/health",
+    )
+    cure(
+        cluster,
+        "07",
+        "lab 06 is not complete: controller-1: etcdlite runs with --initial-cluster-token=hardway-lap",
+    )
+    cure(cluster, "06", "controller-1: etcd member healthy: not so")
+    assert "everything is as it must be" in cluster.hardway("lab", "check", "06", timeout=200)
+    cluster.hardway("clean")
 
 
 def test_labs_01_to_08_as_written(cluster: Cluster) -> None:
@@ -74,10 +113,25 @@ def test_a_mistake_is_said_in_a_sentence_and_mended(
     cluster: Cluster, number: str, host: str, mistake: str, sentence: str
 ) -> None:
     cluster.on_host(host, "sh", "-c", mistake)
-    said = cluster.hardway("lab", "check", number, timeout=200, code=1)
-    assert sentence in said.splitlines()[0]
-    cluster.hardway("lab", "09", timeout=400)  # what labs 01 to 08 leave behind, whatever is there
+    if number == "03":  # its cure is a block of the lab
+        assert sentence in cluster.hardway("lab", "check", number, timeout=200, code=1).splitlines()[0]
+        cluster.hardway("lab", "09", timeout=400)  # what labs 01 to 08 leave behind, whatever is there
+    else:
+        cure(cluster, number, sentence)
     assert "everything is as it must be" in cluster.hardway("lab", "check", number, timeout=200)
+
+
+def test_a_key_that_the_reader_has_added_stays(cluster: Cluster) -> None:
+    file, key = "/etc/kubernetes/encryption-config.yaml", base64.b64encode(bytes(range(32))).decode()
+    cluster.on_host(
+        "controller-0",
+        "sed",
+        "-i",
+        f"s|^\\( *\\)- name: key1|\\1- {{name: mine, secret: '{key}'}}\\n&|",
+        file,
+    )
+    assert f"your {file} stays" in cluster.hardway("lab", "09", timeout=400)
+    assert key in cluster.on_host("controller-0", "cat", file)
 
 
 def test_up_does_not_start_a_second_cluster_on_hosts_made_by_hand(cluster: Cluster) -> None:

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from deploy import addons
 from deploy.topology import TOPOLOGIES, load
 from hardway.labs import solo, text
 from hardway.labs.text import Command, LabError
@@ -122,13 +121,6 @@ def test_info_strings_are_legal_markdown(lab: text.Lab) -> None:
 def test_a_lab_that_changes_the_code_types_nothing_in_the_checkout() -> None:
     places = {command.where for lab in LABS if lab.changes_code for command in lab.commands}
     assert places == {text.COPY, text.EXERCISES}
-
-
-def test_the_lab_on_addons_fills_in_every_value() -> None:
-    lab = (text.DIRECTORY / "11-cluster-dns.md").read_text()
-    for manifest in addons.DIRECTORY.glob("*.yaml"):
-        for name in re.findall(r"\$\{\w+\}", manifest.read_text()):
-            assert name in lab, manifest.name
 
 
 def test_the_index_lists_every_lab() -> None:

@@ -23,9 +23,7 @@ TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 MACHINE = Machine(restrict_oom=False)
 GROUP = "/hardway/x/worker"
 SERVICES = sorted(path.stem for path in systemd.HERE.glob("*.service"))
-HEREDOC = re.compile(
-    r"cat > /etc/systemd/system/(\w+)\.service <<'EOF'\n(.*?)^EOF$", re.DOTALL | re.MULTILINE
-)
+HEREDOC = re.compile(r" /etc/systemd/system/(\w+)\.service <<'EOF'\n(.*?)^EOF$", re.DOTALL | re.MULTILINE)
 
 
 def read_on(host: Host) -> unitfile.Read:
@@ -56,13 +54,15 @@ def test_there_is_a_service_file_for_every_unit_and_no_other() -> None:
     assert sorted(name for names in UNITS.values() for name in names) == SERVICES
 
 
-def test_the_labs_have_the_reader_write_exactly_these_files() -> None:
+@pytest.mark.parametrize("name", SERVICES)
+def test_the_reader_writes_or_copies_exactly_this_file(name: str) -> None:
     # Plain routes need no agent: a later lab starts it.
-    writing = [lab for lab in text.load() if lab.number <= steps.STEPS[-1].lab or "overlay" in lab.path.stem]
-    found = [pair for lab in writing for pair in HEREDOC.findall(lab.path.read_text())]
-    for name, content in found:
-        assert content == (systemd.HERE / f"{name}.service").read_text(), f"{name}.service"
-    assert sorted(name for name, _ in found) == SERVICES
+    [lab] = (
+        lab for lab in text.load() if lab.number == (20 if name == "overlay" else steps.of_unit(name).lab)
+    )
+    page = lab.path.read_text()
+    if not re.search(rf"cp (/etc/hardway/given/)?{name}\.service /etc/systemd/system/$", page, re.MULTILINE):
+        assert dict(HEREDOC.findall(page))[name] == (systemd.HERE / f"{name}.service").read_text()
 
 
 @pytest.mark.needs("systemd")

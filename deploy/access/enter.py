@@ -1,0 +1,69 @@
+"""Runs a command inside a host of a local cluster, as a child of this process. It imports little."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from componentbase import linux
+from componentbase.forwarder import Forwarder
+from deploy.access.control import Control
+from deploy.plan.state import State
+from deploy.system import cgroups, namespaces
+
+ADMIN = "/etc/kubernetes/admin.kubeconfig"
+
+
+def on_host(state: State, host: str, command: Sequence[str], *, is_shell: bool = False) -> int:
+    """Run the command; return its exit code. Raises HostDown."""
+    control = Control(host, state.socket(host))
+    control.refresh()
+    pid = control.pid()
+
+    def join_the_host() -> None:
+        if namespaces.has_own_cgroups(pid):  # from outside its root, a runtime could start no container
+            cgroups.join(cgroups.find(), state.host_cgroup(host))
+        namespaces.enter(pid)
+        os.chdir("/")
+        # The caller's kubeconfig is for the machine, and may lead to any cluster. So may ~/.kube/config.
+        if not os.environ.get("KUBECONFIG", "").startswith(ADMIN.rpartition("/")[0]):
+            os.environ["KUBECONFIG"] = ADMIN
+
+    def on_the_host() -> int:
+        with Forwarder() as forwarder:
+            join_the_host()
+            return in_a_child(forwarder, command[0], partial(_execute, command))
+
+    # This process keeps the machine's files: after sudo, it has some to give back to the user.
+    with Forwarder(is_shell=is_shell) as forwarder:
+        return in_a_child(forwarder, host, on_the_host)
+
+
+def on_router(state: State, command: Sequence[str], *, is_shell: bool = False) -> int:
+    """Run the command in the outer network namespace, which this process joins; return its exit code."""
+    with Forwarder(is_shell=is_shell) as forwarder:
+        namespaces.enter_network(state.router_netns)
+        os.environ["KUBECONFIG"] = os.devnull  # it has the machine's files, and no kubeconfig of its own
+        return in_a_child(forwarder, command[0], partial(_execute, command))
+
+
+def _execute(command: Sequence[str]) -> int:
+    os.environ["PATH"] = namespaces.search_path()
+    os.execvp(command[0], list(command))
+
+
+def in_a_child(forwarder: Forwarder, name: str, work: Callable[[], int]) -> int:
+    """The exit code of a child that does `work`."""
+
+    def be_the_child() -> int:
+        try:
+            linux.control(linux.PR_SET_PDEATHSIG, signal.SIGTERM)  # nobody can forward SIGKILL
+            return work()
+        except OSError as error:
+            print(f"{name}: {error.strerror}", file=sys.stderr)
+            return 127
+
+    return forwarder.fork(be_the_child)

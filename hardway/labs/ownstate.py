@@ -1,0 +1,77 @@
+"""Keeps the labs in a state folder of their own, away from the cluster of `hardway up`.
+
+The labs write keys, certificates and service files. On another cluster, that would lose its Secrets.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from deploy.hosts.edits import Edits
+from deploy.system import statedir
+from deploy.topology import DEFAULT_NAME
+from hardway.labs import given
+
+NAME = "labs"
+ENTER = 'eval "$(hardway lab env)"'
+
+
+def _hosts(root: Path) -> list[Edits]:
+    return [Edits(host) for host in sorted(root.glob("hosts/*"))]
+
+
+def is_of_up(root: Path) -> bool:
+    """True if `hardway up` or `restore` has made or completed the cluster in this folder."""
+    hosts = _hosts(root)
+    if any(host.services() for host in hosts):
+        return True
+    # The first releases started their daemons without service files, and a restore starts none.
+    return any(root.glob("hosts/*/var-lib/etcd/member")) and not any(host.is_of_the_labs() for host in hosts)
+
+
+def is_built_by_hand(root: Path) -> bool:
+    """True if the labs have made hosts in this folder, and `up` has not taken them over."""
+    return bool(_hosts(root)) and not is_of_up(root)
+
+
+def is_foreign(root: Path) -> bool:
+    """True for a cluster that the labs did not begin."""
+    return is_of_up(root) and not any(host.place(given.FOLDER).is_dir() for host in _hosts(root))
+
+
+def usual() -> Path:
+    """The labs' folder if the reader names none. Labs that were begun in the default folder go on there."""
+    own, default = statedir.state(NAME), statedir.state(DEFAULT_NAME)
+    return default if not _hosts(own) and is_built_by_hand(default) else own
+
+
+def refuse_foreign(root: Path) -> None:
+    """Raise ValueError unless the reader's work is in this folder, or may begin there."""
+    if is_foreign(root):
+        raise ValueError(
+            f"lab: {root} has a cluster of `hardway up`, whose keys the labs would replace. "
+            f"Stop it with `hardway down`, which keeps its data. Then type {ENTER}: "
+            "the labs get a state folder of their own"
+        )
+    is_default = root == statedir.state(DEFAULT_NAME).resolve()
+    if is_default and not _hosts(root) and is_built_by_hand(usual()):
+        raise ValueError(f"lab: your labs are in {usual()}: type {ENTER} in each new terminal")
+
+
+def refuse_change(root: Path) -> None:
+    """Raise ValueError unless a lab may start and change the hosts in this folder."""
+    refuse_foreign(root)
+    if is_of_up(root):
+        raise ValueError(
+            f"lab: `hardway up` has completed the cluster in {root}, so only `hardway up` starts it now. "
+            "To begin the labs again, delete it with `hardway clean`"
+        )
+
+
+def how_to_resume(root: Path) -> str | None:
+    """The advice for a reader who finds a host down. None if the labs have no hosts."""
+    if is_built_by_hand(root):
+        return "`hardway lab hosts` starts the hosts of the labs, with all your work"
+    if root == statedir.state(DEFAULT_NAME).resolve() and is_built_by_hand(usual()):
+        return f"for the hosts of the labs, first type {ENTER}"
+    return None

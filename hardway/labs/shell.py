@@ -1,0 +1,71 @@
+"""`hardway lab env`: the shell code with which a terminal enters the cluster of the labs."""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from pathlib import Path
+
+from deploy.plan.state import State
+from deploy.topology import DEFAULT_NAME
+from hardway.labs import ownstate
+
+FUNCTIONS = r"""
+lab_exec() {  # HOST PROGRAM ARGUMENT...: the same as `hardway exec`, and quicker
+    python -P -m hardway.labs.remote "$@"
+}
+lab_hosts() {  # the hosts that a word stands for
+    case $1 in
+    controllers) echo controller-0 controller-1 controller-2 ;;
+    workers) echo worker-0 worker-1 worker-2 ;;
+    all) echo $(lab_hosts controllers) $(lab_hosts workers) balancer ;;
+    *) echo "$1" ;;
+    esac
+}
+on() {  # HOSTS COMMAND: like ssh. On each host, the command ends at its first error.
+    local host failed=0
+    for host in $(lab_hosts "$1"); do
+        ETCDCTL_API=3 ETCDCTL_CACERT=/etc/etcd/ca.pem \
+        ETCDCTL_CERT=/etc/etcd/server.pem ETCDCTL_KEY=/etc/etcd/server-key.pem \
+            lab_exec "$host" bash -ec "${*:2}" || failed=$?
+    done
+    return $failed
+}
+put() {  # HOSTS FILE [MODE]: writes its input into a file on each host
+    local host content
+    content=$(cat) && [ -n "$content" ] || { echo "put: no input for $2" >&2; return 1; }
+    for host in $(lab_hosts "$1"); do
+        lab_exec "$host" install -D -m "${3:-644}" /dev/stdin "$2" <<< "$content" || return
+    done
+}
+send() {  # HOSTS FOLDER FILE...: like scp. The files keep their modes.
+    local host
+    for host in $(lab_hosts "$1"); do
+        (set -o pipefail; tar -c --owner=root --group=root --transform 's,.*/,,' "${@:3}" |
+            lab_exec "$host" bash -ec 'mkdir -p "$0"; tar -x -C "$0"' "$2") || return
+    done
+}
+retry() {  # COMMAND...: repeats it until it succeeds, for at most two minutes. Prints the last attempt.
+    local said end=$((SECONDS + 120))
+    until said=$("$@" 2>&1); do
+        ((SECONDS < end)) || { echo "$said" >&2; return 1; }
+        sleep 1
+    done
+    [ -z "$said" ] || echo "$said"
+}
+"""
+
+
+def environment(chosen: Path | None) -> tuple[str, str]:
+    """The code for `eval`, and a warning if the `chosen` state folder is not taken."""
+    lines, warning = [], ""
+    if chosen is not None and ownstate.is_foreign(chosen) and chosen.absolute() != ownstate.usual():
+        warning = f"{chosen} has a cluster of `hardway up`, so the labs use {ownstate.usual()}"
+        lines.append("unset HARDWAY_TOPOLOGY")
+        chosen = None
+    state = State(DEFAULT_NAME, chosen.absolute() if chosen else ownstate.usual())
+    programs = shlex.quote(str(Path(sys.executable).parent))
+    lines.append(f'[ "${{PATH%%:*}}" = {programs} ] || export PATH={programs}:"$PATH"')
+    lines.append(f"export HARDWAY_STATE={shlex.quote(str(state.root))}")
+    lines.append(f"export KUBECONFIG={shlex.quote(str(state.exported_kubeconfig))}")
+    return "\n".join(lines) + FUNCTIONS, warning

@@ -1,0 +1,72 @@
+"""The pages of labs 01 to 12 are fit for a reader who knows only Linux."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from deploy.topology import TOPOLOGIES, load
+from hardway.labs import ownstate, text
+
+ON_ONE_CLUSTER = [lab for lab in text.load() if 1 <= lab.number <= 22]
+LABS = ON_ONE_CLUSTER[:12]
+TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
+MOST_PASTES = 120
+each_lab = pytest.mark.parametrize("lab", LABS, ids=lambda lab: lab.path.stem)
+# The words with which each term's explanation links to Kubernetes' page.
+TERMS = (
+    *("container", "pod", "node", "object", "Service", "kubeconfig", "Secret", "RBAC", "Deployment"),
+    *("ReplicaSet", "Lease", "taint", "label", "ConfigMap", "EndpointSlice", "readiness probe"),
+)
+
+
+def pastes(command: text.Command) -> int:
+    """A block counts once for each terminal into which it goes."""
+    if command.where in text.GROUPS:
+        return sum(len(TOPOLOGY.by_role(role)) for role in text.GROUPS[command.where])
+    return len(command.where.split(","))
+
+
+def test_a_block_for_three_hosts_is_three_pastes() -> None:
+    places = ("workstation", "controllers", "hosts", "worker-0,worker-1")
+    assert [pastes(text.Command(1, where, "")) for where in places] == [1, 3, 7, 2]
+
+
+def test_the_number_of_pastes() -> None:
+    assert len(LABS) == 12
+    assert sum(pastes(command) for lab in LABS for command in lab.commands) <= MOST_PASTES
+
+
+@each_lab
+def test_a_lab_begins_with_its_problem_and_its_map(lab: text.Lab) -> None:
+    _, *problem, picture = lab.path.read_text().partition("\n## ")[0].strip().split("\n\n")
+    assert problem
+    assert picture.endswith(f"](../images/labs/map-{lab.number:02}.svg)")
+
+
+@each_lab
+def test_no_command_hides_its_errors(lab: text.Lab) -> None:
+    hiding = re.compile(r"2> */dev/null|&> */dev/null|> */dev/null 2>&1|\|\| *true|curl (--silent|-f?s )")
+    assert [command.line for command in lab.commands if hiding.search(command.text)] == []
+
+
+@each_lab
+def test_one_paste_is_enough(lab: text.Lab) -> None:
+    """A block waits for the daemons by itself. With `within`, only the tests would."""
+    assert [command.line for command in lab.commands if command.within] == []
+
+
+@pytest.mark.parametrize("lab", ON_ONE_CLUSTER, ids=lambda lab: lab.path.stem)
+def test_a_lab_enters_its_own_cluster_first(lab: text.Lab) -> None:
+    first = next(command for command in lab.commands if not command.manual)
+    assert first.text.startswith(ownstate.ENTER)
+
+
+@pytest.mark.parametrize("term", TERMS)
+def test_a_term_is_explained_in_the_paragraph_that_first_has_it(term: str) -> None:
+    """The picture of lab 01 and the titles come before all explanations."""
+    pages = "\n\n".join(lab.path.read_text() for lab in LABS)
+    prose = re.sub(r"^```.*?^```|^(#|Next:|!\[).*?$", "", pages, flags=re.MULTILINE | re.DOTALL)
+    first = next(paragraph for paragraph in prose.split("\n\n") if re.search(rf"\b{term}s?\b", paragraph))
+    assert f"[**{term}**](https://kubernetes.io/docs/" in first
