@@ -15,7 +15,7 @@ from apimachinery import objects as o
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from componentbase.health import Receive, Scope, Send, respond
-from kubeclient.delegated import OPEN, Delegated, User
+from kubeclient.delegated import HEALTH, Delegated, User
 from kubeclient.rest import ConnectionFailed
 from metricsserver import render
 from metricsserver.render import GROUP, VERSION
@@ -78,7 +78,7 @@ class Server:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         path = str(scope["path"])
-        if path.strip("/").partition("/")[0] in OPEN:
+        if "/" + path.strip("/").partition("/")[0] in HEALTH:
             await self._health(scope, receive, send)
             return
         try:
