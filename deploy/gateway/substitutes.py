@@ -1,7 +1,7 @@
 """A read-only registry with the images of `deploy.images.substitutes` (OCI distribution-spec, "Pull").
 
-Nodes ask it last for images of docker.io. They report the first error that they got, so a 404 from here
-changes no message.
+Nodes ask it last for images of docker.io. If it has no image either, the pod must show the error of the
+real registry: see `_no_such_image`.
 """
 
 from __future__ import annotations
@@ -15,9 +15,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from starlette.requests import Request
-from starlette.responses import Response, StreamingResponse
+from starlette.responses import RedirectResponse, Response, StreamingResponse
 
 from componentbase.tasks import Background
+from deploy.gateway.plan import OWN_REGISTRY
 from deploy.gateway.prepare import NotPrepared
 from deploy.gateway.pulls import Refusal
 from deploy.images import stored, substitutes
@@ -27,6 +28,7 @@ from ociimage.errors import BadImage
 log = logging.getLogger(__name__)
 
 TARGET = re.compile(r"/v2/([a-z0-9/._-]+)/(manifests|blobs)/([\w.:-]+)")
+CONTAINERD = re.compile(r"containerd/v?(?P<major>[0-9]{1,3})\.")  # the start of its User-Agent
 PUBLIC = "library/"  # the other repositories are not in any public registry
 
 
@@ -97,7 +99,7 @@ class SubstituteRegistry:
         target = TARGET.fullmatch(request.scope["path"])
         content = await self._find(target[1], target[2], target[3]) if target else None
         if content is None:
-            raise Refusal(404, "Not Found")
+            return _no_such_image(request)
         fields = {"Content-Type": content.media_type, "Content-Length": str(content.size)}
         fields["Docker-Content-Digest"] = content.digest
         return StreamingResponse(_chunks(content) if request.method == "GET" else (), headers=fields)
@@ -142,6 +144,20 @@ class SubstituteRegistry:
             result.set_result(await self._sources.build(repository))
         except NotPrepared as error:
             result.set_result(str(error))
+
+
+def _no_such_image(request: Request) -> Response:
+    """A response that does not replace the error which the node has from the real registry. Raises Refusal.
+
+    For containerd 1 and the embedded runtime, that is 404. containerd 2 ranks a 404 above a failed login or
+    connection. Only a request that fails ranks as low as those, so it gets a redirect that it cannot follow.
+    """
+    # A node names the real registry in `ns`. There is none before the gateway for our own images.
+    is_last_resort = request.query_params.get("ns", OWN_REGISTRY) != OWN_REGISTRY
+    client = CONTAINERD.match(request.headers.get("User-Agent", ""))
+    if is_last_resort and client and int(client["major"]) >= 2:
+        return RedirectResponse("none://no-substitute-image")
+    raise Refusal(404, "Not Found")
 
 
 def _chunks(content: Content) -> Iterator[bytes]:

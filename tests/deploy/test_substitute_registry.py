@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Network
 from pathlib import Path
 
+import httpx
 import pytest
 
 from componentbase.http import server
@@ -170,3 +171,29 @@ def test_a_proxy_says_whether_the_machine_is_online(status: int, direct: str, re
 
     assert asyncio.run(run()) is reached
     assert asked == ([] if direct else [[b"CONNECT", f"{NAME}:443".encode()]])
+
+
+@pytest.mark.parametrize(
+    ("client", "registry", "status"),
+    [
+        ("containerd/2.1.9+unknown", "docker.io", 307),
+        ("containerd/v2.0.0", "docker.io", 307),
+        ("containerd/1.7.24~ds1", "docker.io", 404),
+        ("python-httpx/0.28", "docker.io", 404),
+        ("containerd/v2.0.0", "hardway.internal", 404),
+    ],
+)
+def test_a_missing_image_does_not_hide_the_real_registrys_error(
+    client: str, registry: str, status: int
+) -> None:
+    """`tests/real/images` shows that these are the right responses for the real programs."""
+
+    async def ask() -> httpx.Response:
+        sources = Sources(loaded=Path(), build=pytest.fail, online=pytest.fail, failed=print)
+        app = pulls.application(IPv4Network("127.0.0.0/8"), SubstituteRegistry(sources, Background("")).pull)
+        async with httpx.AsyncClient(
+            transport=httpx.ASGITransport(app), headers={"User-Agent": client}
+        ) as node:
+            return await node.head("http://gateway/v2/team/web/manifests/1", params={"ns": registry})
+
+    assert asyncio.run(ask()).status_code == status
