@@ -56,6 +56,10 @@ def _nginx(spare: Path) -> Image:
         *python.unpacked_entries(tree, {"usr/lib/nginx/nginx": "usr/sbin/nginx"}),
         *(Entry(f"etc/nginx/{name}", 0o644, source=tree / "etc/nginx" / name) for name in included),
         Entry("usr/sbin/nginx", source=NGINX / "nginx.sh"),
+        Entry("docker-entrypoint.sh", source=NGINX / "entrypoint.sh"),
+        Entry("docker-entrypoint.d/10-listen-on-ipv6-by-default.sh", source=NGINX / "ipv6.sh"),
+        Entry("docker-entrypoint.d/20-envsubst-on-templates.sh", source=NGINX / "templates.sh"),
+        Entry("usr/share/nginx/default.conf", 0o644, source=NGINX / "default.conf"),
         Entry("etc/nginx/nginx.conf", 0o644, source=NGINX / "nginx.conf"),
         Entry("etc/nginx/conf.d/default.conf", 0o644, source=NGINX / "default.conf"),
         Entry("usr/share/nginx/html/index.html", 0o644, source=NGINX / "index.html"),
@@ -70,6 +74,7 @@ def _nginx(spare: Path) -> Image:
     return replace(
         standard.busybox_image(),
         entries=[*entries, *_common()],
+        entrypoint=("/docker-entrypoint.sh",),
         command=("nginx", "-g", "daemon off;"),
         test=("/usr/lib/nginx/nginx", "-v"),
         ports=("80/tcp",),

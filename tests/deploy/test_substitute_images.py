@@ -15,6 +15,13 @@ from ociimage import layers
 from ociimage.files import Tar
 from ociimage.layout import read_images
 
+TEMPLATE = """mkdir /dev /etc/nginx/templates
+echo 'return 200 $OWN$uri-${OWN}${NONE};' > /etc/nginx/templates/a.template
+OWN='a&b' /docker-entrypoint.sh nginx -v && cat /etc/nginx/conf.d/a >&2"""
+OWN_SCRIPT = """mkdir /dev; cd /docker-entrypoint.d
+echo 'N=1' > 9.envsh; echo 'echo own script, then $N >&2' > 100.envsh; echo 'exit 1' > not-executable.sh
+chmod +x *.envsh; /docker-entrypoint.sh nginx -v"""
+
 
 @pytest.mark.parametrize(
     ("name", "tags", "unknown"),
@@ -34,6 +41,8 @@ def test_a_misspelt_tag_is_unknown(name: str, tags: str, unknown: str) -> None:
     ("name", "script", "words"),
     [
         ("library/nginx", "mkdir /dev; nginx -t", "test is successful"),
+        ("library/nginx", TEMPLATE, "return 200 a&b$uri-a&b${NONE};"),
+        ("library/nginx", OWN_SCRIPT, "own script, then 1"),
         ("hardway/toolbox", "dig -v && nc -h", "OpenBSD netcat"),
     ],
 )
