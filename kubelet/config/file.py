@@ -68,7 +68,7 @@ class KubeletConfig:
     pull_qps: int = 5
     pull_burst: int = 10
     serialize_pulls: bool = True
-    parallel_pulls: int = 1
+    parallel_pulls: int | None = 1  # None is no limit
     cluster_dns: tuple[str, ...] = ()
     cluster_domain: str = wellknown.CLUSTER_DOMAIN
     resolv_conf: str = "/etc/resolv.conf"
@@ -249,7 +249,7 @@ def _depend(document: Mapping[str, Any], values: dict[str, Any]) -> None:
     if values.get("parallel_pulls", 1) > 1 and values.get("serialize_pulls"):
         raise ConfigurationError("maxParallelImagePulls: must be 1 with serializeImagePulls")
     values.setdefault("serialize_pulls", values.get("parallel_pulls", 1) == 1)
-    values.setdefault("parallel_pulls", 1 if values["serialize_pulls"] else defaults.PARALLEL_PULLS)
+    values.setdefault("parallel_pulls", 1 if values["serialize_pulls"] else None)
     if values.get("image_gc_low", defaults.IMAGE_GC_LOW) >= values.get(
         "image_gc_high", defaults.IMAGE_GC_HIGH
     ):

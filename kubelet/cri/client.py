@@ -1,7 +1,10 @@
 """A client for CRI v1 over gRPC. The runtime is another process behind a Unix socket.
 
-Every call but `announce` has a deadline. gRPC status codes become the exceptions of `port`. The first call
-opens the channel, so creating a client starts nothing.
+Every call but `announce` and `pull_image` has a deadline. A pull may take hours on a slow line, and only the
+runtime sees its progress: containerd 1.7 gives up after five minutes without any.
+
+gRPC status codes become the exceptions of `interface`. The first call opens the channel, so creating a client
+starts nothing.
 """
 
 from __future__ import annotations
@@ -30,7 +33,6 @@ from kubelet.cri.pb import snapshots_pb2_grpc as snapshot_stubs
 
 Response = TypeVar("Response")
 
-PULL_TIMEOUT = 600.0
 EVENTS = "/containerd.services.events.v1.Events/Subscribe"
 MOUNTS_IMAGES = (2, 1)  # the first version of containerd that mounts images into containers
 
@@ -299,9 +301,8 @@ class CriRuntime:
         self, reference: str, auth: pb.AuthConfig | None, sandbox: pb.PodSandboxConfig
     ) -> str:
         request = pb.PullImageRequest(image=pb.ImageSpec(image=reference), auth=auth, sandbox_config=sandbox)
-        response: pb.PullImageResponse = await self._call(
-            lambda _, images: images.PullImage, request, PULL_TIMEOUT
-        )
+        _, images = self._connect()
+        response: pb.PullImageResponse = await images.PullImage(request)
         return response.image_ref
 
     async def remove_image(self, reference: str) -> None:

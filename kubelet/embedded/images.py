@@ -5,11 +5,13 @@ image that is present. A name that several images have means the newest. The arc
 for `ctr images import` (image-spec v1, "Image Layout").
 
 An unpacked tree never changes, because it is the lower layer of containers. If its image is removed or loaded
-again, it stays until the last of them has gone. Everything here blocks.
+again, it stays until the last of them has gone. Each tree has a lock of its own, so a large image holds up
+no other. The methods block.
 """
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import hashlib
 import logging
@@ -17,30 +19,53 @@ import os
 import shutil
 import threading
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import TypeVar
+from weakref import WeakValueDictionary
 
 from kubelet.cri.interface import RuntimeFailure
+from kubelet.embedded.isolation import ALL_IDS
 from kubelet.embedded.local import LocalImage, read_archive, with_latest_names
-from kubelet.embedded.pulled import Pulled
+from kubelet.embedded.pulled import Listed, Pulled
 from ociimage import files, layers, layout
 from ociimage.errors import BadImage
 from ociimage.reference import full_name
 
 log = logging.getLogger(__name__)
 
+Given = TypeVar("Given")
+Result = TypeVar("Result")
+
+
+async def in_own_thread(work: Callable[[Given], Result], given: Given) -> Result:
+    """Call a method that may unpack an image, or wait for that.
+
+    That can take minutes. A few such calls would fill the pool of `asyncio.to_thread`, and stop all others.
+    """
+    thread = ThreadPoolExecutor(1)
+    try:
+        return await asyncio.get_running_loop().run_in_executor(thread, work, given)
+    finally:
+        thread.shutdown(wait=False)
+
 
 class ImageStore:
     """The images in the archives of `archives`, and pulled ones. They are unpacked below `root`.
 
-    `in_use` gives the trees that containers need, or None if that is not known.
+    `in_use` gives the trees that containers need, or None if that is not known. `ids` is the number of user
+    IDs on this node.
     """
 
-    def __init__(self, root: Path, archives: Path, in_use: Callable[[], set[Path] | None] = set) -> None:
+    def __init__(
+        self, root: Path, archives: Path, in_use: Callable[[], set[Path] | None] = set, ids: int = ALL_IDS
+    ) -> None:
         self.root, self.archives = root, archives
-        self._in_use = in_use
+        self._in_use, self._ids = in_use, ids
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
         self.pulled = Pulled(root / "pulled")
-        self._unpacking = threading.Lock()  # the methods run in several threads
+        self._making_lock = threading.Lock()  # the methods run in several threads
+        self._locks: WeakValueDictionary[Path, threading.Lock] = WeakValueDictionary()
         self._read: dict[Path, tuple[tuple[int, int], list[LocalImage]]] = {}
 
     def present(self) -> list[LocalImage]:
@@ -70,26 +95,41 @@ class ImageStore:
             if stamp > self._removed(image).stat().st_mtime_ns:
                 os.utime(self._removed(image), ns=(stamp, stamp))
             self.pulled.forget(image.id)
-            with self._unpacking:
-                self._sweep()
+            self.sweep()
 
-    def sweep_unless_busy(self) -> None:
-        """Remove the trees that nothing needs any more. It does not wait for an unpacking."""
-        if self._unpacking.acquire(blocking=False):
+    def add_pulled(self, listed: Listed) -> None:
+        """Unpack a pulled image, and give it its name. Raises `RuntimeFailure`, OSError."""
+        path = self.directory(listed.image)
+        # This goes on if the pull is cancelled, so it keeps the blobs itself.
+        with self.pulled.pulling(), self._lock_of(path):
+            if not path.exists():
+                self._unpack_all(listed.image, path)
+            self.pulled.add(listed)
+
+    def sweep(self) -> None:
+        """Remove the trees that nothing needs any more. It does not wait for one that is being unpacked."""
+        for tree in self._unused():
+            lock = self._lock_of(tree.with_suffix(""))
+            if not lock.acquire(blocking=False):
+                continue
             try:
-                self._sweep()
+                if tree in self._unused():  # a container may have taken it meanwhile
+                    with contextlib.suppress(OSError):  # the next sweep tries again
+                        shutil.rmtree(tree.rename(_unfinished(tree)))  # half a tree must not look complete
             finally:
-                self._unpacking.release()
+                lock.release()
 
-    def _sweep(self) -> None:
+    def _unused(self) -> set[Path]:
         in_use = self._in_use()
         if in_use is None:
-            return
-        needed = in_use | {self.directory(image) for image in self.present()}
-        for tree in (*self.root.glob("sha256-*"), *self.pulled.root.glob("sha256-*")):
-            if tree not in needed:
-                with contextlib.suppress(OSError):  # the next sweep tries again
-                    shutil.rmtree(tree.rename(_unfinished(tree)))  # half a tree must not look complete
+            return set()
+        trees = {*self.root.glob("sha256-*"), *self.pulled.root.glob("sha256-*")}
+        return trees - in_use - {self.directory(image) for image in self.present()}
+
+    def _lock_of(self, tree: Path) -> threading.Lock:
+        """The lock for making or removing one tree. It exists while a thread refers to it."""
+        with self._making_lock:
+            return self._locks.setdefault(tree, threading.Lock())
 
     def directory(self, image: LocalImage) -> Path:
         """The place of an image's files.
@@ -101,6 +141,8 @@ class ImageStore:
         origin = [layer["digest"] for layer in image.layers]
         if not is_pulled:
             origin.append(str(image.written))
+        if self._ids != ALL_IDS:  # files of other users belong to root, until the node has more IDs
+            origin.append(f"{self._ids} ids")
         mark = hashlib.sha256(" ".join(origin).encode()).hexdigest()[:32]
         # `deploy` removes the trees in `root` that have no archive, while the node is down.
         parent = self.pulled.root if is_pulled else self.root
@@ -108,8 +150,8 @@ class ImageStore:
 
     def tree(self, image: LocalImage) -> Path:
         """The image's files. They appear only when complete and checked. Raises `RuntimeFailure`."""
-        with self._unpacking:
-            path = self.directory(image)
+        path = self.directory(image)
+        with self._lock_of(path):
             if not path.exists():
                 self._unpack_all(image, path)
             return path

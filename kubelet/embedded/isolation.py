@@ -21,13 +21,16 @@ NO_SECURITY_MODULES = "AppArmor and SELinux profiles are not applied"
 NO_LIMITS = "CPU, memory and process limits are not enforced: no control group can be written"
 ONE_IDENTITY = (
     "users are not told apart: every container runs as the one user who started the cluster, whatever "
-    "runAsUser, runAsGroup and fsGroup say. For more users, install package uidmap and give your account a "
-    "range in /etc/subuid and /etc/subgid, or start the cluster with sudo"
+    "runAsUser, runAsGroup and fsGroup say. Images that need a second user fail, such as the public nginx, "
+    "postgres and redis. For more users, install package uidmap, give your account a range in /etc/subuid "
+    "and /etc/subgid, and start the cluster again. Or start it with sudo"
 )
 # The words of programs that could not change their user, or the owner of a file, or that refuse to be root.
 WANTS_USERS = re.compile(
-    rb"(chown|set(res|re|e)?[ug]id|(set|init)groups|switching to).*(invalid argument|not permitted)"
-    rb"|(cannot|must not|not) be run as root|\"root\" execution",
+    rb"(chown|chgrp|chang(e|ing) (owner|group)|set ?(res|re|e)?[ug]id|(set|init) ?groups|set (group|user) id"
+    rb"|switching to).*(invalid argument|not permitted)"
+    rb"|invalid argument.*(setgid|set group id|change to uid)"
+    rb"|(not|n't) (be )?run (\w+ )?as root|\"root\" execution|how to run mysqld as root|other than root",
     re.IGNORECASE,
 )
 TAIL = 2048  # bytes of a log
@@ -118,18 +121,16 @@ def _can_mount_sysfs() -> bool:
     return True
 
 
-def cause_in(log: Path) -> str:
-    """For a failed container of a cluster with one user: a message, if its log shows that it needs more."""
-    try:
-        with log.open("rb") as file:
-            file.seek(max(0, file.seek(0, os.SEEK_END) - TAIL))
-            return (
-                f"It seems to need another user, but {ONE_IDENTITY}"
-                if WANTS_USERS.search(file.read())
-                else ""
-            )
-    except OSError:
-        return ""
+def cause_in(log: Path, user: str = "") -> str:
+    """For a failed container of a cluster with one user: a message, if that may be the cause.
+
+    `user` is the one that its pod or image names, unless that is root.
+    """
+    with contextlib.suppress(OSError), log.open("rb") as file:
+        file.seek(max(0, file.seek(0, os.SEEK_END) - TAIL))
+        if WANTS_USERS.search(file.read()):
+            return f"It seems to need another user, but {ONE_IDENTITY}"
+    return f"It should have run as user {user}, but {ONE_IDENTITY}" if user else ""
 
 
 def lacking(privileges: Privileges) -> Sequence[str]:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import hashlib
 import logging
 import tempfile
+from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -14,7 +16,7 @@ from weakref import WeakValueDictionary
 from kubelet.cri.interface import NotFound, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.embedded import certsd
-from kubelet.embedded.images import ImageStore
+from kubelet.embedded.images import ImageStore, in_own_thread
 from kubelet.embedded.local import SUBSTITUTES, LocalImage
 from kubelet.embedded.pulled import UNREADABLE, Interrupted, Listed
 from ociimage import platforms
@@ -26,6 +28,8 @@ if TYPE_CHECKING:
     from kubelet.embedded.registry import Registry
 
 log = logging.getLogger(__name__)
+
+NO_URLS = "layers outside the registry (`urls`) are not supported by the embedded runtime"
 
 
 class Puller:
@@ -41,7 +45,7 @@ class Puller:
         No registry is queried for an image that the node has as an archive. Such images are loaded by hand or
         made by `deploy`. But a substitute for a public image is used only if the pull fails.
         """
-        archived = await asyncio.to_thread(self._store.restore, reference)
+        archived = await in_own_thread(self._store.restore, reference)
         name = full_name(reference)
         if archived is None:
             return await self._pull_locked(name, auth)
@@ -63,7 +67,9 @@ class Puller:
             raise kind(f'failed to pull and unpack image "{name}": {_message(error)}') from error
 
     async def _pull(self, name: Reference, auth: pb.AuthConfig | None) -> LocalImage:
-        from kubelet.embedded.registry import Registry, credentials_of  # its HTTP client takes long to import
+        # Their HTTP client takes long to import.
+        from kubelet.embedded.login import credentials_of
+        from kubelet.embedded.registry import Registry
 
         pulled, endpoints = self._store.pulled, certsd.endpoints(name.registry, self._certs)
         async with Registry(name.registry, name.repository, endpoints, credentials_of(auth)) as registry:
@@ -74,8 +80,7 @@ class Puller:
                 message = f"{name}: not found" if isinstance(error, NotFound) else str(error)
                 raise type(error)(f'failed to resolve reference "{name}": {message}') from error
             listed = await self._complete(registry, await asyncio.to_thread(pulled.entry, str(name), digest))
-        await asyncio.to_thread(self._store.tree, listed.image)
-        await asyncio.to_thread(pulled.add, listed)
+        await in_own_thread(self._store.add_pulled, listed)
         return listed.image
 
     async def _complete(self, registry: Registry, entry: Descriptor) -> Listed:
@@ -101,10 +106,9 @@ class Puller:
         path = self._store.pulled.blob(digest)
         if path.exists():
             return
-        kind = "manifests" if wanted.get("mediaType", INDEX) in (*INDEXES, *MANIFESTS) else "blobs"
         found, size = hashlib.sha256(), 0
         with tempfile.NamedTemporaryFile(dir=path.parent, suffix=".part") as file:
-            async with aclosing(registry.content(f"{kind}/{digest}")) as parts:
+            async with aclosing(_content(registry, wanted)) as parts:
                 async for part in parts:
                     if (size := size + len(part)) > limit:
                         raise RuntimeFailure(f"unexpected size: {digest} has more than {limit} bytes")
@@ -115,6 +119,22 @@ class Puller:
                 raise RuntimeFailure(f"unexpected digest sha256:{found.hexdigest()}, expected {digest}")
             with suppress(FileExistsError):  # another image has the same layer
                 path.hardlink_to(file.name)
+
+
+async def _content(registry: Registry, wanted: Descriptor) -> AsyncGenerator[bytes]:
+    """The parts of a blob. A small one may be in its descriptor (image-spec, "Embedded Content")."""
+    if wanted.get("data"):
+        yield base64.b64decode(wanted["data"])
+        return
+    kind = "manifests" if wanted.get("mediaType", INDEX) in (*INDEXES, *MANIFESTS) else "blobs"
+    try:
+        async with aclosing(registry.content(f"{kind}/{wanted['digest']}")) as parts:
+            async for part in parts:
+                yield part
+    except NotFound as error:
+        if wanted.get("urls"):
+            raise RuntimeFailure(NO_URLS) from error
+        raise
 
 
 def _message(error: BaseException) -> str:

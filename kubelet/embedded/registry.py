@@ -6,10 +6,8 @@ Mirrors are tried before the registry itself. The messages are those of containe
 from __future__ import annotations
 
 import asyncio
-import base64
 import hashlib
 import os
-import re
 import socket
 import ssl
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
@@ -21,9 +19,10 @@ import httpx
 from componentbase import installed, proxies
 from componentbase.tlsutil import client_context
 from kubelet.cri.interface import NotFound, RuntimeFailure
-from kubelet.cri.pb import api_pb2 as pb
 from kubelet.embedded.certsd import Endpoint
+from kubelet.embedded.login import Credentials, Logins, Origin, origin
 from kubelet.embedded.pulled import Interrupted
+from kubelet.embedded.responses import describe, public_url
 from ociimage.layout import INDEXES, MANIFESTS
 
 ACCEPT = ", ".join([*INDEXES, *MANIFESTS, "*/*"])
@@ -32,6 +31,8 @@ BUSY = (408, 429, 500, 502, 503, 504)
 HUNG_UP = (httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError)
 BACKOFF = (0.25, 0.5, 1.0, 2.0)  # seconds before each further attempt
 LONGEST_BACKOFF = 10.0  # for a server that sends Retry-After
+MOST_REDIRECTS = 10
+DENIED = "pull access denied, repository does not exist or may require authorization"
 
 
 class _Request(NamedTuple):
@@ -42,19 +43,6 @@ class _Request(NamedTuple):
     start: int
 
 
-def credentials_of(auth: pb.AuthConfig | None) -> tuple[str, str] | None:
-    """The user and password of a pull secret. Raises `RuntimeFailure`."""
-    if auth is None:
-        return None
-    if auth.username:
-        return auth.username, auth.password
-    try:
-        user, _, password = base64.b64decode(auth.auth).decode().partition(":")
-    except ValueError as error:
-        raise RuntimeFailure("the field `auth` of the pull secret is not in base64") from error
-    return (user, password.rstrip("\0")) if user else None
-
-
 class Registry:
     """One repository of a registry, for one user. Use it with `async with`."""
 
@@ -63,12 +51,11 @@ class Registry:
         registry: str,
         repository: str,
         endpoints: Sequence[Endpoint],
-        credential: tuple[str, str] | None,
+        credentials: Credentials | None,
     ) -> None:
         self._registry, self._repository = registry, repository
-        self._endpoints, self._authorization = endpoints, credential
+        self._endpoints, self._logins = endpoints, Logins(repository, credentials)
         self._clients: dict[Endpoint, httpx.AsyncClient] = {}
-        self._allowed: dict[Endpoint, str] = {}  # the header Authorization that a server has accepted
         self._open = AsyncExitStack()
 
     async def __aenter__(self) -> Self:
@@ -81,6 +68,11 @@ class Registry:
         """The digest of a tag. Raises `NotFound`, `RuntimeFailure`."""
         async with self._fetch("HEAD", f"manifests/{tag}", "resolve") as response:
             digest = response.headers.get("Docker-Content-Digest", "")
+        if response.headers.get("Content-Type", "").startswith("text/html") and not digest:
+            raise RuntimeFailure(
+                f"unexpected media type text/html from {public_url(response)}: "
+                "that is a web page, perhaps of a proxy or a login, and no registry"
+            )
         if digest:
             return str(digest)
         found = hashlib.sha256()
@@ -99,7 +91,7 @@ class Registry:
             async with self._fetch("GET", path, capability, given) as response:
                 position = given if response.status_code == 206 else 0  # a server may ignore the range
                 try:
-                    async for part in response.aiter_raw():
+                    async for part in response.aiter_bytes():
                         position += len(part)
                         if position > given:
                             yield part[max(0, len(part) - (position - given)) :]
@@ -107,7 +99,7 @@ class Registry:
                     return
                 except httpx.HTTPError as error:
                     if (delay := next(delays, None)) is None:
-                        raise Interrupted(f"{response.url}: {cause(error)}") from error
+                        raise Interrupted(f"{public_url(response)}: {cause(error)}") from error
             await asyncio.sleep(delay)
 
     @asynccontextmanager
@@ -130,10 +122,10 @@ class Registry:
                 if response.status_code in (200, 206):
                     yield response
                     return
+                if response.status_code != 404:
+                    failure = failure or await self._refusal(response)
             finally:
                 await response.aclose()
-            if response.status_code != 404:
-                failure = failure or _refusal(response)
         raise failure or NotFound("not found")
 
     async def _patiently(self, endpoint: Endpoint, query: _Request, *, again: bool) -> httpx.Response:
@@ -143,7 +135,7 @@ class Registry:
             delay = next(delays, None)
             try:
                 response = await self._send(endpoint, query)
-            except httpx.HTTPError as error:
+            except (httpx.HTTPError, httpx.InvalidURL) as error:  # a server may name any URL
                 if delay is None or not isinstance(error, HUNG_UP):
                     request = f'{query.method} "{self._url(endpoint, query)}"'
                     raise Interrupted(f"failed to do request: {request}: {cause(error)}") from error
@@ -155,55 +147,51 @@ class Registry:
                 delay = max(delay, min(float(requested), LONGEST_BACKOFF)) if requested.isdecimal() else delay
             await asyncio.sleep(delay)
 
-    async def _send(self, endpoint: Endpoint, request: _Request) -> httpx.Response:
-        """One request, repeated with credentials if the server wants them, and as GET if it knows no HEAD."""
+    async def _send(self, endpoint: Endpoint, query: _Request) -> httpx.Response:
+        """One request, repeated with a login if a server wants one, and as GET if that knows no HEAD."""
         client = await self._client(endpoint)
-        response = await self._once(client, endpoint, request)
-        if response.status_code == 401:
-            await response.aclose()
-            allowed = await self._authorize(client, response.headers.get("WWW-Authenticate", ""))
-            if allowed and allowed != self._allowed.get(endpoint):
-                self._allowed[endpoint] = allowed
-                response = await self._once(client, endpoint, request)
-        if (response.status_code, request.method) == (405, "HEAD"):
-            await response.aclose()
-            return await self._send(endpoint, request._replace(method="GET"))
-        return response
+        logged_in: list[Origin] = []  # a server that refuses a new login will refuse the next one too
+        while True:
+            response = await self._redirected(client, endpoint, query)
+            server = origin(response.url)
+            if (response.status_code, query.method) == (405, "HEAD"):
+                await response.aclose()
+                query = query._replace(method="GET")
+            elif response.status_code == 401 and server not in logged_in and len(logged_in) < MOST_REDIRECTS:
+                async with aclosing(response):
+                    if not await self._logins.log_in(client, response, self._url(endpoint, query)):
+                        raise await self._refusal(response)
+                logged_in.append(server)
+            else:
+                return response
 
     def _url(self, endpoint: Endpoint, request: _Request) -> httpx.URL:
         url = httpx.URL(f"{endpoint.url}/{self._repository}/{request.path}")
         return url.copy_merge_params({"ns": self._registry}) if endpoint.mirror else url
 
-    async def _once(self, client: httpx.AsyncClient, endpoint: Endpoint, query: _Request) -> httpx.Response:
+    async def _redirected(
+        self, client: httpx.AsyncClient, endpoint: Endpoint, query: _Request
+    ) -> httpx.Response:
+        """The response after all redirects. Each server sees only its own login."""
         headers = {"Accept": ACCEPT, "Accept-Encoding": "identity"}
-        if endpoint in self._allowed:
-            headers["Authorization"] = self._allowed[endpoint]
         if query.start:
             headers["Range"] = f"bytes={query.start}-"
         request = client.build_request(query.method, self._url(endpoint, query), headers=headers)
-        return await client.send(request, stream=True)
+        for _ in range(MOST_REDIRECTS):
+            self._logins.add_to(request)
+            response = await client.send(request, stream=True)
+            if response.next_request is None:
+                return response
+            await response.aclose()
+            request = response.next_request
+        raise httpx.TooManyRedirects(f"stopped after {MOST_REDIRECTS} redirects")
 
-    async def _authorize(self, client: httpx.AsyncClient, wanted: str) -> str:
-        """The header Authorization for a server that `wanted` one. Empty without credentials for it."""
-        fields = {name.lower(): value for name, value in re.findall(r'(\w+)="([^"]*)"', wanted)}
-        credential = httpx.BasicAuth(*self._authorization) if self._authorization else None
-        if re.search(r"\bbearer\b", wanted, re.I) and "realm" in fields:
-            query = {"scope": f"repository:{self._repository}:pull"}
-            query |= {name: fields[name] for name in ("service", "scope") if name in fields}
-            response = await client.get(
-                httpx.URL(fields["realm"]).copy_merge_params(query),
-                auth=credential or httpx.USE_CLIENT_DEFAULT,
-            )
-            if response.status_code != 200:
-                kind = "oauth" if credential else "anonymous"
-                raise RuntimeFailure(
-                    f"failed to authorize: failed to fetch {kind} token: unexpected status from "
-                    f"GET request to {response.url}: {_status(response)}"
-                )
-            return f"Bearer {_token(response)}"
-        if self._authorization is None:
-            return ""
-        return "Basic " + base64.b64encode(":".join(self._authorization).encode()).decode()
+    async def _refusal(self, response: httpx.Response) -> RuntimeFailure:
+        status = await describe(response)
+        if response.status_code in (401, 403):
+            parts = (DENIED, status, self._logins.why_refused(response))
+            return RuntimeFailure(": ".join(filter(None, parts)))
+        return Interrupted(status) if response.status_code in BUSY else RuntimeFailure(status)
 
     async def _client(self, endpoint: Endpoint) -> httpx.AsyncClient:
         if endpoint not in self._clients:
@@ -215,7 +203,6 @@ class Registry:
                 transport=proxies.ByEnvironment(context, os.environ),
                 headers=dict(endpoint.headers),
                 timeout=TIMEOUT,
-                follow_redirects=True,
                 trust_env=False,
             )
             self._clients[endpoint] = await self._open.enter_async_context(client)
@@ -230,28 +217,6 @@ def tls_context(endpoint: Endpoint) -> ssl.SSLContext:
     for certificate, key in endpoint.certificates:
         context.load_cert_chain(certificate, key)
     return context
-
-
-def _token(response: httpx.Response) -> str:
-    try:
-        message = response.json()
-        return str(message.get("token") or message["access_token"])
-    except (ValueError, LookupError, AttributeError) as error:
-        raise RuntimeFailure(f"failed to authorize: {response.url} returned no token") from error
-
-
-def _status(response: httpx.Response) -> str:
-    return f"{response.status_code} {response.reason_phrase}".strip()
-
-
-def _refusal(response: httpx.Response) -> RuntimeFailure:
-    request = f"{response.request.method} request to {response.url}"
-    status = f"unexpected status from {request}: {_status(response)}"
-    if response.status_code in (401, 403):
-        return RuntimeFailure(
-            f"pull access denied, repository does not exist or may require authorization: {status}"
-        )
-    return Interrupted(status) if response.status_code in BUSY else RuntimeFailure(status)
 
 
 def cause(error: BaseException) -> str:

@@ -61,15 +61,28 @@ def mount_image(bundle: str, image: str, users: dict[str, Any] | None) -> None:
         os.chown(upper, users["root"], users["root"])
         lower = f"{bundle}/lower"
         mount_idmapped(image, lower, users["namespace"])
-    layers = f"lowerdir={lower},upperdir={upper},workdir={work}"
-    for options in (layers, f"{layers},userxattr"):
-        with contextlib.suppress(OSError):
-            linux.mount("overlay", rootfs, "overlay", linux.MS_NODEV, options)
-            return
+    with contextlib.suppress(OSError):
+        options = [f"lowerdir={lower}", f"upperdir={upper}", f"workdir={work}", *_attribute_options(work)]
+        linux.mount("overlay", rootfs, "overlay", linux.MS_NODEV, ",".join(options))
+        return
     if users is not None:
         raise OSError(errno.ENOTSUP, "a pod with a user namespace needs overlayfs")
     os.rmdir(rootfs)
     copy_tree(image, rootfs)
+
+
+def _attribute_options(directory: str) -> list[str]:
+    """The options with which overlayfs can set its extended attributes there. Raises OSError if none do.
+
+    Without the attributes the mount succeeds, but no directory of the image can be removed or replaced.
+    By default they are `trusted.*`, which only the machine's root may set.
+    """
+    try:
+        os.setxattr(directory, "trusted.hardway", b"")
+    except OSError:
+        os.setxattr(directory, "user.hardway", b"")
+        return ["userxattr"]
+    return []
 
 
 def mount_idmapped(source: str, target: str, namespace: str) -> None:

@@ -31,8 +31,9 @@ from kubelet.cri.interface import (
 )
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.embedded import bundle, holder, isolation, runc, spec, views
+from kubelet.embedded.accounts import wanted_user
 from kubelet.embedded.endpoint import NAME
-from kubelet.embedded.images import ImageStore
+from kubelet.embedded.images import ImageStore, in_own_thread
 from kubelet.embedded.local import LocalImage
 from kubelet.embedded.network import PodNetwork
 from kubelet.embedded.programs import ShimGone, connect_shim, find_runc, read_output, send_to_shim, start_shim
@@ -61,10 +62,12 @@ class EmbeddedRuntime:
         self.root.mkdir(parents=True, exist_ok=True)
         self.records = Records(self.root)
         self.records.load()
-        self.images = ImageStore(self.root / "images", archives, self.records.trees_in_use)
+        self.privileges = isolation.examine()
+        self.images = ImageStore(
+            self.root / "images", archives, self.records.trees_in_use, self.privileges.ids
+        )
         self._puller = Puller(self.images)
         self.network = network or PodNetwork()
-        self.privileges = isolation.examine()
         self._tasks = Background(NAME)
         self._streams: StreamServer | None = None
         self._names: set[str] = set()
@@ -279,7 +282,8 @@ class EmbeddedRuntime:
             status.exit_code, status.finished_at = exited.code, exited.at
             status.reason, status.message = exited.reason, exited.message
             if exited.code and not exited.message and not self.privileges.identities:
-                status.message = await asyncio.to_thread(isolation.cause_in, Path(container.log))
+                user = wanted_user(container.config.linux.security_context)
+                status.message = await asyncio.to_thread(isolation.cause_in, Path(container.log), user)
         return status
 
     async def _check_shim(self, container: Container) -> None:
@@ -319,7 +323,7 @@ class EmbeddedRuntime:
         container = self.records.add_container(os.urandom(32).hex(), config, about)
         try:
             for each in images.values():
-                await asyncio.to_thread(self.images.tree, each)
+                await in_own_thread(self.images.tree, each)
             await asyncio.to_thread(
                 bundle.write, container, sandbox, image.settings, self.privileges, target_pid
             )
@@ -408,7 +412,7 @@ class EmbeddedRuntime:
         self.records.containers.pop(container_id, None)
         self._unkillable.discard(container_id)
         await asyncio.to_thread(container.forget)
-        await asyncio.to_thread(self.images.sweep_unless_busy)
+        await asyncio.to_thread(self.images.sweep)
 
     async def update_container(self, container_id: str, resources: pb.LinuxContainerResources) -> None:
         container = self._container(container_id)

@@ -13,7 +13,7 @@ from typing import Any
 from kubelet.cri.interface import RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.embedded import mounts, seccomp
-from kubelet.embedded.accounts import Accounts, identity
+from kubelet.embedded.accounts import Accounts, Identity, identity
 from kubelet.embedded.isolation import Privileges
 from kubelet.embedded.mounts import Bind, Device
 from kubelet.embedded.rootfs import ROOTFS
@@ -43,6 +43,7 @@ DEFAULT_CAPABILITIES = frozenset(
     }
 )
 SIGRTMIN, SIGRTMAX = 34, 64
+LAST_PING_GROUP = 2147483647
 HOLDER_USER = 65535  # as in the pause image
 HOLDER_OOM_SCORE = -998
 SLEEP = ["/bin/busybox", "sleep", "2147483647"]
@@ -107,7 +108,7 @@ def for_sandbox(sandbox_id: str, request: pb.PodSandboxConfig, tree: str, privil
     linux: Config = {
         "namespaces": [{"type": kind} for kind in ("mount", "pid", *_pod_namespaces(options))],
         **_id_mappings(options),
-        "sysctl": dict(request.linux.sysctls),
+        "sysctl": {**_default_sysctls(options, privileges), **request.linux.sysctls},
         "maskedPaths": list(MASKED_PATHS),
         "readonlyPaths": list(READONLY_PATHS),
     }
@@ -135,6 +136,16 @@ def for_sandbox(sandbox_id: str, request: pb.PodSandboxConfig, tree: str, privil
     }
 
 
+def _default_sysctls(options: pb.NamespaceOption, privileges: Privileges) -> dict[str, str]:
+    """In a network of its own, any user of a pod may listen on port 80, and send pings."""
+    if options.network == pb.NODE:
+        return {}
+    sysctls = {"net.ipv4.ip_unprivileged_port_start": "0"}
+    if not has_user_namespace(options):  # the kernel refuses a range with groups that do not exist
+        sysctls["net.ipv4.ping_group_range"] = f"0 {min(LAST_PING_GROUP, privileges.ids - 1)}"
+    return sysctls
+
+
 # -- the process
 
 
@@ -145,6 +156,7 @@ def _process(
     who = identity(context, facts.image, facts.accounts)
     user: Config = {"uid": 0, "gid": 0}
     if privileges.identities:
+        _refuse_missing_ids(who, privileges)
         user = {"uid": who.uid, "gid": who.gid, "additionalGids": list(who.groups)}
     return {
         "args": command(request, facts.image),
@@ -158,12 +170,27 @@ def _process(
     }
 
 
+def _refuse_missing_ids(who: Identity, privileges: Privileges) -> None:
+    """A cluster without root has only the IDs of its account's ranges."""
+    wanted = [("user", who.uid), *(("group", each) for each in who.groups)]
+    for kind, number in wanted:
+        if number >= privileges.ids and not privileges.real_root:
+            raise RuntimeFailure(
+                f"{kind} {number} is not supported on this node, whose IDs end at {privileges.ids - 1}: "
+                "choose a lower one in the pod's securityContext, give your account a larger range in "
+                "/etc/subuid and /etc/subgid, or start the cluster with sudo"
+            )
+
+
 def command(config: pb.ContainerConfig, settings: Mapping[str, Any]) -> list[str]:
     """The program and its arguments. Raises `RuntimeFailure` if there is none.
 
     The pod's `command` replaces the image's entrypoint and arguments. Its `args` replace only the arguments.
     """
-    entrypoint = list(config.command) or list(settings.get("Entrypoint") or [])
+    of_image = list(settings.get("Entrypoint") or [])
+    if of_image == [""]:  # that is how a Dockerfile can clear the entrypoint of its base
+        of_image = []
+    entrypoint = list(config.command) or of_image
     arguments = list(config.args)
     if not arguments and not config.command:
         arguments = list(settings.get("Cmd") or [])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -10,7 +11,6 @@ from typing import Any
 from componentbase.clock import Clock
 from componentbase.flags import format_duration
 from kubeclient.ratelimit import TokenBucket
-from kubelet.base.defaults import PARALLEL_PULLS
 from kubelet.cri.interface import Runtime, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.objects.source import Objects
@@ -80,15 +80,17 @@ class ImagePuller:
     """Pulls images to the node. Back-off is separate for each pod and image."""
 
     def __init__(
-        self, runtime: Runtime, clock: Clock, parallel: int = PARALLEL_PULLS, qps: int = 0, burst: int = 1
+        self, runtime: Runtime, clock: Clock, parallel: int | None = None, qps: int = 0, burst: int = 1
     ) -> None:
-        """At most `parallel` pulls run at once, and at most `qps` start in each second (0: no limit)."""
-        self._parallel = parallel
+        """At most `parallel` pulls run at once, and at most `qps` start in each second (0: no limit).
+
+        Without `parallel`, each pod can pull, so slow pulls hold up no other.
+        """
         self._bucket = TokenBucket(qps, max(1, burst), clock.monotonic()) if qps > 0 else None
         self._runtime = runtime
         self._clock = clock
         self._failures: dict[tuple[str, str], _Failure] = {}
-        self._slots: asyncio.Semaphore | None = None
+        self._slots = asyncio.Semaphore(parallel) if parallel else contextlib.nullcontext()
 
     def forget_pod(self, uid: str) -> None:
         for key in [key for key in self._failures if key[0] == uid]:
@@ -141,7 +143,6 @@ class ImagePuller:
     ) -> tuple[pb.Image, str]:
         reference, failure = key[1], self._failures.get(key)
         queued_at = self._clock.monotonic()
-        self._slots = self._slots or asyncio.Semaphore(self._parallel)
         try:
             async with self._slots:
                 if self._bucket is not None:

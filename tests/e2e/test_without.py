@@ -38,6 +38,22 @@ def run_a_loaded_image(cluster: Cluster) -> None:
     cluster.kubectl("wait", "pod/mine", "--for=condition=Ready", "--timeout=60s")
 
 
+def serve_nginx(cluster: Cluster) -> None:
+    """The first example of the README, in a pod that replaces the image's pages."""
+    pages = "/usr/share/nginx/html"
+    cluster.kubectl("run", "nginx", "--image=nginx")
+    cluster.kubectl("wait", "pod/nginx", "--for=condition=Ready", "--timeout=120s")
+    replace = f"rm -r {pages} && mkdir {pages} && echo mine > {pages}/index.html"
+    fetch = "curl --silent --retry 5 --retry-connrefused http://127.0.0.1"
+    assert cluster.kubectl("exec", "nginx", "--", "sh", "-c", f"{replace} && {fetch}") == "mine\n"
+
+
+def fail_for_a_second_user(cluster: Cluster) -> None:
+    cluster.kubectl("run", "db", "--image=busybox:1.35", "--restart=Never", "--", "chown", "999", "/tmp")
+    cluster.kubectl("wait", "pod/db", "--for=jsonpath={.status.phase}=Failed", "--timeout=60s")
+    assert "uidmap" in cluster.hardway("why", "pod/db")
+
+
 def serve_an_ingress(cluster: Cluster) -> None:
     """The machine and a pod reach it. Its backend comes first, since an address does not wait for one."""
     serving = "echo hello > /var/www/index.html; exec httpd -f -p 8080 -h /var/www"
@@ -80,5 +96,7 @@ def test_without_root() -> None:
         assert ", 0 failed" in cluster.hardway("smoke", timeout=400)
         run_a_pod(cluster)
         run_a_loaded_image(cluster)
+        serve_nginx(cluster)
+        fail_for_a_second_user(cluster)
         serve_an_ingress(cluster)
         assert "worker-1" in cluster.hardway("status")

@@ -154,7 +154,7 @@ def test_zeros_mean_the_default_as_kubeadm_writes_them() -> None:
         ({"podPidsLimit": 64, "seccompDefault": True}, {"pod_pids": 64, "seccomp_default": True}),
         ({"nodeStatusUpdateFrequency": "5s"}, {"node_status_update": 5.0, "node_status_report": 5.0}),
         ({"serializeImagePulls": True}, {"serialize_pulls": True, "parallel_pulls": 1}),
-        ({"serializeImagePulls": False}, {"serialize_pulls": False, "parallel_pulls": 5}),
+        ({"serializeImagePulls": False}, {"serialize_pulls": False, "parallel_pulls": None}),
         ({"maxParallelImagePulls": 3}, {"serialize_pulls": False, "parallel_pulls": 3}),
         ({"serializeImagePulls": True, "maxParallelImagePulls": 1}, {"parallel_pulls": 1}),
         ({"imageGCLowThresholdPercent": 84}, {"image_gc_low": 84}),

@@ -221,6 +221,12 @@ def test_a_failed_add_is_deleted_by_all_plugins(tmp_path: Path) -> None:
         ("chown: changing ownership of '/data': Invalid argument", True),
         ('error: failed switching to "postgres": operation not permitted', True),
         ("initdb: error: cannot be run as root", True),
+        ('nginx: [emerg] chown("/var/cache/nginx/client_temp", 101) failed (22: Invalid argument)', True),
+        ("tar: index.php: Cannot change ownership to uid 33, gid 33: Invalid argument", True),
+        ("(22)Invalid argument: AH02156: setgid: unable to set group id to Group 33", True),
+        ("su: can't set groups: Operation not permitted", True),
+        ("can't run as root without the -u switch", True),
+        ("can not run elasticsearch as root", True),
         ("open /data: invalid argument", False),
     ],
 )
@@ -228,6 +234,7 @@ def test_a_program_that_needs_more_users_gets_a_hint(tmp_path: Path, line: str, 
     assert isolation.cause_in(tmp_path / "log") == ""
     (tmp_path / "log").write_text(f"{'x' * 5000}\n{line}\n")
     assert ("uidmap" in isolation.cause_in(tmp_path / "log")) == named
+    assert "uidmap" in isolation.cause_in(tmp_path / "log", user="999")
 
 
 def test_other_networks_need_the_plugins(tmp_path: Path) -> None:

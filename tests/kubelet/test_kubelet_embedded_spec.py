@@ -65,6 +65,34 @@ def test_what_is_not_supported_is_refused_by_name(
 
 
 @pytest.mark.parametrize(
+    ("linux", "privileges", "ports", "groups"),
+    [
+        ({}, ROOT, "0", "0 2147483647"),
+        ({}, Privileges(ids=65537), "0", "0 65536"),
+        ({}, ONE_USER, "0", "0 0"),
+        ({"sysctls": {"net.ipv4.ip_unprivileged_port_start": "443"}}, ROOT, "443", "0 2147483647"),
+        ({"security_context": {"namespace_options": {"network": pb.NODE}}}, ROOT, None, None),
+    ],
+)
+def test_any_user_may_listen_and_ping_in_a_pods_own_network(
+    linux: dict[str, Any], privileges: Privileges, ports: str | None, groups: str | None
+) -> None:
+    sysctls = spec.for_sandbox("id", pb.PodSandboxConfig(linux=linux), "/", privileges)["linux"]["sysctl"]
+    assert sysctls.get("net.ipv4.ip_unprivileged_port_start") == ports
+    assert sysctls.get("net.ipv4.ping_group_range") == groups
+
+
+@pytest.mark.parametrize(
+    ("security", "words"),
+    [({"run_as_user": {"value": 65537}}, "user 65537"), ({"supplemental_groups": [65537]}, "group 65537")],
+)
+def test_an_id_beyond_the_accounts_range_is_refused_by_name(security: dict[str, Any], words: str) -> None:
+    spec.for_container(request(**security), FACTS, Privileges(ids=65538))
+    with pytest.raises(RuntimeFailure, match=f"{words} is not supported .* end at 65536.* /etc/subuid"):
+        spec.for_container(request(**security), FACTS, Privileges(ids=65537))
+
+
+@pytest.mark.parametrize(
     ("options", "expected"),
     [
         ({"pid": pb.CONTAINER}, "mount /proc/7/ns/net /proc/7/ns/uts /proc/7/ns/ipc pid cgroup"),

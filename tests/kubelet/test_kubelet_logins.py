@@ -1,0 +1,116 @@
+"""The embedded runtime's logins at registries, and its reading of their errors.
+
+`tests/real/images` compares whole pulls with containerd.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+
+import httpx
+import pytest
+from hypothesis import given, strategies
+
+from componentbase import proxies
+from kubelet.cri.interface import RuntimeFailure
+from kubelet.embedded.certsd import Endpoint
+from kubelet.embedded.login import Credentials, challenges
+from kubelet.embedded.registry import Registry
+from kubelet.embedded.responses import LARGEST_BODY, LONGEST_MESSAGE, describe
+
+ANN = Credentials("ann", "sesame")
+Respond = Callable[[httpx.Request], httpx.Response]
+
+
+@pytest.mark.parametrize(
+    ("header", "offered"),
+    [
+        ("", {}),
+        ('Basic realm="a bearer, of images"', {"basic": {"realm": "a bearer, of images"}}),
+        ('Bearer Realm="r",scope="a:pull,push"', {"bearer": {"realm": "r", "scope": "a:pull,push"}}),
+        ("bearer realm=https://a/b?c=d, error = e", {"bearer": {"realm": "https://a/b?c=d", "error": "e"}}),
+        (r'Bearer realm="r", Basic realm="\"b\""', {"bearer": {"realm": "r"}, "basic": {"realm": '"b"'}}),
+    ],
+)
+def test_challenges(header: str, offered: dict[str, dict[str, str]]) -> None:
+    assert challenges(header) == offered
+
+
+@given(strategies.dictionaries(strategies.sampled_from(["realm", "scope"]), strategies.text('a\\", =')))
+def test_quoted_parameters_come_back(parameters: dict[str, str]) -> None:
+    escaped = {name: value.replace("\\", "\\\\").replace('"', '\\"') for name, value in parameters.items()}
+    header = "Bearer " + ",".join(f'{name}="{value}"' for name, value in escaped.items())
+    assert challenges(header) == {"bearer": parameters}
+
+
+@pytest.mark.parametrize(
+    ("body", "words"),
+    [
+        (
+            b'{"errors": [{"code": "NAME_UNKNOWN", "message": "a\\n\\u001b[b"}, {}]}',
+            "name unknown: a  [b; unkn",
+        ),
+        (b'{"errors": [{"message": "%s"}]}' % (b"x" * 2 * LONGEST_MESSAGE), "unknown: xxx"),
+        (b'{"errors": [{"message": "%s"}]}' % (b"x" * LARGEST_BODY), ""),
+        *((body, "") for body in (b"", b"[]", b'{"errors": 1}', b'{"errors": [1]}', b"\xff", b"[" * 100_000)),
+    ],
+    ids=lambda value: repr(value)[:30],
+)
+def test_an_error_has_the_registrys_words_and_no_signature(body: bytes, words: str) -> None:
+    response = httpx.Response(403, content=body, request=httpx.Request("GET", "https://a.test/b?signature=s"))
+    status, _, rest = asyncio.run(describe(response)).partition(": 403 Forbidden")
+    assert status == "unexpected status from GET request to https://a.test/b"
+    assert rest.startswith(f": {words}") if words else not rest
+    assert len(rest) <= LONGEST_MESSAGE + 2
+
+
+def _failed_pull(respond: Respond, monkeypatch: pytest.MonkeyPatch) -> tuple[str, set[str]]:
+    """The error, and the servers that have seen the password."""
+    seen = set()
+
+    def record(request: httpx.Request) -> httpx.Response:
+        if request.headers.get("Authorization") == ANN.basic or b"sesame" in request.content:
+            seen.add(f"{request.url.scheme}://{request.url.host}")
+        return respond(request)
+
+    async def pull() -> None:
+        async with Registry("a.test", "web", [Endpoint("https://a.test/v2")], ANN) as registry:
+            await registry.resolve("1")
+
+    monkeypatch.setenv("SSL_CERT_FILE", "/dev/null")
+    monkeypatch.setattr(proxies, "ByEnvironment", lambda *_: httpx.MockTransport(record))
+    with pytest.raises(RuntimeFailure) as caught:
+        asyncio.run(pull())
+    return str(caught.value), seen
+
+
+def test_a_redirect_does_not_lead_the_password_out_of_tls(monkeypatch: pytest.MonkeyPatch) -> None:
+    def respond(request: httpx.Request) -> httpx.Response:
+        if request.url.scheme == "https" and "Authorization" in request.headers:
+            return httpx.Response(307, headers={"Location": "http://a.test/"})
+        return httpx.Response(401, headers={"WWW-Authenticate": "Basic"})
+
+    error, seen = _failed_pull(respond, monkeypatch)
+    assert "401" in error and seen == {"https://a.test"}
+
+
+def test_a_token_server_cannot_pass_the_password_on(monkeypatch: pytest.MonkeyPatch) -> None:
+    def respond(request: httpx.Request) -> httpx.Response:
+        if request.url.host == "login.test":
+            return httpx.Response(307, headers={"Location": "https://other.test/"})
+        return httpx.Response(401, headers={"WWW-Authenticate": 'Bearer realm="https://login.test/"'})
+
+    error, seen = _failed_pull(respond, monkeypatch)
+    assert "failed to fetch oauth token" in error and seen == {"https://login.test"}
+
+
+@pytest.mark.parametrize(
+    ("status", "headers"),
+    [(401, {"WWW-Authenticate": 'Bearer realm="https://a.test:port/"'}), (307, {"Location": "about:blank"})],
+)
+def test_an_invalid_url_fails_the_pull(
+    status: int, headers: dict[str, str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    error, _ = _failed_pull(lambda _: httpx.Response(status, headers=headers), monkeypatch)
+    assert "failed to do request" in error
