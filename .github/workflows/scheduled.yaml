@@ -1,4 +1,4 @@
-# Each part of `make test-all` on a runner of its own, and the guest.
+# Each part of `make test-all` on a runner of its own, the guest, and ten public images.
 name: scheduled
 on:
   schedule:
@@ -33,3 +33,23 @@ jobs:
       command: make test-guest
       packages: qemu-system-x86 mmdebstrap
       minutes: 180
+  # The tests reach no registry. With root the runtime is containerd, and without it the embedded one.
+  public-images:
+    strategy:
+      fail-fast: false
+      matrix:
+        up: [sudo make up, make up]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - run: sudo apt-get update && sudo apt-get install --yes make python3-venv uidmap
+      - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
+      - run: ${{ matrix.up }}
+      - run: echo "$PWD/.venv/bin" >> "$GITHUB_PATH" && .venv/bin/hardway kubeconfig --merge
+      - run: kubectl apply --filename tests/real/images/public.yaml
+      - run: kubectl wait --filename tests/real/images/public.yaml --for condition=Ready --timeout 20m
+      - if: failure()
+        run: kubectl describe pods; kubectl logs --selector public --prefix --tail 30
+      - run: make down

@@ -14,7 +14,7 @@ import tempfile
 import time
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, ClassVar
 
 from componentbase import installed
 from deploy.system import debs
@@ -50,6 +50,14 @@ class Debian13:
 
     packages: tuple[str, ...]
     keep: str  # the pattern of the files to unpack, among these packages and their dependencies
+    codename: ClassVar[str] = "trixie"
+
+
+@dataclass(frozen=True)
+class Debian14(Debian13):
+    """The same for Debian 14. It is not released yet, so its upstream versions still change."""
+
+    codename: ClassVar[str] = "forky"
 
 
 @dataclass(frozen=True)
@@ -175,22 +183,22 @@ def _download(url: str, sha256: str, file: Path) -> None:
 
 
 def _from_debian(source: Debian13, scratch: Path, root: Path) -> None:
-    apt = [*debs.APT, "-c", str(_apt_configuration(scratch))]
+    apt = [*debs.APT, "-c", str(_apt_configuration(scratch, source.codename))]
     _run(*apt, "update", "--error-on=any")
     _run(*apt, "install", "--download-only", "--no-install-recommends", *source.packages)
     for package in sorted((scratch / "archives").glob(source.keep)):
         _run("dpkg-deb", "--extract", str(package), str(root))
 
 
-def _apt_configuration(scratch: Path) -> Path:
-    """A file with which apt sees only Debian 13, and writes only below `scratch`."""
+def _apt_configuration(scratch: Path, codename: str) -> Path:
+    """A file with which apt sees only one release of Debian, and writes only below `scratch`."""
     for name in ("lists/partial", "archives/partial", "none"):
         (scratch / name).mkdir(parents=True)
     (scratch / "status").touch()
     keys = Path("/") if Path("/", KEYRING).exists() else debs.fetched("debian-archive-keyring")
     keyring = scratch / "debian.gpg"  # the list of sources cannot quote a path
     keyring.write_bytes((keys / KEYRING).read_bytes())
-    (scratch / "sources.list").write_text(f"deb {_debian_mirror()} trixie main\n")
+    (scratch / "sources.list").write_text(f"deb {_debian_mirror()} {codename} main\n")
     folders = {
         "Etc::SourceList": scratch / "sources.list",
         "Etc::Trusted": keyring,

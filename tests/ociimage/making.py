@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import gzip
 import hashlib
 import io
@@ -41,6 +42,7 @@ class Entry:
     owner: int = 0
     time: int = 0
     attributes: Mapping[str, bytes] = field(default_factory=dict)
+    group: int | None = None  # by default twice the owner
 
 
 def layer(*entries: Entry) -> bytes:
@@ -50,7 +52,7 @@ def layer(*entries: Entry) -> bytes:
             info = tarfile.TarInfo(entry.name)
             data = entry.text.encode(errors="surrogateescape") * (entry.kind == "file")
             info.type, info.mode, info.size, info.mtime = TYPES[entry.kind], entry.mode, len(data), entry.time
-            info.uid, info.gid = entry.owner, entry.owner * 2
+            info.uid, info.gid = entry.owner, entry.owner * 2 if entry.group is None else entry.group
             info.linkname = entry.text if entry.kind.endswith("link") else ""
             info.pax_headers = {
                 layers.ATTRIBUTE + name: value.decode(errors="surrogateescape")
@@ -66,6 +68,11 @@ def unpacked(root: Path, *stack: bytes) -> Path:
     return root
 
 
+@functools.lru_cache(maxsize=8)  # many images have the same large layer
+def _gzip(data: bytes) -> bytes:
+    return gzip.compress(data, mtime=0)
+
+
 class Layout:
     """The blobs of a layout. Each method adds some, and returns a descriptor."""
 
@@ -77,13 +84,16 @@ class Layout:
         self.blobs[digest_of(data)] = data
         return descriptor(kind, digest_of(data), len(data))
 
+    def gzipped(self, data: bytes) -> dict[str, Any]:
+        return self.blob(f"{LAYER}+gzip", _gzip(data))
+
     def manifest(self, config: Mapping[str, Any], held: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
         document = {"schemaVersion": 2, "mediaType": MANIFEST, "config": self.blob(CONFIG, config)}
         return self.blob(MANIFEST, {**document, "layers": held})
 
     def image(self, *stack: bytes, **config: Any) -> dict[str, Any]:
         files = {"type": "layers", "diff_ids": [digest_of(data) for data in stack]}
-        held = [self.blob(f"{LAYER}+gzip", gzip.compress(data, mtime=0)) for data in stack]
+        held = [self.gzipped(data) for data in stack]
         return self.manifest({"os": "linux", "architecture": OURS, "rootfs": files, **config}, held)
 
     def index(self, *entries: Mapping[str, Any]) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from deploy.system import pinned
-from deploy.system.pinned import NODE, Conda, Debian13, Distribution, Source
+from deploy.system.pinned import NODE, Conda, Debian13, Debian14, Distribution, Source
 
 SERVER = Conda(
     "kubernetes-server-1.34.3-h6950dcc_0.conda",
@@ -29,6 +29,7 @@ ACTIONLINT = Conda(
 )
 GO = Conda("go-1.26.3-h1a1113d_0.conda", "79ca91d63d14f0eb151a6e3e199b880e277e8485083f7001321b6c3178f877da")
 ETCD = Debian13(("etcd-server=3.5.16-*",), "etcd-server_*.deb")
+CONTAINERD_2 = Debian14(("containerd=2.*",), "containerd_*.deb")
 REDIS = Distribution("redis-tools")  # it has the server too, under the name redis-check-rdb
 CLIENT_GO = Debian13(
     (
@@ -53,6 +54,7 @@ PROGRAMS: Mapping[str, tuple[Source, str]] = {
     "actionlint": (ACTIONLINT, "bin/actionlint"),
     "go": (GO, "go/bin/go"),
     "etcd>=3.5": (ETCD, "usr/bin/etcd"),
+    "containerd>=2.0": (CONTAINERD_2, "usr/bin/containerd"),
     "buildah": (Distribution("buildah"), "usr/bin/buildah"),
     "nginx": (Distribution("nginx"), "usr/sbin/nginx"),
     "umoci": (Distribution("umoci"), "usr/bin/umoci"),
