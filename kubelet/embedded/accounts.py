@@ -91,7 +91,7 @@ def identity(
         name, image_group = context.run_as_username, ""
     row = accounts.user(name)
     if row is None and not _is_id(name):
-        raise RuntimeFailure(f"no user {name} in the image's /etc/passwd")
+        raise RuntimeFailure(f"no users found: no user {name} in the image's /etc/passwd")
     uid = int(row[2]) if row else int(name)
     gid = int(row[3]) if row else 0
     if image_group:

@@ -173,7 +173,7 @@ group-of-openshift:
 user-is-unknown:
   like: a scratch image that forgot /etc/passwd
   image: {User: ghost, Cmd: [id]}
-  fails: [ghost]
+  fails: [no users found]
 accounts-with-odd-lines:
   like: images that append to /etc/passwd by hand
   layers:

@@ -38,6 +38,9 @@ class Player:
 
     def __init__(self, runtime: Runtime, folder: Path) -> None:
         self._runtime, self._folder = runtime, folder
+        # The kubelet starts the containers of a pod one after the other. containerd 1.7 depends on that: it
+        # waits only 2 s for the pod's shim, which does not respond while it starts another container.
+        self._starting = asyncio.Lock()
 
     async def start(self) -> None:
         self._shared = await self._pod("shared", {})
@@ -78,8 +81,9 @@ class Player:
         await self._runtime.pull_image(reference, None, pod)
         image = await self._runtime.image_status(reference)
         assert image is not None, f"{reference} is missing right after its pull"
-        container = await self._runtime.create_container(sandbox, _config(name, image, row, pod), pod)
-        await self._runtime.start_container(container)
+        async with self._starting:
+            container = await self._runtime.create_container(sandbox, _config(name, image, row, pod), pod)
+            await self._runtime.start_container(container)
         log = self._folder / f"{name}.log"
         if "exec" in row or "stop" in row:
             while not _lines(log):  # noqa: ASYNC110
