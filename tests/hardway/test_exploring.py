@@ -111,6 +111,15 @@ APPLY = "steps: [{apply: {apiVersion: v1, kind: Secret, metadata: {name: a, fina
 
 
 @pytest.mark.needs("kubectl")
+def test_a_slow_start_is_no_difference(tmp_path: Path) -> None:
+    (tmp_path / "s.yaml").write_text(f"level: api\nquiet: 0.5\npatience: 1\ntimeout: 10\n{APPLY}}}]")
+    script = f"HOME={tmp_path}; mkdir ~/once || sleep 600; {LOOKS}sleep 600"
+    ran = hardway_command("explore", tmp_path / "s.yaml", "--", "sh", "-c", script)
+    assert ran.returncode == 2
+    assert "the start did not end within `timeout`" in ran.stdout + ran.stderr
+
+
+@pytest.mark.needs("kubectl")
 @pytest.mark.parametrize(
     ("steps", "script", "code", "said"),
     [

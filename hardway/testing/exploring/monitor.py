@@ -131,4 +131,4 @@ class Monitor:
         if not is_overdue:
             return None
         cause = "objects still change" if self._kinds else "the operator has asked for no object"
-        return Finding("never settles", f"after {self._scenario.timeout:g} s, {cause}")
+        return Finding("never settles", f"after the `timeout` of {self._scenario.timeout:g} s, {cause}")

@@ -61,6 +61,8 @@ class Outcome:
     """The findings before that wait."""
     last_step_seconds: float = 0.0
     """Without that wait."""
+    timed_out: bool = False
+    """True if the last step has used up the scenario's `timeout`."""
 
     @property
     def states(self) -> list[dict[str, list[Item]]]:
@@ -190,6 +192,7 @@ class _Run:
             if self._expected is None:
                 raise ValueError(f"step {number} ({step.title}) fails: {error}") from error
             self._monitor.look()
+            self._outcome.timed_out = number == 0 and isinstance(error, TimeoutError)  # a webhook is late
             # A step may need the operator, for example its webhook. Then it cannot happen meanwhile.
             return [] if is_down else [Finding("failed step", f"{step.title}: {error}")]
         if is_down:
@@ -236,7 +239,7 @@ class _Run:
         monitor.begin_wait()
         while True:
             monitor.look()
-            is_late = monitor.is_late
+            is_late = self._outcome.timed_out = monitor.is_late
             if restless := monitor.restless(is_late):
                 return [restless]
             if is_late or monitor.calm >= self._quiet():

@@ -62,6 +62,17 @@ class _Inconclusive(Exception):
     pass
 
 
+def _failure_without_fault(outcome: Outcome) -> str:
+    number = len(outcome.steps) - 1
+    when = f"step {number}" if number else "the start"
+    if outcome.timed_out:
+        return (
+            f"in a run without faults, {when} did not end within `timeout`:\n  {outcome.findings[0].text}\n"
+            "If the operator is slow or the machine is busy, raise `timeout` in the scenario."
+        )
+    return f"two runs without faults differ after {when}:\n  {outcome.findings[0].text}"
+
+
 class _Runner:
     """Plays each run on a clean stage. It makes a new one if a run cannot be undone."""
 
@@ -83,9 +94,7 @@ class _Runner:
             expected = Expected(self._faultless[0], self.baseline, self._confirmed, suspect)
         outcome = run.play(self._environment, self._scenario, self._program, trial, expected)
         if expected and outcome.findings and not outcome.reached:
-            number = len(outcome.steps) - 1
-            when = f"step {number}" if number else "the start"
-            raise _Inconclusive(f"two runs without faults differ after {when}:\n  {outcome.findings[0].text}")
+            raise _Inconclusive(_failure_without_fault(outcome))
         if outcome.trial is None:
             self._faultless.append(outcome)
             self.baseline = Baseline([each.steps for each in self._faultless])
