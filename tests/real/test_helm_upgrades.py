@@ -1,4 +1,4 @@
-"""The scenario `upgrade` plays Helm 3. Both upgrade the same chart here, and must leave the same objects."""
+"""The scenario `upgrade` plays Helm 3 or 4. Each upgrades the same chart, and must leave the same objects."""
 
 from __future__ import annotations
 
@@ -21,7 +21,10 @@ from hardway.testing import Namespace
 from kubeclient.rest import RestClient
 from kubeclient.transport import from_kubeconfig
 
-pytestmark = pytest.mark.needs("helm")
+HELMS = [
+    pytest.param(False, id="Helm 3", marks=pytest.mark.needs("helm")),
+    pytest.param(True, id="Helm 4", marks=pytest.mark.needs("helm>=4.2")),
+]
 
 
 def resource(kind: str, name: str = "web", annotations: Object | None = None, **fields: object) -> Object:
@@ -101,6 +104,7 @@ UPGRADES = {
         [resource("ConfigMap"), resource("ConfigMap", "kept", {"helm.sh/resource-policy": "keep"})],
         [service()],
     ),
+    "no longer a hook": ([hook("ConfigMap", "a")], [resource("ConfigMap", "a"), service()]),
     "hooks": (HOOKS, HOOKS),
     "hook that stays": 2 * ([hook("ConfigMap", "a", policy="hook-failed")],),
 }
@@ -113,21 +117,27 @@ def write_chart(folder: Path, objects: list[Object]) -> Path:
     return folder
 
 
-def upgrade_with_helm(namespace: Namespace, old: Path, new: Path) -> bool:
+def upgrade_with_helm(namespace: Namespace, old: Path, new: Path) -> bool | None:
+    """None if even the installation fails."""
     environment = {
         "PATH": os.environ["PATH"],
         "HOME": str(old.parent),
         "KUBECONFIG": str(namespace.kubeconfig),
     }
-    subprocess.run(["helm", "install", "shop", old], env=environment, check=True)
+    if subprocess.run(["helm", "install", "shop", old], env=environment).returncode:
+        return None
     return subprocess.run(["helm", "upgrade", "shop", new], env=environment).returncode == 0
 
 
-async def upgrade_ourselves(namespace: Namespace, old: Path, new: Path) -> bool:
+async def upgrade_ourselves(namespace: Namespace, old: Path, new: Path, server_side: bool) -> bool | None:
     before, after = (manifests.read([str(chart / "templates")], namespace.name) for chart in (old, new))
     async with RestClient(from_kubeconfig(namespace.kubeconfig)) as client:
         release = Release(Owned(client), Observed())
-        await release.install(before)
+        release.owned.server_side = server_side
+        try:
+            await release.install(before)
+        except manifests.ManifestError:
+            return None
         return await release.replace("upgrade", after)
 
 
@@ -142,16 +152,20 @@ def take_away(namespace: Namespace, objects: list[Object]) -> list[Object]:
     return [{**each, "metadata": o.name(each), "status": None} for each in stored]
 
 
+@pytest.mark.parametrize("server_side", HELMS)
 @pytest.mark.parametrize("name", UPGRADES)
-def test_an_upgrade_ends_as_with_helm(hardway: Namespace, tmp_path: Path, name: str) -> None:
+def test_an_upgrade_ends_as_with_helm(
+    hardway: Namespace, tmp_path: Path, name: str, server_side: bool
+) -> None:
     old, new = UPGRADES[name]
     charts = write_chart(tmp_path / "old", old), write_chart(tmp_path / "new", new)
     if not hardway.list("v1", "ServiceAccount"):
         hardway.apply(resource("ServiceAccount", "default"))
     helms = upgrade_with_helm(hardway, *charts), take_away(hardway, old + new)
-    ours = asyncio.run(upgrade_ourselves(hardway, *charts)), take_away(hardway, old + new)
+    ours = asyncio.run(upgrade_ourselves(hardway, *charts, server_side)), take_away(hardway, old + new)
+    assert server_side or helms[0] is not None
     # Where Helm's patch goes wrong, we apply what the manifest says, and report that as a finding.
-    if merge.ambiguous_items(old[0], new[0]):
+    if merge.ambiguous_items(old[0], new[0]) and not server_side:
         assert ours != helms
     else:
         assert ours == helms

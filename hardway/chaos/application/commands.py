@@ -72,7 +72,7 @@ def _read(arguments: argparse.Namespace) -> tuple[list[Scenario], Subject]:
         manifests.read, namespace=arguments.namespace or "default", config=arguments.config
     )
     old = read(arguments.old_manifests, flag="--from") if arguments.old_manifests else None
-    subject = Subject(read(arguments.manifests), old, configured)
+    subject = Subject(read(arguments.manifests), old, configured, server_side=arguments.server_side)
     if arguments.write_config:
         subject = replace(subject, config=baseline.first_config(subject))
     return scenarios, subject.with_times()
@@ -146,8 +146,9 @@ def _report(
             with file.open(mode, encoding="utf-8", errors="replace") as opened:
                 opened.write(text)
             lines.append(f"{label}: {file}")
-    unused = warnings(verdicts, subject)
-    for warning in unused:
+    known = [each.name for each in (*schema.shipped(), *(run.scenario for run in runs))]
+    about_config = [*subject.config.unknown_scenarios(known), *warnings(verdicts, subject)]
+    for warning in about_config:
         print(plain([f"warning: {warning}"]), file=sys.stderr)
     result = result_of(verdicts)
     for_scripts: dict[str, object] = {
@@ -155,6 +156,6 @@ def _report(
         "result": result,
         "report": str(report),
         "runs": [data.of_verdict(verdict, subject) for verdict in verdicts],
-        "warnings": unused,
+        "warnings": about_config,
     }
     return Outcome("\n".join(lines), for_scripts, EXIT_CODES[result])

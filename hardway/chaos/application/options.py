@@ -64,6 +64,7 @@ def add_to_run(run: argparse.ArgumentParser) -> None:
     )
     for name, help_ in FILES.items():
         add(f"--{name}", type=Path, metavar="FILE", help=f"with -f: {help_}")
+    add("--server-side", action="store_true", help="with -f: use server-side apply, as Helm 4 does")
     add("-n", "--namespace", help="with -f: for objects that name none (default: default)")
     for flag, name, parse, metavar, help_ in (
         ("--workers", "count", whole(1, MAX_WORKERS), "N", "the number of workers (default 3)"),
@@ -95,6 +96,8 @@ def check(arguments: argparse.Namespace) -> None:
     if not arguments.manifests:
         if arguments.namespace is not None or arguments.output != "text":
             raise ValueError("chaos: --namespace and --output need -f")
+        if arguments.server_side:
+            raise ValueError("chaos: --server-side needs -f")
         if any(
             (
                 arguments.old_manifests,

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 DANGER_TO_DATA: Mapping[str, str] = {
     "claim-deleted": "A release deletes a claim.",
+    "crd-deleted": "A release deletes a CustomResourceDefinition, and so all objects of its kind.",
     "claim-left-behind": "The new version no longer mounts a claim.",
     "shared-volume": "Two pods of a workload use one ReadWriteOnce claim.",
 }
@@ -14,7 +15,7 @@ FINDINGS: Mapping[str, str] = {
     "single-writer": "The only pod of a workload with data is away.",
     "volume-pinned": "No pod can run, since its volume is on a lost worker or in a lost zone.",
     "multi-attach": "A pod waits for a volume that another worker has.",
-    "upgrade-refused": "The API refuses a change of the upgrade.",
+    "upgrade-refused": "The API or Helm refuses a change of the upgrade.",
     "rollback-refused": "The API refuses a change of the rollback.",
     "hook-failed": "A hook fails, or does not end.",
     "replicas-reset": "An upgrade overwrites the number of replicas.",
@@ -60,6 +61,7 @@ FINDINGS: Mapping[str, str] = {
 UNKNOWN_DANGER_TO_DATA: Mapping[str, str] = {
     "data-format": "Another major version or program gets the old data.",
     "mount-changed": "A claim is mounted at another path, or from another folder.",
+    "secret-changed": "A key of a Secret changes, while the data stays.",
 }
 NOT_JUDGED: Mapping[str, str] = {
     **UNKNOWN_DANGER_TO_DATA,
@@ -75,5 +77,24 @@ NOT_JUDGED: Mapping[str, str] = {
     "unknown-clients": "The result depends on clients outside the application.",
     "no-dns": "NetworkPolicies keep a pod from DNS.",
     "not-rolled-out": "The pods keep the old version.",
+    "no-budget": "No budget makes a drain wait for the pods that the drain before has evicted.",
+    "argo-cd": "The result depends on whether Argo CD or Helm makes the upgrade.",
 }
 ALL: Mapping[str, str] = {**FINDINGS, **NOT_JUDGED}
+
+# These take all pods of a Service away by design. The advice for each is to allow the outage.
+PLANNED_OUTAGES = ("single-writer", "one-replica", "recreate", "max-unavailable")
+# These lose requests whenever pods are replaced. An entry of `outages` covers them, unless it names others.
+REPLACED_PODS = (
+    *PLANNED_OUTAGES,
+    "evicted-together",
+    "one-node",
+    "one-zone",
+    "no-prestop",
+    "short-prestop",
+    "short-grace-period",
+    "stop-time",
+    "no-readiness-probe",
+    "unready-endpoints",
+    "local-traffic-policy",
+)

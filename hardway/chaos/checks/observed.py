@@ -28,6 +28,7 @@ class Remark(NamedTuple):
     about: Ref | None
     text: str
     reason: str = ""  # a fixed word, by which the user can accept that this was not judged
+    diff: str = ""  # the change between two versions that it is about
 
     def __str__(self) -> str:
         return f"{self.about}: {self.text}" if self.about else self.text
@@ -93,6 +94,7 @@ class Requests:
     via: Via = Via.CLUSTER_IP
     earlier: list[ServiceVersion] = field(default_factory=list)  # before an upgrade or a rollback
     is_removed: bool = False  # by an upgrade. It gets no more requests.
+    unserved_at: float = NEVER  # when the run gave up waiting for it after an upgrade
 
     @property
     def versions(self) -> list[ServiceVersion]:
@@ -141,13 +143,25 @@ class Stall:
     budgets: tuple[Object, ...] = ()  # those that select the pod that could not be evicted
 
 
+class Remedy(enum.Enum):
+    """What an administrator does by hand, so that a refused write of an upgrade succeeds."""
+
+    DELETE = enum.auto()  # the object, with its pods
+    ORPHAN = enum.auto()  # delete the object, but not its pods
+    ADOPT = enum.auto()  # give the object Helm's label and annotations
+    CLIENT_SIDE = enum.auto()  # do without server-side apply
+
+
 class Refusal(NamedTuple):
-    """The API has refused a write of an upgrade or rollback."""
+    """The API, or Helm's check of ownership, has refused a write of an upgrade or rollback."""
 
     step: str
     obj: Object
     message: str
     field: str
+    old_manifest: Object | None = None  # None if the release did not have the object
+    stored: Object | None = None  # as the run last saw it
+    remedy: Remedy | None = None  # which the run has applied, to go on
 
 
 class FailedHook(NamedTuple):
@@ -178,6 +192,7 @@ class Snapshot:
     claims: dict[Ref, Object] = field(default_factory=dict)
     policies: list[Object] = field(default_factory=list)
     namespaces: list[Object] = field(default_factory=list)
+    is_complete: bool = True  # False if a refusal or a failed hook has ended the step early
 
 
 @dataclass(slots=True)
@@ -185,6 +200,7 @@ class Observed:
     """`unjudged` keeps a run from passing. `notes` do not."""
 
     objects: dict[Ref, Object] = field(default_factory=dict)  # as we last wrote them, also if they are gone
+    server_side: bool = False  # the objects were written by server-side apply
     snapshots: list[Snapshot] = field(default_factory=list)
     pods: list[PodHistory] = field(default_factory=list)
     zones: dict[str, str] = field(default_factory=dict)  # of the workers that have one

@@ -6,7 +6,7 @@ Each entry names objects as a verdict prints them, and keeps its line for warnin
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -66,11 +66,16 @@ class Entry:
 @dataclass(frozen=True)
 class Accept(Entry):
     finding: str
+    diff: str  # empty: any change
 
 
 @dataclass(frozen=True)
 class Outage(Entry):
     seconds: float
+    findings: tuple[str, ...]
+
+    def allows(self, reason: str) -> bool:
+        return reason in (self.findings or reasons.REPLACED_PODS)
 
 
 @dataclass(frozen=True)
@@ -115,6 +120,22 @@ class Config:
     def ignores(self, service: Ref, port: AnyObject) -> bool:
         return any(entry.is_for(service, port) for entry in self.ignore_ports)
 
+    def acceptance(self, reason: str, about: Ref, diff: str, scenario: str) -> Accept | None:
+        """An entry for just this change counts before one for any change."""
+        entries = [each for each in self.accept if each.finding == reason and each.covers(about, scenario)]
+        return next((each for wanted in (diff, "") for each in entries if each.diff == wanted), None)
+
+    def unknown_scenarios(self, known: Collection[str]) -> Iterator[str]:
+        """A warning for each misspelt name, since it switches its entry off."""
+        for entry in self.entries:
+            for name in entry.scenarios:
+                if name not in known:
+                    problem = f"names the scenario {name!r}, which is neither shipped nor in this run"
+                    yield self.about(entry, problem + suggestion(name, known))
+
+    def about(self, entry: Entry, problem: str) -> str:
+        return f"{self.file}:{entry.line}: {entry.where} {problem}"
+
     def outage_of(self, service: Ref, scenario: str) -> Outage | None:
         return next((each for each in reversed(self.outages) if each.covers(service, scenario)), None)
 
@@ -149,9 +170,15 @@ _SCENARIOS = Field("scenarios", ListOf(Text("the name of a scenario", NAME)), ()
 _REASON = Field("reason", Text(), "", optional=True)
 _LISTS: Mapping[str, _List] = {
     "accept": _List(
-        Accept, (_object_field(), _SCENARIOS, Field("reason", Text())), (Field("finding", Text()),)
+        Accept,
+        (_object_field(), _SCENARIOS, Field("reason", Text())),
+        (Field("finding", Text()), Field("diff", Parsed("text", str), "")),
     ),
-    "outages": _List(Outage, (_SERVICE, _SCENARIOS, _REASON), (Field("upTo", SECONDS),)),
+    "outages": _List(
+        Outage,
+        (_SERVICE, _SCENARIOS, _REASON),
+        (Field("upTo", SECONDS), Field("findings", ListOf(Text()), ())),
+    ),
     "minReady": _List(MinReady, (_WORKLOAD, _SCENARIOS, _REASON), (Field("pods", Whole(0, 500)),)),
     "ignorePorts": _List(IgnoredPort, (_SERVICE, _REASON), (Field("port", Parsed("a name or number", str)),)),
     "times": _List(
@@ -191,9 +218,15 @@ def _entries(root: Node, name: str, records: tuple[Mapping[str, Any], ...]) -> t
 
 def _check(config: Config) -> None:
     for accept in config.accept:
-        if accept.finding not in reasons.ALL:
-            hint = suggestion(accept.finding, reasons.ALL)
-            raise Invalid(f"{accept.where}.finding", f"no finding is called {accept.finding[:60]!r}{hint}")
+        _check_reason(accept.finding, f"{accept.where}.finding")
+    for outage in config.outages:
+        for number, reason in enumerate(outage.findings):
+            _check_reason(reason, f"{outage.where}.findings[{number}]")
     for times in config.times:
         if times.start is None and times.stop is None:
             raise Invalid(times.where, "needs `start` or `stop`")
+
+
+def _check_reason(reason: str, where: str) -> None:
+    if reason not in reasons.ALL:
+        raise Invalid(where, f"no finding is called {reason[:60]!r}{suggestion(reason, reasons.ALL)}")

@@ -22,6 +22,7 @@ class Subject:
     old: Application | None = None  # of `--from`
     config: Config = field(default_factory=Config)
     stand_ins: tuple[Manifest, ...] = ()  # a simulation makes these for the objects that exist elsewhere
+    server_side: bool = False  # of `--server-side`
 
     @property
     def versions(self) -> list[Application]:

@@ -100,3 +100,16 @@ def writes_data(stored: Object) -> bool:
     lasting = {volume["name"] for volume in _volumes(stored) if WITHOUT_DATA.isdisjoint(volume)}
     lasting.update(map(o.name, _templates(stored)))
     return any(is_writable and use["name"] in lasting for _, use, is_writable in _uses(stored))
+
+
+def empty_dirs(stored: Object) -> list[str]:
+    """The paths at which its pods can write to an `emptyDir` on the worker's disk."""
+    on_disk = {
+        volume["name"]
+        for volume in _volumes(stored)
+        if "emptyDir" in volume and not o.dig(volume, "emptyDir", "medium")
+    }
+    paths = (
+        use["mountPath"] for _, use, is_writable in _uses(stored) if is_writable and use["name"] in on_disk
+    )
+    return list(dict.fromkeys(paths))

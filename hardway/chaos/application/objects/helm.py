@@ -15,6 +15,11 @@ HOOK = "helm.sh/hook"
 TIMEOUT = 300.0  # seconds that Helm waits for one hook
 BEFORE_CREATION, ON_SUCCESS, ON_FAILURE = "before-hook-creation", "hook-succeeded", "hook-failed"
 EVENTS = {f"{when}-{step}" for when in ("pre", "post") for step in ("install", "upgrade", "rollback")}
+# Helm adopts an object that exists only if it has this label and these annotations.
+MANAGED_BY = "app.kubernetes.io/managed-by"
+RELEASE_NAME, RELEASE_NAMESPACE = "meta.helm.sh/release-name", "meta.helm.sh/release-namespace"
+NOT_OWNED = "It exists and cannot be imported into the release: invalid ownership metadata."
+FIELD_MANAGER = "helm"
 WEBHOOKS = (r.MUTATINGWEBHOOKCONFIGURATIONS, r.VALIDATINGWEBHOOKCONFIGURATIONS)
 
 
@@ -68,6 +73,13 @@ def deletion_policies(hook: Object) -> set[str]:
 def is_kept(obj: Object) -> bool:
     """True if it stays when a release no longer has it."""
     return _words(obj, "helm.sh/resource-policy") == {"keep"}
+
+
+def may_adopt(stored: Object) -> bool:
+    """Manifests do not tell the name of their release, so any name counts."""
+    annotations = o.annotations_of(stored)
+    names_release = bool(annotations.get(RELEASE_NAME) and annotations.get(RELEASE_NAMESPACE))
+    return names_release and o.labels(stored).get(MANAGED_BY) == "Helm"
 
 
 def is_installed_once(template: str) -> bool:

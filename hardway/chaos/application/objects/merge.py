@@ -67,6 +67,20 @@ def _by_key(items: list[Any], field: Field) -> dict[tuple[object, int], Any]:
     return found
 
 
+def differences(old: Any, new: Any, path: str = "") -> dict[str, Any]:
+    """The paths at which two values differ, each with its new value. That of a removed field is None."""
+    found: dict[str, Any] = {}
+    if isinstance(old, dict) and isinstance(new, dict):
+        for key in new | old:
+            found |= differences(old.get(key), new.get(key), f"{path}.{key}" if path else key)
+    elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
+        for index, (before, after) in enumerate(zip(old, new, strict=True)):
+            found |= differences(before, after, f"{path}[{index}]")
+    elif old != new:
+        found[path] = new
+    return found
+
+
 def ambiguous_items(old: Object, new: Object) -> list[tuple[str, str]]:
     """The list and the key of each changed item that comes after another with the same key.
 

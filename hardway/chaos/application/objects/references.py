@@ -44,10 +44,19 @@ class Backend(NamedTuple):
 
 def needs(obj: Object) -> Iterator[Need]:
     """What is optional, or is in every cluster, is left out."""
+    return _references(obj, with_optional=False)
+
+
+def secrets(obj: Object) -> list[Need]:
+    """The Secrets that its pods read. Without `keys`, they read all."""
+    return [each for each in _references(obj, with_optional=True) if each.ref.kind == "Secret"]
+
+
+def _references(obj: Object, *, with_optional: bool) -> Iterator[Need]:
     if not makes_pods(obj):
         return
     for resource, source in _sources(workloads.template_of(obj)):
-        if not source or source.get("optional"):
+        if not source or (source.get("optional") and not with_optional):
             continue
         name = source.get("name") or source.get("secretName") or source.get("claimName")
         if name and (resource.kind, name) not in MADE_BY_CLUSTER:

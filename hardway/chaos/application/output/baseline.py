@@ -8,7 +8,7 @@ from __future__ import annotations
 import glob
 import math
 import textwrap
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 import yaml
 
@@ -18,7 +18,9 @@ from hardway.chaos.application import reasons
 from hardway.chaos.application.inputs import config
 from hardway.chaos.application.inputs.subject import Subject
 from hardway.chaos.application.verdict import advice
+from hardway.chaos.application.verdict.findings import Cause
 from hardway.chaos.application.verdict.verdict import Verdict
+from hardway.chaos.checks.observed import Remark
 from hardway.why.chain import Ref
 
 HEAD = """\
@@ -40,6 +42,8 @@ UNDECIDED = {
     *reasons.UNKNOWN_DANGER_TO_DATA,
     "not-started",
     "upgrade-refused",
+    "upgrade-stuck",
+    "argo-cd",
     "hook-failed",
 }
 
@@ -57,35 +61,53 @@ def first_config(subject: Subject) -> config.Config:
     return config.load(Node.of({"external": _external(subject.missing())}))
 
 
+def _outages(verdict: Verdict) -> dict[Ref, Object]:
+    """An entry for each Service. It allows only the causes that this run has seen."""
+    entries: dict[Ref, Object] = {}
+    for cause in (finding.cause for finding in verdict.findings if finding.cause.reason in OUTAGES):
+        for service, seconds in advice.outages_to_allow(cause.about, verdict.run.application).items():
+            earlier = entries[service]["findings"] if service in entries else []
+            entries[service] = {
+                "object": _pattern(service),
+                "upTo": f"{seconds}s",
+                "findings": list(dict.fromkeys([*earlier, cause.reason])),
+                "scenarios": [verdict.run.scenario.name],
+                "reason": NOT_REVIEWED,
+            }
+    for remark in verdict.unjudged:
+        if remark.reason == "stop-time" and remark.about in entries:
+            entries[remark.about]["findings"].append(remark.reason)
+    return entries
+
+
+def _to_accept(verdict: Verdict, limited: Collection[Ref]) -> Iterator[Cause | Remark]:
+    """`limited` are the Services with an entry of `outages`."""
+    for finding in verdict.findings:
+        if finding.cause.reason not in OUTAGES and not finding.is_endless:
+            yield finding.cause
+    for remark in verdict.unjudged:
+        if remark.reason and not (remark.reason == "stop-time" and remark.about in limited):
+            yield remark
+
+
 def document(verdicts: Sequence[Verdict], subject: Subject) -> str:
     outages: list[Object] = []
-    scenarios: dict[tuple[str, Ref], list[str]] = {}
+    scenarios: dict[tuple[str, Ref, str], list[str]] = {}
     for verdict in verdicts:
-        name = verdict.run.scenario.name
-        causes = [finding.cause for finding in verdict.findings]
-        limits: dict[Ref, int] = {}
-        for cause in causes:
-            if cause.reason in OUTAGES:
-                limits |= advice.outages_to_allow(cause.about, verdict.run.application)
-        for service, seconds in limits.items():
-            outages.append(
-                {
-                    "object": _pattern(service),
-                    "upTo": f"{seconds}s",
-                    "scenarios": [name],
-                    "reason": NOT_REVIEWED,
-                }
-            )
-        found = [(cause.reason, cause.about) for cause in causes if cause.reason not in OUTAGES]
-        for remark in verdict.unjudged:
-            is_within_limit = remark.reason == "stop-time" and remark.about in limits
-            if remark.reason and remark.about and not is_within_limit:
-                found.append((remark.reason, remark.about))
+        limited = _outages(verdict)
+        outages += limited.values()
+        found = ((each.reason, each.about, each.diff) for each in _to_accept(verdict, limited) if each.about)
         for key in dict.fromkeys(found):
-            scenarios.setdefault(key, []).append(name)
+            scenarios.setdefault(key, []).append(verdict.run.scenario.name)
     accept: list[Object] = [
-        {"finding": reason, "object": _pattern(ref), "scenarios": names, "reason": NOT_REVIEWED}
-        for (reason, ref), names in scenarios.items()
+        {
+            "finding": reason,
+            "object": _pattern(ref),
+            **({"diff": diff} if diff else {}),
+            "scenarios": names,
+            "reason": NOT_REVIEWED,
+        }
+        for (reason, ref, diff), names in scenarios.items()
     ]
     lists = {"accept": accept, "outages": outages, "external": _external(subject.missing())}
     body = "".join(f"\n{name}:\n{''.join(map(_entry, entries))}" for name, entries in lists.items())

@@ -58,6 +58,7 @@ def _finding(finding: Finding, subject: Subject) -> Data:
         "assumed": cause.assumed or None,
         "cause": cause.text,
         "change": cause.change,
+        "diff": cause.diff or None,
     }
 
 
@@ -83,4 +84,4 @@ def _remark(remark: Remark) -> Data:
 
 
 def _unjudged(remark: Remark) -> Data:
-    return {"reason": remark.reason or None, **_remark(remark)}
+    return {"reason": remark.reason or None, **_remark(remark), "diff": remark.diff or None}

@@ -47,7 +47,7 @@ def _suite(verdict: Verdict, subject: Subject) -> Element:
         case = SubElement(suite, "testcase", classname=run.scenario.name, name=name)
         if place := places.find(subject, about):
             case.set("file", place.template or place.file)
-        text = summary.described(what, subject) if isinstance(what, Finding) else what.text
+        text = summary.described(what, subject) if isinstance(what, Finding) else summary.with_diff(what)
         SubElement(case, outcome, message=message).text = text
 
     for finding in verdict.findings:

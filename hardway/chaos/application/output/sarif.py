@@ -1,6 +1,7 @@
-"""Verdicts as SARIF 2.1.0.
+"""Verdicts as SARIF 2.1.0, in the subset that GitHub's code scanning reads.
 
-A finding is an error, what was not judged a warning, and what is accepted is suppressed.
+A finding is an error, and what was not judged a warning. What is accepted is left out: GitHub ignores
+`suppressions`, and would open an alert for it.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ import hashlib
 import json
 import os
 import re
+from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 from urllib.parse import quote
@@ -17,33 +19,28 @@ from apimachinery.objects import Object
 from componentbase.version import VERSION
 from hardway.chaos.application import reasons
 from hardway.chaos.application.inputs.subject import Subject
-from hardway.chaos.application.output import places, summary
-from hardway.chaos.application.output.places import Place
+from hardway.chaos.application.output import places, summary, templates
 from hardway.chaos.application.verdict.findings import Finding
 from hardway.chaos.application.verdict.verdict import Verdict
 from hardway.chaos.checks.observed import Remark
+from hardway.why.chain import Ref
 
 SCHEMA = "https://json.schemastore.org/sarif-2.1.0.json"
 NOT_JUDGED = "not-judged"  # the rule of a remark without a reason
+ACCEPT = "If that is intended, name it under `accept` in the file of `--config`."
 
 
 def document(verdicts: Sequence[Verdict], subject: Subject) -> str:
     results = []
+    names: Counter[str] = Counter()
     for verdict in verdicts:
-        scenario = verdict.run.scenario.name
-        results += [_result(finding, scenario, subject) for finding in verdict.findings]
-        results += [_result(remark, scenario, subject) for remark in verdict.unjudged]
-        for accepted in verdict.accepted:
-            suppression = {
-                "kind": "external",
-                "status": "accepted",
-                "justification": summary.justification(accepted),
-            }
-            results.append({**_result(accepted.what, scenario, subject), "suppressions": [suppression]})
-    rules = [
-        {"id": rule, "shortDescription": {"text": reasons.ALL.get(rule, "The run has no conclusion.")}}
-        for rule in dict.fromkeys(result["ruleId"] for result in results)
-    ]
+        for what in (*verdict.findings, *verdict.unjudged):
+            name = f"{summary.name_of(what)}, in {verdict.run.scenario.name}"
+            names[name] += 1
+            results.append(
+                {**_result(what, name, subject), "partialFingerprints": _fingerprints(name, names[name])}
+            )
+    rules = [_rule(reason) for reason in dict.fromkeys(result["ruleId"] for result in results)]
     run = {
         "tool": {"driver": {"name": "hardway chaos", "version": VERSION, "rules": rules}},
         "invocations": [{"executionSuccessful": not any(verdict.run.broken for verdict in verdicts)}],
@@ -52,24 +49,46 @@ def document(verdicts: Sequence[Verdict], subject: Subject) -> str:
     return json.dumps({"$schema": SCHEMA, "version": "2.1.0", "runs": [run]}, indent=2) + "\n"
 
 
-def _result(what: Finding | Remark, scenario: str, subject: Subject) -> Object:
+def _rule(reason: str) -> Object:
+    short = reasons.ALL.get(reason, "The run has no conclusion.")
+    if reason in reasons.FINDINGS:
+        full = f"{short} A run of the manifests under load has shown this."
+        help_ = f"The message has what was seen, its cause, and the change that helps. {ACCEPT}"
+    else:
+        full = f"{short} So the run cannot say whether the application survives its scenario."
+        help_ = "The message says what was not judged, and why."
+        help_ += f" {ACCEPT}" if reason in reasons.NOT_JUDGED else " No configuration can accept it."
+    return {
+        "id": reason,
+        "shortDescription": {"text": short},
+        "fullDescription": {"text": full},
+        "help": {"text": help_},
+    }
+
+
+def _result(what: Finding | Remark, name: str, subject: Subject) -> Object:
     if isinstance(what, Finding):
         rule, level, text = what.cause.reason, "error", summary.described(what, subject)
-        place = places.find(subject, what.cause.about, what.cause.field)
+        about: Ref | None = what.cause.about
+        field = what.cause.field
     else:
-        rule, level, text = what.reason or NOT_JUDGED, "warning", what.text
-        place = places.find(subject, what.about)
-    name = f"{summary.name_of(what)}, in {scenario}"
+        rule, level, text = what.reason or NOT_JUDGED, "warning", summary.with_diff(what)
+        about, field = what.about, ""
     # Code scanning refuses a result without a location. So one about the whole run gets the first object's.
-    place = place or next((places.find(subject, each.ref) for each in subject.new.everything), None)
+    if about is None or subject.find(about) is None:
+        about, field = next((each.ref for each in subject.new.everything), None), ""
     return {
         "ruleId": rule,
         "level": level,
         "message": {"text": _literal(f"{name}\n{text}")},
-        "locations": [{"physicalLocation": _location(place, subject)}] if place else [],
-        "partialFingerprints": {"object/v1": hashlib.sha256(ascii(name).encode()).hexdigest()},
-        "suppressions": [],
+        "locations": [{"physicalLocation": _location(about, field, subject)}] if about else [],
     }
+
+
+def _fingerprints(name: str, number: int) -> Object:
+    """GitHub reads only the second. It rests on the object, so an alert outlasts the edits of its file."""
+    digest = hashlib.sha256(ascii(name).encode()).hexdigest()
+    return {"object/v1": digest, "primaryLocationLineHash": f"{digest[:16]}:{number}"}
 
 
 def _literal(text: str) -> str:
@@ -77,17 +96,14 @@ def _literal(text: str) -> str:
     return re.sub(r"[\\\[\]]", r"\\\g<0>", text).replace("{", "{{").replace("}", "}}")
 
 
-def _location(place: Place, subject: Subject) -> Object:
+def _location(about: Ref, field: str, subject: Subject) -> Object:
+    place = places.find(subject, about, field)
+    assert place is not None
     path, line = Path(place.file), place.line
     if place.template:
-        path, line = _path_of_template(place.template, Path(subject.config.file).parent), 1
+        path = templates.path_of(place.template, Path(subject.config.file).parent)
+        line = templates.line_in(path, about, field)
     if path.is_relative_to(Path.cwd()):
         path = path.relative_to(Path.cwd())
     uri = path.as_uri() if path.is_absolute() else quote(os.fsencode(path))
     return {"artifactLocation": {"uri": uri}, "region": {"startLine": max(line, 1)}}
-
-
-def _path_of_template(template: str, config_folder: Path) -> Path:
-    """Helm's path begins with the chart's name. The configuration file is in its folder, or beside that."""
-    candidates = (config_folder / template, config_folder / template.partition("/")[2])
-    return next(filter(os.path.isfile, candidates), Path(template))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Iterable, Sequence
 
+from hardway.chaos.application import reasons
 from hardway.chaos.application.inputs.subject import Subject
 from hardway.chaos.application.output import places
 from hardway.chaos.application.verdict import budgets
@@ -17,12 +18,16 @@ from hardway.why.chain import count
 from hardway.why.terminal import plain
 
 Row = tuple[str, ...]
+NOT_JUDGED = "Not judged"
+LOST_DATA = {"claim-deleted", "claim-left-behind", "crd-deleted"}
 
 
 def headline(verdict: Verdict) -> str:
     run = verdict.run
     if verdict.result == FAILED:
         result = count(len(verdict.findings), "finding")
+        if verdict.unjudged:
+            result += f", {len(verdict.unjudged)} not judged"
     else:
         result = "passed" if verdict.result == PASSED else "no conclusion"
     if verdict.accepted:
@@ -31,10 +36,24 @@ def headline(verdict: Verdict) -> str:
         return f"{run.scenario.name}: {result}."
     lost = sum(len(port.lost) for port in run.application.requests)
     sent = sum(port.sent for port in run.application.requests)
-    recovery = "All came back" if run.application.recovered else "Not all came back"
-    if run.application.recovered and any(each.cause.reason == "claim-deleted" for each in verdict.findings):
-        recovery = "The pods came back, but not all their data"
-    return f"{run.scenario.name}: {result}. {lost} of {sent} requests were lost. {recovery}."
+    return f"{run.scenario.name}: {result}. {lost} of {sent} requests were lost. {_recovery(verdict)}."
+
+
+def _recovery(verdict: Verdict) -> str:
+    if not verdict.run.application.recovered:
+        return "Not all came back"
+    findings = [
+        *verdict.findings,
+        *(each.what for each in verdict.accepted if isinstance(each.what, Finding)),
+    ]
+    if any(each.cause.reason in LOST_DATA for each in findings):
+        return "The pods came back, but not all their data"
+    doubts = [each.reason for each in verdict.unjudged if each.reason in reasons.UNKNOWN_DANGER_TO_DATA]
+    if doubts:
+        return f"The pods came back, but their data may be in danger: {', '.join(dict.fromkeys(doubts))}"
+    if any(each.is_endless for each in verdict.findings):
+        return "Only the rollback brought all back"
+    return "All came back"
 
 
 def groups(findings: Iterable[Finding]) -> list[list[Finding]]:
@@ -60,7 +79,12 @@ def details(group: Sequence[Finding], subject: Subject) -> list[tuple[str, str]]
 
     def explanation(finding: Finding) -> list[tuple[str, str]]:
         cause = finding.cause
-        parts = (("assumed", cause.assumed), ("cause", cause.text), ("change", cause.change))
+        parts = (
+            ("assumed", cause.assumed),
+            ("cause", cause.text),
+            ("change", cause.change),
+            ("diff", cause.diff),
+        )
         return [(label, text) for label, text in parts if text]
 
     shared = [part for part in explanation(group[0]) if all(part in explanation(each) for each in group)]
@@ -108,6 +132,10 @@ def justification(accepted: Accepted) -> str:
     return accepted.by.reason or "The outage is allowed."
 
 
+def with_diff(remark: Remark) -> str:
+    return f"{remark.text} (`diff: {remark.diff}`)" if remark.diff else remark.text
+
+
 def _merged(remarks: Iterable[Remark], *, with_reasons: bool = False) -> list[str]:
     """Equal remarks on several objects make one line."""
     objects: dict[Remark, list[str]] = {}
@@ -115,7 +143,7 @@ def _merged(remarks: Iterable[Remark], *, with_reasons: bool = False) -> list[st
         objects.setdefault(remark._replace(about=None), []).append(str(remark.about or ""))
     lines = []
     for remark, names in objects.items():
-        parts = (remark.reason if with_reasons else "", ", ".join(names), remark.text)
+        parts = (remark.reason if with_reasons else "", ", ".join(names), with_diff(remark))
         lines.append(": ".join(filter(None, parts)))
     return lines
 
@@ -123,7 +151,7 @@ def _merged(remarks: Iterable[Remark], *, with_reasons: bool = False) -> list[st
 def sections(verdict: Verdict) -> list[tuple[str, list[str]]]:
     """The lists that qualify a verdict, with their headings."""
     lists = {
-        "Not judged": _merged(verdict.unjudged, with_reasons=True),
+        NOT_JUDGED: _merged(verdict.unjudged, with_reasons=True),
         "Accepted": list(
             dict.fromkeys(f"{name_of(each.what)}: {justification(each)}" for each in verdict.accepted)
         ),
@@ -134,12 +162,16 @@ def sections(verdict: Verdict) -> list[tuple[str, list[str]]]:
 
 
 def as_text(verdict: Verdict, subject: Subject) -> str:
-    """The findings come last, where a terminal shows them."""
-    lines = []
-    for heading, items in reversed(sections(verdict)):
-        lines += ["", f"{heading}:", *(textwrap.indent(item, "  ") for item in items)]
+    """What keeps a run from passing comes last, where a terminal shows it."""
+    listed = {
+        heading: ["", f"{heading}:", *(textwrap.indent(item, "  ") for item in items)]
+        for heading, items in reversed(sections(verdict))
+    }
+    unjudged = listed.pop(NOT_JUDGED, [])
+    lines = [line for section in listed.values() for line in section]
     for headings, body in tables(verdict.run):
         lines += ["", table(headings, body)]
+    lines += unjudged
     for group in groups(verdict.findings):
         lines += ["", f"FINDING {title(group, subject)}"]
         lines += [f"  {label:<8}{text}" for label, text in details(group, subject)]

@@ -17,7 +17,7 @@ from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from hardway.chaos.application.objects import claims, merge
-from hardway.chaos.application.objects.helm import Stage, stage
+from hardway.chaos.application.objects.helm import FIELD_MANAGER, Stage, stage
 from hardway.chaos.checks.observed import Update
 from hardway.chaos.load.service import FAILURES
 from hardway.chaos.load.setup import insist
@@ -25,12 +25,16 @@ from hardway.chaos.running.maintenance import api
 from hardway.why.chain import Ref
 from kubeclient import resources as r
 from kubeclient.resources import GVR
-from kubeclient.rest import RestClient, retry_on_conflict
+from kubeclient.rest import APPLY, RestClient, retry_on_conflict
 
 MADE_BY = "chaos.hardway.dev/run"  # tells our object from another's if the response to its creation is lost
 REMOVE_TIMEOUT = 120.0
 CONFLICTS = 20  # a controller may write the status again and again
 POLL = 0.25
+# No object has this resourceVersion. So a server-side apply that names it can create, but never overwrite.
+CREATE_ONLY = "1"
+# The API says so with the status 500, as for a repeated variable. But no later attempt can succeed.
+UNFIT_FOR_APPLY = "failed to create typed patch object"
 
 
 def identity(ref: Ref) -> Ref:
@@ -52,6 +56,8 @@ class Owned:
         self.client = client
         self.foreign_volumes: set[str] = set()
         """The names of the PersistentVolumes that were there before the run."""
+        self.server_side = False
+        """True to write by server-side apply, which never forces a conflict."""
         self._run_id = str(uuid.uuid4())
         self._created: list[Created] = []
 
@@ -81,14 +87,32 @@ class Owned:
 
     async def _send(self, created: Created) -> Object:
         try:
-            stored = await _write(lambda: self.client.create(created.resource.untyped, created.obj))
+            if self.server_side:
+                stored = await self._apply(created.resource, created.obj, resourceVersion=CREATE_ONLY)
+            else:
+                stored = await _write(lambda: self.client.create(created.resource.untyped, created.obj))
         except errors.StatusError as error:
-            own = await self.read(created) if errors.is_already_exists(error) else None
+            exists = errors.is_already_exists(error) or errors.is_conflict(error)
+            own = await self.read(created) if exists else None
             if own is None:
                 raise
             stored = own
         created.uid = o.uid(stored)
         return stored
+
+    async def _apply(self, resource: GVR, obj: Object, **precondition: str) -> Object:
+        body = {**obj, "metadata": {**obj["metadata"], **precondition}}
+        apply = functools.partial(self.client.patch, resource.untyped, o.name(obj), body, o.namespace(obj))
+
+        async def attempt() -> Object:
+            try:
+                return await apply(content_type=APPLY, params={"fieldManager": FIELD_MANAGER})
+            except errors.StatusError as error:
+                if error.message.startswith(UNFIT_FOR_APPLY):
+                    raise errors.bad_request(error.message) from None
+                raise
+
+        return await _write(attempt)
 
     async def update(self, created: Created, resource: GVR, obj: Object) -> Update | None:
         """Merge a new manifest into our object. None if that is gone."""
@@ -99,12 +123,16 @@ class Owned:
             live = await self.read(created)
             if live is None:
                 return None
+            if self.server_side:
+                return Update(old, new, live, await self._apply(resource, new, uid=created.uid))
             merged = merge.three_way(old, new, live)  # it keeps the UID and the resourceVersion
             if merged != live:
                 merged = await _write(lambda: self.client.update(resource.untyped, merged))
             return Update(old, new, live, merged)
 
-        update: Update | None = await retry_on_conflict(attempt, attempts=CONFLICTS)
+        # The conflict of an apply is one with another manager's fields. A second attempt has it too.
+        attempts = 1 if self.server_side else CONFLICTS
+        update: Update | None = await retry_on_conflict(attempt, attempts=attempts)
         if update:
             created.obj = new
         return update

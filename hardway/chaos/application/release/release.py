@@ -1,12 +1,13 @@
 """Installs one version of an application, and replaces it with another, as Helm does without `--wait`.
 
-    1. The hooks `pre-STEP` run, one after the other.
-    2. Each object is created, or gets a three-way merge.
-    3. What the version lacks is deleted.
-    4. The hooks `post-STEP` run.
+    1. An upgrade is refused if it adds an object that exists, and does not belong to the release.
+    2. The hooks `pre-STEP` run, one after the other.
+    3. Each object is created or updated. Helm 3 makes a three-way merge, and Helm 4 a server-side apply.
+    4. What the version lacks is deleted.
+    5. The hooks `post-STEP` run.
 
-A failure ends an upgrade or rollback after its part. An installation goes on after a failed hook, so that the
-rest of the application is still tested.
+A failure ends an upgrade or rollback after its part, unless `remedy_for` knows a way around a refusal.
+An installation goes on after a failed hook, so that the rest of the application is still tested.
 """
 
 from __future__ import annotations
@@ -21,10 +22,10 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from componentbase.tasks import deadline
 from hardway.chaos.application.inputs.manifests import Application, Manifest
-from hardway.chaos.application.objects import helm, references
+from hardway.chaos.application.objects import argocd, helm, references
 from hardway.chaos.application.release import jobs, preflight
 from hardway.chaos.application.release.owned import POLL, Owned, identity
-from hardway.chaos.checks.observed import FailedHook, Observed, Refusal, Remark
+from hardway.chaos.checks.observed import FailedHook, Observed, Refusal, Remark, Remedy, Update
 from hardway.chaos.running.maintenance import api, workloads
 from hardway.why.chain import Ref
 from kubeclient import resources as r
@@ -40,10 +41,12 @@ class Release:
         self.objects: dict[Ref, Object] = {}
         """What the release has now. A custom resource without a definition is here as its manifest."""
         self.on_change: Callable[[Ref, Object | None], None] = lambda ref, stored: None
+        self.remedy_for: Callable[[Refusal], Remedy | None] = lambda refusal: None
         self._client = owned.client
         self._observed = observed
         self._step = "install"
-        self._applied: dict[Ref, Manifest] = {}  # by identity; without hooks
+        self._applied: dict[Ref, Manifest] = {}  # by identity; without hooks and the folder `crds`
+        self._adopted: set[Ref] = set()
         self._namespaces: set[str] = set()  # those that can take pods
 
     async def check(self, manifests: Sequence[Manifest]) -> None:
@@ -68,9 +71,10 @@ class Release:
         self._step = step
         manifests = [each for each in version.manifests.values() if not helm.is_installed_once(each.template)]
         return (
-            await self._run_hooks(f"pre-{step}", version)
+            (step != "upgrade" or await self._check_ownership(manifests))
+            and await self._run_hooks(f"pre-{step}", version)
             and await self._apply_all(manifests)
-            and await self._prune(version)
+            and await self._prune(manifests)
             and await self._run_hooks(f"post-{step}", version)
         )
 
@@ -83,8 +87,8 @@ class Release:
             field = causes[0].get("field", "")
             if self._step == "install":
                 raise manifest.error(error.message, field) from None
-            self._observed.refusals.append(Refusal(self._step, manifest.obj, error.message, field))
-            return False
+            refusal = self._refusal(manifest, error.message, field)
+        return await self._work_around(manifest, refusal)
 
     def _note(self, ref: Ref, stored: Object | None) -> None:
         if stored is None:
@@ -92,6 +96,62 @@ class Release:
         else:
             self.objects[ref] = self._observed.objects[ref] = stored
         self.on_change(ref, stored)
+
+    # -- refusals
+
+    def _refusal(self, manifest: Manifest, message: str, field: str) -> Refusal:
+        earlier = self._applied.get(identity(manifest.ref))
+        old_manifest = earlier.obj if earlier else None
+        stored = self.objects.get(earlier.ref if earlier else manifest.ref)
+        return Refusal(self._step, manifest.obj, message, field, old_manifest, stored)
+
+    async def _check_ownership(self, manifests: Sequence[Manifest]) -> bool:
+        """A hook, a definition from `crds` and a StatefulSet's claim do not belong to the release."""
+        results = []
+        for manifest in manifests:
+            ref = manifest.ref
+            if identity(ref) in self._applied or workloads.is_a(manifest.obj, r.NAMESPACES):
+                continue
+            resource = await preflight.resource_of(self._client, ref.api_version, ref.kind)
+            stored = await api.find(self._client, resource, ref.name, ref.namespace) if resource else None
+            if stored and helm.may_adopt(stored):
+                self._adopted.add(ref)
+            elif stored:
+                refusal = self._refusal(manifest, helm.NOT_OWNED, "metadata.name")
+                results.append(await self._work_around(manifest, refusal))
+        return all(results)
+
+    async def _work_around(self, manifest: Manifest, refusal: Refusal) -> bool:
+        """Record a refusal. True if a remedy lets the upgrade go on."""
+        is_ours = self.owned.last_made(manifest.ref) is not None
+        remedy = self.remedy_for(refusal) if is_ours else None
+        self._observed.refusals.append(refusal._replace(remedy=remedy))
+        if remedy is None:
+            return False
+        try:
+            await self._apply_remedy(manifest, refusal, remedy)
+        except errors.StatusError as error:
+            self._observed.refusals.append(self._refusal(manifest, error.message, ""))
+            return False
+        return True
+
+    async def _apply_remedy(self, manifest: Manifest, refusal: Refusal, remedy: Remedy) -> None:
+        if remedy == Remedy.ADOPT:
+            self._adopted.add(manifest.ref)
+        elif remedy == Remedy.CLIENT_SIDE:
+            self.owned.server_side = False  # Helm keeps that choice for the rollback
+            await self._apply(manifest)
+        else:
+            assert refusal.old_manifest and refusal.stored  # only an update gets these remedies
+            await self._delete_and_wait(manifest.ref, "Orphan" if remedy == Remedy.ORPHAN else "Foreground")
+            await self._apply(manifest)
+            after = self.objects[manifest.ref]
+            self._observed.updates.append(Update(refusal.old_manifest, manifest.obj, refusal.stored, after))
+
+    async def _delete_and_wait(self, ref: Ref, policy: str) -> None:
+        if created := self.owned.last_made(ref):
+            await self.owned.delete(created, policy)
+            await self.owned.wait_until_gone(created, time.monotonic() + helm.TIMEOUT)
 
     # -- ordinary objects
 
@@ -102,11 +162,19 @@ class Release:
 
     async def _apply(self, manifest: Manifest) -> None:
         earlier = self._applied.get(identity(manifest.ref))
-        if earlier is None or not await self._update(manifest):
-            await self._create(manifest)
+        if earlier and argocd.is_made_anew(manifest.obj):
+            await self._delete_and_wait(manifest.ref, "Foreground")
+        await self._write(manifest, may_exist=earlier is not None or manifest.ref in self._adopted)
         if earlier and earlier.ref != manifest.ref:  # it has another apiVersion now
             self.objects.pop(earlier.ref, None)
-        self._applied[identity(manifest.ref)] = manifest
+        if not helm.is_installed_once(manifest.template):
+            self._applied[identity(manifest.ref)] = manifest
+
+    async def _write(self, manifest: Manifest, *, may_exist: bool = False) -> None:
+        """Server-side apply makes no difference between a creation and an update."""
+        may_update = may_exist or self.owned.server_side
+        if not (may_update and await self._update(manifest)):
+            await self._create(manifest)
 
     async def _update(self, manifest: Manifest) -> bool:
         """False if we have no such object."""
@@ -138,8 +206,7 @@ class Release:
     async def _note_written(self, ref: Ref, stored: Object) -> None:
         if workloads.is_a(stored, r.CUSTOMRESOURCEDEFINITIONS):
             await self._wait_until_served(stored)
-        else:
-            self._note(ref, stored)
+        self._note(ref, stored)
 
     async def _provide_namespace(self, name: str) -> None:
         if name in self._namespaces:
@@ -161,15 +228,11 @@ class Release:
                 while not await preflight.resource_of(self._client, version, kind):  # noqa: ASYNC110
                     await asyncio.sleep(POLL)
 
-    async def _prune(self, version: Application) -> bool:
-        wanted = set(map(identity, version.manifests))
+    async def _prune(self, manifests: Sequence[Manifest]) -> bool:
+        wanted = {identity(each.ref) for each in manifests}
         results = []
         for key, manifest in list(self._applied.items()):
-            if (
-                key not in wanted
-                and not helm.is_kept(manifest.obj)
-                and not helm.is_installed_once(manifest.template)
-            ):
+            if key not in wanted and not helm.is_kept(manifest.obj) and not argocd.is_kept(manifest.obj):
                 results.append(await self._attempt(manifest, self._delete(manifest.ref)))
         return all(results)
 
@@ -196,9 +259,9 @@ class Release:
     async def _run_hook(self, event: str, hook: Manifest, version: Application) -> bool:
         await self._delete_hook(hook, helm.BEFORE_CREATION)
         if not workloads.is_a(hook.obj, r.JOBS, r.PODS):
-            await self._create(hook)
+            await self._write(hook)
             return True
-        ended = await jobs.run(self._client, hook.obj, functools.partial(self._create, hook))
+        ended = await jobs.run(self._client, hook.obj, functools.partial(self._write, hook))
         if jobs.has_succeeded(ended):
             return True
         needed = dict.fromkeys(need.ref for need in references.needs(hook.obj))

@@ -6,6 +6,7 @@ Only what works before the first fault is put under load. The rest is recorded, 
 from __future__ import annotations
 
 import asyncio
+import functools
 import time
 
 from hardway.chaos.application.inputs.manifests import ManifestError
@@ -16,7 +17,7 @@ from hardway.chaos.application.release.release import Release
 from hardway.chaos.application.run import traffic, workerloss
 from hardway.chaos.application.run.tracker import Tracker
 from hardway.chaos.application.run.upgrades import Upgrades
-from hardway.chaos.application.verdict import scope
+from hardway.chaos.application.verdict import refusals, scope
 from hardway.chaos.application.verdict.findings import describe_chain
 from hardway.chaos.checks.observed import Remark
 from hardway.chaos.checks.record import Run, Strike
@@ -37,11 +38,14 @@ class Execution:
         self._run = run
         self._say = say
         self._observed = run.application
+        self._observed.server_side = owned.server_side = subject.server_side
         self._release = Release(owned, self._observed)
+        self._release.remedy_for = functools.partial(
+            refusals.accepted_remedy, subject.config, run.scenario.name
+        )
         self._observer = Observer(self._client, run, [manifest.obj for manifest in subject.manifests])
         self._tracker = Tracker(self._release, self._observer)
         self._schedule = Schedule(hosts, run, say, self._hold)
-        self._schedule.maintenance = Upgrades(self._tracker, subject)
         self._schedule.preferred_workers = lambda: {pod.node for pod in self._observer.movable_pods()}
 
     async def execute(self, sender: traffic.Sender) -> None:
@@ -58,6 +62,7 @@ class Execution:
         self._run.end = time.monotonic()
 
     async def _test(self, requests: traffic.Traffic) -> None:
+        self._schedule.maintenance = Upgrades(self._tracker, requests, self._subject, self._run)
         self._note_unused_hooks()
         await self._tracker.note_zones()
         async with self._schedule.prepared(), asyncio.TaskGroup() as group:

@@ -57,8 +57,8 @@ class Tracker:
             if zone := o.labels(node).get(ZONE):
                 self._observed.zones[o.name(node)] = zone
 
-    async def take_snapshot(self, step: str, began: float) -> None:
-        snapshot = Snapshot(step, began, dict(self.release.objects))
+    async def take_snapshot(self, step: str, began: float, *, is_complete: bool = True) -> None:
+        snapshot = Snapshot(step, began, dict(self.release.objects), is_complete=is_complete)
         for ref, obj in self.release.objects.items():
             if workloads.is_workload(obj):
                 snapshot.objects[ref] = self._observed.objects[ref] = self.observer.current(ref)

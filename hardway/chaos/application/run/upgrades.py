@@ -9,10 +9,14 @@ import time
 from hardway.chaos.application.inputs.manifests import Application
 from hardway.chaos.application.inputs.subject import Subject
 from hardway.chaos.application.run.tracker import Tracker
+from hardway.chaos.application.run.traffic import Traffic
+from hardway.chaos.application.verdict import scope
+from hardway.chaos.application.verdict.findings import describe_chain
 from hardway.chaos.catalogue import RELEASES
-from hardway.chaos.checks.observed import NEVER, PROXY_DELAY
+from hardway.chaos.checks.observed import NEVER, PROXY_DELAY, Remark, Requests
+from hardway.chaos.checks.record import Run
 from hardway.chaos.faults.fault import FaultError
-from hardway.chaos.running.maintenance import workloads
+from hardway.chaos.running.maintenance import api, workloads
 from hardway.chaos.running.maintenance.faults import Maintenance, raise_if_stuck
 from hardway.chaos.running.maintenance.observer import LONGEST_WAIT, POLL, PROGRESS_TIMEOUT
 from hardway.chaos.running.testbed import Undo
@@ -20,10 +24,12 @@ from hardway.chaos.scenarios.schema import Step
 
 
 class Upgrades(Maintenance):
-    def __init__(self, tracker: Tracker, subject: Subject) -> None:
+    def __init__(self, tracker: Tracker, traffic: Traffic, subject: Subject, run: Run) -> None:
         super().__init__(tracker.client, tracker.observer)
         self._tracker = tracker
+        self._traffic = traffic
         self._subject = subject
+        self._run = run
         self._has_waited = False
 
     async def inject(self, step: Step, target: str) -> Undo:
@@ -50,10 +56,36 @@ class Upgrades(Maintenance):
         if step == "upgrade" and has_succeeded:
             await tracker.run_cron_jobs()
             await tracker.note_stuck_jobs()
-        await tracker.take_snapshot(step, began)
+        await tracker.take_snapshot(step, began, is_complete=has_succeeded)
         if not has_succeeded:
             raise FaultError("the API has refused a change, or a hook has failed")
         raise_if_stuck(stuck)
+        if step == "upgrade":
+            await self._wait_until_served()
+
+    async def _wait_until_served(self) -> None:
+        """Each port must serve with the new version. Else the rollback would end an endless outage."""
+        new_ports = self._new_ports()
+        ports = self._observed.requests
+        ports.extend(new_ports)  # only for this wait, since the rollback removes them
+        try:
+            failing = await self._traffic.wait_until_steady()
+        finally:
+            del ports[len(ports) - len(new_ports) :]
+        for port in failing:
+            port.unserved_at = time.monotonic()
+            if port in new_ports:
+                cause = describe_chain(await api.why(self._client, dict(port.service)), with_advice=True)
+                text = f"Its new port {port.label} did not serve after the upgrade. {cause}"
+                self._observed.unjudged.append(Remark(port.ref, text.strip()))
+
+    def _new_ports(self) -> list[Requests]:
+        installed, upgraded = self._observed.snapshots[0], self._observed.snapshots[-1]
+        config = self._subject.config
+        old = {(port.ref, port.label) for port in scope.choose_ports(self._run, installed, config).ports}
+        old -= {(port.ref, port.label) for port in self._observed.requests if port.is_removed}
+        chosen = scope.choose_ports(self._run, upgraded, config).ports
+        return [port for port in chosen if (port.ref, port.label) not in old]
 
     async def _wait_for_removed_pods(self) -> None:
         """A deleted workload's pods still hold its claims, and the next step may make them again."""

@@ -7,9 +7,10 @@ workload that writes to a volume is never told to run twice. Any other is told t
 from __future__ import annotations
 
 import math
+import shlex
 
 from apimachinery.objects import Object
-from hardway.chaos.application.objects import claims, pods, timing
+from hardway.chaos.application.objects import claims, helm, pods, timing
 from hardway.chaos.application.verdict.findings import Cause
 from hardway.chaos.checks.observed import Observed, PodHistory, Requests
 from hardway.chaos.checks.record import Run
@@ -19,6 +20,8 @@ from hardway.why.chain import Ref
 SLEEP = "`lifecycle: {preStop: {sleep: {seconds: 5}}}`"
 BUDGET = "a PodDisruptionBudget with `maxUnavailable: 1`"
 OR_ALLOW = "Otherwise allow the outage in the file of `--config`."
+ACCEPT_ONCE = "accept this finding with its `diff`."
+KEEP_POLICY = "`helm.sh/resource-policy: keep`"
 IF_STATELESS = "If it keeps no data of its own, and two copies may run side by side,"
 ASSUMED_STOP = "It exits at SIGTERM. If it serves on, give that time as `stop` in the file of `--config`."
 OUTAGE_MARGIN = 1.5  # another run takes a little more or less
@@ -88,6 +91,20 @@ def one_replica(run: Run, workload: Object) -> Cause:
     text = "Its only pod writes to a volume, so nothing serves while that pod is replaced."
     change = f"Keep one pod: a second would write to the same files, or serve other data. {allow}"
     return Cause("single-writer", ref, text, change, "spec.replicas", assumed)
+
+
+def adopt(ref: Ref) -> str:
+    """How an object that exists becomes an ordinary object of a release."""
+    which = shlex.join([ref.kind.lower(), ref.name, *(("-n", ref.namespace) if ref.namespace else ())])
+    label = f"kubectl label --overwrite {which} {helm.MANAGED_BY}=Helm"
+    annotate = (
+        f"kubectl annotate --overwrite {which} {helm.RELEASE_NAME}=RELEASE {helm.RELEASE_NAMESPACE}=NAMESPACE"
+    )
+    return (
+        f"Before the upgrade, let Helm adopt it: run `{label}` and `{annotate}`, "
+        "with the name and the namespace of your release. "
+        f"Give its template the annotation {KEEP_POLICY}, or a rollback deletes it."
+    )
 
 
 def no_controller(pod: Object) -> Cause:

@@ -53,6 +53,7 @@ def judge(judgement: Judgement) -> None:
         for obj in judgement.observed.newest.objects.values():
             if workloads.is_a(obj, PODDISRUPTIONBUDGETS):
                 _judge_selector(judgement, obj)
+        _judge_missing_budgets(judgement)
 
 
 def _judge_readiness(judgement: Judgement, ready: Readiness) -> None:
@@ -92,6 +93,37 @@ def _judge_selector(judgement: Judgement, budget: Object) -> None:
         "budget-selects-nothing", Ref.to(budget), "It protects no pod.", change, "spec.selector", assumed
     )
     judgement.add(cause, "No pod of the application had the labels that it selects.")
+
+
+def _judge_missing_budgets(judgement: Judgement) -> None:
+    """The run waits for the evicted pods before its next drain. `kubectl drain` does so only for a budget."""
+    run, observed = judgement.run, judgement.observed
+    if sum(strike.fault == "drain" for strike in run.strikes) < 2:
+        return
+    objects = observed.newest.objects
+    budgets = [obj for obj in objects.values() if workloads.is_a(obj, PODDISRUPTIONBUDGETS)]
+    # A budget with a wrong selector is a finding already, which says more.
+    misdirected = {
+        cause.about.namespace
+        for cause in judgement.evidence
+        if cause.reason == "budget-selects-nothing" and not judgement.acceptance(cause)
+    }
+    serving = (pod.workload for port in observed.requests for pod in advice.pods_behind(port, observed))
+    demanded = (ref for ref in objects if judgement.config.min_ready_of(ref, run.scenario.name))
+    for ref in dict.fromkeys((*serving, *demanded)):
+        workload = objects.get(ref)
+        if not workload or not workloads.is_workload(workload) or ref.kind == "DaemonSet":
+            continue
+        is_known = ref.namespace in misdirected or judgement.known_cause(
+            ref, "evicted-together", "shared-volume"
+        )
+        has_budget = any(workloads.selects(budget, pods.pod_of(workload)) for budget in budgets)
+        if workloads.wanted_pods(workload) > 1 and not has_budget and not is_known:
+            text = (
+                "The run waited for its pods after each drain. Without a budget, a real drain does not wait, "
+                f"and can evict its last ready pod. Give it {advice.BUDGET}."
+            )
+            judgement.cannot_judge("no-budget", ref, text)
 
 
 def blocking(stall: Stall, observed: Observed) -> Cause | None:

@@ -1,4 +1,4 @@
-"""Judges what happens to data: claims that have two writers, are deleted, or are left behind."""
+"""Judges what happens to data: claims that are shared, deleted or left behind, and deleted definitions."""
 
 from __future__ import annotations
 
@@ -8,21 +8,29 @@ from collections import defaultdict
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.chaos.application.objects import claims
+from hardway.chaos.application.objects import claims, helm
 from hardway.chaos.application.objects.claims import Mount
+from hardway.chaos.application.verdict import advice
 from hardway.chaos.application.verdict.findings import Cause, Judgement
-from hardway.chaos.checks.observed import PodHistory, Snapshot
+from hardway.chaos.checks.observed import NEVER, PodHistory, Snapshot
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
+from kubeclient.resources import CUSTOMRESOURCEDEFINITIONS
 
 FOR_ONE_WORKER = {"ReadWriteOnce", "ReadWriteOncePod"}
+TEMPORARY = re.compile(r"(/var)?/(tmp|run|cache)(/.*)?")  # nobody expects these folders to last
+MADE_BY_UPGRADE = "The upgrade has made it, so the rollback deletes it with all that was written since."
+TO_RETIRE = f"To retire it, annotate it with {advice.KEEP_POLICY} one release earlier."
+KEEP_IN_ROLLBACK = f"Annotate it with {advice.KEEP_POLICY} in the new version."
 _IMAGE = re.compile(r"(?P<program>[^:@]*)(:v?(?P<major>[0-9]+)(?![0-9a-f]))?")
 
 
 def judge(judgement: Judgement) -> None:
     _judge_sharing(judgement)
+    _note_empty_dirs(judgement)
     snapshots = judgement.observed.snapshots
     for before, after in itertools.pairwise(snapshots):
+        _judge_definitions(judgement, before, after)
         old_mounts, new_mounts = _mounts(before), _mounts(after)
         for ref, claim in before.claims.items():
             is_ours = ref in before.objects or ref in old_mounts
@@ -32,6 +40,15 @@ def judge(judgement: Judgement) -> None:
                 _judge_deletion(judgement, claim, before, after)
             elif after.step == "upgrade" and ref in old_mounts:
                 _judge_mounts(judgement, old_mounts[ref], new_mounts.get(ref, []))
+
+
+def _note_empty_dirs(judgement: Judgement) -> None:
+    observed = judgement.observed
+    for ref in dict.fromkeys(pod.workload for pod in observed.pods if pod.deleted != NEVER):
+        paths = [path for path in claims.empty_dirs(observed.objects[ref]) if not TEMPORARY.fullmatch(path)]
+        if paths:
+            text = f"Each replaced pod lost its `emptyDir` at {', '.join(paths)}. Lasting data needs a claim."
+            judgement.note(ref, text)
 
 
 # -- two writers
@@ -54,7 +71,7 @@ def _judge_sharing(judgement: Judgement) -> None:
                 assumed = (
                     "The external claim is ReadWriteOnce." if judgement.config.is_external(claim) else ""
                 )
-                cause = _shared_volume(workload)._replace(assumed=assumed)
+                cause = shared_volume(workload)._replace(assumed=assumed)
                 judgement.add(cause, f"Two of its pods wanted {claim} at the same time.")
 
 
@@ -67,16 +84,18 @@ def _end_of_use(history: PodHistory, workload: Object, claim: Object) -> float:
     return history.gone if is_rolling and not is_guarded else history.deleted
 
 
-def _shared_volume(workload: Object) -> Cause:
+def shared_volume(workload: Object) -> Cause:
     ref = Ref.to(workload)
+    # Server-side apply cannot remove the default of `rollingUpdate`, which `Recreate` forbids.
+    for_helm_4 = " Helm 4 needs `--server-side=false` for that upgrade." if ref.kind == "Deployment" else ""
     text = (
         "Its claim attaches to one worker. A second pod there can write to the same files. "
         "On another worker it waits, with a Multi-Attach error."
     )
     if workloads.wanted_pods(workload) <= 1:
-        change = "Use the strategy `Recreate`, which stops the old pod first."
+        change = f"Use the strategy `Recreate`, which stops the old pod first.{for_helm_4}"
         return Cause("shared-volume", ref, text, change, workloads.strategy_field(workload))
-    change = "Run one pod" + (", with the strategy `Recreate`." if ref.kind == "Deployment" else ".")
+    change = f"Run one pod, with the strategy `Recreate`.{for_helm_4}" if for_helm_4 else "Run one pod."
     change += " Several need a program that replicates its data or shares its files, and claims that suit it."
     return Cause("shared-volume", ref, text, change, "spec.replicas")
 
@@ -101,22 +120,44 @@ def _survives(claim: Object, snapshot: Snapshot) -> bool:
 def _judge_deletion(judgement: Judgement, claim: Object, before: Snapshot, after: Snapshot) -> None:
     ref = Ref.to(claim)
     if after.step == "rollback" and not _survives(claim, judgement.observed.snapshots[0]):
-        judgement.note(
-            ref, "The upgrade has made it, so the rollback deletes it with all that was written since."
-        )
+        judgement.note(ref, MADE_BY_UPGRADE)
         return
     text = "With the reclaim policy `Delete`, its data is lost. With `Retain`, no new claim gets its volume."
-    change = (
-        "Keep the claim under its name, and not as a hook. "
-        "To retire it, annotate it with `helm.sh/resource-policy: keep` one release earlier."
-    )
-    about, field = ref, "metadata.name"
+    change = f"Keep the claim under its name, and not as a hook. {TO_RETIRE}"
+    about, field, diff = ref, "metadata.name", ""
     if ref not in before.objects:
+        diff = _without_ordinal(ref.name)
         about, field = _mounts(before)[ref][0].workload, "spec.persistentVolumeClaimRetentionPolicy"
         change = (
             "Keep its name and its replicas, or let its retention policy say `Retain` one release earlier."
         )
-    judgement.add(Cause("claim-deleted", about, text, change, field), f"The {after.step} deleted {ref}.")
+    elif helm.events(claim):
+        change = f"Keep the claim under its name, and not as a hook. {advice.adopt(ref)}"
+    elif after.step == "rollback":
+        change = KEEP_IN_ROLLBACK
+    cause = Cause("claim-deleted", about, text, change, field, diff=diff)
+    judgement.add(cause, f"The {after.step} deleted {ref}.")
+
+
+def _without_ordinal(name: str) -> str:
+    """The claims of one template make one finding."""
+    return re.sub("-[0-9]+$", "-N", name)
+
+
+def _judge_definitions(judgement: Judgement, before: Snapshot, after: Snapshot) -> None:
+    for ref, obj in before.objects.items():
+        if not workloads.is_a(obj, CUSTOMRESOURCEDEFINITIONS) or ref in after.objects:
+            continue
+        if after.step == "rollback" and ref not in judgement.observed.snapshots[0].objects:
+            judgement.note(ref, MADE_BY_UPGRADE)
+            continue
+        kind = obj["spec"]["names"]["kind"]
+        text = f"Each {kind} in the cluster is deleted with it. No rollback brings one back."
+        change = f"Keep it among the templates. {TO_RETIRE} The same holds for a move to the folder `crds`."
+        if after.step == "rollback":
+            change = KEEP_IN_ROLLBACK
+        cause = Cause("crd-deleted", ref, text, change, "metadata.name")
+        judgement.add(cause, f"The {after.step} deleted it.")
 
 
 def _judge_mounts(judgement: Judgement, old: list[Mount], new: list[Mount]) -> None:
@@ -129,22 +170,25 @@ def _judge_mounts(judgement: Judgement, old: list[Mount], new: list[Mount]) -> N
         change = (
             "Keep the names of the claim, of its template and of its StatefulSet. Or move the data first."
         )
-        cause = Cause("claim-left-behind", old[0].workload, text, change, "spec.template.spec.volumes")
+        field, diff = "spec.template.spec.volumes", _without_ordinal(claim.name)
+        cause = Cause("claim-left-behind", old[0].workload, text, change, field, diff=diff)
         judgement.add(cause, f"After the upgrade, no pod mounts {claim}.")
         return
     workload = new[0].workload
     old_places, new_places = (dict.fromkeys(map(_place, mounts)) for mounts in (old, new))
     if not old_places.keys() <= new_places.keys():
         text = f"Its data was mounted at {', '.join(old_places)}, and is now at {', '.join(new_places)}."
-        judgement.cannot_judge(
-            "mount-changed", workload, f"{text} Only its program knows whether it finds it."
-        )
+        text += " Only its program knows whether it finds it."
+        diff = f"{' '.join(old_places)} to {' '.join(new_places)}"
+        judgement.cannot_judge("mount-changed", workload, text, diff)
     old_image, new_image = _main_image(old), _main_image(new)
     if _generation(old_image) != _generation(new_image):
         text = (
             f"{new_image} gets the data of {old_image}. Only its upgrade notes say whether it can read that."
         )
-        judgement.cannot_judge("data-format", workload, text)
+        judgement.cannot_judge(
+            "data-format", workload, text, f"{_generation(old_image)} to {_generation(new_image)}"
+        )
 
 
 def _is_of_server(mount: Mount) -> bool:
@@ -160,8 +204,8 @@ def _main_image(mounts: list[Mount]) -> str:
     return str(writer.container.get("image", ""))
 
 
-def _generation(image: str) -> tuple[str, str | None]:
+def _generation(image: str) -> str:
     """The program and its major version. The registry does not count, and a commit is no version."""
     match = _IMAGE.match(image.rpartition("/")[2])
     assert match is not None  # all its parts are optional
-    return match["program"], match["major"]
+    return f"{match['program']} {match['major']}" if match["major"] else match["program"]

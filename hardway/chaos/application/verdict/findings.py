@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import NamedTuple
 
-from hardway.chaos.application.inputs.config import Config, Entry
+from hardway.chaos.application.inputs.config import Accept, Config, Entry
 from hardway.chaos.checks.observed import Remark
 from hardway.chaos.checks.record import Run
 from hardway.why.chain import Chain, Ref
@@ -20,11 +20,13 @@ class Cause(NamedTuple):
     change: str
     field: str = ""
     assumed: str = ""  # what the finding rests on, and no run has seen
+    diff: str = ""  # the change between two versions that it is about
 
 
 class Finding(NamedTuple):
     cause: Cause
     evidence: tuple[str, ...]  # what happened in the run
+    is_endless: bool = False  # a port did not serve again, which no entry can accept
 
 
 class Judgement:
@@ -36,6 +38,7 @@ class Judgement:
         self.observed = run.application
         self.evidence: dict[Cause, list[str]] = defaultdict(list)
         self.allowed: dict[tuple[Cause, Entry], list[str]] = defaultdict(list)  # by an entry of `outages`
+        self.endless: set[Cause] = set()
         self.unjudged = list(self.observed.unjudged)
         self.notes = list(self.observed.notes)
         self.assumptions = list(self.observed.assumptions)
@@ -43,9 +46,14 @@ class Judgement:
     def add(self, cause: Cause, seen: str) -> None:
         self.evidence[cause].append(seen)
 
-    def cannot_judge(self, reason: str, about: Ref | None, text: str) -> None:
+    def cannot_judge(self, reason: str, about: Ref | None, text: str, diff: str = "") -> None:
         """Without a reason, the user cannot accept it."""
-        self.unjudged.append(Remark(about, text.strip(), reason))
+        self.unjudged.append(Remark(about, text.strip(), reason, diff))
+
+    def acceptance(self, what: Cause | Remark) -> Accept | None:
+        if what.about is None or what in self.endless:
+            return None
+        return self.config.acceptance(what.reason, what.about, what.diff, self.run.scenario.name)
 
     def note(self, about: Ref | None, text: str) -> None:
         self.notes.append(Remark(about, text))

@@ -13,11 +13,12 @@ A manifest only explains a loss. Without one, it causes no finding.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import cast
 
 from apimachinery import objects as o
 from apimachinery.api import Container, Pod
-from apimachinery.objects import AnyObject
+from apimachinery.objects import AnyObject, Object
 from hardway.chaos.application.objects import claims, helm, pods, timing
 from hardway.chaos.application.options import ZONE
 from hardway.chaos.application.verdict import advice
@@ -29,6 +30,7 @@ from hardway.chaos.checks.observed import (
     HEALTH_CHECK_PERIOD,
     PROXY_DELAY,
     PodHistory,
+    Remedy,
     Requests,
     Via,
 )
@@ -158,7 +160,6 @@ class Losses:
 
     def _rollout_took_all(self, ref: Ref, at: float) -> Cause | None:
         workload = self._observed.object_at(ref, at)
-        field = workloads.strategy_field(workload)
         wanted = workloads.wanted_pods(workload)
         if wanted == 0 or self._is_removed(ref, at):
             text = "A release has removed it or scaled it to 0, so its pods stopped before others were ready."
@@ -173,6 +174,20 @@ class Losses:
             return Cause("workload-replaced", ref, text, change, "metadata.annotations")
         if wanted == 1 and (ref.kind == "StatefulSet" or claims.writes_data(workload)):
             return self._one_replica(ref, at)
+        if strike and strike.fault == "upgrade" and self._was_deleted_by_hand(ref):
+            text = "The API refused its change, so it was deleted with all its pods before the upgrade."
+            change = f"Keep the old value. If that outage is planned, {advice.ACCEPT_ONCE}"
+            return Cause("workload-replaced", ref, text, change, diff="deleted before the upgrade")
+        return self._strategy_took_all(workload)
+
+    def _was_deleted_by_hand(self, ref: Ref) -> bool:
+        refusals = self._observed.refusals
+        return any(each.remedy == Remedy.DELETE and Ref.to(each.obj) == ref for each in refusals)
+
+    def _strategy_took_all(self, workload: Object) -> Cause | None:
+        ref = Ref.to(workload)
+        field = workloads.strategy_field(workload)
+        wanted = workloads.wanted_pods(workload)
         if workloads.strategy_of(workload).get("type") == "Recreate":
             text = "The strategy `Recreate` stops all old pods before it starts a new one."
             change = (
@@ -215,7 +230,8 @@ class Losses:
                 change = (
                     "Select only labels that stay the same. Add a new label one release before you select it."
                 )
-                return Cause("service-mismatch", self._port.ref, text, change, "spec.selector")
+                diff = _sequence(_selector_of(each.service) for each in self._port.versions)
+                return Cause("service-mismatch", self._port.ref, text, change, "spec.selector", diff=diff)
             lacking = [pods.lacks_port(pod, target_port, all_versions) for pod in selected]
             # A pod that lacks a named port is no endpoint, so it harms only if no other has the port.
             if any(lacking) and (all(lacking) or isinstance(target_port, int)):
@@ -223,7 +239,8 @@ class Losses:
                 change = (
                     "Give the container's port the same name in both versions, and use that as `targetPort`."
                 )
-                return Cause("service-mismatch", self._port.ref, text, change, "spec.ports")
+                diff = "targetPort " + _sequence(str(each.target_port) for each in self._port.versions)
+                return Cause("service-mismatch", self._port.ref, text, change, "spec.ports", diff=diff)
         return None
 
     def _job_in_service(self, at: float, delay: float) -> Cause | None:
@@ -336,9 +353,8 @@ class Losses:
         if path and newest and self._observed.newest.step == "upgrade":
             template = cast("Pod", workloads.template_of(newest))
             if o.dig(serving_container(template, self._port.target_port), *path):
-                return cause._replace(
-                    change="Only the old version lacks it. Accept this finding for one release."
-                )
+                change = f"Only the old version lacks it, so {advice.ACCEPT_ONCE}"
+                return cause._replace(change=change, diff="only in the old version")
         return cause
 
     def _restarted(self, at: float, delay: float) -> Cause | None:
@@ -363,3 +379,14 @@ class Losses:
                     "Give its time as `stop` in the file of `--config`, or in the annotation `stop-seconds`."
                 )
         return "", "Its pods show no cause."
+
+
+def _selector_of(service: AnyObject) -> str:
+    return " ".join(
+        f"{key}={value}" for key, value in sorted((o.spec(service).get("selector") or {}).items())
+    )
+
+
+def _sequence(values: Iterable[str]) -> str:
+    """The values that a field has had. A rollback brings no new one."""
+    return " to ".join(dict.fromkeys(values))

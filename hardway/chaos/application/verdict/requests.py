@@ -7,11 +7,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
+from hardway.chaos.application import reasons
+from hardway.chaos.application.inputs.config import Outage
 from hardway.chaos.application.objects import helm, pods
-from hardway.chaos.application.verdict import advice
+from hardway.chaos.application.verdict import advice, secrets
 from hardway.chaos.application.verdict.findings import Cause, Judgement
 from hardway.chaos.application.verdict.losses import Losses
-from hardway.chaos.checks.observed import Requests
+from hardway.chaos.catalogue import RELEASES
+from hardway.chaos.checks.observed import NEVER, Requests
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import count
 
@@ -35,6 +38,7 @@ def judge(judgement: Judgement) -> None:
     for port in judgement.observed.requests:
         losses = Losses(judgement.run, port)
         _judge_losses(judgement, port, losses)
+        _judge_endless_outage(judgement, port, losses)
         _judge_bridged_starts(judgement, port, losses)
         _judge_jobs(judgement, port)
 
@@ -58,29 +62,82 @@ def _sorted_by_cause(port: Requests, losses: Losses) -> tuple[dict[Cause | None,
 
 def _judge_losses(judgement: Judgement, port: Requests, losses: Losses) -> None:
     by_cause, unavoidable = _sorted_by_cause(port, losses)
-    allowance = judgement.config.outage_of(port.ref, judgement.run.scenario.name)
-    if allowance and port.lost and port.longest_outage >= allowance.seconds:
-        text = f"The configuration allows an outage of {allowance.seconds:g} s."
-        cause = Cause(
-            "outage-too-long", port.ref, text, "Let its pods stop and start sooner, or raise `upTo`."
-        )
-        judgement.add(cause, f"Its port {port.label} lost requests for {port.longest_outage:.1f} s.")
-        allowance = None
+    unexplained = by_cause.pop(None, [])
+    allowance = _allowance(judgement, port)
     if unavoidable:
         text = "No manifest prevents that: a failed worker's pods get requests until Kubernetes notices."
         judgement.note(port.ref, f"It {_lost(port, unavoidable)} {text}")
-    for found, group in by_cause.items():
-        if found is None and allowance:
-            judgement.note(port.ref, f"It {_lost(port, group)} That is within its allowed outage.")
-        elif found is None:
-            reason, hint = losses.hint()
-            judgement.cannot_judge(reason, port.ref, f"It {_lost(port, group)} {hint}")
-        elif allowance:
-            judgement.allowed[found, allowance].append(_seen(port, found, group))
+    allowed: list[_Loss] = []
+    for cause, group in by_cause.items():
+        assert cause is not None
+        if allowance and allowance.allows(cause.reason):
+            judgement.allowed[cause, allowance].append(_seen(port, cause, group))
+            allowed += group
+        elif doubt := _doubt(judgement, losses, cause, group):
+            text = f"{port.ref} {_lost(port, group)} {doubt}"
+            judgement.cannot_judge("secret-changed", cause.about, text, "restart")
         else:
-            sharing = judgement.known_cause(found.about, "shared-volume")
-            cause = sharing if sharing and found.reason in SYMPTOMS_OF_SHARING else found
-            judgement.add(cause, _seen(port, found, group))
+            sharing = judgement.known_cause(cause.about, "shared-volume")
+            flaw = sharing if sharing and cause.reason in SYMPTOMS_OF_SHARING else cause
+            judgement.add(flaw, _seen(port, cause, group))
+    if not unexplained:
+        return
+    reason, hint = losses.hint()
+    if allowance and (
+        not allowance.findings or allowance.allows(reason) or _join(port, unexplained, allowed)
+    ):
+        judgement.note(port.ref, f"It {_lost(port, unexplained)} That is within its allowed outage.")
+    else:
+        judgement.cannot_judge(reason, port.ref, f"It {_lost(port, unexplained)} {hint}")
+
+
+def _allowance(judgement: Judgement, port: Requests) -> Outage | None:
+    """The entry of `outages` for a port, if the port has kept its limit. Otherwise that is a finding."""
+    allowance = judgement.config.outage_of(port.ref, judgement.run.scenario.name)
+    if allowance is None or port.unserved_at != NEVER:  # only the rollback has ended that outage
+        return None
+    if port.lost and port.longest_outage >= allowance.seconds:
+        text = f"The configuration allows an outage of {allowance.seconds:g} s."
+        change = "Let its pods stop and start sooner, or raise `upTo`."
+        seen = f"Its port {port.label} lost requests for {port.longest_outage:.1f} s."
+        judgement.add(Cause("outage-too-long", port.ref, text, change), seen)
+        return None
+    return allowance
+
+
+def _join(port: Requests, unexplained: Sequence[_Loss], allowed: Sequence[_Loss]) -> bool:
+    """True if each loss without a cause is a part of an outage with an allowed cause."""
+    outages = [each for each in port.outages() if any(each.start <= loss.at <= each.end for loss in allowed)]
+    return all(any(each.start <= loss.at <= each.end for each in outages) for loss in unexplained)
+
+
+def _doubt(judgement: Judgement, losses: Losses, cause: Cause, group: Sequence[_Loss]) -> str:
+    """Why the real upgrade may not have this outage. Empty if there is no such doubt."""
+    if cause.reason not in reasons.PLANNED_OUTAGES or judgement.acceptance(cause):
+        return ""
+    strikes = (losses.last_strike(loss.at) for loss in group)
+    if not all(strike and strike.fault in RELEASES for strike in strikes):
+        return ""
+    secret = secrets.behind_restart(judgement.observed, cause.about)
+    if secret is None:
+        return ""
+    return (
+        f"But its pods differ only in annotations, such as a checksum of {secret}. "
+        "If that Secret keeps its values, they may not restart at all."
+    )
+
+
+def _judge_endless_outage(judgement: Judgement, port: Requests, losses: Losses) -> None:
+    if port.unserved_at == NEVER:
+        return
+    last_loss = max(at for at in port.lost if at <= port.unserved_at)
+    if losses.worker_fault(last_loss):  # then the new version may not be to blame
+        return
+    text = "Its pods are ready, but the requests to them fail."
+    change = "Check its `targetPort`, and what the new version serves there."
+    cause = losses.cause(last_loss) or Cause("upgrade-stuck", port.ref, text, change, "spec.ports")
+    judgement.add(cause, f"The port {port.label} of {port.ref} did not serve again. No entry accepts that.")
+    judgement.endless.add(cause)
 
 
 def _faults(group: Sequence[_Loss]) -> str:

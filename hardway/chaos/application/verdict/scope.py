@@ -8,7 +8,7 @@ from typing import cast
 from apimachinery.api import Service
 from apimachinery.objects import Object
 from hardway.chaos.application.inputs.config import Config
-from hardway.chaos.application.objects import pods, references, services
+from hardway.chaos.application.objects import argocd, pods, references, services
 from hardway.chaos.application.verdict.findings import Cause, Judgement
 from hardway.chaos.checks.observed import DNS_DELAY, Remark, Requests, Snapshot, Via
 from hardway.chaos.checks.record import Run
@@ -17,7 +17,8 @@ from hardway.why.chain import Ref
 from kubeclient.resources import SERVICES
 from kubelet.pods.behaviour import serving_container
 
-# By group, the custom kinds that make no pods and change no requests. A pod shows if it lacks their Secret.
+# By group, the custom kinds that make no pods and change no requests. The operators of some make a Secret.
+# A run has no such operator. So a pod that needs that Secret does not start, and the verdict names the pod.
 PASSIVE = {
     "monitoring.coreos.com": {
         "ServiceMonitor",
@@ -38,6 +39,8 @@ ASSUMED_IN = {
     "drain": "Each drain waits for the pods of the one before. A drained worker returns at once.",
     "upgrade": "Each version can read the data that the other has written.",
 }
+HELM_3 = "Helm 3 makes the upgrade, by a three-way merge. `--server-side` makes it as Helm 4 does."
+HELM_4 = "Helm 4 makes the upgrade, by server-side apply and without `--force-conflicts`."
 
 
 def may_make_pods(obj: Object) -> bool:
@@ -137,6 +140,20 @@ def judge(judgement: Judgement) -> None:
     judgement.assumptions += [
         text for fault, text in ASSUMED_IN.items() if fault in judgement.run.scenario.faults
     ]
+    if "upgrade" in judgement.run.scenario.faults:
+        _judge_installer(judgement)
+
+
+def _judge_installer(judgement: Judgement) -> None:
+    observed = judgement.observed
+    judgement.assumptions.append(HELM_4 if observed.server_side else HELM_3)
+    for ref, obj in observed.objects.items():
+        if argocd.changes_upgrade(obj):
+            text = (
+                "It has annotations for Argo CD. Unlike Helm, the run keeps what has `Prune=false`, "
+                "and makes a hook's Job anew. Unlike Argo CD, it follows no phases, waves or other options."
+            )
+            judgement.cannot_judge("argo-cd", ref, text)
 
 
 def _judge_coverage(judgement: Judgement, chosen: Chosen) -> None:
@@ -159,9 +176,8 @@ def _judge_coverage(judgement: Judgement, chosen: Chosen) -> None:
         tested = {(port.ref, port.label) for port in observed.requests}
         for port in chosen.ports:
             if (port.ref, port.label) not in tested:
-                judgement.note(
-                    port.ref, f"Its port {port.label} got no requests, since it served none before."
-                )
+                text = f"Its port {port.label} did not serve before the upgrade, so it is not counted."
+                judgement.note(port.ref, text)
 
 
 def _judge_target_port(judgement: Judgement, port: Requests) -> None:

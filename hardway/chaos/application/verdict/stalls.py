@@ -76,7 +76,7 @@ def hint_at_external(judgement: Judgement, ref: Ref) -> str:
 
 def _judge_faults(judgement: Judgement) -> None:
     run, observed = judgement.run, judgement.observed
-    failed_steps = {refusal.step for refusal in observed.refusals}
+    failed_steps = {refusal.step for refusal in observed.refusals if not refusal.remedy}
     failed_steps.update(hook.event.partition("-")[2] for hook in observed.failed_hooks)
     for strike in run.strikes:
         has_stalled = any(strike.asked <= stall.at <= strike.ended for stall in observed.stalls)

@@ -1,66 +1,28 @@
-"""Judges the writes of a release: refused changes, failed hooks, reset replicas, and what it removes."""
+"""Judges the writes of a release: failed hooks, reset replicas, and what it removes."""
 
 from __future__ import annotations
 
 from apimachinery import objects as o
 from hardway.chaos.application.objects import helm, merge, references
-from hardway.chaos.application.verdict import stalls
+from hardway.chaos.application.verdict import advice, stalls
 from hardway.chaos.application.verdict.findings import Cause, Judgement, describe_chain
-from hardway.chaos.checks.observed import FailedHook, Refusal, Update
+from hardway.chaos.checks.observed import FailedHook, Update
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
-
-MAX_MESSAGE = 400  # characters; the API may quote a whole pod template
-KEEP = "Keep the old value."
-# The usual way out is to delete the object. For some kinds that loses data.
-IF_IMMUTABLE = {
-    "PersistentVolumeClaim": f"{KEEP} Never delete the claim for this: its data would go with it.",
-    "PersistentVolume": f"{KEEP} Never delete the volume for this: its data can go with it.",
-    "CustomResourceDefinition": f"{KEEP} Never delete the definition for this: all its objects would go.",
-    "StatefulSet": f"{KEEP} Or delete it before with `--cascade=orphan`, which keeps its pods and claims. "
-    "Its claim templates must keep their names, or the new pods get empty disks.",
-    "Job": "Make it a hook, or give it a new name in each release.",
-    "Deployment": f"{KEEP} Or plan an outage, and delete it before.",
-    "DaemonSet": f"{KEEP} Or plan an outage, and delete it before.",
-}
-IMMUTABLE = ("immutable", "Forbidden", "forbidden: only", "may not change", "cannot change")
 
 
 def judge(judgement: Judgement) -> None:
     observed = judgement.observed
-    for refusal in observed.refusals:
-        _judge_refusal(judgement, refusal)
     for failed in observed.failed_hooks:
         _judge_hook(judgement, failed)
     for update in observed.updates:
-        _judge_patch(judgement, update)
+        if not observed.server_side:
+            _judge_patch(judgement, update)
         if workloads.is_workload(update.after):
             _judge_replicas(judgement, update)
             _judge_rollout(judgement, update)
     if observed.newest.step == "upgrade":
         _judge_removals(judgement)
-
-
-def _judge_refusal(judgement: Judgement, refusal: Refusal) -> None:
-    ref = Ref.to(refusal.obj)
-    message = " ".join(refusal.message.split())
-    change = "Correct the manifest."
-    if "already exists" in message:
-        change = (
-            f"Give it another name. If it is a hook without data, add the policy `{helm.BEFORE_CREATION}`."
-        )
-    elif stalls.FAILED_WEBHOOK.search(message):
-        change = "Keep a pod of that webhook serving, or exempt this object from it."
-    elif any(word in message for word in IMMUTABLE):
-        change = IF_IMMUTABLE.get(ref.kind, KEEP)
-        if refusal.step == "rollback":
-            change = (
-                "This change cannot be taken back. Give it a release of its own, and accept this finding."
-            )
-    if len(message) > MAX_MESSAGE:
-        message = f"{message[: MAX_MESSAGE // 2]} … {message[-MAX_MESSAGE // 2 :]}"
-    cause = Cause(f"{refusal.step}-refused", ref, message, change, refusal.field)
-    judgement.add(cause, f"The API refused it, so the {refusal.step} failed halfway.")
 
 
 def _judge_hook(judgement: Judgement, failed: FailedHook) -> None:
@@ -83,9 +45,9 @@ def _judge_hook(judgement: Judgement, failed: FailedHook) -> None:
 def _judge_patch(judgement: Judgement, update: Update) -> None:
     for field, key in merge.ambiguous_items(update.old_manifest, update.new_manifest):
         text = f"Several items have the {key}. A patch cannot tell them apart, so it loses or mixes them."
-        change = "Set this list with `kubectl patch --type=json` after the upgrade, and accept this once."
+        change = f"Set this list with `kubectl patch --type=json` after the upgrade, and {advice.ACCEPT_ONCE}"
         assumed = "Helm 3 or a client-side `kubectl apply` makes the upgrade."
-        cause = Cause("duplicate-merge-key", Ref.to(update.after), text, change, field, assumed)
+        cause = Cause("duplicate-merge-key", Ref.to(update.after), text, change, field, assumed, key)
         judgement.add(cause, "The upgrade added, changed or removed one of them.")
 
 
@@ -109,6 +71,9 @@ def _judge_replicas(judgement: Judgement, update: Update) -> None:
     if autoscaler and is_scaled and "replicas" in new_spec:
         most = autoscaler["spec"]["maxReplicas"]
         text = f"Each upgrade overwrites what {Ref.to(autoscaler)} has chosen, up to {most} pods."
+        if observed.server_side:
+            text = f"Once {Ref.to(autoscaler)} has changed `replicas`, each upgrade fails with a conflict."
+        diff = "replicas beside an autoscaler"
         change = "Leave `replicas` out. That release drops to one pod for a moment, so choose a quiet time."
     elif (
         "replicas" not in new_spec
@@ -116,11 +81,14 @@ def _judge_replicas(judgement: Judgement, update: Update) -> None:
         and (before > after or was_scaled)
     ):
         text = "The new manifest lacks `replicas`, so the field gets its default."
-        change = "Keep `replicas`. If an autoscaler takes over, choose a quiet time, and accept this once."
+        change = (
+            f"Keep `replicas`. If an autoscaler takes over, choose a quiet time, and {advice.ACCEPT_ONCE}"
+        )
+        diff = "replicas removed"
     else:
         return
     seen = f"The upgrade set `replicas` to {after}." + (f" It was {before}." if before != after else "")
-    judgement.add(Cause("replicas-reset", ref, text, change, "spec.replicas"), seen)
+    judgement.add(Cause("replicas-reset", ref, text, change, "spec.replicas", diff=diff), seen)
 
 
 def _judge_removals(judgement: Judgement) -> None:
@@ -128,9 +96,8 @@ def _judge_removals(judgement: Judgement) -> None:
     for port in observed.requests:
         if port.is_removed:
             text = "Clients that still use it lose all their requests."
-            cause = Cause(
-                "service-removed", port.ref, text, "Keep it until no client needs it.", "spec.ports"
-            )
+            change = "Keep it until no client needs it."
+            cause = Cause("service-removed", port.ref, text, change, "spec.ports", diff=f"port {port.port}")
             judgement.add(cause, f"The upgrade removed its port {port.port}.")
     removed = observed.snapshots[0].objects.keys() - observed.newest.objects.keys()
     for ref, obj in observed.newest.objects.items():

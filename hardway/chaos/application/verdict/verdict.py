@@ -1,43 +1,48 @@
 """The verdict on one run of an application.
 
 A run passes only if it has no finding and has judged everything, apart from what its configuration accepts.
-A finding outweighs what was not judged.
+A finding outweighs what was not judged. `_gaps` has what no configuration can accept.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from hardway.chaos.application import reasons
-from hardway.chaos.application.inputs.config import Config, Entry
+from hardway.chaos.application.inputs.config import Accept, Config, Entry
 from hardway.chaos.application.inputs.subject import Subject
 from hardway.chaos.application.verdict import (
     budgets,
     containers,
     data,
     policies,
+    refusals,
     requests,
     scope,
+    secrets,
     stalls,
     upgrades,
 )
 from hardway.chaos.application.verdict.findings import Finding, Judgement
-from hardway.chaos.checks.observed import Remark
+from hardway.chaos.checks.observed import NEVER, Remark
 from hardway.chaos.checks.record import Run
-from hardway.why.chain import Ref
 
 PASSED, FAILED, INCONCLUSIVE = "passed", "failed", "inconclusive"
 EXIT_CODES = {PASSED: 0, FAILED: 1, INCONCLUSIVE: 2}
 # The first two find flaws whose symptoms the later ones see.
-RULES = (data, containers, upgrades, stalls, requests, budgets, policies, scope)
+RULES = (data, containers, secrets, refusals, upgrades, stalls, requests, budgets, policies, scope)
 NO_CONFIG = Config()
 
 
 class Accepted(NamedTuple):
     what: Finding | Remark
     by: Entry
+
+    @property
+    def diff(self) -> str:
+        return self.what.cause.diff if isinstance(self.what, Finding) else self.what.diff
 
 
 @dataclass(frozen=True)
@@ -68,33 +73,53 @@ def decide(run: Run, config: Config = NO_CONFIG) -> Verdict:
         rule.judge(judgement)
     verdict = Verdict(run, list(dict.fromkeys(judgement.notes)), list(dict.fromkeys(judgement.assumptions)))
     for cause in sorted(judgement.evidence, key=lambda each: each.reason not in reasons.DANGER_TO_DATA):
-        finding = Finding(cause, tuple(dict.fromkeys(judgement.evidence[cause])))
-        if entry := _acceptance(judgement, cause.reason, cause.about):
+        finding = Finding(cause, tuple(dict.fromkeys(judgement.evidence[cause])), cause in judgement.endless)
+        if entry := judgement.acceptance(cause):
             verdict.accepted.append(Accepted(finding, entry))
         else:
             verdict.findings.append(finding)
     for remark in dict.fromkeys(judgement.unjudged):
-        if remark.about and (entry := _acceptance(judgement, remark.reason, remark.about)):
+        if entry := judgement.acceptance(remark):
             verdict.accepted.append(Accepted(remark, entry))
         else:
             verdict.unjudged.append(remark)
     for (cause, allowance), evidence in judgement.allowed.items():
-        entry = _acceptance(judgement, cause.reason, cause.about) or allowance
-        verdict.accepted.append(Accepted(Finding(cause, tuple(evidence)), entry))
+        by = judgement.acceptance(cause) or allowance
+        verdict.accepted.append(Accepted(Finding(cause, tuple(evidence)), by))
+    if run.start and not run.broken and not verdict.findings:  # a finding says more than the gap behind it
+        verdict.unjudged.extend(dict.fromkeys(_gaps(run)))
     return verdict
 
 
-def _acceptance(judgement: Judgement, reason: str, about: Ref) -> Entry | None:
-    scenario = judgement.run.scenario.name
-    entries = judgement.config.accept
-    return next((each for each in entries if each.finding == reason and each.covers(about, scenario)), None)
+def _gaps(run: Run) -> Iterator[Remark]:
+    """What a run has not tested, although the configuration may accept the cause."""
+    observed = run.application
+    if not any(port.sent for port in observed.requests):
+        yield Remark(None, "Not a single request was sent, so nothing shows that the application serves.")
+    if any(each.step == "upgrade" and not each.is_complete for each in observed.snapshots):
+        text = "The upgrade stopped at a refusal or a failed hook. Its later changes and deletions never ran."
+        yield Remark(None, text)
+    for stall in observed.stalls:
+        if stall.step == "upgrade":
+            yield Remark(stall.workload, "Its upgrade did not end, so its new version was not tested.")
+    for port in observed.requests:
+        if port.unserved_at != NEVER:
+            yield Remark(port.ref, f"Its port {port.label} did not serve again before the rollback.")
 
 
 def warnings(verdicts: Sequence[Verdict], subject: Subject) -> list[str]:
-    """One for each entry of the configuration that these runs have not used. It may hide a later flaw."""
-    used = {*subject.used_entries(), *(each.by for verdict in verdicts for each in verdict.accepted)}
-    return [
-        f"{subject.config.file}:{entry.line}: {entry.where} is unused: nothing matches it"
-        for entry in subject.config.entries
+    """One for each entry of the configuration that is unused, or too wide. It may hide a later flaw."""
+    config = subject.config
+    accepted = [each for verdict in verdicts for each in verdict.accepted]
+    used = {*subject.used_entries(), *(each.by for each in accepted)}
+    found = [
+        config.about(entry, "is unused: nothing matches it")
+        for entry in config.entries
         if entry not in used and any(entry.holds_in(verdict.run.scenario.name) for verdict in verdicts)
     ]
+    found += [
+        config.about(each.by, f"also accepts each later change. Add `diff: {each.diff}`")
+        for each in accepted
+        if isinstance(each.by, Accept) and each.diff and not each.by.diff
+    ]
+    return list(dict.fromkeys(found))

@@ -100,6 +100,19 @@ def add_claim(objects: Objects, name: str = "data") -> None:
     container(objects)["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
 
 
+def definition(owner: str) -> Object:
+    group = f"{owner}.example.com"
+    version = {
+        "name": "v1",
+        "served": True,
+        "storage": True,
+        "schema": {"openAPIV3Schema": {"type": "object"}},
+    }
+    names = {"kind": "Ledger", "plural": "ledgers"}
+    spec = {"group": group, "scope": "Namespaced", "names": names, "versions": [version]}
+    return manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", f"ledgers.{group}", spec=spec)
+
+
 def use_port_number(objects: Objects) -> None:
     objects[1]["spec"]["ports"][0]["targetPort"] = 8080
 
@@ -172,6 +185,15 @@ def nightly_backup(objects: Objects) -> None:
 @MAINTENANCE.add("budget-selects-nothing")
 def idle_budget(objects: Objects) -> None:
     objects[2]["spec"]["selector"]["matchLabels"] = {"app": "other"}
+
+
+@MAINTENANCE.add("no-budget", sample=Sample(replicas=3))
+def spread_without_budget(objects: Objects) -> None:
+    objects.pop()
+    spread = {"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "ScheduleAnyway"}
+    template(objects)["spec"]["topologySpreadConstraints"] = [
+        {**spread, "labelSelector": {"matchLabels": LABELS}}
+    ]
 
 
 @MAINTENANCE.add("webhook-blocks-pods")

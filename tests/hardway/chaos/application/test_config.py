@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from pathlib import Path
+from typing import Any
 from xml.etree import ElementTree
 
 import pytest
@@ -13,12 +14,14 @@ from hardway.chaos.application import reasons
 from hardway.chaos.application.inputs import config, manifests
 from hardway.chaos.application.inputs.config import Config, ConfigError, Pattern
 from hardway.chaos.application.inputs.subject import Subject
-from hardway.chaos.application.output import baseline, junit, sarif, summary
+from hardway.chaos.application.output import baseline, junit, sarif, summary, templates
 from hardway.chaos.application.verdict.findings import Cause, Finding
-from hardway.chaos.application.verdict.verdict import PASSED, decide, warnings
-from hardway.chaos.checks.observed import Remark
+from hardway.chaos.application.verdict.verdict import INCONCLUSIVE, PASSED, decide, warnings
+from hardway.chaos.checks.observed import Remark, ServiceVersion, Stall
 from hardway.chaos.checks.record import Run
 from hardway.chaos.running.maintenance import workloads
+from hardway.why import components
+from hardway.why.chain import Step
 from tests.hardway.chaos.application.records import WEB, record
 from tests.hardway.chaos.application.samples import Sample, text_of
 
@@ -65,6 +68,7 @@ def test_patterns(text: str, matches: bool) -> None:
         ("accept:\n- reason: a\n  object: '*'\n  finding: recreat", ":4: accept[0].finding: no finding"),
         ("outages:\n- {object: Deployment web, upTo: 1s}", "with the kind Service"),
         ("outages:\n- {object: Service web, upTo: 30}", ":2: outages[0].upTo: '30' is not a duration"),
+        ("outages:\n- {object: Service web, upTo: 1s, findings: [recreat]}", "did you mean recreate?"),
         ("times:\n- {object: Deployment web}", ":2: times[0]: needs `start` or `stop`"),
     ],
 )
@@ -85,6 +89,9 @@ def test_a_wrong_entry_gets_its_line(
         ("accept: [{finding: one-replica, object: '*', reason: a, scenarios: upgrade}]", ["one-replica"], 0),
         ("outages: [{object: Service web, upTo: 4s}]", [], 0),
         ("outages: [{object: Service web, upTo: 2s}]", ["outage-too-long", "one-replica"], 0),
+        ("outages: [{object: Service web, upTo: 4s, findings: one-replica}]", [], 0),
+        ("outages: [{object: Service web, upTo: 4s, findings: [recreate]}]", ["one-replica"], 0),
+        ("accept: [{finding: one-replica, object: '*', reason: a, diff: b}]", ["one-replica"], 1),
         ("outages: [{object: Service db, upTo: 4s}]", ["one-replica"], 1),
         ("minReady: [{object: Deployment web, pods: 1}]", ["one-replica", "too-few-ready"], 0),
         (
@@ -129,12 +136,104 @@ def test_junit_and_sarif_keep_names_as_text(tmp_path: Path) -> None:
     assert counts == [["1", "1", "0"], ["0", "1", "1"]]
     assert suites.findtext(".//error") == ODD_NAME.replace("\x1b", "\ufffd")
 
-    finding, unjudged, _, accepted = json.loads(sarif.document(verdicts, tested))["runs"][0]["results"]
+    (sarif_run,) = json.loads(sarif.document(verdicts, tested))["runs"]
+    finding, unjudged, again = sarif_run["results"]  # the accepted finding is left out
     assert (
         finding["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] == "shop/templates/a%20b.yaml"
     )
     assert r"\[x\](1){{0}}" in unjudged["message"]["text"]
-    assert (finding["suppressions"], accepted["suppressions"][0]["justification"]) == ([], "<b>")
+    assert len({each["partialFingerprints"]["primaryLocationLineHash"] for each in (unjudged, again)}) == 2
+    assert all(rule["fullDescription"] and rule["help"] for rule in sarif_run["tool"]["driver"]["rules"])
+
+
+TEMPLATE = """\
+kind: Service
+spec:
+  replicas: 0
+---
+{{- if .Values.enabled }}
+kind: Deployment
+metadata:
+  name: {{ include "name" . }}
+spec:
+  template:
+    spec:
+      replicas: 0
+      containers:
+      {{- range .Values.containers }}
+      - name: web
+        readinessProbe: {}
+{{- end }}
+  replicas: {{ .Values.replicas }}
+"""
+
+
+@pytest.mark.parametrize(
+    ("field", "line"),
+    [
+        ("", 6),
+        ("metadata.name", 8),
+        ("spec.replicas", 18),
+        ("spec.strategy", 9),
+        ("spec.template.spec.containers[0]", 13),
+        ("spec.template.spec.containers[0].readinessProbe", 16),
+    ],
+)
+@pytest.mark.parametrize("newline", ["\n", "\r\n"])
+def test_the_line_of_a_field_in_a_template(field: str, line: int, newline: str) -> None:
+    assert templates.line_of(TEMPLATE.replace("\n", newline), WEB, field) == line
+
+
+def test_sarif_has_the_line_of_the_template(tmp_path: Path) -> None:
+    tested = subject(tmp_path)
+    (tmp_path / "templates").mkdir()
+    (tmp_path / "templates/a b.yaml").write_text(TEMPLATE)
+    (result,) = json.loads(sarif.document([decide(outage_of_three_seconds())], tested))["runs"][0]["results"]
+    assert result["locations"][0]["physicalLocation"]["region"] == {"startLine": 18}
+
+
+def test_a_misspelt_scenario_gets_a_warning(tmp_path: Path) -> None:
+    loaded = load(tmp_path, "minReady:\n- {object: '*', pods: 2, scenarios: [upgrade, maintenace]}")
+    (warning,) = loaded.unknown_scenarios(["upgrade", "maintenance"])
+    assert ":2: minReady[0] names the scenario 'maintenace'" in warning and "mean maintenance?" in warning
+
+
+@pytest.mark.parametrize(
+    ("diff", "passes", "warned"), [("", True, 1), ("17 to 18", True, 0), ("16 to 17", False, 1)]
+)
+def test_an_entry_accepts_only_its_change(tmp_path: Path, diff: str, passes: bool, warned: int) -> None:
+    run = record(Sample(), "rollout", [])
+    run.application.unjudged.append(Remark(WEB, "", "data-format", "17 to 18"))
+    tested = subject(tmp_path, f"accept: [{{finding: data-format, object: '*', reason: a, diff: '{diff}'}}]")
+    verdict = decide(run, tested.config)
+    assert (verdict.result == PASSED, len(warnings([verdict], tested))) == (passes, warned)
+
+
+def test_an_allowed_outage_does_not_cover_a_wrong_service(tmp_path: Path) -> None:
+    run = record(Sample(), "upgrade", [35])
+    (port,) = run.application.requests
+    wrong: Any = {**port.service, "spec": {"selector": {"app": "other"}}}
+    port.earlier = [ServiceVersion(30, port.service, "http"), ServiceVersion(40, wrong, "http")]
+    (finding,) = decide(run, load(tmp_path, "outages: [{object: '*', upTo: 1m}]")).findings
+    assert (finding.cause.reason, finding.cause.diff) == ("service-mismatch", "app=web to app=other")
+
+
+def test_an_accepted_stall_does_not_pass_an_upgrade(tmp_path: Path) -> None:
+    run = record(Sample(), "upgrade", [])
+    chain = [Step(run.application.objects[WEB], "It waits", components.SCHEDULING)]
+    run.application.stalls.append(Stall("upgrade", 29.0, WEB, chain))
+    verdict = decide(run, load(tmp_path, "accept: [{finding: upgrade-stuck, object: '*', reason: a}]"))
+    assert (verdict.result, len(verdict.accepted)) == (INCONCLUSIVE, 1)
+
+
+def test_the_last_lines_name_a_danger_to_data(tmp_path: Path) -> None:
+    run = outage_of_three_seconds()
+    run.application.unjudged.append(Remark(WEB, "It gets old data.", "data-format"))
+    text = summary.as_text(decide(run), subject(tmp_path))
+    assert text.index("LONGEST OUTAGE") < text.index("It gets old data.")
+    assert re.fullmatch(
+        "maintenance: 1 finding, 1 not judged.* in danger: data-format.", text.splitlines()[-1]
+    )
 
 
 def test_equal_findings_share_their_advice(tmp_path: Path) -> None:

@@ -101,6 +101,12 @@ def test_a_fault_that_failed_does_not_pass() -> None:
     assert decide(run).result == INCONCLUSIVE
 
 
+def test_a_run_without_a_request_does_not_pass() -> None:
+    run = record(Sample(), "rollout", [])
+    run.application.requests.clear()
+    assert decide(run).result == INCONCLUSIVE
+
+
 def test_a_failed_worker_does_not_excuse_a_rollout() -> None:
     run = record(Sample(pre_stop=0), "rollout", [10.2])
     run.strikes.insert(0, Strike(0, "partition", ("worker-1",), 2.0, 2.0, 4.0))

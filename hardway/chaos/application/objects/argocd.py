@@ -1,0 +1,36 @@
+"""Argo CD's annotations. A run follows two of them, where Helm's way would give a false finding.
+
+It follows neither phases nor waves. So the upgrade of each object with such an annotation is not judged.
+"""
+
+from __future__ import annotations
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from hardway.chaos.running.maintenance import workloads
+
+HOOK = "argocd.argoproj.io/hook"
+WAVE = "argocd.argoproj.io/sync-wave"
+OPTIONS = "argocd.argoproj.io/sync-options"
+KEEPING = {"Prune=false", "Prune=confirm"}
+FORCE, REPLACE = "Force=true", "Replace=true"
+
+
+def _options(obj: Object) -> set[str]:
+    return {option.strip() for option in (o.annotations_of(obj).get(OPTIONS) or "").split(",")}
+
+
+def changes_upgrade(obj: Object) -> bool:
+    """True if its annotations make Argo CD upgrade it in another way than Helm."""
+    annotations = o.annotations_of(obj)
+    return HOOK in annotations or WAVE in annotations or bool(_options(obj) & {*KEEPING, FORCE, REPLACE})
+
+
+def is_kept(obj: Object) -> bool:
+    return bool(_options(obj) & KEEPING)
+
+
+def is_made_anew(obj: Object) -> bool:
+    """True for a Job or pod that each sync deletes and creates again."""
+    is_hook = HOOK in o.annotations_of(obj)
+    return workloads.is_batch(obj) and obj["kind"] != "CronJob" and (is_hook or FORCE in _options(obj))

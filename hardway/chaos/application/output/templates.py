@@ -1,0 +1,81 @@
+"""Finds a field in the template of a Helm chart. Helm names the template of an object, but no line.
+
+A template is no YAML before it is rendered. So this follows the keys of a path by their indentation, as far
+as they are there. A pull request shows an alert only on the lines that it changes.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from apimachinery.userfiles import nodes
+from hardway.why.chain import Ref
+
+_KEY = re.compile(r"(?P<indent> *(- +)?)(?P<name>[\w./-]+):(\s+(?P<value>.*))?")
+
+
+class _Key(NamedTuple):
+    line: int
+    indent: int
+    name: str
+    value: str
+
+
+def path_of(template: str, config_folder: Path) -> Path:
+    """Helm's path begins with the chart's name. The configuration file is in its folder, or beside that."""
+    candidates = (config_folder / template, config_folder / template.partition("/")[2])
+    return next(filter(os.path.isfile, candidates), Path(template))
+
+
+def line_in(path: Path, about: Ref, field: str) -> int:
+    """1 if the template cannot be read, or does not show the object."""
+    try:
+        text = nodes.decoded(nodes.content_of(path)) if path.is_file() else ""
+    except OSError:
+        return 1
+    return line_of(text, about, field)
+
+
+def line_of(text: str, about: Ref, field: str) -> int:
+    of_kind = [keys for keys in _documents(text) if _has(keys, "kind", about.kind)]
+    if not of_kind:
+        return 1
+    # Most names are computed. Then the first object of the kind stands for all.
+    keys = next((keys for keys in of_kind if _has(keys, "metadata.name", about.name)), of_kind[0])
+    found = _follow(keys, field) or _follow(keys, "kind")
+    return found[-1].line
+
+
+def _documents(text: str) -> list[list[_Key]]:
+    documents: list[list[_Key]] = [[]]
+    for number, line in enumerate(text.split("\n"), start=1):
+        if line.startswith("---"):
+            documents.append([])
+        elif match := _KEY.fullmatch(line.rstrip()):
+            value = (match["value"] or "").strip("\"'")
+            documents[-1].append(_Key(number, len(match["indent"]), match["name"], value))
+    return documents
+
+
+def _has(keys: Sequence[_Key], path: str, value: str) -> bool:
+    found = _follow(keys, path)
+    return bool(found) and found[-1].value == value
+
+
+def _follow(keys: Sequence[_Key], path: str) -> list[_Key]:
+    """The keys of a path that the template has. Of the items of a list, the first with the key counts."""
+    found = []
+    for name in re.sub(r"\[\d+\]", "", path).split("."):
+        level = min((key.indent for key in keys), default=0)
+        key = next((key for key in keys if (key.indent, key.name) == (level, name)), None)
+        if key is None:
+            break
+        found.append(key)
+        later = keys[keys.index(key) + 1 :]
+        end = next((index for index, each in enumerate(later) if each.indent <= level), len(later))
+        keys = later[:end]
+    return found

@@ -1,0 +1,175 @@
+"""Judges the writes of an upgrade or rollback that were refused.
+
+Some advice is a step by hand, such as to delete the object before. If the configuration accepts such a
+finding, the run takes that step and goes on. So each piece of advice stands here beside its `Remedy`.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from typing import Any, NamedTuple
+
+from apimachinery import objects as o
+from hardway.chaos.application.inputs.config import Config
+from hardway.chaos.application.objects import helm, merge, pods
+from hardway.chaos.application.verdict import advice, stalls
+from hardway.chaos.application.verdict.findings import Cause, Judgement
+from hardway.chaos.checks.observed import Refusal, Remedy
+from hardway.chaos.running.maintenance import workloads
+from hardway.why.chain import Ref
+
+MAX_MESSAGE = 400  # characters; the API may quote a whole pod template
+MAX_FIELDS = 5  # that a finding names
+IMMUTABLE = ("immutable", "Forbidden", "forbidden: only", "may not change", "cannot change")
+ONLY_THESE_FIELDS = "updates to statefulset spec for fields other than"  # it goes on with their names
+KEEP = "Keep the old value."
+DELETE = "plan an outage, and delete it before with `--cascade=foreground`, which waits for its pods."
+THEN_ACCEPT = "If you accept this finding, the run does the same, and tests the rest."
+# The usual way out is to delete the object, or to give it another name. For these kinds that loses data.
+NEVER_DELETE = {
+    "PersistentVolumeClaim": "Never delete the claim for this: its data would go with it.",
+    "PersistentVolume": "Never delete the volume for this: its data can go with it.",
+    "CustomResourceDefinition": "Never delete the definition for this: all its objects would go.",
+}
+WHAT_THE_RUN_DID = {
+    Remedy.DELETE: "deleted it with its pods",
+    Remedy.ORPHAN: "deleted it without its pods",
+    Remedy.ADOPT: "adopted it",
+    Remedy.CLIENT_SIDE: "gave up server-side apply",
+}
+
+
+class _Advice(NamedTuple):
+    text: str
+    remedy: Remedy | None = None
+
+
+def judge(judgement: Judgement) -> None:
+    for refusal in judgement.observed.refusals:
+        if refusal.remedy:
+            seen = f"It was refused. The run {WHAT_THE_RUN_DID[refusal.remedy]}, and went on."
+        elif refusal.message == helm.NOT_OWNED:
+            seen = "It is new in the release, but exists already. Helm then refuses the whole upgrade."
+        else:
+            seen = f"The API refused it, so the {refusal.step} failed halfway."
+        judgement.add(cause_of(refusal), seen)
+
+
+def accepted_remedy(config: Config, scenario: str, refusal: Refusal) -> Remedy | None:
+    """What the team does about a refusal, if it has accepted that."""
+    cause = cause_of(refusal)
+    is_accepted = config.acceptance(cause.reason, cause.about, cause.diff, scenario) is not None
+    return _advice(refusal).remedy if is_accepted else None
+
+
+def cause_of(refusal: Refusal) -> Cause:
+    text = " ".join(refusal.message.split())
+    if len(text) > MAX_MESSAGE:
+        text = f"{text[: MAX_MESSAGE // 2]} … {text[-MAX_MESSAGE // 2 :]}"
+    field, changes = refusal.field, _refused_changes(refusal)
+    if ONLY_THESE_FIELDS in refusal.message and changes:
+        field = next(iter(changes))
+        text += f". The manifest changes {', '.join(f'`{path}`' for path in list(changes)[:MAX_FIELDS])}."
+    change, remedy = _advice(refusal)
+    if remedy:
+        change += f" {THEN_ACCEPT}"
+    ref = Ref.to(refusal.obj)
+    return Cause(f"{refusal.step}-refused", ref, text, change, field, diff=_diff(refusal, field, changes))
+
+
+def _refused_changes(refusal: Refusal) -> dict[str, Any]:
+    """The paths that the manifest changes within the refused field, with their new values."""
+    if refusal.old_manifest is None or not refusal.field:
+        return {}
+    changes = merge.differences(refusal.old_manifest, refusal.obj)
+    changes = {path: value for path, value in changes.items() if _is_within(path, refusal.field)}
+    if ONLY_THESE_FIELDS not in refusal.message:
+        return changes
+    mutable = [f"spec.{name}" for name in re.findall(r"'(\w+)'", refusal.message)]
+    live = merge.differences(refusal.stored, refusal.obj)  # a manifest may just spell out a default
+    return {
+        path: value
+        for path, value in changes.items()
+        if any(_is_within(each, path) for each in live)
+        and not any(_is_within(path, each) for each in mutable)
+    }
+
+
+def _is_within(path: str, field: str) -> bool:
+    return path == field or path.startswith((f"{field}.", f"{field}["))
+
+
+def _diff(refusal: Refusal, field: str, changes: dict[str, Any]) -> str:
+    """The field, and a digest of its new values. That of a Secret would help to guess them."""
+    if refusal.message == helm.NOT_OWNED:
+        return "ownership"
+    name = field.partition("[")[0]  # brackets would need quotes in the configuration file
+    if not changes or refusal.obj["kind"] == "Secret":
+        return name
+    digest = hashlib.sha256(json.dumps(changes, sort_keys=True).encode()).hexdigest()
+    return f"{name} {digest[:8]}"
+
+
+def _advice(refusal: Refusal) -> _Advice:
+    ref, message = Ref.to(refusal.obj), refusal.message
+    if message == helm.NOT_OWNED:
+        return _Advice(f"Keep its name. {advice.adopt(ref)}", Remedy.ADOPT)
+    if "already exists" in message and ref.kind in NEVER_DELETE:
+        return _Advice(
+            f"Keep its name, and make it an ordinary object in place of a hook. {advice.adopt(ref)}"
+        )
+    if "already exists" in message:
+        policy = f"If it is a hook without data, add the policy `{helm.BEFORE_CREATION}`."
+        return _Advice(f"Give it another name. {policy}")
+    if stalls.FAILED_WEBHOOK.search(message):
+        return _Advice("Keep a pod of that webhook serving, or exempt this object from it.")
+    if message.startswith("Apply failed with"):
+        return _Advice("Leave that field to its other manager. Or take it back with `--force-conflicts`.")
+    if not any(word in message for word in IMMUTABLE):
+        return _Advice("Correct the manifest.")
+    if refusal.step == "rollback":
+        return _Advice(
+            f"This change cannot be taken back. Give it a release of its own, and {advice.ACCEPT_ONCE}"
+        )
+    return _for_immutable_field(refusal)
+
+
+def _for_immutable_field(refusal: Refusal) -> _Advice:
+    kind = refusal.obj["kind"]
+    if kind in NEVER_DELETE:
+        return _Advice(f"{KEEP} {NEVER_DELETE[kind]}")
+    if kind == "Job":
+        return _Advice("Make it a hook, or give it a new name in each release.")
+    if not (refusal.old_manifest and refusal.stored and workloads.is_workload(refusal.obj)):
+        return _Advice(KEEP)
+    if refusal.field == "spec.strategy.rollingUpdate":
+        if workloads.strategy_of(refusal.obj).get("rollingUpdate"):
+            return _Advice("Leave `rollingUpdate` out.")
+        text = "Server-side apply keeps the default of `rollingUpdate`. Upgrade with `--server-side=false`."
+        return _Advice(text, Remedy.CLIENT_SIDE)
+    if kind == "StatefulSet":
+        return _for_stateful_set(refusal)
+    if kind in ("Deployment", "DaemonSet"):
+        return _Advice(f"{KEEP} Or {DELETE}", Remedy.DELETE)
+    return _Advice(KEEP)
+
+
+def _for_stateful_set(refusal: Refusal) -> _Advice:
+    assert refusal.stored
+    claims = (
+        "Its claim templates must keep their names, or the new pods get empty disks. "
+        "A changed template does not change the claims that exist."
+    )
+    if workloads.selects(refusal.obj, pods.pod_of(refusal.stored)):
+        text = (
+            f"{KEEP} Or delete it before with `--cascade=orphan`, which keeps its pods and claims. {claims}"
+        )
+        return _Advice(text, Remedy.ORPHAN)
+    # The new selector would not adopt orphans, and they would keep the names of its pods taken.
+    if o.dig(refusal.stored, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") == "Delete":
+        return _Advice(
+            f"{KEEP} Never delete it while its retention policy says `Delete`: its claims would go."
+        )
+    return _Advice(f"{KEEP} Or {DELETE} Its claims stay. {claims}", Remedy.DELETE)

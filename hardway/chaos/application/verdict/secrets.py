@@ -1,0 +1,79 @@
+"""Names the keys of Secrets that an upgrade changes, in an application with data. It never shows a value.
+
+A database keeps the password of its first start. A chart that draws a random one may keep it by `lookup`, but
+`helm template` cannot look anything up. So the manifests do not show whether the real upgrade changes it.
+"""
+
+from __future__ import annotations
+
+import re
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from hardway.chaos.application.objects import claims, references
+from hardway.chaos.application.verdict.findings import Judgement
+from hardway.chaos.checks.observed import Observed
+from hardway.chaos.running.maintenance import workloads
+from hardway.why.chain import Ref
+from kubeclient.resources import SECRETS
+
+# Data does not depend on these, and they are renewed as a matter of routine.
+RENEWABLE = {"kubernetes.io/tls", "kubernetes.io/dockerconfigjson", "kubernetes.io/service-account-token"}
+KUSTOMIZE_HASH = re.compile("-[2456789bcdfghkmt]{10}$")  # it changes with the values
+
+
+def judge(judgement: Judgement) -> None:
+    observed = judgement.observed
+    changed = _changed_keys(observed)
+    for obj in observed.newest.objects.values():
+        for secret, key in _read_by(obj, changed):
+            text = (
+                f"The upgrade changes its key {key}. Data that depends on it, such as a database's password, "
+                "keeps the old value. If the chart draws the value at random, set a fixed one "
+                "for both versions. The manifests cannot show whether `lookup` would keep it."
+            )
+            judgement.cannot_judge("secret-changed", secret, text, f"key {key}")
+
+
+def behind_restart(observed: Observed, workload: Ref) -> Ref | None:
+    """A changed Secret that a workload reads, if the upgrade changes only the annotations of its pods."""
+    old, new = observed.snapshots[0].objects.get(workload), observed.newest.objects.get(workload)
+    if old is None or new is None:
+        return None
+    old_pod, new_pod = workloads.template_of(old), workloads.template_of(new)
+    if o.spec(old_pod) != o.spec(new_pod) or o.labels(old_pod) != o.labels(new_pod):
+        return None
+    return next((secret for secret, _ in _read_by(new, _changed_keys(observed))), None)
+
+
+def _changed_keys(observed: Observed) -> dict[Ref, list[str]]:
+    if observed.newest.step != "upgrade":
+        return {}
+    before = observed.snapshots[0].objects
+    if not any(claims.writes_data(obj) for obj in before.values()):
+        return {}
+    old_values = {_unhashed(ref): _values(obj) for ref, obj in before.items()}
+    changed = {}
+    for ref, obj in observed.newest.objects.items():
+        old = _values(before[ref]) if ref in before else old_values.get(_unhashed(ref), {})
+        if keys := [key for key, value in _values(obj).items() if old.get(key, value) != value]:
+            changed[ref] = keys
+    return changed
+
+
+def _unhashed(ref: Ref) -> Ref:
+    return ref._replace(name=KUSTOMIZE_HASH.sub("", ref.name))
+
+
+def _values(stored: Object) -> Object:
+    may_guard_data = workloads.is_a(stored, SECRETS) and stored.get("type") not in RENEWABLE
+    return (stored.get("data") or {}) if may_guard_data else {}
+
+
+def _read_by(obj: Object, changed: dict[Ref, list[str]]) -> list[tuple[Ref, str]]:
+    return [
+        (need.ref, key)
+        for need in references.secrets(obj)
+        for key in changed.get(need.ref, ())
+        if key in need.keys or not need.keys
+    ]
