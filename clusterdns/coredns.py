@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import logging
 import sys
 from collections.abc import Sequence
@@ -117,4 +118,5 @@ async def _apply(server: daemon.Daemon, source: Source, settings: Settings) -> N
 
 
 if __name__ == "__main__":
+    gc.freeze()  # the objects of imports stay for good, so no collection needs to visit them
     sys.exit(main(sys.argv[1:]))

@@ -151,7 +151,7 @@ class _BlockReader:
     def _page(self) -> None:
         flag, default = PAGES[self._name]
         address = " ".join(self._arguments) or default
-        if not re.fullmatch(r"\S*:[0-9]{1,5}", address):
+        if not re.fullmatch(r"[\w.:%\[\]-]*:[0-9]{1,5}", address, re.ASCII):
             raise self._line.refused()
         _number(address.rpartition(":")[2], 0, 65535)
         self._set_flag(flag, address)

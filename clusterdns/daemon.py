@@ -23,7 +23,7 @@ from clusterdns.view import InformerView
 from componentbase import flags, listening, tasks, version
 from componentbase.http import server as http
 from kubeclient.informer import InformerFactory
-from kubeclient.rest import RestClient
+from kubeclient.rest import NotInCluster, RestClient
 
 logger = logging.getLogger(__name__)
 
@@ -179,7 +179,11 @@ def _cluster_of(values: flags.Values, blocks: Sequence[config.Block]) -> _Cluste
 
 
 async def _watch(cluster: _Cluster, on_listening: Report) -> None:
-    async with RestClient.connect(cluster.kubeconfig, user_agent="clusterdns") as client:
+    try:
+        client = RestClient.connect(cluster.kubeconfig, user_agent="clusterdns")
+    except NotInCluster as error:
+        raise OSError(f"plugin/kubernetes: there is no kubeconfig, and {error}") from None
+    async with client:
         factory = InformerFactory(client)
         on_listening(InformerView(factory, pods=cluster.with_pods))
         await factory.run()

@@ -52,6 +52,7 @@ def test_plugins_become_flags(plugins: str, expected: dict[str, object]) -> None
         (server("forward ."), "Wrong argument count"),
         (server("forward . 192.0.2.1 { except }"), "'except'"),
         (server("health 8080"), "'health 8080'"),
+        (server("health \0:8080"), "is not supported"),
         (server("ready { lameduck 1s }"), "'lameduck 1s'"),
         (server("health { other 1s }"), "'other 1s'"),
         (server("health :1\nhealth :2"), "one for all server blocks"),

@@ -74,11 +74,18 @@ def test_no_query_fails_during_reloads(source: coredns.Source, tmp_path: Path) -
         ("health 127.0.0.1:TAKEN", "cannot listen on 127.0.0.1:"),
         ("bind 192.0.2.99", "cannot listen on 192.0.2.99:"),
         ("kubernetes a.test {\nkubeconfig /absent\n}", "/absent"),
+        ("kubernetes a.test", "there is no kubeconfig"),
     ],
 )
 def test_a_wrong_file_is_logged_and_the_last_good_one_stays(
-    source: coredns.Source, more: str, cause: str, caplog: pytest.LogCaptureFixture
+    source: coredns.Source,
+    more: str,
+    cause: str,
+    caplog: pytest.LogCaptureFixture,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
+
     async def test() -> None:
         with socket.create_server(("127.0.0.1", 0)) as taken:
             wrong = corefile("192.0.2.2", more.replace("TAKEN", str(taken.getsockname()[1])))

@@ -197,6 +197,20 @@ def test_a_policy_holds_from_the_first_packet_of_a_new_pod(net: Net, allowed: bo
     assert ("200 OK" in log) is allowed
 
 
+def test_an_edit_of_the_corefile_takes_effect_by_itself(net: Net) -> None:
+    def use(text: str) -> None:
+        patch = json.dumps({"data": {"Corefile": text}})
+        net.cluster.kubectl("-n", "kube-system", "patch", "configmap", "coredns", "-p", patch)
+
+    before = net.cluster.get("-n", "kube-system", "configmap", "coredns")["data"]["Corefile"]
+    use(before.replace("errors", f"errors\nrewrite name shop.test web.{NAMESPACE}.svc.cluster.local"))
+    try:
+        address = net.inside("web")
+        eventually("the new name", lambda: address in net.in_pod("client", "nslookup shop.test. || true"), 90)
+    finally:
+        use(before)
+
+
 def test_the_trace_names_every_hop(net: Net) -> None:
     text = net.cluster.hardway("trace", f"pod/{NAMESPACE}/client", f"svc/{NAMESPACE}/web")
     assert "worker-2" in text and ("web-0" in text or "web-1" in text), text

@@ -26,7 +26,7 @@ def log_of(bench: Workbench, host: str) -> str:
 
 
 def check_addon_gets_the_edit(bench: Workbench, text: str) -> None:
-    with bench.inserted("clusterdns/app.py", "main", saying(text)):
+    with bench.inserted("clusterdns/coredns.py", "main", saying(text)):
         assert "clusterdns" in bench.outdated()
         bench.cluster.hardway("restart", "clusterdns")
         assert not {"clusterdns", "webui"} & bench.outdated()
