@@ -23,6 +23,7 @@ import asyncio
 import contextlib
 import enum
 import logging
+import math
 from collections.abc import Callable
 from typing import Generic, NamedTuple, cast
 
@@ -93,7 +94,7 @@ class Reflector(Generic[ObjectT]):
         self._backoff = Backoff(0.2, 5.0, jitter=0.5, rng=rng)
         # Lists are costly. Events do not reset this one, since a watch can deliver some and still expire.
         self._relist_backoff = Backoff(0.2, 5.0, jitter=0.5, rng=rng)
-        self._listed_at = 0.0
+        self._relisted_at = -math.inf
         self._state = _State.LISTING
 
     @property
@@ -127,9 +128,7 @@ class Reflector(Generic[ObjectT]):
         if self._state is _State.WATCHING and isinstance(error, StatusError) and _needs_new_list(error):
             log.info("Watch expired, listing again", extra={"resource": resource, "err": str(error)})
             self._state = _State.LISTING
-            if self._clock.monotonic() - self._listed_at > _HEALTHY_WATCH_SECONDS:
-                self._relist_backoff.reset()
-            await self._clock.sleep(self._relist_backoff.next())
+            await self._back_off_before_relist(error)
             return
         if lasted > _HEALTHY_WATCH_SECONDS:
             # This is a new failure, so it does not inherit the delay of earlier ones.
@@ -139,6 +138,15 @@ class Reflector(Generic[ObjectT]):
             "Failed to watch", extra={"err": str(error), "resource": resource, "retry": f"{delay:.1f}s"}
         )
         await self._clock.sleep(delay)
+
+    async def _back_off_before_relist(self, error: StatusError) -> None:
+        """A single 410 is ordinary, and the store is stale until the list. So that one does not wait."""
+        is_repeated = self._clock.monotonic() - self._relisted_at < _HEALTHY_WATCH_SECONDS
+        if not is_repeated:
+            self._relist_backoff.reset()
+        if is_repeated or not is_gone(error):
+            await self._clock.sleep(self._relist_backoff.next())
+        self._relisted_at = self._clock.monotonic()
 
     # -- listing ---------------------------------------------------------------------------------------------
 
@@ -153,7 +161,6 @@ class Reflector(Generic[ObjectT]):
         for change in self.store.replace(cast("list[ObjectT]", items)):
             self._on_change(change)
         self.resource_version = version
-        self._listed_at = self._clock.monotonic()
         self._state = _State.WATCHING
         self._after_list()
         self.has_listed.set()

@@ -155,7 +155,7 @@ def test_lists_back_off_while_each_watch_expires() -> None:
 
     virtualtime.run(test())
     pauses = [round(later - earlier, 1) for earlier, later in itertools.pairwise(listed_at)]
-    assert pauses == [0.2, 0.4, 0.8, 1.6, 3.2, 5.0, 5.0]
+    assert pauses == [0.0, 0.2, 0.4, 0.8, 1.6, 3.2, 5.0, 5.0]
 
 
 def test_failing_lists_are_tried_again() -> None:
