@@ -40,7 +40,9 @@ export PYTHONDONTWRITEBYTECODE :=
 help: ## Show the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-up: $(READY) $(SYSTEM) ## Start the cluster: 3 controllers, 3 workers, DNS
+up: ## Start the cluster: 3 controllers, 3 workers, DNS
+	@test -e $(SYSTEM) || $(QUOTED_PYTHON) environment.py check .
+	@$(MAKE) --no-print-directory --silent $(SYSTEM)
 	@$(BIN)/hardway up
 
 down: $(READY) ## Stop the cluster, leave the machine as it was, and keep the state
@@ -70,11 +72,15 @@ SIDE_BY_SIDE := -n $(CLUSTERS) --no-loadscope-reorder
 test-e2e test-bare: SPREAD := $(SIDE_BY_SIDE) --dist loadfile
 test-drills test-released: SPREAD := $(SIDE_BY_SIDE) --dist loadgroup
 
+# Runs the targets in $1, and ends with one line on the tests that they have skipped.
+WITH_SKIPS = skips=$$(mktemp); $(MAKE) --no-print-directory SKIPS="$(or $(SKIPS),$$skips)" $1; code=$$?; \
+	[ -n "$(SKIPS)" ] || $(BIN)/python -m tests.support.skips "$$skips"; rm -f "$$skips"; exit $$code
+
 # The tests on the cluster mostly wait. Meanwhile the static checks run, and then the quick tests.
 # The set-up has two halves too: the tests' libraries are installed while their programs are fetched.
-test: $(READY) ## Run the checks of CI: static checks, quick tests, one real cluster (10 minutes)
+test: $(READY) ## Run the checks of CI: static checks, quick tests, one real cluster
 	@echo "The static checks run, and then the quick tests. Those on a cluster run beside them, and report when they are done."
-	@$(MAKE) --no-print-directory --jobs=2 verify core-in-background test-quick
+	@+$(call WITH_SKIPS,--jobs=2 verify core-in-background test-quick)
 
 .PHONY: core-in-background
 core-in-background: $(TESTS)
@@ -88,8 +94,7 @@ test-core: $(TESTS)
 	@$(PYTEST) -m core tests/e2e
 
 test-all: $(TESTS) ## Run `test`, then every part; `make test-PART` runs one (CONTRIBUTING.md)
-	@skips=$$(mktemp); $(MAKE) --no-print-directory --jobs=1 --keep-going SKIPS="$$skips" test $(PARTS); code=$$?; \
-		echo; sort -u "$$skips" | grep . || echo "no test was skipped"; rm -f "$$skips"; exit $$code
+	@+$(call WITH_SKIPS,--jobs=1 --keep-going test $(PARTS))
 
 parts:
 	@echo $(PARTS)

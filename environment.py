@@ -1,6 +1,7 @@
 """Makes the virtual environment of this checkout, for `make`. It needs only the standard library.
 
 python3 environment.py choose PYTHON      prints the better one of this Python and the system's
+python3 environment.py check CHECKOUT     fails if this machine can have no cluster
 python3 environment.py create FOLDER      runs `venv`, if the lock covers this Python
 python3 environment.py escape FOLDER      lets that environment find the checkout in any locale
 """
@@ -40,12 +41,24 @@ def choose(system: Path) -> int:
     return 0
 
 
-def create(folder: Path) -> int:
-    """Make a virtual environment with pip. Returns the exit code of `venv`."""
+def require_version() -> None:
+    """Exit unless the lock covers this Python."""
     if not OLDEST <= sys.version_info[:2] <= NEWEST:
         found = f"{sys.executable} is {sys.version.split()[0]}"
         remedy = "`make PYTHON=...` chooses another, and docs/install.md says how to get one"
         sys.exit(f"Hardway needs Python 3.11 to 3.14, and {found}: {remedy}")
+
+
+def check(checkout: Path) -> int:
+    """Try what a cluster needs of the kernel, before the set-up takes minutes."""
+    require_version()
+    command = [sys.executable, "-B", "-m", "deploy.system.firstcheck"]
+    return subprocess.run(command, cwd=checkout, check=False).returncode
+
+
+def create(folder: Path) -> int:
+    """Make a virtual environment with pip. Returns the exit code of `venv`."""
+    require_version()
     return subprocess.run([sys.executable, "-m", "venv", folder], check=False).returncode
 
 
@@ -64,4 +77,4 @@ def escape(folder: Path) -> int:
 
 if __name__ == "__main__":
     command, argument = sys.argv[1:]
-    sys.exit({"choose": choose, "create": create, "escape": escape}[command](Path(argument)))
+    sys.exit({"choose": choose, "check": check, "create": create, "escape": escape}[command](Path(argument)))

@@ -72,7 +72,7 @@ settings.load_profile("fixed")
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--part", choices=["quick", *PARTS], help="run only the tests of this part")
-    parser.addoption("--skips", type=Path, help="append the list of skipped tests to this file")
+    parser.addoption("--skips", type=Path, help="append the reason for each skipped test to this file")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -169,7 +169,7 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, obje
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """List what was skipped, by reason. `make test-all` collects the lists of its parts in a file."""
+    """List what was skipped, by reason. `make` collects the reasons of all its runs in a file."""
     if warning := egress.warning():
         terminalreporter.write_line(warning, yellow=True)
     skipped: dict[str, collections.Counter[str]] = collections.defaultdict(collections.Counter)
@@ -180,7 +180,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         terminalreporter.write_line(f"skipped, {reason}: {listed}", yellow=True)
         if collected := terminalreporter.config.getoption("skips"):
             with collected.open("a") as out:
-                out.writelines(f"skipped, {reason}: {file}\n" for file in files)
+                out.write(f"{reason}\n" * files.total())
 
 
 @pytest.fixture(autouse=True)

@@ -29,6 +29,7 @@ from deploy.plan.state import State
 from deploy.system import (
     cgroups,
     debs,
+    firstcheck,
     generated,
     interpreters,
     kernel,
@@ -106,9 +107,7 @@ def _root() -> CheckResult:
 
 def _namespaces() -> CheckResult:
     error = preflight.host_namespaces()
-    advice = (
-        "the kernel or the container around this shell forbids namespaces: a container needs --privileged"
-    )
+    advice = f"{preflight.NO_NAMESPACES}; `{firstcheck.WITHOUT_NAMESPACES}` runs an API without them"
     return CheckResult(
         "namespaces", not error, error or "network, mount, UTS, IPC and PID can be made", advice
     )

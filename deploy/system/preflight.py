@@ -11,6 +11,9 @@ from pathlib import Path
 from componentbase import linux
 from deploy.system import cgroups, namespaces
 
+NO_NAMESPACES = (
+    "the kernel or the container around this shell forbids namespaces: a container needs --privileged"
+)
 LINKS = "link add bridge0 type bridge\nlink add near type veth peer name far\nlink set near master bridge0\n"
 DUMMY = "link add probe type dummy\n"
 TUNNEL = "link add probe type vxlan id 1 dstport 4789\n"

@@ -12,8 +12,7 @@ from tests.support.needs import require
 
 def in_own_mounts(work: Callable[[], None]) -> None:
     """Run `work` in a child with its own mount namespace. Its exceptions fail the test."""
-    if os.getuid() != 0:
-        require("user-namespaces")
+    require("root" if os.getuid() == 0 else "user-namespaces")
     pid = os.fork()
     if pid == 0:
         try:

@@ -10,6 +10,7 @@ import io
 import os
 import shutil
 import subprocess
+import sys
 import tarfile
 import threading
 from collections.abc import Iterator
@@ -22,7 +23,7 @@ from deploy.system import debs
 from deploy.system.pinned import Conda, FetchError, fetch, home
 from tests.programs import __main__ as programs
 from tests.programs import pins
-from tests.support import needs
+from tests.support import needs, skips
 
 FILE = "sample-1.0-0.tar.bz2"
 
@@ -108,6 +109,7 @@ def test_another_architecture_gets_no_program_of_x86(
         (["ipvs"], "true", pytest.skip, "needs ipvs$"),
         (["root"], "", pytest.skip, "needs root"),
         (["root"], "true", pytest.fail, "missing: root"),
+        (["user-namespaces"], "true", pytest.fail, "missing: user-namespaces"),
     ],
 )
 def test_only_a_trait_excuses_a_test(
@@ -118,3 +120,32 @@ def test_only_a_trait_excuses_a_test(
     with pytest.raises((pytest.fail.Exception, pytest.skip.Exception), match=message) as raised:
         needs.require(*named)
     assert raised.type is outcome.Exception
+
+
+def test_one_line_names_what_was_skipped_and_how_to_run_it() -> None:
+    assert skips.summary([]) == "No test was skipped."
+    reasons = ["needs ipvs", "needs root, ipvs", "needs root", "needs tun"]
+    assert skips.summary(reasons) == (
+        f"Skipped tests: 2 for root, 1 for tun ({skips.PRIVILEGED}); "
+        "1 for ipvs (load the kernel module ip_vs)."
+    )
+
+
+IN_A_PLAIN_CONTAINER = ["setpriv", "--inh-caps=-all", "--bounding-set=-sys_admin,-net_admin"]
+
+
+@pytest.mark.needs("root", "setpriv")
+def test_the_root_of_a_plain_container_lacks_the_privileges() -> None:
+    probe = "import os; from tests.support import needs; print(os.geteuid(), needs.is_met('root'))"
+    said = subprocess.check_output([*IN_A_PLAIN_CONTAINER, sys.executable, "-c", probe], cwd=needs.ROOT)
+    assert said == b"0 False\n"
+
+
+@pytest.mark.needs("root", "setpriv")
+def test_up_names_at_once_what_a_plain_container_lacks() -> None:
+    # With -S, Python has only its standard library, as before the set-up.
+    check = [sys.executable, "-S", "-m", "deploy.system.firstcheck"]
+    assert subprocess.run(check, cwd=needs.ROOT).returncode == 0
+    done = subprocess.run([*IN_A_PLAIN_CONTAINER, *check], cwd=needs.ROOT, capture_output=True, text=True)
+    assert done.returncode == 1
+    assert "--privileged" in done.stderr and "hardway api --level nodes" in done.stderr

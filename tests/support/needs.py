@@ -46,15 +46,23 @@ def _has_seccomp_profile() -> bool:
     return seccomp.known()
 
 
-def _has_user_namespaces() -> bool:
-    """Ubuntu denies them only to ordinary users, so root tries as one."""
-    command = ["unshare", "--map-root-user", "--mount", "--net", "true"]
-    account = NOBODY if os.geteuid() == 0 else None
+def _succeeds(command: list[str], account: int | None = None) -> bool:
     try:
         subprocess.run(command, user=account, group=account, capture_output=True, timeout=60, check=True)
     except (OSError, subprocess.CalledProcessError):
         return False
     return True
+
+
+def _has_privileges() -> bool:
+    """The root of a plain container has the user ID 0 too, but may neither mount nor make a network."""
+    return _succeeds(["unshare", "--net", "--pid", "--fork", "--mount-proc", "true"]) and os.geteuid() == 0
+
+
+def _has_user_namespaces() -> bool:
+    """Ubuntu denies them only to ordinary users, so root tries as one."""
+    command = ["unshare", "--map-root-user", "--mount", "--net", "true"]
+    return _succeeds(command, account=NOBODY if os.geteuid() == 0 else None)
 
 
 TRAITS: Mapping[str, Callable[[], bool]] = {
@@ -67,13 +75,13 @@ TRAITS: Mapping[str, Callable[[], bool]] = {
     "seccomp-profile": _has_seccomp_profile,
     "store-in-memory": lambda: not os.environ.get("HARDWAY_ETCD_SERVERS"),
     "tun": lambda: os.access("/dev/net/tun", os.R_OK | os.W_OK),
-    "user-namespaces": _has_user_namespaces,
     "x86-64": lambda: os.uname().machine == "x86_64",
 }
 """Abilities of the kernel and the C library, and options of the run. Without one, a test is skipped."""
 
 PRIVILEGES: Mapping[str, Callable[[], bool]] = {
-    "root": lambda: os.geteuid() == 0,
+    "root": _has_privileges,
+    "user-namespaces": _has_user_namespaces,
     "/dev/loop-control": Path("/dev/loop-control").exists,
 }
 """The kernel denies these to some users and containers. A test is skipped then, but fails in CI."""

@@ -1,0 +1,39 @@
+"""`python -m deploy.system.firstcheck`: tells `make up` at once if this machine can have no cluster.
+
+The set-up takes minutes, and only then could `doctor` say so. This runs before it, with the standard library.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+
+from deploy.system import preflight, rootless
+
+WITHOUT_NAMESPACES = "hardway api --level nodes"
+"""A command that needs no namespaces."""
+
+
+def obstacle() -> str:
+    """The reason why hosts cannot be made here, with its remedy; "" if they can."""
+    if sys.platform != "linux":
+        return "a cluster needs Linux"
+    if os.geteuid() != 0:
+        return rootless.forbidden() or ""
+    if error := preflight.host_namespaces():
+        return f"{preflight.NO_NAMESPACES} ({error})"
+    return ""
+
+
+def main() -> int:
+    # A topology may put its hosts on other machines.
+    if not os.environ.get("HARDWAY_TOPOLOGY") and (reason := obstacle()):
+        print(f"No cluster can run here: {reason}.", file=sys.stderr)
+        print("The Kubernetes API with controllers, scheduler and simulated nodes can:\n", file=sys.stderr)
+        print(f"    make environment && .venv/bin/{WITHOUT_NAMESPACES}\n", file=sys.stderr)
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
