@@ -33,7 +33,7 @@ def parse(text: str) -> Pins:
 
 def resolve(requirements: Sequence[str], preferred: Pins, *options: str) -> Pins:
     """Raises CalledProcessError if there is no solution. uv has then printed the reason."""
-    oldest_python = PYPROJECT["project"]["requires-python"].removeprefix(">=")
+    oldest_python = PYPROJECT["project"]["requires-python"].removeprefix(">=").partition(",")[0]
     target = [f"--python-version={oldest_python}", "--python-platform=x86_64-manylinux_2_28"]
     style = ["--generate-hashes", "--no-strip-markers", "--no-annotate", "--no-header", "--quiet"]
     with tempfile.TemporaryDirectory() as folder:
