@@ -54,7 +54,7 @@ def _validate(daemon_set: Object) -> Iterator[Cause]:
         yield from workloads.validate_match(spec)
     yield from validate_template(spec.get("template") or {}, "spec.template")
     yield from workloads.validate_running(spec, "DaemonSet")
-    yield from workloads.counts(spec, "minReadySeconds", "revisionHistoryLimit")
+    yield from workloads.validate_counts(spec, "minReadySeconds", "revisionHistoryLimit")
     strategy = spec.get("updateStrategy") or {}
     if strategy.get("type") == "RollingUpdate":
         yield from _rolling(strategy.get("rollingUpdate") or {}, "spec.updateStrategy.rollingUpdate")
@@ -130,7 +130,7 @@ DAEMON_SET = Kind(
         prepare_update=_prepare_update,
         validate=_validate,
         revalidate=workloads.on_change(_validate),
-        validate_update=workloads.fixed("selector"),
+        validate_update=workloads.validate_immutable("selector"),
         status_prepare_update=_prepare_status,
         status_validate_update=workloads.status_rules(
             (*_STATUS_COUNTS, "updatedNumberScheduled", "numberAvailable", "numberUnavailable")

@@ -52,10 +52,12 @@ def _strategy(strategy: Mapping[str, Any], path: str) -> Iterator[Cause]:
 
 def _validate(deployment: Object) -> Iterator[Cause]:
     spec = spec_of(deployment)
-    yield from workloads.counts(spec, "replicas")
+    yield from workloads.validate_counts(spec, "replicas")
     yield from workloads.validate_replicated(spec)
     yield from _strategy(spec.get("strategy") or {}, "spec.strategy")
-    yield from workloads.counts(spec, "minReadySeconds", "revisionHistoryLimit", "progressDeadlineSeconds")
+    yield from workloads.validate_counts(
+        spec, "minReadySeconds", "revisionHistoryLimit", "progressDeadlineSeconds"
+    )
     deadline = spec.get("progressDeadlineSeconds")
     if deadline is not None and deadline <= (spec.get("minReadySeconds") or 0):
         detail = "must be greater than minReadySeconds"
@@ -95,7 +97,7 @@ KINDS = (
             prepare_update=common.keep_status,
             validate=_validate,
             revalidate=workloads.on_change(_validate),
-            validate_update=workloads.fixed("selector"),
+            validate_update=workloads.validate_immutable("selector"),
             status_prepare_update=common.keep_spec,
             status_keeps_metadata=("labels",),
             status_validate_update=workloads.status_rules(

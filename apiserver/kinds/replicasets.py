@@ -20,7 +20,7 @@ def _default(replica_set: Object) -> None:
 
 def _validate(replica_set: Object) -> Iterator[Cause]:
     spec = spec_of(replica_set)
-    yield from workloads.counts(spec, "replicas", "minReadySeconds")
+    yield from workloads.validate_counts(spec, "replicas", "minReadySeconds")
     yield from workloads.validate_replicated(spec)
 
 
@@ -62,7 +62,7 @@ REPLICA_SET = Kind(
         prepare_update=common.keep_status,
         validate=_validate,
         revalidate=workloads.on_change(_validate),
-        validate_update=workloads.fixed("selector"),
+        validate_update=workloads.validate_immutable("selector"),
         status_prepare_update=common.keep_spec,
         status_validate_update=_validate_status,
         warnings=workloads.warnings(),
@@ -83,7 +83,7 @@ def _default_controller(controller: Object) -> None:
 
 def _validate_controller(controller: Object) -> Iterator[Cause]:
     spec = spec_of(controller)
-    yield from workloads.counts(spec, "minReadySeconds", "replicas")
+    yield from workloads.validate_counts(spec, "minReadySeconds", "replicas")
     selector, labels = spec.get("selector") or {}, common.dig(spec, "template", "metadata", "labels") or {}
     if not selector:
         yield field.required("spec.selector")

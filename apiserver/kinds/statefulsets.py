@@ -90,7 +90,7 @@ def _validate(stateful_set: Object) -> Iterator[Cause]:
             yield field.not_supported(path, policy, ("Retain", "Delete"))
     for at, claim in enumerate(spec.get("volumeClaimTemplates") or ()):
         yield from validate_claim_spec(claim.get("spec", {}), f"spec.volumeClaimTemplates[{at}].spec")
-    yield from workloads.counts(spec, "replicas", "minReadySeconds")
+    yield from workloads.validate_counts(spec, "replicas", "minReadySeconds")
     yield from common.non_negative("spec.ordinals.start", common.dig(spec, "ordinals", "start"))
     if service := spec.get("serviceName"):
         yield from common.label("spec.serviceName", service)

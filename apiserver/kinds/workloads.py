@@ -79,7 +79,7 @@ def validate_replicated(spec: Mapping[str, Any]) -> Iterator[Cause]:
     yield from validate_running(spec, "ReplicaSet")
 
 
-def counts(spec: Mapping[str, Any], *names: str) -> Iterator[Cause]:
+def validate_counts(spec: Mapping[str, Any], *names: str) -> Iterator[Cause]:
     for name in names:
         yield from common.non_negative(f"spec.{name}", spec.get(name))
 
@@ -97,7 +97,7 @@ def on_change(rule: Rule, part: str = "spec") -> UpdateRule:
     return validate
 
 
-def fixed(*names: str) -> UpdateRule:
+def validate_immutable(*names: str) -> UpdateRule:
     """Members of the spec that cannot change."""
 
     def validate(new: Object, old: Object) -> Iterator[Cause]:

@@ -74,13 +74,13 @@ class Samples:
     since: Mapping[str, float] = field(default_factory=dict)
 
 
-def group(mine: Sequence[Pod], samples: Samples, resource: str, tuning: Tuning, now: float) -> Groups:
+def group(pod_list: Sequence[Pod], samples: Samples, resource: str, tuning: Tuning, now: float) -> Groups:
     """Sorts pods into groups.
 
     The CPU use of a starting pod does not predict its later load, so it is "unready".
     """
     out: dict[str, list[str]] = {"ready": [], "unready": [], "missing": [], "ignored": []}
-    for pod in mine:
+    for pod in pod_list:
         name = o.name(pod)
         if o.is_terminating(pod) or pods.phase(pod) == "Failed":
             out["ignored"].append(name)
@@ -112,9 +112,9 @@ def _is_warming_up(pod: Pod, since: float | None, tuning: Tuning, now: float) ->
     return not ready and began + tuning.initial_readiness > changed
 
 
-def requests_of(mine: Sequence[Pod], resource: str, container: str = "") -> dict[str, int]:
+def requests_of(pod_list: Sequence[Pod], resource: str, container: str = "") -> dict[str, int]:
     """The requested amount per pod. Raises NoMetric when a container has no request."""
-    return {o.name(pod): _request(pod, resource, container) for pod in mine}
+    return {o.name(pod): _request(pod, resource, container) for pod in pod_list}
 
 
 def _request(pod: Pod, resource: str, container: str) -> int:
@@ -136,11 +136,11 @@ def _request(pod: Pod, resource: str, container: str) -> int:
     return total
 
 
-def _ratio(load: Mapping[str, int], target: float, full: Mapping[str, int] | None) -> float:
+def _ratio(load: Mapping[str, int], target: float, requests: Mapping[str, int] | None) -> float:
     """The load divided by its target."""
-    if full is None:
+    if requests is None:
         return sum(load.values()) / len(load) / target
-    requested = sum(full.get(name, 0) for name in load)
+    requested = sum(requests.get(name, 0) for name in load)
     if requested == 0:
         raise NoMetric("no metrics returned matched known pods")
     return math.floor(sum(load.values()) * 100 / requested) / target
@@ -151,12 +151,12 @@ def replicas_for(
     groups: Groups,
     samples: Mapping[str, int],
     target: float,
-    full: Mapping[str, int] | None,
+    requests: Mapping[str, int] | None,
     tuning: Tuning,
 ) -> int:
     """The replicas that bring the load to `target`.
 
-    With `full` (the request of each pod), load and target are percentages of it, otherwise amounts per pod.
+    With the `requests` of the pods, load and target are percentages of those, otherwise amounts per pod.
     Pods without a sample count as fully loaded when scaling down and as idle when scaling up; unready ones
     count as idle when scaling up. So a guess never makes a step larger. If the guess would change the
     direction, nothing is scaled.
@@ -167,26 +167,26 @@ def replicas_for(
 
     if not load:
         raise NoMetric("did not receive metrics for targeted pods (pods might be unready)")
-    first = _ratio(load, target, full)
-    rising = first > 1.0
-    if not groups.missing and not (rising and groups.unready):
-        return current if tuning.tolerates(first) else math.ceil(first * len(load))
-    for name in groups.missing if first != 1.0 else ():
-        whole = full.get(name, 0) * max(target, 100) / 100 if full is not None else target
-        load[name] = 0 if rising else int(whole)
-    if rising:
+    usage_ratio = _ratio(load, target, requests)
+    is_scaling_up = usage_ratio > 1.0
+    if not groups.missing and not (is_scaling_up and groups.unready):
+        return current if tuning.tolerates(usage_ratio) else math.ceil(usage_ratio * len(load))
+    for name in groups.missing if usage_ratio != 1.0 else ():
+        whole = requests.get(name, 0) * max(target, 100) / 100 if requests is not None else target
+        load[name] = 0 if is_scaling_up else int(whole)
+    if is_scaling_up:
         load |= dict.fromkeys(groups.unready, 0)
-    second = _ratio(load, target, full)
-    turned = rising != (second > 1.0)
-    if tuning.tolerates(second) or turned:
+    new_usage_ratio = _ratio(load, target, requests)
+    changes_direction = is_scaling_up != (new_usage_ratio > 1.0)
+    if tuning.tolerates(new_usage_ratio) or changes_direction:
         return current
-    wanted = math.ceil(second * len(load))
-    return max(wanted, current) if rising else min(wanted, current)
+    wanted = math.ceil(new_usage_ratio * len(load))
+    return max(wanted, current) if is_scaling_up else min(wanted, current)
 
 
 def per_pod(
     target: Object,
-    mine: Sequence[Pod],
+    pod_list: Sequence[Pod],
     samples: Samples,
     current: int,
     tuning: Tuning,
@@ -195,24 +195,26 @@ def per_pod(
     container: str = "",
 ) -> tuple[int, Object]:
     """The replicas and the current value for a metric of pods. Raises NoMetric."""
-    if not mine:
+    if not pod_list:
         raise NoMetric(_NO_PODS)
-    groups = group(mine, samples, resource, tuning, now)
+    groups = group(pod_list, samples, resource, tuning, now)
     if target.get("averageValue") is None and resource:
-        full = requests_of([pod for pod in mine if o.name(pod) not in groups.ignored], resource, container)
-        aim = float(target.get("averageUtilization") or 0)
+        requests = requests_of(
+            [pod for pod in pod_list if o.name(pod) not in groups.ignored], resource, container
+        )
+        target_value = float(target.get("averageUtilization") or 0)
     else:
-        full, aim = None, _amount(target, "averageValue")
-    wanted = replicas_for(current, groups, samples.values, aim, full, tuning)
+        requests, target_value = None, _amount(target, "averageValue")
+    wanted = replicas_for(current, groups, samples.values, target_value, requests, tuning)
     total = sum(samples.values[name] for name in groups.ready)
     value: Object = {"averageValue": quantity_text(total // len(groups.ready), binary=resource == "memory")}
-    if full is not None:
-        value["averageUtilization"] = total * 100 // sum(full[name] for name in groups.ready)
+    if requests is not None:
+        value["averageUtilization"] = total * 100 // sum(requests[name] for name in groups.ready)
     return wanted, value
 
 
 def in_total(
-    target: Object, usage: int, mine: Sequence[Pod], scale: Object, tuning: Tuning
+    target: Object, usage: int, pod_list: Sequence[Pod], scale: Object, tuning: Tuning
 ) -> tuple[int, Object]:
     """The replicas and the current value for an Object or External metric. Raises NoMetric.
 
@@ -221,18 +223,22 @@ def in_total(
     """
     current, running = o.spec(scale).get("replicas") or 0, o.status(scale).get("replicas") or 0
     if target.get("averageValue") is not None and (target.get("type") != "Value" or "value" not in target):
-        aim = _amount(target, "averageValue")
-        steady = running and tuning.tolerates(usage / aim / running)
+        target_value = _amount(target, "averageValue")
+        steady = running and tuning.tolerates(usage / target_value / running)
         average = math.ceil(usage / max(running, 1))
-        return running if steady else math.ceil(usage / aim), {"averageValue": quantity_text(average)}
+        return running if steady else math.ceil(usage / target_value), {
+            "averageValue": quantity_text(average)
+        }
     ratio, value = usage / _amount(target, "value"), {"value": quantity_text(usage)}
     if not current:
         return math.ceil(ratio), value
     if tuning.tolerates(ratio):
         return current, value
-    if not mine:
+    if not pod_list:
         raise NoMetric(f"unable to calculate ready pods: {_NO_PODS}")
-    return math.ceil(ratio * sum(pods.phase(pod) == "Running" and pods.is_ready(pod) for pod in mine)), value
+    return math.ceil(
+        ratio * sum(pods.phase(pod) == "Running" and pods.is_ready(pod) for pod in pod_list)
+    ), value
 
 
 def _amount(target: Object, name: str) -> float:

@@ -38,7 +38,8 @@ class Canaries:
     def _pair_with_main(self, path: Path) -> None:
         key = path.key
         if key not in self._main_ingresses:
-            # If the main path has become an expression, it has kept the slash at its end.
+            # A prefix loses its final slash, but a regular expression keeps it. So the same path can
+            # be `/shop` in the canary, and `/shop/` in a main Ingress that has `use-regex`.
             key = key._replace(text=f"{key.text}/")
         main = self._main_ingresses.get(key)
         if main is None:

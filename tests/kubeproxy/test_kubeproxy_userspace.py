@@ -71,7 +71,7 @@ class World:
         self.backend, self.addresses, self.clock = backend, addresses, clock
         self.frontend = Frontend(SERVED, protocol, free_port())
 
-    async def lead(self, *ends: Endpoint, **more: Any) -> bool:
+    async def set_service(self, *ends: Endpoint, **more: Any) -> bool:
         route = Route("default/web/x", ends, ends, **more)
         plan = Plan({self.frontend: route} if ends else {}, frozenset({SERVED}))
         return await self.backend.program(self.backend._plan, plan)
@@ -128,7 +128,7 @@ async def echo(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> No
 def test_a_half_closed_connection_still_gets_its_reply() -> None:
     async def test() -> None:
         async with world() as net, serving(at_the_end) as end:
-            assert await net.lead(end)
+            assert await net.set_service(end)
             reader, writer = await net.dial()
             # More than all buffers on the way: it only gets through if both pumps go on.
             writer.write(b"x" * 5_000_000)
@@ -152,7 +152,7 @@ def test_an_endpoint_that_refuses_is_passed_over_and_one_that_stays_silent_too(
                 address = full.getsockname()
                 with socket.create_connection(address):
                     silent = Endpoint(address[0], address[1])
-                    await net.lead(end, silent, Endpoint("127.77.0.4", 9))
+                    await net.set_service(end, silent, Endpoint("127.77.0.4", 9))
                     assert [await net.request() for _ in range(6)] == ["good"] * 6
 
     virtualtime.run(test())
@@ -161,7 +161,7 @@ def test_an_endpoint_that_refuses_is_passed_over_and_one_that_stays_silent_too(
 def test_nobody_left_to_try_is_a_reset_not_an_orderly_end() -> None:
     async def test() -> None:
         async with world() as net:
-            await net.lead(Endpoint("127.77.0.4", 9))
+            await net.set_service(Endpoint("127.77.0.4", 9))
             with pytest.raises(ConnectionResetError):
                 await net.request()
 
@@ -171,10 +171,10 @@ def test_nobody_left_to_try_is_a_reset_not_an_orderly_end() -> None:
 def test_whom_source_ranges_keep_out_is_reset() -> None:
     async def test() -> None:
         async with world() as net, serving(named("good")) as end:
-            await net.lead(end, source_ranges=("198.51.100.0/24",))
+            await net.set_service(end, source_ranges=("198.51.100.0/24",))
             with pytest.raises(ConnectionResetError):
                 await net.request()
-            await net.lead(end, source_ranges=("127.0.0.0/8",))
+            await net.set_service(end, source_ranges=("127.0.0.0/8",))
             assert await net.request() == "good"
 
     on_loop(test)
@@ -183,9 +183,9 @@ def test_whom_source_ranges_keep_out_is_reset() -> None:
 def test_without_endpoints_the_kernel_refuses_and_the_address_stays() -> None:
     async def test() -> None:
         async with world() as net, serving(named("good")) as end:
-            await net.lead(end)
+            await net.set_service(end)
             assert await net.request() == "good"
-            await net.lead()
+            await net.set_service()
             with pytest.raises(ConnectionRefusedError):
                 await net.request()
             assert net.addresses.ours == {SERVED}
@@ -196,7 +196,7 @@ def test_without_endpoints_the_kernel_refuses_and_the_address_stays() -> None:
 def test_an_open_connection_survives_its_endpoints_and_its_service() -> None:
     async def test() -> None:
         async with world() as net, serving(echo) as old, serving(named("new"), "127.77.0.3") as new:
-            await net.lead(old)
+            await net.set_service(old)
             reader, writer = await net.dial()
 
             async def alive() -> None:
@@ -204,7 +204,7 @@ def test_an_open_connection_survives_its_endpoints_and_its_service() -> None:
                 assert await reader.readexactly(5) == b"still"
 
             await alive()
-            await net.lead(new)
+            await net.set_service(new)
             assert await net.request() == "new"
             await alive()
             await net.backend.program(net.backend._plan, Plan())
@@ -224,7 +224,7 @@ def test_a_reset_by_the_endpoint_reaches_the_client() -> None:
 
     async def test() -> None:
         async with world() as net, serving(resets) as end:
-            await net.lead(end)
+            await net.set_service(end)
             with pytest.raises(ConnectionResetError):
                 await net.request()
 
@@ -235,7 +235,7 @@ def test_more_connections_than_allowed_are_reset(monkeypatch: pytest.MonkeyPatch
     async def test() -> None:
         async with world() as net, serving(echo) as end:
             monkeypatch.setattr("kubeproxy.userspace.tcp.MAX_CONNECTIONS", 1)
-            await net.lead(end)
+            await net.set_service(end)
             reader, writer = await net.dial()
             writer.write(b"x")
             assert await reader.read(1) == b"x"
@@ -262,10 +262,10 @@ def test_ten_times_the_allowed_connections_in_turn(monkeypatch: pytest.MonkeyPat
 def test_affinity_holds_a_client_over_many_connections() -> None:
     async def test() -> None:
         async with world() as net, serving(named("a")) as one, serving(named("b"), "127.77.0.3") as two:
-            await net.lead(one, two, affinity_seconds=60)
+            await net.set_service(one, two, affinity_seconds=60)
             assert len({await net.request() for _ in range(12)}) == 1
             net.clock.seconds = 61
-            await net.lead(one, two)
+            await net.set_service(one, two)
             assert {await net.request() for _ in range(40)} == {"a", "b"}
 
     on_loop(test)
@@ -296,14 +296,14 @@ def test_addresses_that_somebody_took_away_are_missed_and_a_refusal_is_raised() 
     async def test() -> None:
         async with world() as net, serving(named("good")) as end:
             net.addresses.ours = {"10.32.9.9"}
-            assert await net.lead(end)
+            assert await net.set_service(end)
             assert net.addresses.ours == {SERVED}, "what an earlier life left is gone"
-            assert not await net.lead(end)
+            assert not await net.set_service(end)
             net.addresses.ours = set()
             assert await net.backend.differences(net.backend._plan)
             net.addresses.refuse = True
             with pytest.raises(AddressError):
-                await net.lead(end)
+                await net.set_service(end)
 
     on_loop(test)
 
@@ -312,7 +312,7 @@ def test_an_address_that_others_have_is_named_and_left_alone(caplog: pytest.LogC
     async def test() -> None:
         async with world() as net, serving(named("good")) as end:
             net.addresses.networks = ("127.77.0.0/24",)
-            await net.lead(end)
+            await net.set_service(end)
             assert not net.addresses.ours
             assert not await net.backend.differences(net.backend._plan)
             with pytest.raises(ConnectionRefusedError):
@@ -326,7 +326,7 @@ def test_an_address_of_the_nodes_own_is_neither_added_nor_taken_away() -> None:
     async def test() -> None:
         async with world() as net, serving(named("good")) as end:
             net.addresses.own = frozenset({SERVED})
-            await net.lead(end)
+            await net.set_service(end)
             assert not net.addresses.ours
             assert await net.request() == "good"
 
@@ -380,12 +380,12 @@ async def responding(name: str, host: str = "127.77.0.2") -> AsyncIterator[Endpo
 def test_a_flow_keeps_its_endpoint_until_that_is_gone() -> None:
     async def test() -> None:
         async with world("udp") as net, responding("a") as one, responding("b", "127.77.0.3") as two:
-            await net.lead(one)
+            await net.set_service(one)
             with Client(net.frontend) as flow:
                 assert await flow.request() == "a"
-                await net.lead(one, two)
+                await net.set_service(one, two)
                 assert {await flow.request() for _ in range(10)} == {"a"}
-                await net.lead(two)
+                await net.set_service(two)
                 assert await flow.request() == "b"
 
     on_loop(test)
@@ -394,12 +394,12 @@ def test_a_flow_keeps_its_endpoint_until_that_is_gone() -> None:
 def test_a_flow_stays_with_a_terminating_endpoint_while_that_serves() -> None:
     async def test() -> None:
         async with world("udp") as net, responding("old") as old, responding("new", "127.77.0.3") as new:
-            await net.lead(old)
+            await net.set_service(old)
             with Client(net.frontend) as flow, Client(net.frontend) as later_flow:
                 assert await flow.request() == "old"
-                await net.lead(new, serving=frozenset({old, new}))
+                await net.set_service(new, serving=frozenset({old, new}))
                 assert (await flow.request(), await later_flow.request()) == ("old", "new")
-                await net.lead(new, serving=frozenset({new}))
+                await net.set_service(new, serving=frozenset({new}))
                 assert await flow.request() == "new"
 
     on_loop(test)
@@ -409,7 +409,7 @@ def test_an_endpoint_that_refuses_datagrams_loses_its_flow() -> None:
     async def test() -> None:
         async with world("udp") as net, responding("good") as end:
             dead = Endpoint("127.77.0.4", 9)
-            await net.lead(dead, end, affinity_seconds=60)
+            await net.set_service(dead, end, affinity_seconds=60)
             route = net.backend._plan.routes[net.frontend]
             net.backend._director.connected(route, "127.0.0.1", dead)
             with Client(net.frontend) as flow:
@@ -429,7 +429,7 @@ def test_idle_flows_expire_and_too_many_push_the_oldest_out(monkeypatch: pytest.
         async with world("udp") as net, responding("a") as end:
             flows = net.backend._flows
             monkeypatch.setattr("kubeproxy.userspace.udp.MAX_FLOWS", 2)
-            await net.lead(end)
+            await net.set_service(end)
             with Client(net.frontend) as one, Client(net.frontend) as two, Client(net.frontend) as three:
                 for each in (one, two, three):
                     assert await each.request() == "a"
@@ -448,10 +448,10 @@ def test_idle_flows_expire_and_too_many_push_the_oldest_out(monkeypatch: pytest.
 def test_without_endpoints_datagrams_are_refused() -> None:
     async def test() -> None:
         async with world("udp") as net, responding("a") as end:
-            await net.lead(end)
+            await net.set_service(end)
             with Client(net.frontend) as flow:
                 assert await flow.request() == "a"
-                await net.lead()
+                await net.set_service()
                 assert len(net.backend._flows) == 0
                 with pytest.raises(ConnectionRefusedError):
                     await flow.request()

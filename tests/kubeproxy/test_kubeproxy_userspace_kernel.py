@@ -71,7 +71,7 @@ class Relayed(Network):
             self._driver.communicate(timeout=60)
             assert self._driver.returncode == 0
 
-    def lead(self, *endpoints: Any, **spec: Any) -> None:
+    def set_service(self, *endpoints: Any, **spec: Any) -> None:
         ports = [
             {"name": "http", "port": 80, "nodePort": 30080, "protocol": "TCP"},
             {"name": "udp", "port": 53, "nodePort": 30053, "protocol": "UDP"},
@@ -112,7 +112,7 @@ def net() -> Iterator[Relayed]:
 
 
 def test_everybody_reaches_the_service_and_backends_see_the_node(net: Relayed) -> None:
-    net.lead(TWO, externalIPs=[OUTSIDE_IP])
+    net.set_service(TWO, externalIPs=[OUTSIDE_IP])
     assert net.labelled() == {SERVICE_IP, OUTSIDE_IP}
     for client in ("one", "two", "node", "client"):
         for address in (SERVICE_IP, OUTSIDE_IP):
@@ -121,7 +121,7 @@ def test_everybody_reaches_the_service_and_backends_see_the_node(net: Relayed) -
 
 
 def test_node_ports_on_the_nodes_addresses_alone(net: Relayed) -> None:
-    net.lead(ONE)
+    net.set_service(ONE)
     for client, address in (("client", NODE_IP), ("two", "10.200.0.1"), ("node", "198.51.100.1")):
         assert net.request(client, address, 30080) == ["one 10.200.0.1"], (client, address)
         assert net.request(client, address, 30053, "udp") == ["one 10.200.0.1"], (client, address)
@@ -130,25 +130,25 @@ def test_node_ports_on_the_nodes_addresses_alone(net: Relayed) -> None:
 
 
 def test_without_endpoints_and_on_other_ports_it_refuses(net: Relayed) -> None:
-    net.lead()
+    net.set_service()
     for client in ("one", "node", "client"):
         assert net.request(client, SERVICE_IP, 80) == ["ConnectionRefusedError"], client
         assert net.request(client, SERVICE_IP, 53, "udp") == ["ConnectionRefusedError"], client
-    net.lead(ONE)
+    net.set_service(ONE)
     assert net.request("one", SERVICE_IP, 81) == ["ConnectionRefusedError"]
 
 
 def test_local_policy_turns_away_those_outside_only(net: Relayed) -> None:
-    net.lead(endpoint(POD_TWO, "elsewhere"), externalTrafficPolicy="Local")
+    net.set_service(endpoint(POD_TWO, "elsewhere"), externalTrafficPolicy="Local")
     assert net.request("client", NODE_IP, 30080) == ["ConnectionResetError"], CLIENT_IP
     assert net.request("one", NODE_IP, 30080) == ["two 10.200.0.1"]
     assert net.request("node", NODE_IP, 30080) == ["two 10.200.0.1"]
-    net.lead(TWO, externalTrafficPolicy="Local")
+    net.set_service(TWO, externalTrafficPolicy="Local")
     assert net.request("client", NODE_IP, 30080) == ["two 10.200.0.1"]
 
 
 def test_a_service_that_goes_takes_its_address_along(net: Relayed) -> None:
-    net.lead(ONE)
+    net.set_service(ONE)
     assert net.labelled() == {SERVICE_IP}
     net.lead_nowhere()
     assert net.labelled() == set()

@@ -52,18 +52,48 @@ ONE = service(port(1, FIRST))
 @pytest.mark.parametrize(
     ("writes", "expected"),
     [
-        ([service(port(1, FIRST), port(2))], [FIRST, LAST]),
-        ([service(port(1), port(1, LAST, "UDP"))], [LAST, LAST]),
-        ([service(port(1, FIRST), port(1, LAST, "UDP"))], [FIRST, LAST]),
-        ([service(port(1), **DIRECT)], [0]),
-        ([ONE, service(port(1, FIRST), **DIRECT)], [FIRST]),
-        ([ONE, service(port(1), **DIRECT), service(port(1, FIRST), name="b")], [FIRST]),
-        ([ONE, service(port(1))], [FIRST]),
-        ([ONE, service(port(1, FIRST), port(2))], [FIRST, LAST]),
-        ([ONE, service(port(1, LAST), port(1, LAST, "UDP"))], [LAST, LAST]),
-        ([ONE, service(port(1, LAST)), service(port(1), name="b")], [FIRST]),
-        ([service(port(1, FIRST), **LOCAL), service(port(1), **LOCAL)], [FIRST]),
-        ([service(port(1, FIRST), **LOCAL), ONE, service(port(1), name="b")], [LAST]),
+        pytest.param([service(port(1, FIRST), port(2))], [FIRST, LAST], id="one named and one chosen"),
+        pytest.param(
+            [service(port(1), port(1, LAST, "UDP"))], [LAST, LAST], id="TCP follows the port that UDP names"
+        ),
+        pytest.param(
+            [service(port(1, FIRST), port(1, LAST, "UDP"))],
+            [FIRST, LAST],
+            id="TCP and UDP name different ports",
+        ),
+        pytest.param([service(port(1), **DIRECT)], [0], id="a balancer without node ports"),
+        pytest.param(
+            [ONE, service(port(1, FIRST), **DIRECT)], [FIRST], id="a named port stays on such a balancer"
+        ),
+        pytest.param(
+            [ONE, service(port(1), **DIRECT), service(port(1, FIRST), name="b")],
+            [FIRST],
+            id="such a balancer frees an unnamed port",
+        ),
+        pytest.param([ONE, service(port(1))], [FIRST], id="an update that omits the port keeps it"),
+        pytest.param(
+            [ONE, service(port(1, FIRST), port(2))], [FIRST, LAST], id="an added port gets the free one"
+        ),
+        pytest.param(
+            [ONE, service(port(1, LAST), port(1, LAST, "UDP"))],
+            [LAST, LAST],
+            id="an update names one port for TCP and UDP",
+        ),
+        pytest.param(
+            [ONE, service(port(1, LAST)), service(port(1), name="b")],
+            [FIRST],
+            id="a changed port frees the old one",
+        ),
+        pytest.param(
+            [service(port(1, FIRST), **LOCAL), service(port(1), **LOCAL)],
+            [FIRST],
+            id="an update keeps the port beside a health check",
+        ),
+        pytest.param(
+            [service(port(1, FIRST), **LOCAL), ONE, service(port(1), name="b")],
+            [LAST],
+            id="a dropped health check frees its port",
+        ),
     ],
 )
 def test_the_ports_that_a_service_gets(writes: list[Object], expected: list[int]) -> None:
