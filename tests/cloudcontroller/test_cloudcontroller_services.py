@@ -177,6 +177,7 @@ def test_a_deleted_service_that_a_restore_brings_back_gets_its_balancer() -> Non
             await world.after(1)
             assert not world.cloud.balancers
             api.restore(snapshot)
+            await world.settle()  # the watch expires, and the informer backs off before it lists
             await world.after(1)
             assert list(world.cloud.balancers) == ["10.240.1.1"]
 
