@@ -11,7 +11,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from apiserver import addresses
-from componentbase import ciphers, commonflags, features, gates, tracingflags, wellknown
+from componentbase import ciphers, commonflags, dualstack, features, gates, tracingflags, wellknown
 from componentbase.flags import Flags, Values
 from componentbase.version import VERSION_LINE
 
@@ -64,7 +64,7 @@ def declare_flags(plugin_names: str = "") -> Flags:
         "authorization-config", "", "AuthorizationConfiguration file, in place of --authorization-mode."
     )
     _admission(out, plugin_names)
-    out.string("service-cluster-ip-range", "10.0.0.0/24", "Range for cluster IPs.")
+    out.string("service-cluster-ip-range", "10.0.0.0/24", "Range for cluster IPs, or one of each family.")
     out.string("service-node-port-range", wellknown.NODE_PORTS, "Range for node ports.")
     out.integer("kubernetes-service-node-port", 0, "Node port of the Service kubernetes; 0: none.")
     out.string(
@@ -498,13 +498,10 @@ def _range_flaws(values: Values) -> list[str]:
         ipaddress.ip_address(values.advertise_address or "0.0.0.0")
     except ValueError:
         wrong.append(f'--advertise-address: failed to parse IP: "{values.advertise_address}"')
-    first, _, second = values.service_cluster_ip_range.partition(",")
-    if second:
-        wrong.append("--service-cluster-ip-range: dual-stack is not supported; give only the IPv4 range")
     try:
-        ipaddress.ip_network(first if second else values.service_cluster_ip_range)
+        service_ranges(values.service_cluster_ip_range)
     except ValueError as error:
-        wrong.append(f"--service-cluster-ip-range[0] is not a valid cidr: {error}")
+        wrong.append(str(error))
     try:
         ports = node_ports(values.service_node_port_range)
         if values.kubernetes_service_node_port and values.kubernetes_service_node_port not in ports:
@@ -515,6 +512,11 @@ def _range_flaws(values: Values) -> list[str]:
     except ValueError as error:
         wrong.append(f"--service-node-port-range: {error}")
     return wrong
+
+
+def service_ranges(text: str) -> tuple[dualstack.Network, ...]:
+    """The ranges of `--service-cluster-ip-range`. The first is the default family's. Raises ValueError."""
+    return dualstack.parse_ranges(text, "--service-cluster-ip-range")
 
 
 def node_ports(text: str) -> range:

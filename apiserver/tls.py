@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ipaddress
 import ssl
 from pathlib import Path
 from typing import Any
@@ -10,7 +9,7 @@ from typing import Any
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from componentbase import ciphers, peerverify, tlsutil
+from componentbase import ciphers, dualstack, peerverify, tlsutil
 from componentbase.flags import Values
 from componentbase.tlserrors import ServerConnection
 
@@ -99,6 +98,8 @@ def _find_or_make_serving_pair(values: Values) -> tuple[str, str]:
         return values.tls_cert_file, values.tls_private_key_file
     from pki.selfsigned import ensure_pair
 
-    service_address = str(ipaddress.ip_network(values.service_cluster_ip_range)[1])
+    service_address = str(
+        dualstack.parse_ranges(values.service_cluster_ip_range, "--service-cluster-ip-range")[0][1]
+    )
     addresses = tuple(sorted({"127.0.0.1", values.advertise_address or "127.0.0.1", service_address}))
     return ensure_pair(Path(values.cert_dir) / "apiserver", "kube-apiserver", addresses, SERVICE_NAMES)

@@ -16,7 +16,7 @@ from componentbase.flags import Values
 from controllers import credentials, registry
 from controllers.accounttokens import load_signing_key
 from controllers.flags import AGENT, declare_flags, to_options
-from controllers.nodeipam import CidrSet
+from controllers.nodeipam import cidr_sets
 from controllers.options import Options
 from kubeclient import transport
 from kubeclient.manager import process
@@ -67,14 +67,10 @@ def _check(options: Options) -> None:
     if options.service_account_private_key_file:
         load_signing_key(Path(options.service_account_private_key_file))
     if options.allocate_node_cidrs:
-        flag = "--cluster-cidr"
         try:
-            cidrs = CidrSet(options.cluster_cidr, options.node_cidr_mask_size)
-            flag = "--service-cluster-ip-range"
-            if options.service_cluster_ip_range:
-                cidrs.reserve(options.service_cluster_ip_range)
+            cidr_sets(options)
         except ValueError as error:
-            raise process.BadFlags(f"{flag}: {error}") from None
+            raise process.BadFlags(str(error)) from None
 
 
 def main(argv: Sequence[str]) -> int:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from componentbase import commonflags, tracingflags, wellknown
+from componentbase import commonflags, dualstack, tracingflags, wellknown
 from componentbase.flags import Flags, Values
 from componentbase.version import VERSION_LINE
 from controllers.certificates import signing
@@ -55,7 +55,6 @@ def _declare_not_implemented(flags: Flags) -> None:
         external-cloud-volume-plugin= route-reconciliation-period=10s""",
     )
     flags.ignore("FlexVolume is not supported", f"flex-volume-plugin-dir={wellknown.FLEX_VOLUME_PLUGINS}")
-    flags.ignore("nodes get only IPv4 ranges", "node-cidr-mask-size-ipv6=0")
     flags.refuse(
         """cidr-allocator-type=RangeAllocator disable-force-detach-on-timeout=false
         enable-dynamic-provisioning=true enable-garbage-collector=true enable-hostpath-provisioner=false
@@ -183,10 +182,11 @@ def _declare_nodes(flags: Flags) -> None:
         "Fraction of lost nodes that makes a zone unhealthy.",
     )
     flags.boolean("allocate-node-cidrs", DEFAULTS.allocate_node_cidrs, "Give every node a pod CIDR.")
-    flags.string("cluster-cidr", "", "CIDR of all pods.")
+    flags.string("cluster-cidr", "", "CIDR of all pods, or one of each IP family.")
     flags.string("service-cluster-ip-range", "", "Range of cluster IPs, which no node gets.")
-    flags.integer("node-cidr-mask-size", DEFAULTS.node_cidr_mask_size, "Prefix length of a node's pod CIDR.")
-    flags.integer("node-cidr-mask-size-ipv4", 0, "The same, as clusters with two IP families name it.")
+    flags.integer("node-cidr-mask-size", 0, "Prefix length of a node's pod CIDR, with one IP family.")
+    flags.integer("node-cidr-mask-size-ipv4", 0, "Prefix length of a node's IPv4 range (default 24).")
+    flags.integer("node-cidr-mask-size-ipv6", 0, "Prefix length of a node's IPv6 range (default 64).")
     flags.string("cloud-provider", "", "external: a cloud-controller-manager runs.", choices=("", "external"))
 
 
@@ -196,6 +196,11 @@ def to_options(values: Values) -> Options:
     given = values.as_dict()
     if values.allocate_node_cidrs and not values.cluster_cidr:
         raise BadFlags("--allocate-node-cidrs needs --cluster-cidr")
+    if values.allocate_node_cidrs:
+        try:
+            dualstack.parse_ranges(values.cluster_cidr, "--cluster-cidr")
+        except ValueError as error:
+            raise BadFlags(str(error)) from None
     if not 1 <= values.max_endpoints_per_slice <= 1000:
         raise BadFlags("--max-endpoints-per-slice must be between 1 and 1000")
     if not 1 <= values.mirroring_max_endpoints_per_subset <= 1000:
@@ -203,9 +208,7 @@ def to_options(values: Values) -> Options:
     for name, value in given.items():
         if name.startswith(("concurrent_", "mirroring_concurrent_")) and value < 1:
             raise BadFlags(f"--{name.replace('_', '-')} must be at least 1")
-    if values.allocate_node_cidrs and "," in values.cluster_cidr:
-        raise BadFlags("--cluster-cidr: dual-stack is not supported; give only the IPv4 range")
-    given["node_cidr_mask_size"] = _mask_size(values)
+    given["node_cidr_mask_size"], given["node_cidr_mask_size_ipv6"] = _mask_sizes(values)
     if values.legacy_service_account_token_clean_up_period <= 0:
         raise BadFlags("--legacy-service-account-token-clean-up-period must be greater than 0")
     ca = Path(values.root_ca_file).read_text() if values.root_ca_file else ""
@@ -213,12 +216,19 @@ def to_options(values: Values) -> Options:
     return Options(**known, root_ca_pem=ca, signing_files=_signing_files(values))
 
 
-def _mask_size(values: Values) -> int:
-    """The prefix length of a node's range. 0 means that a flag is not set."""
-    general = values.node_cidr_mask_size if values.changed("node-cidr-mask-size") else 0
-    if general and values.node_cidr_mask_size_ipv4:
+def _mask_sizes(values: Values) -> tuple[int, int]:
+    """The prefix lengths of a node's ranges of IPv4 and IPv6. 0 means that a flag is not set."""
+    ipv4, ipv6 = values.node_cidr_mask_size_ipv4, values.node_cidr_mask_size_ipv6
+    if not values.node_cidr_mask_size:
+        return ipv4 or DEFAULTS.node_cidr_mask_size, ipv6 or DEFAULTS.node_cidr_mask_size_ipv6
+    if ipv4:
         raise BadFlags("--node-cidr-mask-size-ipv4 is not allowed if --node-cidr-mask-size is set")
-    return general or values.node_cidr_mask_size_ipv4 or DEFAULTS.node_cidr_mask_size
+    if "," in values.cluster_cidr:
+        raise BadFlags(
+            "usage of --node-cidr-mask-size is not allowed with dual-stack clusters:"
+            " use --node-cidr-mask-size-ipv4 and --node-cidr-mask-size-ipv6"
+        )
+    return values.node_cidr_mask_size, ipv6 or values.node_cidr_mask_size
 
 
 def _signing_files(values: Values) -> dict[str, tuple[str, str]]:

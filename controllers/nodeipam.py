@@ -1,4 +1,4 @@
-"""Node IPAM: gives every node one pod CIDR out of `--cluster-cidr`, for as long as the node exists."""
+"""Node IPAM: gives every node one pod CIDR out of each range of `--cluster-cidr`, as long as it exists."""
 
 from __future__ import annotations
 
@@ -10,6 +10,8 @@ from typing import ClassVar
 from apimachinery import nodenetwork
 from apimachinery import objects as o
 from apimachinery.api import Node
+from componentbase import dualstack
+from controllers.options import Options
 from controllers.runtime import Context, Controller, TryAgain, ignore_not_found
 from kubeclient.resources import NODES
 
@@ -91,6 +93,22 @@ class CidrSet:
         return range(max(first, 0), min(last + 1, self._count))
 
 
+def cidr_sets(options: Options) -> dict[int, CidrSet]:
+    """The blocks of each version of IP, in the order of the flag. Raises ValueError, which names a flag."""
+    clusters = dualstack.parse_ranges(options.cluster_cidr, "--cluster-cidr")
+    masks = {4: options.node_cidr_mask_size, 6: options.node_cidr_mask_size_ipv6}
+    sets: dict[int, CidrSet] = {each.version: CidrSet(str(each), masks[each.version]) for each in clusters}
+    if options.service_cluster_ip_range:
+        # The API server takes the flag's ranges strictly, but this one has always taken `10.0.0.1/24` too.
+        for text in options.service_cluster_ip_range.split(","):
+            for blocks in sets.values():
+                try:
+                    blocks.reserve(text.strip())
+                except ValueError as error:
+                    raise ValueError(f"--service-cluster-ip-range: {error}") from None
+    return sets
+
+
 class NodeIPAMController(Controller):
     """Assigns a free block of `--cluster-cidr` to each new node.
 
@@ -104,9 +122,7 @@ class NodeIPAMController(Controller):
 
     def __init__(self, ctx: Context) -> None:
         super().__init__(ctx, workers=WORKERS, component="cidrAllocator")
-        self.cidrs = CidrSet(ctx.options.cluster_cidr, ctx.options.node_cidr_mask_size)
-        if ctx.options.service_cluster_ip_range:
-            self.cidrs.reserve(ctx.options.service_cluster_ip_range)
+        self.cidrs = cidr_sets(ctx.options)
         self._waiting: set[str] = set()  # nodes for which no block was left
         self.nodes = self.watch(NODES, self.enqueue)
 
@@ -118,7 +134,7 @@ class NodeIPAMController(Controller):
         node = self.nodes.store.get(key)
         self._waiting.discard(key)
         if node is None:
-            self.cidrs.release(key)
+            self._release(key)
             for waiting in self._waiting:
                 self.queue.add(waiting)
             return None
@@ -128,16 +144,21 @@ class NodeIPAMController(Controller):
         if o.is_terminating(node):
             return None
         try:
-            cidr = self.cidrs.allocate(key)
+            cidrs = [blocks.allocate(key) for blocks in self.cidrs.values()]
         except CidrSetFull:
+            self._release(key)  # a node gets a block of each family, or none
             self._waiting.add(key)
             text = f"Node {key} status is now: CIDRNotAvailable"
             self.event(node, NODES, "CIDRNotAvailable", text)
             raise TryAgain(f"no pod CIDR is left for {key}") from None
-        patch = {"metadata": {"uid": o.uid(node)}, "spec": {"podCIDR": cidr, "podCIDRs": [cidr]}}
+        patch = {"metadata": {"uid": o.uid(node)}, "spec": {"podCIDR": cidrs[0], "podCIDRs": cidrs}}
         await ignore_not_found(self.client.patch(NODES, key, patch))
-        self.log.info("pod CIDR assigned", extra={"node": key, "cidr": cidr})
+        self.log.info("pod CIDR assigned", extra={"node": key, "cidr": ",".join(cidrs)})
         return None
+
+    def _release(self, node: str) -> None:
+        for blocks in self.cidrs.values():
+            blocks.release(node)
 
     def _occupy(self, nodes: Iterable[Node]) -> None:
         for node in nodes:
@@ -147,5 +168,5 @@ class NodeIPAMController(Controller):
                     self.log.error(
                         "pod CIDR is invalid: delete the Node, and restart its kubelet", extra=where
                     )
-                elif not self.cidrs.occupy(cidr, o.name(node)):
+                elif not any(blocks.occupy(cidr, o.name(node)) for blocks in self.cidrs.values()):
                     self.log.error("pod CIDR taken or outside the cluster's", extra=where)

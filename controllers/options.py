@@ -52,7 +52,8 @@ class Options:
     allocate_node_cidrs: bool = False
     cluster_cidr: str = ""
     service_cluster_ip_range: str = ""
-    node_cidr_mask_size: int = 24
+    node_cidr_mask_size: int = 24  # of IPv4
+    node_cidr_mask_size_ipv6: int = 64
     cluster_name: str = wellknown.CLUSTER_NAME
     root_ca_pem: str = ""
     signing_files: Mapping[str, tuple[str, str]] = field(default_factory=dict)  # signer -> certificate, key

@@ -30,7 +30,7 @@ from apiserver.allocation.addresses import (
 )
 from apiserver.kinds import servicefamilies
 from apiserver.kinds.servicerules import has_node_ports, is_balancer, needs_health_port
-from apiserver.options import node_ports
+from apiserver.options import node_ports, service_ranges
 from apiserver.registry import storageerrors
 from apiserver.storage import codec
 from apiserver.storage.interface import PREFIX, KeyExists, RevisionMismatch, StorageError, Store
@@ -229,13 +229,13 @@ class ServiceAllocator:
     def __init__(
         self,
         store: Store,
-        cidr: str,
+        cidrs: str,
         ports: str,
         ranges: Callable[[Network], Sequence[Network]] | None = None,
     ) -> None:
-        """`ranges` returns all ranges for addresses, including the one in the flag."""
-        self._network = ipaddress.ip_network(cidr)
-        self._families = (f"IPv{self._network.version}",)
+        """`ranges` returns all ranges of a family, given the one that the flag has for it."""
+        self._networks = {f"IPv{network.version}": network for network in service_ranges(cidrs)}
+        self._families = tuple(self._networks)
         self._ranges = ranges or (lambda default: [default])
         self._port_range = node_ports(ports)
         self._ports = Bitmap(store, "servicenodeports", ports, len(self._port_range))
@@ -267,7 +267,7 @@ class ServiceAllocator:
         servicefamilies.normalize(spec, before)
         if causes := servicefamilies.settle(spec, before, self._families):
             raise errors.invalid("", "Service", new["metadata"]["name"], causes)
-        await self._take_ip(new, old, taker)
+        await self._take_ips(new, old, taker)
         if has_node_ports(spec):
             await self._take_ports(new, old, taker)
         if needs_health_port(spec) and not (before and needs_health_port(before)):
@@ -288,32 +288,47 @@ class ServiceAllocator:
         """Take addresses again that these Services have."""
         await self._addresses.restore(owners, time.time())
 
-    async def _take_ip(self, new: Object, old: Object | None, taker: Taker) -> None:
-        """Take an address for a new Service, or for one that was of type ExternalName.
-        Validation keeps it unchanged later.
+    async def _take_ips(self, new: Object, old: Object | None, taker: Taker) -> None:
+        """Take an address for each family that the Service did not have before.
+
+        Validation keeps the other addresses unchanged.
         """
         spec = new["spec"]
-        if spec.get("type") == "ExternalName" or servicefamilies.is_headless(spec):
-            return None
-        if old is not None and old["spec"].get("type") != "ExternalName":
-            return None
+        if spec.get("type") == "ExternalName":
+            return
+        before = old["spec"] if old is not None and old["spec"].get("type") != "ExternalName" else None
+        # A Service is headless or not from its start. Validation refuses an update that says otherwise.
+        if servicefamilies.is_headless(before or spec):
+            return
+        had = 0 if before is None else len(before.get("ipFamilies") or ()) or 1
+        missing = list(enumerate(spec.get("ipFamilies") or ()))[had:]
+        if not missing:
+            return
+        # Upstream's errors show "" for the addresses that are still to be chosen.
+        named = list(spec.get("clusterIPs") or ())
+        named += [""] * (len(spec["ipFamilies"]) - len(named))
+        addresses = list(named)
+        for at, family in missing:
+            addresses[at] = await self._take_ip(new, family, named[at], named, taker)
+        spec["clusterIPs"] = addresses
+        spec["clusterIP"] = addresses[0]
+
+    async def _take_ip(self, new: Object, family: str, wanted: str, named: list[str], taker: Taker) -> str:
         owner = new["metadata"].get("namespace", ""), new["metadata"]["name"]
-        wanted = next(iter(spec.get("clusterIPs") or []), "")
-        ranges = self._ranges(self._network)
+        ranges = self._ranges(self._networks[family])
         if not wanted:
             try:
-                wanted = await taker.any_address(ranges, owner)
+                return await taker.any_address(ranges, owner)
             except Full:
                 raise errors.internal_error("failed to allocate a serviceIP: range is full") from None
-            spec["clusterIP"], spec["clusterIPs"] = wanted, [wanted]
-            return None
         why = "the provided network does not match the current range"
         if any(holds(network, wanted) for network in ranges):
             try:
-                return await taker.take_address(str(ipaddress.ip_address(wanted)), owner)
+                await taker.take_address(str(ipaddress.ip_address(wanted)), owner)
+                return wanted
             except Taken:
                 why = "provided IP is already allocated"
-        cause = field.invalid("spec.clusterIPs", [wanted], f"failed to allocate IP {wanted}: {why}")
+        cause = field.invalid("spec.clusterIPs", named, f"failed to allocate IP {wanted}: {why}")
         raise errors.invalid("", "Service", owner[1], [cause])
 
     async def _take_ports(self, new: Object, old: Object | None, taker: Taker) -> None:

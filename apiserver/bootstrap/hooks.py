@@ -35,6 +35,7 @@ from apiserver.bootstrap import authenticationinfo
 from apiserver.bootstrap.kubernetes_service import RENEW_SECONDS, KubernetesService
 from apiserver.flowcontrol import defaults as flow_defaults
 from apiserver.kinds.serviceaddresses import ADDRESSES, cidr_object
+from apiserver.options import service_ranges
 from apiserver.registry.call import Call
 from apiserver.registry.registry import Registry
 from apiserver.request.options import ListOptions
@@ -317,11 +318,25 @@ class Bootstrap:
             await self._registry.update(self._call(kind, "update", "kube-system", fields["name"]), begin)
 
     async def _service_cidr(self) -> None:
-        """Create the ServiceCIDR of this server's range. After a change of the flag, users delete the old."""
+        """Create the ServiceCIDR of this server's ranges.
+
+        It can gain a second family. After any other change of the flag, users delete the old one.
+        """
         created = o.format_time(self._registry.settings.now())
-        cidr = cidr_object(self._values.service_cluster_ip_range, created)
+        ranges = [str(each) for each in service_ranges(self._values.service_cluster_ip_range)]
+        cidr = cidr_object(ranges, created)
         if await self._ensure("networking.k8s.io", "v1", "servicecidrs", cidr):
             await self._ready(cidr)
+            return
+        kind, name = self._kind("networking.k8s.io", "v1", "servicecidrs"), cidr["metadata"]["name"]
+        entry = self._registry.cacher.of(kind).get(name)
+
+        async def add_family(stored: Object) -> Object:
+            return {**stored, "spec": cidr["spec"]}
+
+        if len(ranges) == 2 and entry is not None and entry.decoded()["spec"]["cidrs"] == ranges[:1]:
+            logger.info("Updating default ServiceCIDR from single-stack to dual-stack", extra={"to": ranges})
+            await self._registry.update(self._call(kind, "update", "", name), add_family)
 
     async def _repair_when_due(self) -> None:
         """A repair reads etcd. It must also be rare, or it would free what a slow write has just taken."""

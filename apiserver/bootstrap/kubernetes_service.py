@@ -10,13 +10,13 @@ etcd may have cost the others theirs.
 from __future__ import annotations
 
 import contextlib
-import ipaddress
 import logging
 
 from apimachinery import errors
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from apimachinery.scheme import Scheme
+from apiserver.options import service_ranges
 from apiserver.registry.backends import routable
 from apiserver.registry.call import Call
 from apiserver.registry.registry import Registry
@@ -43,7 +43,7 @@ class KubernetesService:
         self._port = values.secure_port
         # Pods cannot use an address that only this machine reaches, and it is not a valid endpoint.
         self._enabled = values.endpoint_reconciler_type == "lease" and routable(self._address)
-        self._service_ip = str(ipaddress.ip_network(values.service_cluster_ip_range)[1])
+        self._service_ip = str(service_ranges(values.service_cluster_ip_range)[0][1])
         self._node_port = values.kubernetes_service_node_port
         self._node_port_is_checked = False
         self._had_key = False

@@ -40,7 +40,7 @@ def address_object(address: str, namespace: str, name: str, *, uid: str, created
     }
 
 
-def cidr_object(cidr: str, created: str) -> Object:
+def cidr_object(cidrs: list[str], created: str) -> Object:
     """The ServiceCIDR for `--service-cluster-ip-range`, which is ready from the start."""
     ready = {
         "type": "Ready",
@@ -53,7 +53,7 @@ def cidr_object(cidr: str, created: str) -> Object:
         "kind": "ServiceCIDR",
         "apiVersion": f"{GROUP}/v1",
         "metadata": {"name": DEFAULT_CIDR},
-        "spec": {"cidrs": [cidr]},
+        "spec": {"cidrs": cidrs},
         "status": {"conditions": [ready]},
     }
 

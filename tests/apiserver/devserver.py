@@ -95,15 +95,20 @@ def running(
     *,
     store: str = "etcd",
     command: Sequence[str] = OURS,
+    overrides: Sequence[str] = (),
 ) -> Iterator[Running]:
-    """Start both, wait until they are ready, and stop them after the block. `command` runs the apiserver."""
+    """Start both, wait until they are ready, and stop them after the block.
+
+    `command` runs the apiserver. The flags in `overrides` come last, so they replace the usual values.
+    """
     if store == "etcd" and shutil.which("etcd") is None:
         raise RuntimeError("etcd is not installed (package etcd-server)")
     directory.mkdir(parents=True, exist_ok=True)
     port, etcd_port = port or free_port(), free_port()
     inventory = generate(directory, names(port, node))
     etcd = _etcd(directory, inventory.directory, f"https://127.0.0.1:{etcd_port}", store)
-    apiserver = Daemon([*command, *apiserver_flags(inventory, etcd_port, port)], directory / "apiserver.log")
+    flags = [*apiserver_flags(inventory, etcd_port, port), *overrides]
+    apiserver = Daemon([*command, *flags], directory / "apiserver.log")
     for daemon in (etcd, apiserver):
         daemon.log.unlink(missing_ok=True)
     with etcd.running() as etcd_process, apiserver.running() as apiserver_process:

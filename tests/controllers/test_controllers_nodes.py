@@ -16,7 +16,7 @@ from controllers import (
     podgc,
 )
 from controllers import taints as tt
-from controllers.nodeipam import CidrSet, CidrSetFull, NodeIPAMController
+from controllers.nodeipam import CidrSet, CidrSetFull, NodeIPAMController, cidr_sets
 from controllers.nodelifecycle import NodeLifecycleController, eviction, health, nodetaints, tainting, zones
 from controllers.options import Options
 from kubeclient.resources import NODES
@@ -254,6 +254,40 @@ def test_a_second_family_does_not_free_the_block_of_the_first() -> None:
 def test_only_a_living_node_without_a_cidr_gets_one(nodes: list[Object], verbs: str) -> None:
     bench = Bench(NodeIPAMController, options=Options(cluster_cidr="10.200.0.0/16"), nodes=nodes)
     assert (bench.sync("n1"), bench.verbs()) == (None, verbs)
+
+
+BOTH = "10.200.0.0/16,fd00:1::/56"
+
+
+@pytest.mark.parametrize(
+    ("flags", "ranges"),
+    [
+        ({"cluster_cidr": BOTH}, ["10.200.0.0/24", "fd00:1::/64"]),
+        ({"cluster_cidr": "fd00:1::/56,10.200.0.0/16"}, ["fd00:1::/64", "10.200.0.0/24"]),
+        ({"cluster_cidr": "fd00:1::/56"}, ["fd00:1::/64"]),
+        ({"cluster_cidr": BOTH, "node_cidr_mask_size_ipv6": 60}, ["10.200.0.0/24", "fd00:1::/60"]),
+        (
+            {"cluster_cidr": BOTH, "service_cluster_ip_range": "fd00:1::/112"},
+            ["10.200.0.0/24", "fd00:1:0:1::/64"],
+        ),
+    ],
+)
+def test_a_node_gets_a_range_of_each_family(flags: dict[str, Any], ranges: list[str]) -> None:
+    bench = Bench(NodeIPAMController, options=Options(**flags), nodes=[make.node("n1")])
+    bench.sync("n1")
+    assert bench.client.patch.call_args.args[2]["spec"] == {"podCIDR": ranges[0], "podCIDRs": ranges}
+
+
+@pytest.mark.parametrize(
+    ("flags", "message"),
+    [
+        ({"cluster_cidr": "10.1.0.0/16,10.2.0.0/16"}, "must be of different IP family"),
+        ({"cluster_cidr": f"{BOTH},10.2.0.0/16"}, "more than two"),
+    ],
+)
+def test_ranges_that_cannot_work_are_refused(flags: dict[str, Any], message: str) -> None:
+    with pytest.raises(ValueError, match=message):
+        cidr_sets(Options(**flags))
 
 
 # -- single passes of the lifecycle controller ---------------------------------------------------------------
