@@ -6,6 +6,7 @@ apiserver --list+watch--> informers --> Proxy --compile--> RuleSet --nft--> kern
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import os
 import socket
@@ -33,7 +34,9 @@ from kubeproxy import backends, conntrack, iptables, metrics
 from kubeproxy.backends import Mode
 from kubeproxy.compiler import Settings
 from kubeproxy.config import PRIMARY, Config, ConfigError
+from kubeproxy.family import IPV4, IPV6, IPFamily
 from kubeproxy.healthcheck import HealthChecks
+from kubeproxy.metaproxy import MetaProxy
 from kubeproxy.nodeip import wait_for_primary_ip
 from kubeproxy.options import configuration, declare_flags
 from kubeproxy.policy_agent import PolicyAgent
@@ -43,6 +46,7 @@ logger = logging.getLogger(__name__)
 
 _OOM_SCORE = Path("/proc/self/oom_score_adj")
 _FORWARDING = Path("/proc/sys/net/ipv4/ip_forward")
+_IPV6_SETTINGS = Path("/proc/sys/net/ipv6")
 
 
 def main(argv: Sequence[str]) -> int:
@@ -88,21 +92,43 @@ async def run(config: Config, kubeconfig: str, node: str, pages: Pages) -> None:
     When the kubeconfig is replaced, all connections are opened again; rules stay in force meanwhile.
     """
     _enable_forwarding()
-    settings = Settings(
-        config.cluster_cidrs,
-        await _node_port_ranges(config, kubeconfig, node),
-        config.masquerade_all,
-        config.conntrack.tcp_be_liberal,
-    )
-    async with backends.chosen(config.mode, settings, config.ipvs) as backend:
-        await _reconnecting(kubeconfig, lambda: _serve(config, settings, backend, kubeconfig, node, pages))
+    async with contextlib.AsyncExitStack() as stack:
+        modes: dict[Settings, Mode] = {}
+        for family in served_families(config):
+            settings = Settings(
+                family.ranges(config.cluster_cidrs),
+                await _node_port_ranges(config, kubeconfig, node, family),
+                config.masquerade_all,
+                config.conntrack.tcp_be_liberal,
+                family=family,
+            )
+            modes[settings] = await stack.enter_async_context(
+                backends.chosen(config.mode, settings, config.ipvs)
+            )
+        await _reconnecting(kubeconfig, lambda: _serve(config, modes, kubeconfig, node, pages))
 
 
-async def _node_port_ranges(config: Config, kubeconfig: str, node: str) -> tuple[str, ...]:
+def served_families(config: Config) -> tuple[IPFamily, ...]:
+    """The families of the pods, as far as the mode and the kernel have them."""
+    if IPV6 not in config.families:
+        return config.families
+    if config.mode not in backends.DUAL_STACK_MODES:
+        reason = f"the mode {config.mode} does not support it; nftables and iptables do"
+    elif not _IPV6_SETTINGS.exists():
+        reason = "this kernel does not have it"
+    else:
+        return config.families
+    logger.warning("clusterCIDR has a range of IPv6, but Services get no rules for IPv6: %s", reason)
+    return (IPV4,)
+
+
+async def _node_port_ranges(config: Config, kubeconfig: str, node: str, family: IPFamily) -> tuple[str, ...]:
     if config.node_port_addresses != (PRIMARY,):
-        return config.node_port_addresses
+        return family.ranges(config.node_port_addresses)
     async with _connect(config, kubeconfig) as client:
-        return (f"{await wait_for_primary_ip(client, node, RealClock())}/32",)
+        address = await wait_for_primary_ip(client, node, RealClock(), family)
+    # Without an address of this family, only the loopback is left, where no node port is served.
+    return family.ranges([address or family.loopback])
 
 
 async def run_policies(config: Config, kubeconfig: str, node: str) -> None:
@@ -130,22 +156,28 @@ async def _reconnecting(kubeconfig: str, serve: Callable[[], Coroutine[Any, Any,
                 serving.cancel()
 
 
+def _proxy(factory: InformerFactory, node: str, config: Config, settings: Settings, mode: Mode) -> Proxy:
+    return Proxy(
+        factory,
+        node,
+        settings,
+        mode=config.mode,
+        backend=mode.backend,
+        rules=mode.rules,
+        tracked=mode.tracked,
+        min_sync_period=config.min_sync_period,
+        sync_period=config.sync_period,
+    )
+
+
 async def _serve(
-    config: Config, settings: Settings, backend: Mode, kubeconfig: str, node: str, pages: Pages
+    config: Config, modes: dict[Settings, Mode], kubeconfig: str, node: str, pages: Pages
 ) -> None:
+    """`modes` has an item for each IP family."""
+    families = [settings.family for settings in modes]
     async with _connect(config, kubeconfig) as client:
         factory = InformerFactory(client)
-        proxy = Proxy(
-            factory,
-            node,
-            settings,
-            mode=config.mode,
-            backend=backend.backend,
-            rules=backend.rules,
-            tracked=backend.tracked,
-            min_sync_period=config.min_sync_period,
-            sync_period=config.sync_period,
-        )
+        proxy = MetaProxy([_proxy(factory, node, config, settings, mode) for settings, mode in modes.items()])
         agent = _policy_agent(client, config, node)
         checks = HealthChecks(lambda: proxy.healthy)
         proxy.on_synced.append(checks.update)
@@ -154,11 +186,11 @@ async def _serve(
             group.create_task(factory.run(), name="informers")
             group.create_task(proxy.run(), name="proxy")
             group.create_task(checks.run(), name="health-checks")
-            if backend.policies:
+            if all(mode.policies for mode in modes.values()):
                 group.create_task(agent.run(), name="policies")
             if config.mode == "nftables":
                 group.create_task(_follow_service_cidrs(client, proxy), name="service-cidrs")
-            group.create_task(_after_first_sync(proxy, config), name="after-first-sync")
+            group.create_task(_after_first_sync(proxy, config, families), name="after-first-sync")
             metrics_app = WithPages(Metrics(config.mode, proxy, agent), pages, config.enable_profiling)
             group.create_task(_listen(config.healthz_bind_address, Healthz(proxy, agent)), name="healthz")
             group.create_task(_listen(config.metrics_bind_address, metrics_app), name="metrics")
@@ -170,21 +202,22 @@ async def _listen(address: str, app: Healthz | WithPages) -> None:
         await server.serve(app, host=host.strip("[]"), port=int(port))
 
 
-async def _follow_service_cidrs(client: RestClient, proxy: Proxy) -> None:
+async def _follow_service_cidrs(client: RestClient, proxy: MetaProxy) -> None:
     """No sync waits for this informer, so Services also work if the API has no ServiceCIDRs."""
     factory = InformerFactory(client)
-    proxy.follow_service_cidrs(factory.informer(SERVICECIDRS))
+    for each in proxy.proxies:
+        each.follow_service_cidrs(factory.informer(SERVICECIDRS))
     await factory.run()
 
 
-async def _after_first_sync(proxy: Proxy, config: Config) -> None:
+async def _after_first_sync(proxy: MetaProxy, config: Config, families: Sequence[IPFamily]) -> None:
     """Configure conntrack, whose module our rules have loaded, and remove what another mode left behind."""
     first = asyncio.Event()
     proxy.on_synced.append(lambda _: first.set())
     await first.wait()
     if config.mode != "userspace":
         await asyncio.to_thread(conntrack.configure, config.conntrack, os.cpu_count() or 1)
-    await backends.retire_others(config.mode)
+    await backends.retire_others(config.mode, families)
 
 
 def _connect(config: Config, kubeconfig: str) -> RestClient:
@@ -217,7 +250,7 @@ def _enable_forwarding() -> None:
 class Healthz:
     """`/healthz` and `/livez` for load balancers, in kube-proxy's format."""
 
-    def __init__(self, proxy: Proxy, policies: PolicyAgent) -> None:
+    def __init__(self, proxy: MetaProxy, policies: PolicyAgent) -> None:
         self._proxy = proxy
         self._policies = policies
 
@@ -241,7 +274,7 @@ class Healthz:
 class Metrics(Health):
     """`/metrics`, `/proxyMode`, and `/healthz`, `/livez` and `/readyz` with named checks."""
 
-    def __init__(self, mode: str, proxy: Proxy, policies: PolicyAgent) -> None:
+    def __init__(self, mode: str, proxy: MetaProxy, policies: PolicyAgent) -> None:
         super().__init__()
         self._mode = mode
         self._proxy = proxy

@@ -34,6 +34,7 @@ import hashlib
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from kubeproxy.family import IPV4, IPFamily
 from kubeproxy.model import Endpoint, ServicePort
 from kubeproxy.rules import (
     AddressSet,
@@ -87,8 +88,6 @@ HAIRPIN = "hairpin-connections"
 MARK = "mark-for-masquerade"
 REJECT = "reject-chain"  # a verdict cannot reject, but it can go to a chain that does
 
-LOOPBACK = "127.0.0.0/8"
-
 # nftables allows 127 bytes; real names are far shorter.
 _NAME_LIMIT = 127
 # Priorities: of the chains on one hook, the kernel runs the lowest first.
@@ -114,6 +113,7 @@ class Settings:
     masquerade_all: bool = False
     tcp_be_liberal: bool = False
     service_cidrs: tuple[str, ...] = ()
+    family: IPFamily = IPV4  # of all these networks, and of the service ports
 
 
 @dataclass(slots=True)
@@ -133,7 +133,7 @@ class Fragment:
 
 def chain_name(prefix: str, port: ServicePort, suffix: str = "") -> str:
     """A name that identifies the service port and stays unique when cut to the kernel's limit."""
-    full_name = port.full_name + suffix
+    full_name = port.full_name + suffix.replace(":", ".")  # a name cannot have the colons of IPv6
     digest = base64.b32encode(hashlib.sha256(full_name.encode()).digest())[:8].decode()
     return f"{prefix}-{digest}-{full_name}"[:_NAME_LIMIT]
 
@@ -405,7 +405,7 @@ def _endpoints_check_chain(settings: Settings) -> Chain:
 
 def _to_node_port_address(settings: Settings) -> tuple[Match, ...]:
     """The match for the host's addresses that serve node ports. The kernel routes no loopback to a pod."""
-    matches: list[Match] = [DestinationIsHost(), DestinationIn((LOOPBACK,), negate=True)]
+    matches: list[Match] = [DestinationIsHost(), DestinationIn((settings.family.loopback,), negate=True)]
     if settings.node_port_networks:
         matches.append(DestinationIn(settings.node_port_networks))
     return tuple(matches)

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from apimachinery.userfiles import configfile
 from componentbase import commonflags, gates, logconfig, wellknown
 from componentbase.flags import parse_duration
+from kubeproxy.family import FAMILIES, IPV4, IPV6, IPFamily
 
 API_VERSION = "kubeproxy.config.k8s.io/v1alpha1"
 
@@ -72,9 +73,14 @@ class Config:
     enable_profiling: bool = False  # there is no profiler, but it also opens /debug/flags/v
     notes: tuple[str, ...] = ()  # one for each field that is set and has no effect
 
+    @property
+    def families(self) -> tuple[IPFamily, ...]:
+        """The IP families that the pods have."""
+        return FAMILIES if IPV6.ranges(self.cluster_cidrs) else (IPV4,)
+
 
 _NO_EFFECT = {
-    "bindAddress": "the proxy serves IPv4, and does not need its node's address",
+    "bindAddress": "clusterCIDR gives the IP families, so the proxy does not need its node's address",
     "bindAddressHardFail": "an address in use always stops the proxy",
     "clientConnection.acceptContentTypes": commonflags.SENDS_JSON,
     "clientConnection.contentType": commonflags.SENDS_JSON,
@@ -158,8 +164,8 @@ def parse(document: Mapping[str, Any], default_mode: str = DEFAULT_MODE) -> Conf
     section, backend = _backend(document, mode)
     min_sync_period, sync_period = _sync_periods(document, "ipvs" if mode == "ipvs" else section)
     _check_other_fields(document, mode)
-    if mode == "iptables" and len(clusters) > 1:
-        raise ConfigError("clusterCIDR: mode iptables takes one IPv4 range")
+    if mode == "iptables" and _has_several_of_a_family(clusters):
+        raise ConfigError("clusterCIDR: mode iptables takes one IPv4 range, and one of IPv6")
     defaults = Config()
     return Config(
         mode=mode,
@@ -218,7 +224,11 @@ def _presumes_nftables(document: Mapping[str, Any], clusters: tuple[str, ...]) -
         is_set = value and value != "0s"  # kubeadm writes all fields, with zero values
         if is_set and value != for_iptables.get(name):
             return True
-    return len(clusters) > 1
+    return _has_several_of_a_family(clusters)
+
+
+def _has_several_of_a_family(networks: tuple[str, ...]) -> bool:
+    return any(len(family.ranges(networks)) > 1 for family in FAMILIES)
 
 
 def _oom_score(value: object) -> int | None:
@@ -306,8 +316,7 @@ def _networks(texts: list[str], field: str) -> tuple[str, ...]:
             network = ipaddress.ip_network(text.strip(), strict=False)
         except ValueError as error:
             raise ConfigError(f"{field}: {error}") from None
-        if network.version == 4:
-            found.append(str(network))
+        found.append(str(network))
     return tuple(found)
 
 

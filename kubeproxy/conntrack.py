@@ -18,8 +18,9 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
-from kubeproxy import metrics
 from kubeproxy.config import ConntrackOptions
+from kubeproxy.family import IPV4, IPFamily
+from kubeproxy.metrics import SyncMetrics
 from kubeproxy.model import ServicePort
 from kubeproxy.nftables import capture
 
@@ -102,7 +103,9 @@ def is_stale(flow: Flow, serving: Serving) -> bool:
 class Cleaner:
     """Deletes stale flows. To read the table costs a process, so that is done only when there is cause."""
 
-    def __init__(self) -> None:
+    def __init__(self, family: IPFamily = IPV4, measured: SyncMetrics | None = None) -> None:
+        self._family = family
+        self._metrics = measured or SyncMetrics("nftables", family.name)
         self._serving: Serving = {}
         self._removed: set[Address] = set()  # frontends whose service is gone, until their flows are too
         self._is_due = False
@@ -121,28 +124,28 @@ class Cleaner:
         without_endpoints: Serving = {frontend: set() for frontend in self._removed}
         serving = without_endpoints | self._serving
         try:
-            with metrics.conntrack_seconds.time():
-                for flow in sorted(parse_flows(await _conntrack("-L"))):
+            with self._metrics.conntrack_seconds.time():
+                for flow in sorted(parse_flows(await self._conntrack("-L"))):
                     if is_stale(flow, serving):
-                        await _delete(flow)
+                        await self._delete(flow)
         except (OSError, TimeoutError) as error:
             log.warning("Failed to clear conntrack entries", extra={"err": str(error)})
             return
         self._removed.clear()
         self._is_due = False
 
+    async def _delete(self, flow: Flow) -> None:
+        # The source of the replies selects the endpoint. `--dst-nat` could miss what IPVS has translated.
+        frontend = ("--orig-dst", flow.frontend[0], "--orig-port-dst", str(flow.frontend[1]))
+        endpoint = ("--reply-src", flow.endpoint[0], "--reply-port-src", str(flow.endpoint[1]))
+        deleted = await self._conntrack("-D", *frontend, *endpoint)
+        self._metrics.conntrack_deleted.inc(len(deleted.splitlines()))
 
-async def _delete(flow: Flow) -> None:
-    # The source of the replies selects the endpoint. `--dst-nat` could miss what IPVS has translated.
-    frontend = ("--orig-dst", flow.frontend[0], "--orig-port-dst", str(flow.frontend[1]))
-    endpoint = ("--reply-src", flow.endpoint[0], "--reply-port-src", str(flow.endpoint[1]))
-    deleted = await _conntrack("-D", *frontend, *endpoint)
-    metrics.conntrack_deleted.inc(len(deleted.splitlines()))
-
-
-async def _conntrack(action: str, *filters: str) -> str:
-    """The UDP entries that `conntrack` has listed or deleted. Raises OSError, TimeoutError."""
-    status, stdout, stderr = await capture("conntrack", action, "-f", "ipv4", "-p", "udp", *filters)
-    if status and " 0 flow entries" not in stderr:  # they may have expired meanwhile
-        raise OSError(stderr)
-    return stdout.decode()
+    async def _conntrack(self, action: str, *filters: str) -> str:
+        """The UDP entries that `conntrack` has listed or deleted. Raises OSError, TimeoutError."""
+        status, stdout, stderr = await capture(
+            "conntrack", action, "-f", self._family.name.lower(), "-p", "udp", *filters
+        )
+        if status and " 0 flow entries" not in stderr:  # they may have expired meanwhile
+            raise OSError(stderr)
+        return stdout.decode()

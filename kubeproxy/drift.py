@@ -46,6 +46,7 @@ _NFT_TERM = re.compile(
     | name\ "[^"]+" | nd-[a-z-]+                  # an interface, or a type of ICMPv6
     | (?:!=\ )?@\S+                               # a set or a map
     | (?:\d+\.){3}\d+(?::|\ \.\ )\d+              # an endpoint
+    | \b[\da-f]+:[\da-f:]+(?:\]:|\ \.\ )\d+       # one of IPv6
     | \b(?:accept|drop|reject|return|masquerade|dnat|mark|fib|saddr|daddr)\b
     """,
     re.VERBOSE,
@@ -144,9 +145,13 @@ def iptables_rules(text: str) -> list[Terms]:
             continue
         values = [value]
         if option in ("-s", "-d"):
-            values = [address.removesuffix("/32") for address in value.split(",")]
+            values = [_without_host_prefix(address) for address in value.split(",")]
         elif option == "--probability" and float(value):
             values = [f"1/{round(1 / float(value))}"]  # the kernel rounds it
         alternatives.append([f"{negation}{option} {each}" for each in values])
-    any_address = {"-s 0.0.0.0/0", "-d 0.0.0.0/0"}
+    any_address = {"-s 0.0.0.0/0", "-d 0.0.0.0/0", "-s ::/0", "-d ::/0"}
     return [frozenset(terms) - any_address for terms in itertools.product(*alternatives)]
+
+
+def _without_host_prefix(address: str) -> str:
+    return address.removesuffix("/128" if ":" in address else "/32")

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Mapping
 from kubeproxy import drift
 from kubeproxy import rules as r
 from kubeproxy.compiler import Settings
+from kubeproxy.family import IPV4, IPFamily, host_port
 from kubeproxy.iptables_compiler import HOOKED, MARK, assemble
 from kubeproxy.nftables import COMMAND_TIMEOUT, NftError, capture, run_command
 from kubeproxy.nftables import MARK as MARK_BIT
@@ -146,7 +147,7 @@ def render_action(action: r.Action) -> str:
         case r.Masquerade():
             return "-j MASQUERADE --random-fully"
         case r.Dnat(ip, port):
-            return f"-j DNAT --to-destination {ip}:{port}"
+            return f"-j DNAT --to-destination {host_port(ip, port)}"
         case r.Remember(name):
             return f"-m recent --name {name} --set"
         case _:
@@ -188,6 +189,9 @@ class Iptables:
 
     mode = "iptables"
 
+    def __init__(self, family: IPFamily = IPV4) -> None:
+        self._program = family.iptables
+
     async def program(self, old: RuleSet | None, new: RuleSet) -> bool:
         """Turn `old`, or all of our present rules if it is None, into `new`. True if anything changed.
 
@@ -202,7 +206,7 @@ class Iptables:
 
     async def apply(self, text: str) -> None:
         """Raises IptablesError."""
-        await self._do("iptables-restore", *_WAIT, "--noflush", stdin=text)
+        await self._do(f"{self._program}-restore", *_WAIT, "--noflush", stdin=text)
 
     async def differences(self, programmed: RuleSet) -> list[str]:
         """What another program has changed in our rules. Raises IptablesError, OSError, TimeoutError."""
@@ -214,17 +218,17 @@ class Iptables:
         if not chains:
             return
         for table, chain, rule in jumps():
-            await run_command("iptables", *_WAIT, "-t", table, "-D", chain, *rule)
+            await run_command(self._program, *_WAIT, "-t", table, "-D", chain, *rule)
         await self.apply(restore(chains, {}))
 
     async def _connect(self) -> None:
         for table, chain, rule in jumps():
-            there, _ = await run_command("iptables", *_WAIT, "-t", table, "-C", chain, *rule)
+            there, _ = await run_command(self._program, *_WAIT, "-t", table, "-C", chain, *rule)
             if there:
-                await self._do("iptables", *_WAIT, "-t", table, "-I", chain, *rule)
+                await self._do(self._program, *_WAIT, "-t", table, "-I", chain, *rule)
 
     async def _saved(self) -> str:
-        status, output, stderr = await capture("iptables-save")
+        status, output, stderr = await capture(f"{self._program}-save")
         if status:
             raise IptablesError(stderr[:2000])
         return output.decode("utf-8", "replace")

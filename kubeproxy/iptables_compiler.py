@@ -16,7 +16,8 @@ import base64
 import hashlib
 from collections.abc import Iterable
 
-from kubeproxy.compiler import LOOPBACK, MASQUERADE_MARKED, Fragment, Settings, outside_pods
+from kubeproxy.compiler import MASQUERADE_MARKED, Fragment, Settings, outside_pods
+from kubeproxy.family import host_port
 from kubeproxy.model import Endpoint, ServicePort
 from kubeproxy.rules import (
     Accept,
@@ -81,7 +82,7 @@ HOOKED = {
 
 def chain_name(kind: str, port: ServicePort, endpoint: Endpoint | None = None) -> str:
     """`nat/KUBE-SVC-` and 16 characters of a hash, in kube-proxy's format."""
-    text = port.display_name + port.protocol + (f"{endpoint.ip}:{endpoint.port}" if endpoint else "")
+    text = port.display_name + port.protocol + (host_port(endpoint.ip, endpoint.port) if endpoint else "")
     digest = base64.b32encode(hashlib.sha256(text.encode()).digest()).decode()[:16]
     return f"nat/KUBE-{kind}-{digest}"
 
@@ -94,7 +95,7 @@ def assemble(fragments: Iterable[Fragment], settings: Settings) -> RuleSet:
         chains |= fragment.chains
         for name, rules in fragment.rules.items():
             shared[name] += rules
-    host: tuple[Match, ...] = (DestinationIsHost(), DestinationIn((LOOPBACK,), negate=True))
+    host: tuple[Match, ...] = (DestinationIsHost(), DestinationIn((settings.family.loopback,), negate=True))
     if settings.node_port_networks:
         host = (DestinationIn(settings.node_port_networks), DestinationIsHost())
     shared[SERVICES].append(Rule(host, Jump(NODE_PORTS), "node ports, which must come last"))
@@ -221,7 +222,7 @@ def _choice(out: Fragment, port: ServicePort, endpoints: tuple[Endpoint, ...], s
         rules += [Rule((SeenWithin(_memory(each), port.affinity_seconds),), Jump(each)) for each in targets]
     for number, (endpoint, target) in enumerate(zip(endpoints, targets, strict=True)):
         left = len(endpoints) - number
-        comment = f"{port.display_name} -> {endpoint.ip}:{endpoint.port}"
+        comment = f"{port.display_name} -> {host_port(endpoint.ip, endpoint.port)}"
         rules.append(Rule((OneIn(left),) if left > 1 else (), Jump(target), comment))
         out.chains[target] = _endpoint(port, endpoint, target)
     return Chain(tuple(rules))

@@ -31,7 +31,7 @@ from kubeproxy.rules import (
 
 log = logging.getLogger(__name__)
 
-IP6_TABLE, BRIDGE_TABLE = TABLES = ("ip6 hardway-policy", "bridge hardway-policy")
+IP6_TABLE, BRIDGE_TABLE = TABLES = ("ip6 hardway-link-local", "bridge hardway-link-local")
 LINK_LOCAL, LINK_LOCAL_MULTICAST = "fe80::/10", "ff02::/16"
 ROUTES = Path("/proc/thread-self/net/route")
 BRIDGE_NETFILTER = Path("/proc/sys/net/bridge/bridge-nf-call-ip6tables")

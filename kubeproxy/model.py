@@ -1,6 +1,6 @@
 """Service ports with their usable endpoints, read from Services and EndpointSlices. Pure.
 
-IPv4 only: addresses of other families are left out, as in a single-stack kube-proxy.
+A port belongs to one IP family. A dual-stack Service is read once for each.
 """
 
 from __future__ import annotations
@@ -8,12 +8,12 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Iterable
 from dataclasses import dataclass
-from functools import lru_cache
 from typing import Literal, NamedTuple
 
 from apimachinery import api
 from apimachinery.api import EndpointHints, EndpointSlice, Node, Service, ServiceCIDR, ServiceSpec
 from apimachinery.nodenetwork import internal_ip
+from kubeproxy.family import IPV4, IPFamily
 
 SERVICE_NAME_LABEL = "kubernetes.io/service-name"
 PROXY_NAME_LABEL = "service.kubernetes.io/service-proxy-name"
@@ -87,9 +87,9 @@ class Location(NamedTuple):
     address: str = ""
 
 
-def location_of(node: Node) -> Location:
+def location_of(node: Node, family: IPFamily = IPV4) -> Location:
     zone = (node["metadata"].get("labels") or {}).get(ZONE_LABEL, "")
-    return Location(node["metadata"]["name"], zone, internal_ip(node, 4) or "")
+    return Location(node["metadata"]["name"], zone, internal_ip(node, family.version) or "")
 
 
 class _Candidate(NamedTuple):
@@ -118,18 +118,6 @@ def health_checks(ports: Iterable[ServicePort]) -> dict[int, HealthCheck]:
     }
 
 
-@lru_cache(maxsize=65536)
-def is_ipv4(text: str) -> bool:
-    try:
-        return ipaddress.ip_address(text).version == 4
-    except ValueError:
-        return False
-
-
-def _ipv4(addresses: Iterable[str | None]) -> tuple[str, ...]:
-    return tuple(dict.fromkeys(each for each in addresses if each and is_ipv4(each)))
-
-
 def is_proxied(service: Service) -> bool:
     """True if the service has addresses of its own that this proxy serves."""
     spec = service.get("spec", {})
@@ -139,28 +127,29 @@ def is_proxied(service: Service) -> bool:
 
 
 def service_ports(
-    service: Service, slices: Iterable[EndpointSlice], here: Location | str
+    service: Service, slices: Iterable[EndpointSlice], here: Location | str, family: IPFamily = IPV4
 ) -> list[ServicePort]:
     """The ports of `service` as seen from this node. `slices` are its EndpointSlices."""
     if not is_proxied(service):
         return []
-    slices = [each for each in slices if each.get("addressType", "IPv4") == "IPv4"]
+    slices = [each for each in slices if each.get("addressType", "IPv4") == family.name]
     location = here if isinstance(here, Location) else Location(here)
-    return [_service_port(service, port, slices, location) for port in service["spec"].get("ports") or []]
+    ports = service["spec"].get("ports") or []
+    return [_service_port(service, port, slices, location, family) for port in ports]
 
 
 def _service_port(
-    service: Service, port: api.ServicePort, slices: list[EndpointSlice], here: Location
+    service: Service, port: api.ServicePort, slices: list[EndpointSlice], here: Location, family: IPFamily
 ) -> ServicePort:
     spec, metadata = service["spec"], service["metadata"]
     protocol = str(port.get("protocol", "TCP"))
-    ready, serving = _endpoints(slices, port.get("name") or "", protocol, here.node)
+    ready, serving = _endpoints(slices, port.get("name") or "", protocol, here.node, family)
     near = [each.endpoint for each in _nearby(ready, here)]
     local = [each.endpoint for each in ready if each.endpoint.local]
     external_local = spec.get("externalTrafficPolicy") == "Local"
     ingress = (service.get("status") or {}).get("loadBalancer", {}).get("ingress") or []
-    cluster_ips = _ipv4(spec.get("clusterIPs") or [spec["clusterIP"]])
-    balancer_ips = _ipv4(each.get("ip") for each in ingress if each.get("ipMode") != "Proxy")
+    cluster_ips = family.addresses(spec.get("clusterIPs") or [spec["clusterIP"]])
+    balancer_ips = family.addresses(each.get("ip") for each in ingress if each.get("ipMode") != "Proxy")
     return ServicePort(
         namespace=metadata["namespace"],
         name=metadata["name"],
@@ -169,9 +158,9 @@ def _service_port(
         port=int(port["port"]),
         cluster_ip=cluster_ips[0] if cluster_ips else "",
         node_port=int(port.get("nodePort") or 0),
-        external_ips=_ipv4(spec.get("externalIPs") or ()),
+        external_ips=family.addresses(spec.get("externalIPs") or ()),
         load_balancer_ips=balancer_ips,
-        source_ranges=_source_ranges(spec, balancer_ips, here),
+        source_ranges=_source_ranges(spec, balancer_ips, here, family),
         affinity_seconds=_affinity(spec),
         external_local=external_local,
         internal_local=spec.get("internalTrafficPolicy") == "Local",
@@ -209,31 +198,27 @@ def _affinity(spec: ServiceSpec) -> int:
     return int(config.get("timeoutSeconds") or DEFAULT_AFFINITY_SECONDS)
 
 
-def _source_ranges(spec: ServiceSpec, balancer_ips: tuple[str, ...], here: Location) -> tuple[str, ...]:
+def _source_ranges(
+    spec: ServiceSpec, balancer_ips: tuple[str, ...], here: Location, family: IPFamily
+) -> tuple[str, ...]:
     """The clients that may use the load balancer's addresses."""
-    ranges = ipv4_ranges(spec.get("loadBalancerSourceRanges") or ())
+    ranges = family.ranges(spec.get("loadBalancerSourceRanges") or ())
     if not ranges or not here.address:
         return ranges
     node_address = ipaddress.ip_address(here.address)
     if any(node_address in ipaddress.ip_network(each) for each in ranges):
         # Some load balancers give their address to the node. Its own requests then have that source.
-        return ipv4_ranges([*ranges, *balancer_ips])
+        return family.ranges([*ranges, *balancer_ips])
     return ranges
 
 
-def service_ranges(service_cidrs: Iterable[ServiceCIDR]) -> tuple[str, ...]:
+def service_ranges(service_cidrs: Iterable[ServiceCIDR], family: IPFamily = IPV4) -> tuple[str, ...]:
     """The ranges from which Services get their ClusterIPs."""
-    return ipv4_ranges(cidr for each in service_cidrs for cidr in each["spec"].get("cidrs") or ())
-
-
-def ipv4_ranges(texts: Iterable[str]) -> tuple[str, ...]:
-    """CIDRs in canonical form. Those of the other family never match and are left out."""
-    networks = (ipaddress.ip_network(text.strip(), strict=False) for text in texts)
-    return tuple(sorted({str(network) for network in networks if network.version == 4}))
+    return family.ranges(cidr for each in service_cidrs for cidr in each["spec"].get("cidrs") or ())
 
 
 def _endpoints(
-    slices: list[EndpointSlice], port_name: str, protocol: str, node: str
+    slices: list[EndpointSlice], port_name: str, protocol: str, node: str, family: IPFamily
 ) -> tuple[list[_Candidate], list[Endpoint]]:
     """The ready endpoints, and the terminating ones that still serve, for the port called `port_name`."""
     ready: list[_Candidate] = []
@@ -246,7 +231,7 @@ def _endpoints(
             conditions = endpoint.get("conditions") or {}
             found = [
                 Endpoint(ip, number, endpoint.get("nodeName") == node)
-                for ip in _ipv4(endpoint.get("addresses", ())[:1])
+                for ip in family.addresses(endpoint.get("addresses", ())[:1])
             ]
             # An absent condition means ready, and serving (discovery/v1 EndpointConditions).
             if conditions.get("ready", True) is not False:

@@ -19,6 +19,7 @@ from componentbase import programs
 from componentbase.tasks import deadline
 from kubeproxy import drift
 from kubeproxy import rules as r
+from kubeproxy.family import IPV4, IPFamily, host_port, of_table
 from kubeproxy.rules import AddressKey, AddressSet, Chain, Key, Rule, RuleSet, ServiceKey, SlotKey, Target
 
 log = logging.getLogger(__name__)
@@ -37,22 +38,20 @@ SLOTS = "service-endpoints"
 # One map per protocol, because nft rejects a key for any transport header in a rule for one protocol.
 SLOT_MAPS = {protocol: f"{SLOTS}-{protocol}" for protocol in ("tcp", "udp", "sctp")}
 
-_SERVICE_KEY = "ipv4_addr . inet_proto . inet_service"
-_PORT_KEY = "inet_proto . inet_service"
-_SERVICE_VALUE = "ip daddr . meta l4proto . th dport"
-_PORT_VALUE = "meta l4proto . th dport"
+# The type of each verdict map's keys, and the part of a packet that is looked up. `{ip}` is the header.
+_BY_SERVICE = "{address} . inet_proto . inet_service", "{ip} daddr . meta l4proto . th dport"
+_BY_PORT = "inet_proto . inet_service", "meta l4proto . th dport"
 _MAP_KEYS = {
-    "service-nodeports": _PORT_KEY,
-    "no-endpoint-nodeports": _PORT_KEY,
-    "from-pods": "ipv4_addr",
-    "to-pods": "ipv4_addr",
+    "service-nodeports": _BY_PORT,
+    "no-endpoint-nodeports": _BY_PORT,
+    "from-pods": ("{address}", "{ip} saddr"),
+    "to-pods": ("{address}", "{ip} daddr"),
 }
-_MAP_VALUES = {
-    "service-nodeports": _PORT_VALUE,
-    "no-endpoint-nodeports": _PORT_VALUE,
-    "from-pods": "ip saddr",
-    "to-pods": "ip daddr",
-}
+
+
+def table_of(family: IPFamily, table: str = TABLE) -> str:
+    """The table of that name in this family."""
+    return f"{family.nft} {table.partition(' ')[2]}"
 
 
 class NftError(Exception):
@@ -98,8 +97,10 @@ def full(ruleset: RuleSet, present: Inventory | None = None, *, table: str = TAB
         lines += _clear(table, present, kept, ruleset)
     fresh = {name: members for name, members in ruleset.sets.items() if name not in kept}
     lines += _declare(table, ruleset.chains, fresh, ruleset.maps)
-    for protocol, name in SLOT_MAPS.items() if table == TABLE else ():
-        key = f"ip daddr . {protocol} dport . numgen random mod 2 : ip daddr . {protocol} dport"
+    family = of_table(table)
+    for protocol, name in SLOT_MAPS.items() if table == table_of(family) else ():
+        destination = f"{family.nft} daddr . {protocol} dport"
+        key = f"{destination} . numgen random mod 2 : {destination}"
         lines.append(f"add map {table} {name} {{ typeof {key}; }}")
     for name, chain in ruleset.chains.items():
         lines += _fill_chain(table, name, chain)
@@ -188,11 +189,12 @@ def _declare(
     maps: Mapping[str, Mapping[Key, r.Verdict]],
 ) -> list[str]:
     lines: list[str] = []
+    address = f"ipv{of_table(table).version}_addr"
     for name, members in sets.items():
         learnt = f" size 65535; flags dynamic,timeout; timeout {members.timeout}s;" if members.timeout else ""
-        kind = "ipv4_addr"
+        kind = address
         if members.twin or members.ports:
-            kind += " . ipv4_addr" if members.twin else " . inet_service"
+            kind += f" . {address}" if members.twin else " . inet_service"
         lines.append(f"add set {table} {name} {{ type {kind};{learnt} }}")
     for name, chain in chains.items():
         hook = chain.hook
@@ -203,13 +205,14 @@ def _declare(
         )
         lines.append(f"add chain {table} {name}{spec}")
     for name in maps:
-        kind = _MAP_KEYS.get(name, _SERVICE_KEY)
+        kind = _MAP_KEYS.get(name, _BY_SERVICE)[0].format(address=address)
         lines.append(f"add map {table} {name} {{ type {kind} : verdict; }}")
     return lines
 
 
 def _fill_chain(table: str, name: str, chain: Chain) -> list[str]:
-    return [f"add rule {table} {name} {render_rule(rule)}" for rule in chain.rules]
+    family = of_table(table)
+    return [f"add rule {table} {name} {render_rule(rule, family)}" for rule in chain.rules]
 
 
 def _elements(table: str, verb: str, name: str, items: Iterable[str]) -> list[str]:
@@ -259,20 +262,22 @@ def _slot(key: SlotKey) -> str:
     return f"{key.ip} . {key.port} . {key.slot}"
 
 
-def render_rule(rule: Rule) -> str:
-    return " ".join([*(render_match(match) for match in rule.matches), render_action(rule.action)])
+def render_rule(rule: Rule, family: IPFamily = IPV4) -> str:
+    matches = [render_match(match, family.nft) for match in rule.matches]
+    return " ".join([*matches, render_action(rule.action, family.nft)])
 
 
-def render_match(match: r.Match) -> str:
+def render_match(match: r.Match, ip: str = IPV4.nft) -> str:
+    """`ip` is nft's name of the IP header."""
     match match:
         case r.SourceIn(networks, negate):
             return _in_networks("saddr", networks, negate)
         case r.DestinationIn(networks, negate):
             return _in_networks("daddr", networks, negate)
         case r.SourceInSet(name) | r.SeenWithin(name):
-            return f"ip saddr @{name}"
+            return f"{ip} saddr @{name}"
         case r.DestinationInSet(name):
-            return f"ip daddr @{name}"
+            return f"{ip} daddr @{name}"
         case r.SourceIsHost():
             return "fib saddr type local"
         case r.DestinationIsHost():
@@ -286,7 +291,7 @@ def render_match(match: r.Match) -> str:
         case r.PortsIn(protocol, first, last):
             return f"{protocol} dport {first if first == last else f'{first}-{last}'}"
         case r.DestinationPortInSet(name, protocol):
-            return f"ip daddr . {protocol} dport @{name}"
+            return f"{ip} daddr . {protocol} dport @{name}"
         case r.Marked(negate):
             return f"meta mark & {MARK} {'==' if negate else '!='} 0"
         case r.Protocol(name):
@@ -294,7 +299,7 @@ def render_match(match: r.Match) -> str:
         case r.DestinationPort(protocol, port):
             return f"{protocol} dport {port}"
         case r.Hairpin(name, translated):
-            return f"{'ct status dnat ' if translated else ''}ip saddr . ip daddr @{name}"
+            return f"{'ct status dnat ' if translated else ''}{ip} saddr . {ip} daddr @{name}"
         case r.OneIn(count):
             return f"numgen random mod {count} 0"
         case r.OnBridge(name, by_br_netfilter):
@@ -303,7 +308,7 @@ def render_match(match: r.Match) -> str:
             return "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert }"
 
 
-def render_action(action: r.Action) -> str:
+def render_action(action: r.Action, ip: str = IPV4.nft) -> str:
     match action:
         case r.Jump(chain):
             return f"jump {chain}"
@@ -323,28 +328,28 @@ def render_action(action: r.Action) -> str:
             return f"meta mark set meta mark ^ {MARK}"
         case r.Masquerade():
             return "masquerade fully-random"
-        case r.Dnat(ip, port):
-            return f"dnat to {ip}:{port}"
+        case r.Dnat(address, port):
+            return f"dnat to {host_port(address, port)}"
         case r.KeepDestination():
-            return "dnat to ip daddr"
+            return f"dnat to {ip} daddr"
         case r.DnatSpread(targets):
-            return _to_any_target(targets)
+            return _to_any_target(targets, ip)
         case r.DnatSlot(protocol, count):
-            value = f"ip daddr . {protocol} dport . numgen random mod {count}"
-            return f"dnat ip to {value} map @{SLOT_MAPS[protocol]}"
+            value = f"{ip} daddr . {protocol} dport . numgen random mod {count}"
+            return f"dnat {ip} to {value} map @{SLOT_MAPS[protocol]}"
         case r.Lookup(name):
-            return f"{_MAP_VALUES.get(name, _SERVICE_VALUE)} vmap @{name}"
+            return f"{_MAP_KEYS.get(name, _BY_SERVICE)[1].format(ip=ip)} vmap @{name}"
         case r.Balance(chains):
             return _to_any_chain(chains)
         case r.Remember(name):
-            return f"update @{name} {{ ip saddr }}"
+            return f"update @{name} {{ {ip} saddr }}"
 
 
-def _to_any_target(targets: tuple[Target, ...]) -> str:
+def _to_any_target(targets: tuple[Target, ...], ip: str) -> str:
     if len(targets) == 1:
-        return f"dnat to {targets[0].ip}:{targets[0].port}"
+        return f"dnat to {host_port(*targets[0])}"
     table = ", ".join(f"{number} : {each.ip} . {each.port}" for number, each in enumerate(targets))
-    return f"dnat ip to numgen random mod {len(targets)} map {{ {table} }}"
+    return f"dnat {ip} to numgen random mod {len(targets)} map {{ {table} }}"
 
 
 def _to_any_chain(chains: tuple[str, ...]) -> str:

@@ -11,26 +11,30 @@ from componentbase.backoff import Backoff
 from componentbase.clock import Clock
 from kubeclient.resources import NODES
 from kubeclient.rest import ConnectionFailed, RestClient
+from kubeproxy.family import IPV4, IPFamily
 
 log = logging.getLogger(__name__)
 
 
-def primary_ip(node: Node) -> str | None:
-    """The Node's first internal IPv4 address, or else its first external one."""
+def primary_ip(node: Node, family: IPFamily = IPV4) -> str | None:
+    """The Node's first internal address of this family, or else its first external one."""
     for kind in ("InternalIP", "ExternalIP"):
         for each in o.status(node).get("addresses") or ():
-            if each["type"] == kind and ":" not in each["address"]:
+            if each["type"] == kind and family.has(each["address"]):
                 return each["address"]
     return None
 
 
-async def wait_for_primary_ip(client: RestClient, name: str, clock: Clock) -> str:
-    """The proxy may start before the kubelet has registered its Node."""
+async def wait_for_primary_ip(
+    client: RestClient, name: str, clock: Clock, family: IPFamily = IPV4
+) -> str | None:
+    """The proxy may start before the kubelet has registered its Node. That need not have IPv6."""
     backoff = Backoff(0.5, 10.0)
     while True:
         try:
-            if address := primary_ip(await client.get(NODES, name)):
-                return address
+            node = await client.get(NODES, name)
+            if primary_ip(node):
+                return primary_ip(node, family)
             problem = "the Node has no IPv4 address yet"
         except (StatusError, ConnectionFailed) as error:
             problem = str(error)

@@ -30,7 +30,7 @@ from apimachinery import api
 from apimachinery.api import NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort
 from apimachinery.objects import AnyObject
 from apimachinery.selectors import LabelSelector, from_label_selector
-from kubeproxy.model import is_ipv4
+from kubeproxy.family import IPV4, IPV6, IPFamily
 from kubeproxy.rules import (
     AddressKey,
     AddressSet,
@@ -44,6 +44,7 @@ from kubeproxy.rules import (
     Key,
     Lookup,
     Match,
+    NeighbourDiscovery,
     OpenConnection,
     PortsIn,
     Protocol,
@@ -74,11 +75,11 @@ class Pod(NamedTuple):
     ports: tuple[tuple[str, str, int], ...] = ()
 
 
-def pod_of(obj: api.Pod) -> Pod | None:
+def pod_of(obj: api.Pod, family: IPFamily = IPV4) -> Pod | None:
     """The Pod, or None if policies do not apply: without an address, terminated, or in the host's network."""
     spec, status = obj.get("spec") or {}, obj.get("status") or {}
-    ip = status.get("podIP") or ""
-    if not _needs_address(obj) or not is_ipv4(ip):
+    addresses = family.addresses([status.get("podIP"), *(each["ip"] for each in status.get("podIPs") or ())])
+    if not _needs_address(obj) or not addresses:
         return None
     # Restartable init containers are sidecars, and their named ports count too.
     containers = [*(spec.get("containers") or []), *(spec.get("initContainers") or [])]
@@ -92,7 +93,7 @@ def pod_of(obj: api.Pod) -> Pod | None:
     return Pod(
         metadata["namespace"],
         metadata["name"],
-        ip,
+        addresses[0],
         metadata.get("labels") or {},
         spec.get("nodeName", ""),
         ports,
@@ -160,6 +161,7 @@ class _Compilation:
     pods: list[Pod]
     namespaces: Mapping[str, Mapping[str, str]]
     node: str
+    family: IPFamily = IPV4
     chains: dict[str, Chain] = field(default_factory=dict)
     maps: dict[str, dict[Key, Verdict]] = field(default_factory=lambda: {FROM_PODS: {}, TO_PODS: {}})
     sets: dict[str, AddressSet] = field(default_factory=dict)
@@ -180,13 +182,14 @@ def compile_policies(
     ipvs: bool = False,
     pod_ranges: Sequence[str] = (),
     is_awaited: bool = False,
+    family: IPFamily = IPV4,
 ) -> RuleSet:
     """The rules for the pods of `node`; `namespaces` are the labels of each namespace by its name.
 
     IPVS sends packets on through the hook `output`. With `ipvs`, the rules apply there too.
     `pod_ranges` are those of the node. `is_awaited` says that a selected pod of it has no address yet.
     """
-    state = _Compilation(sorted(pods, key=lambda pod: pod[:3]), namespaces, node)
+    state = _Compilation(sorted(pods, key=lambda pod: pod[:3]), namespaces, node, family)
     ordered = sorted(policies, key=_name)
     for way in (_INGRESS, _EGRESS):
         _direction(state, [each for each in ordered if way.type in _types(each)], way)
@@ -195,6 +198,9 @@ def compile_policies(
     if is_awaited or any(_INGRESS.type in _types(each) for each in ordered):
         unknown = _drop_unknown(state, pod_ranges, also_from=is_awaited)
     checks = (*unknown, Rule((), Lookup(FROM_PODS)), Rule((), Lookup(TO_PODS)))
+    if family is IPV6:
+        # Pods of one bridge find each other with these packets. In IPv4 that is ARP, which always passes.
+        checks = (Rule((NeighbourDiscovery(),), Return()), *checks)
     state.chains[FORWARD] = Chain((known, *checks), Hook("filter", "forward", _AFTER_DNAT))
     if ipvs:
         own = Rule((SourceIsHost(),), Return())
@@ -204,7 +210,7 @@ def compile_policies(
 
 def _drop_unknown(state: _Compilation, ranges: Sequence[str], *, also_from: bool) -> list[Rule]:
     """Add the chains for addresses that no pod has reported. Returns the rules that lead there."""
-    own = tuple(each for each in ranges if is_ipv4(each.partition("/")[0]))
+    own = _of_family(state.family, ranges)
     if not own:
         return []
     networks = [ipaddress.ip_network(each, strict=False) for each in own]
@@ -219,6 +225,10 @@ def _drop_unknown(state: _Compilation, ranges: Sequence[str], *, also_from: bool
     if also_from:
         rules.append(Rule((SourceIn(own),), Jump("from-unknown")))
     return rules
+
+
+def _of_family(family: IPFamily, ranges: Iterable[str]) -> tuple[str, ...]:
+    return tuple(each for each in ranges if family.has(each.partition("/")[0]))
 
 
 def _name(policy: NetworkPolicy) -> str:
@@ -269,10 +279,10 @@ def _rules(state: _Compilation, policy: NetworkPolicy, isolated: list[Pod], way:
 
 def _peer(state: _Compilation, namespace: str, peer: NetworkPolicyPeer, way: _Direction) -> tuple[Match, ...]:
     if block := peer.get("ipBlock"):
-        if not is_ipv4(str(block["cidr"]).partition("/")[0]):
+        if not _of_family(state.family, [block["cidr"]]):
             # The other address family: an empty set, so that no packet matches.
             return _in_set(state.named_set((), "nobody"), way)
-        excepted = tuple(each for each in block.get("except") or () if is_ipv4(each.partition("/")[0]))
+        excepted = _of_family(state.family, block.get("except") or ())
         kind = SourceIn if way is _INGRESS else DestinationIn
         return (kind((block["cidr"],)), *((kind(excepted, negate=True),) if excepted else ()))
     members = {pod.ip for pod in _selected(state, namespace, peer)}

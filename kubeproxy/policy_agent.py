@@ -6,9 +6,10 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Mapping
+from typing import Any
 
 from apimachinery import objects as o
-from apimachinery.api import NetworkPolicy
+from apimachinery.api import NetworkPolicy, Pod
 from apimachinery.errors import StatusError
 from apimachinery.objects import AnyObject
 from componentbase import metrics
@@ -16,14 +17,15 @@ from componentbase.backoff import Backoff
 from componentbase.clock import Clock, RealClock
 from componentbase.policygate import NewPod
 from componentbase.tasks import Background, until_one_returns
-from kubeclient.informer import InformerFactory
+from kubeclient.informer import Informer, InformerFactory
 from kubeclient.resources import NAMESPACES, NETWORKPOLICIES, NODES, PODS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubeproxy import policy
 from kubeproxy.config import SYNC_PERIOD
+from kubeproxy.family import IPV4, IPV6, IPFamily
 from kubeproxy.linklocal import LinkLocalFilter
 from kubeproxy.metrics import policy_enforced
-from kubeproxy.nftables import Nft
+from kubeproxy.nftables import Nft, table_of
 from kubeproxy.policy_gate import Gate, InForce
 from kubeproxy.reconcile import Reconciler
 from kubeproxy.rules import RuleSet
@@ -58,7 +60,9 @@ class PolicyAgent:
     ) -> None:
         self._client = client
         self._node, self._ipvs = node, ipvs
-        self._nft = nft or Nft(policy.TABLE)
+        self._tables = {
+            IPV4: nft or Nft(policy.TABLE)
+        }  # that of IPv6 comes with the node's first such address
         self._clock = clock or RealClock()
         self._link_local = link_local or LinkLocalFilter()
         self._factory = InformerFactory(client)
@@ -99,7 +103,8 @@ class PolicyAgent:
                 await self._enforce()
 
     async def _enforce(self) -> None:
-        for informer in (*map(self._factory.informer, _RESOURCES), self._nodes):
+        informers: list[Informer[Any]] = [self._factory.informer(resource) for resource in _RESOURCES]
+        for informer in (*informers, self._nodes):
             informer.add_handler(self._touch, lambda old, new: self._touch(new), self._touch)
         async with asyncio.TaskGroup() as group:
             group.create_task(self._factory.run(), name="policy-informers")
@@ -149,11 +154,12 @@ class PolicyAgent:
 
         await until_one_returns(self._clock.sleep(seconds), asked())
 
-    def _compile(self, policies: list[NetworkPolicy]) -> tuple[RuleSet, list[policy.Pod], bool]:
-        """The rules, the node's pods that they know, and whether a selected pod still has no address."""
+    def _compile(
+        self, policies: list[NetworkPolicy], family: IPFamily, *, is_awaited: bool
+    ) -> tuple[RuleSet, list[policy.Pod]]:
+        """The rules of one family, and the node's pods that they know."""
         objects = self._factory.informer(PODS).store.list()
-        pods = [pod for each in objects if (pod := policy.pod_of(each)) is not None]
-        is_awaited = any(policy.awaits_isolation(each, policies, self._node) for each in objects)
+        pods = [pod for each in objects if (pod := policy.pod_of(each, family)) is not None]
         rules = policy.compile_policies(
             policies,
             pods,
@@ -162,22 +168,48 @@ class PolicyAgent:
             ipvs=self._ipvs,
             pod_ranges=self._pod_ranges(),
             is_awaited=is_awaited,
+            family=family,
         )
-        return rules, [pod for pod in pods if pod.node == self._node], is_awaited
+        return rules, [pod for pod in pods if pod.node == self._node]
+
+    def _notice_ipv6(self, own_pods: list[Pod]) -> None:
+        """Some network plugins ignore the ranges of nodes, so a pod's address counts too."""
+        has_range = any(IPV6.has(each.partition("/")[0]) for each in self._pod_ranges())
+        if IPV6 not in self._tables and (has_range or any(policy.pod_of(each, IPV6) for each in own_pods)):
+            self._tables[IPV6] = Nft(table_of(IPV6, policy.TABLE))
+
+    async def _program(self, wanted: Mapping[IPFamily, RuleSet], pod_on_the_bridge: str) -> bool:
+        """True if a rule has changed."""
+        before = self._reconciler.programmed or {}
+        changes = [
+            await self._tables[family].program(before.get(family), rules) for family, rules in wanted.items()
+        ]
+        await self._link_local.program(pod_on_the_bridge, anew=not before)
+        self._reconciler.programmed = wanted
+        return any(changes)
 
     async def _sync(self) -> None:
         started = self._clock.monotonic()
         policies = self._factory.informer(NETWORKPOLICIES).store.list()
         if policies:
             self._gate.open()
-        wanted, own, is_awaited = self._compile(policies)
-        isolated = len(wanted.maps[policy.FROM_PODS].keys() | wanted.maps[policy.TO_PODS].keys())
+        objects = [
+            each
+            for each in self._factory.informer(PODS).store.list()
+            if o.spec(each).get("nodeName") == self._node
+        ]
+        self._notice_ipv6(objects)
+        is_awaited = any(policy.awaits_isolation(each, policies, self._node) for each in objects)
+        compiled = {family: self._compile(policies, family, is_awaited=is_awaited) for family in self._tables}
+        wanted = {family: rules for family, (rules, _) in compiled.items()}
+        own = [pod for _, pods in compiled.values() for pod in pods]
+        isolated = max(
+            len(each.maps[policy.FROM_PODS].keys() | each.maps[policy.TO_PODS].keys())
+            for each in wanted.values()
+        )
 
-        before = self._reconciler.programmed
-        changed = await self._nft.program(before, wanted)
-        on_the_bridge = own[0].ip if own and (isolated or is_awaited) else ""
-        await self._link_local.program(on_the_bridge, anew=before is None)
-        self._reconciler.programmed = wanted
+        on_the_bridge = next((pod.ip for pod in own if IPV4.has(pod.ip)), "")
+        changed = await self._program(wanted, on_the_bridge if isolated or is_awaited else "")
         self._has_synced = True
         self._gate.report_rules(InForce({(pod.namespace, pod.name, pod.ip) for pod in own}, is_awaited))
         if not policies:
@@ -189,8 +221,11 @@ class PolicyAgent:
         if changed:
             log.info("policies programmed", extra={"isolated": isolated, "seconds": f"{seconds:.3f}"})
 
-    async def _differences(self, programmed: RuleSet) -> list[str]:
-        return [*await self._nft.differences(programmed), *await self._link_local.differences()]
+    async def _differences(self, programmed: Mapping[IPFamily, RuleSet]) -> list[str]:
+        found = await self._link_local.differences()
+        for family, rules in programmed.items():
+            found += await self._tables[family].differences(rules)
+        return found
 
     def _namespaces(self) -> dict[str, Mapping[str, str]]:
         """The labels of each namespace."""
@@ -199,7 +234,7 @@ class PolicyAgent:
     def _pod_ranges(self) -> list[str]:
         node = self._nodes.store.get(self._node)
         spec = (node.get("spec") or {}) if node else {}
-        return [each for each in spec.get("podCIDRs") or [spec.get("podCIDR")] if each]
+        return [each for each in spec.get("podCIDRs") or [spec.get("podCIDR", "")] if each]
 
     def _role_of(self, new: NewPod) -> policy.Role:
         pod = policy.Pod(new.namespace, new.name, new.ip, new.labels, self._node)

@@ -20,6 +20,7 @@ from kubeclient.triggertime import trigger_time
 from kubeproxy import compiler, conntrack, metrics, nftables
 from kubeproxy.compiler import Settings
 from kubeproxy.config import MIN_SYNC_PERIOD, SYNC_PERIOD
+from kubeproxy.family import IPV4, host_port
 from kubeproxy.model import (
     HEADLESS_LABEL,
     PROXY_NAME_LABEL,
@@ -73,7 +74,7 @@ class Backend(Protocol):
 
 
 class Proxy:
-    """Keeps the rules of one node in line with Services and EndpointSlices."""
+    """Keeps one node's rules for one IP family in line with Services and EndpointSlices."""
 
     def __init__(
         self,
@@ -94,19 +95,21 @@ class Proxy:
         self._node = node
         self._mode = mode
         self._settings = settings
-        self._backend: Backend = backend or nftables.Nft()
+        self._family = settings.family
+        self._metrics = metrics.SyncMetrics(mode, self._family.name)
+        self._backend: Backend = backend or nftables.Nft(nftables.table_of(self._family))
         self._rules = rules
-        self._flows = conntrack.Cleaner() if tracked else None
+        self._flows = conntrack.Cleaner(self._family, self._metrics) if tracked else None
         self._clock = RealClock()
         self._dirty_since: float | None = None
         self._reconciler = Reconciler(
-            mode,
+            mode if self._family is IPV4 else f"{mode} {self._family.name}",
             self.sync,
             self._check_periodically,
             self._clock,
             min_sync_period=min_sync_period,
             sync_period=sync_period,
-            on_failure=metrics.sync_failures(mode).inc,
+            on_failure=self._metrics.failures.inc,
         )
         self._ports: list[ServicePort] = []
         self._cache: dict[str, tuple[Signature, list[tuple[ServicePort, Fragment]]]] = {}
@@ -129,7 +132,7 @@ class Proxy:
         """Drop packets to the unallocated addresses of these ranges."""
 
         def update(*_: ServiceCIDR) -> None:
-            ranges = service_ranges(informer.store.list())
+            ranges = service_ranges(informer.store.list(), self._family)
             self._settings = dataclasses.replace(self._settings, service_cidrs=ranges)
             self._touch()
 
@@ -147,11 +150,11 @@ class Proxy:
 
     def _on_node_update(self, old: Node, new: Node) -> None:
         """Rules depend only on the node's zone and address, so the reports of its kubelet need no sync."""
-        if location_of(old) != location_of(new):
+        if location_of(old, self._family) != location_of(new, self._family):
             self._touch()
 
     def _touch(self) -> None:
-        metrics.last_queued.set_to_current_time()
+        self._metrics.last_queued.set_to_current_time()
         if self._dirty_since is None:
             self._dirty_since = self._clock.monotonic()
         self._reconciler.touch()
@@ -200,7 +203,7 @@ class Proxy:
         self._slice_changes.taken_up()
         triggers = len(self._trigger_times)
         is_full = self._reconciler.programmed is None
-        log.log(V2, f"Syncing {self._mode} rules", extra={"ipFamily": metrics.FAMILY, "fullSync": is_full})
+        log.log(V2, f"Syncing {self._mode} rules", extra={"ipFamily": self._family.name, "fullSync": is_full})
         try:
             compiled = self._compile()
             ports = [port for port, _ in compiled]
@@ -230,12 +233,14 @@ class Proxy:
     def _report(self, seconds: float, triggers: int, *, is_full: bool, changed: bool) -> None:
         """`triggers` is the number of trigger times that this sync has covered."""
         self.last_synced = time.time()
-        metrics.sync_seconds.observe(seconds)
-        (metrics.full_sync_seconds if is_full else metrics.partial_sync_seconds).observe(seconds)
-        metrics.last_synced.set(self.last_synced)
-        metrics.count_ports(self._ports)
+        self._metrics.sync_seconds.observe(seconds)
+        (self._metrics.full_sync_seconds if is_full else self._metrics.partial_sync_seconds).observe(seconds)
+        self._metrics.last_synced.set(self.last_synced)
+        self._metrics.count_ports(self._ports)
         for _ in range(triggers):
-            metrics.programming_seconds.observe(max(0.0, self.last_synced - self._trigger_times.popleft()))
+            self._metrics.programming_seconds.observe(
+                max(0.0, self.last_synced - self._trigger_times.popleft())
+            )
         log.log(
             V2, "SyncProxyRules complete", extra={"elapsed": f"{seconds * 1000:.3f}ms", "changed": changed}
         )
@@ -248,7 +253,7 @@ class Proxy:
             if name := (metadata.get("labels") or {}).get(SERVICE_NAME_LABEL):
                 slices[f"{metadata['namespace']}/{name}"].append(each)
         node = self._nodes.store.get(self._node)
-        here = location_of(node) if node else Location(self._node)
+        here = location_of(node, self._family) if node else Location(self._node)
         cache: dict[str, tuple[Signature, list[tuple[ServicePort, Fragment]]]] = {}
         # If two services claim one address, the older one gets it.
         services = sorted(self._services.store.list(), key=_age)
@@ -271,7 +276,7 @@ class Proxy:
     ) -> list[tuple[ServicePort, Fragment]]:
         """A Service that cannot be read has no rules until it changes. All others keep theirs."""
         with Contained(log, "Service has no rules", service=key(service)):
-            ports = service_ports(service, slices, here)
+            ports = service_ports(service, slices, here, self._family)
             log.debug("Service updated ports", extra={"service": key(service), "portCount": len(ports)})
             _log_endpoints(ports)
             return [(port, self._rules.compile_port(port, self._settings)) for port in ports]
@@ -282,7 +287,7 @@ def _log_endpoints(ports: Iterable[ServicePort]) -> None:
     if not log.isEnabledFor(V3):
         return
     for port in ports:
-        endpoints = [f"{endpoint.ip}:{endpoint.port}" for endpoint in port.cluster]
+        endpoints = [host_port(endpoint.ip, endpoint.port) for endpoint in port.cluster]
         details = {"portName": port.display_name, "endpoints": endpoints}
         log.log(V3, "Setting endpoints for service port name", extra=details)
 

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
 from kubeproxy import rules as r
+from kubeproxy.family import FAMILIES
 from kubeproxy.rules import AddressKey, Chain, Key, PortKey, Rule, RuleSet, ServiceKey, SlotKey
 
 
@@ -49,6 +50,7 @@ class _Translated(Exception):
     """The packet is accepted or translated: the rest of the hook is skipped."""
 
 
+_LOOPBACKS = tuple(family.loopback for family in FAMILIES)
 _POINTS = {True: ("output", "postrouting"), False: ("prerouting", "forward", "postrouting")}
 
 
@@ -113,7 +115,7 @@ class Tracer:
             case r.SourceIsHost():
                 return packet.source in self._host
             case r.DestinationIsHost():
-                return packet.destination in self._host or _within(packet.destination, ("127.0.0.0/8",))
+                return packet.destination in self._host or _within(packet.destination, _LOOPBACKS)
             case r.NewConnection():
                 return True
             case r.OpenConnection() | r.InvalidState() | r.OnBridge() | r.NeighbourDiscovery():

@@ -32,7 +32,9 @@ SETTINGS = Settings(cluster_cidrs=("10.200.0.0/16",))
 SERVER = """
 import socket, sys, threading
 name = sys.argv[1]
-tcp = socket.create_server(("0.0.0.0", 8080))
+both = socket.has_dualstack_ipv6()
+family = socket.AF_INET6 if both else socket.AF_INET
+tcp = socket.create_server(("", 8080), family=family, dualstack_ipv6=both)
 udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); udp.bind(("0.0.0.0", 8080))
 def datagrams():
     while True:
@@ -42,7 +44,7 @@ threading.Thread(target=datagrams, daemon=True).start()
 print("ready", flush=True)
 while True:
     peer, address = tcp.accept()
-    with peer: peer.sendall(f"{name} {address[0]}".encode())
+    with peer: peer.sendall(f"{name} {address[0].removeprefix('::ffff:')}".encode())
 """
 REQUEST = """
 import json, socket, sys

@@ -51,7 +51,7 @@ def test_every_mode_has_its_back_end(mode: str, expected: object, caplog: pytest
 def test_what_other_modes_left_is_taken_away(
     mode: str, removed: set[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert backends._removers().keys() == {*MODES, "policies"}
+    assert backends._removers().keys() == {*MODES, "policies", "nftables IPv6", "iptables IPv6"}
     called: set[str] = set()
 
     def remover(name: str) -> backends.Remover:

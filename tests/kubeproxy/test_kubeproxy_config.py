@@ -33,7 +33,7 @@ nftables:
     )
     parsed = config.load(path)
     assert parsed.kubeconfig == "/etc/kubernetes/kube-proxy.kubeconfig"
-    assert parsed.cluster_cidrs == ("10.200.0.0/16",)
+    assert parsed.cluster_cidrs == ("10.200.0.0/16", "fd00::/64")
     assert parsed.healthz_bind_address == "0.0.0.0:10256"
     assert parsed.metrics_bind_address == "127.0.0.1:10249"
     assert parsed.node_port_addresses == ("10.240.0.0/24",)

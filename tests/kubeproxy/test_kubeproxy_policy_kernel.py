@@ -110,7 +110,7 @@ def test_link_local_addresses_are_closed_while_a_pod_is_isolated(net: Network) -
     net.on_node(link_local.program(POD_ONE, anew=True))
     assert not reaches_neighbour()
     assert net.on_node(link_local.differences()) == []
-    net.inside("node", "nft", "flush table ip6 hardway-policy")
+    net.inside("node", "nft", "flush table ip6 hardway-link-local")
     assert net.on_node(link_local.differences()) == ["chain link-local"]
     net.on_node(link_local.program(POD_ONE, anew=True))
     assert not reaches_neighbour()

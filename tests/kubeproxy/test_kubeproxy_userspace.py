@@ -251,7 +251,7 @@ def test_ten_times_the_allowed_connections_in_turn(monkeypatch: pytest.MonkeyPat
     async def test() -> None:
         async with world() as net, serving(named("a")) as end:
             monkeypatch.setattr("kubeproxy.userspace.tcp.MAX_CONNECTIONS", 1)
-            await net.lead(end)
+            await net.set_service(end)
             for _ in range(10):
                 assert await net.request() == "a"
                 await eventually(lambda: not net.backend._relays.addresses)
