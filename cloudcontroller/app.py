@@ -11,8 +11,8 @@ from cloudcontroller.nodes.controllers import NodeController, NodeLifecycleContr
 from cloudcontroller.routes.controller import RouteController
 from cloudcontroller.runtime import Options
 from cloudcontroller.services.controller import ServiceController
+from componentbase import dualstack, tasks, wellknown
 from componentbase import log as logs
-from componentbase import tasks, wellknown
 from componentbase.flags import Flags, Values
 from kubeclient.manager import process
 from kubeclient.manager.loops import run_controllers
@@ -86,6 +86,8 @@ def to_options(values: Values) -> Options:
         raise BadFlags("--concurrent-service-syncs must be at least 1")
     if values.allocate_node_cidrs and values.configure_cloud_routes and not values.cluster_cidr:
         raise BadFlags("--configure-cloud-routes needs --cluster-cidr")
+    if values.cluster_cidr:
+        dualstack.parse_ranges(values.cluster_cidr, "--cluster-cidr")
     given = values.as_dict()
     known = {name: given[name] for name in Options.__dataclass_fields__ if name in given}
     return Options(**known, cloud=load_cloud(values.cloud_provider, values.cloud_config))

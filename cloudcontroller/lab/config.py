@@ -5,6 +5,7 @@ router: {netns: /run/hardway/router.netns}
 balancers: {pool: 10.240.1.0/27}                     # without it there are no load balancers
 instances:
   - {name: worker-0, address: 10.240.0.20, type: host, zone: "", region: ""}
+  - {name: worker-1, address: "10.240.0.21,fd00:10:240::21"}   # dual stack
 """
 
 from __future__ import annotations
@@ -80,7 +81,10 @@ def _instance(where: str, cluster: str, entry: Mapping[str, Any]) -> tuple[str, 
         raise BadCloudConfig(f"{where}: name and address are required")
     return str(name), Instance(
         provider_id=f"lab://{cluster}/{name}",
-        addresses=(("InternalIP", str(address)), ("Hostname", str(name))),
+        addresses=(
+            *(("InternalIP", each.strip()) for each in str(address).split(",")),
+            ("Hostname", str(name)),
+        ),
         instance_type=str(entry.get("type") or ""),
         zone=str(entry.get("zone") or ""),
         region=str(entry.get("region") or ""),

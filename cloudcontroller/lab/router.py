@@ -74,7 +74,8 @@ class Router:
     # -- commands --------------------------------------------------------------------------------------------
 
     async def _shown(self, protocol: str) -> list[dict[str, str]]:
-        output = await self._run("ip", "-j", "route", "show", "proto", protocol)
+        # Without `table all`, ip shows only IPv4.
+        output = await self._run("ip", "-j", "route", "show", "table", "all", "proto", protocol)
         return list(orjson.loads(output or b"[]"))
 
     async def _delete(self, *words: str) -> None:
@@ -99,7 +100,7 @@ class Router:
 
 
 def _with_mask(destination: str) -> str:
-    return destination if "/" in destination else f"{destination}/32"
+    return destination if "/" in destination else str(ipaddress.ip_network(destination))
 
 
 def route_words(address: str, gateways: Sequence[str]) -> list[str]:

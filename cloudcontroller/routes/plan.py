@@ -12,6 +12,7 @@ from apimachinery.api import Node
 from apimachinery.objects import Object
 from cloudcontroller.cloud import Route
 from cloudcontroller.nodes import conditions
+from componentbase import dualstack
 
 CONDITION = "NetworkUnavailable"
 
@@ -27,7 +28,7 @@ class Plan:
 
 def compute_plan(nodes: Sequence[Node], routes: Sequence[Route], cluster_cidr: str) -> Plan:
     """One route per pod CIDR. Only routes inside the cluster CIDR are ever deleted."""
-    cluster = ipaddress.ip_network(cluster_cidr)
+    clusters = dualstack.parse_ranges(cluster_cidr, "--cluster-cidr")
     wanted: dict[str, tuple[Route, ...]] = {}
     for node in nodes:
         mine = []
@@ -42,7 +43,7 @@ def compute_plan(nodes: Sequence[Node], routes: Sequence[Route], cluster_cidr: s
     stale = {
         route
         for route in existing - needed
-        if _inside(route.cidr, cluster)
+        if any(_inside(route.cidr, cluster) for cluster in clusters)
         # If a node merely has no address at the moment, the route to its CIDR stays. If the address has
         # changed, creating the new route replaces the old one.
         and (route.cidr not in claimed)

@@ -87,6 +87,8 @@ def choose_address(
     It is the present one (`held`, or in its status), or else the requested one (`spec.loadBalancerIP`), or
     else the lowest free one. Raises AddressUnavailable.
     """
+    if "IPv4" not in (service["spec"].get("ipFamilies") or ["IPv4"]):
+        raise AddressUnavailable("load balancers have only IPv4, so the Service needs that family too")
     wanted = service["spec"].get("loadBalancerIP") or ""
     have = [ip for ip in (*held, *ingress_ips(service)) if ip not in taken and _within(ip, pool)]
     if have and wanted in ("", have[0]):

@@ -60,6 +60,11 @@ def addresses(topology: Topology) -> dict[str, str]:
         "services": str(network.services),
         "clusterDNS": network.cluster_dns,
         "clusterDomain": network.cluster_domain,
+        **(
+            {"ipv6.pods": str(ipv6.pods), "ipv6.services": str(ipv6.services)}
+            if (ipv6 := network.ipv6)
+            else {}
+        ),
     }
 
 

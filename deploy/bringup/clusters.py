@@ -17,7 +17,7 @@ from apimachinery.userfiles.nodes import Node
 from deploy import topology
 from deploy.plan import folder, sizes
 from deploy.plan.state import State
-from deploy.system import rootless
+from deploy.system import kernel, rootless
 from deploy.topology import TOPOLOGIES, TopologyError
 
 DEFAULT = TOPOLOGIES / "lab.yaml"
@@ -76,8 +76,9 @@ def settle_up(
     controllers: int | None,
     workers: int | None,
     tracing: bool | None = None,
+    ip_family: str | None = None,
 ) -> Path:
-    """The topology file for `up`, after changing the cluster's size and its tracing if asked.
+    """The topology file for `up`, after changing the cluster's size, tracing and IP family if asked.
 
     Raises TopologyError, and Busy if another command changes the cluster.
     """
@@ -86,6 +87,8 @@ def settle_up(
             raise TopologyError(f"--controllers, --workers: the topology {named} lists its hosts itself")
         if tracing is not None:
             raise TopologyError(f"--tracing: set the field `tracing` in the topology {named}")
+        if ip_family is not None:
+            raise TopologyError(f"--ip-family: set the field `network.ipFamily` in the topology {named}")
         return find(named, name, root)
     kept = root / KEPT
     before = read(kept if kept.exists() else DEFAULT)
@@ -95,6 +98,8 @@ def settle_up(
     wanted = sizes.sized(sizes.named(before, name or before["name"]), controllers, workers)
     if tracing is not None:
         wanted["tracing"] = tracing
+    if ip_family is not None:
+        wanted = _with_ip_family(wanted, ip_family, exists=(root / "hosts").exists())
     if wanted == before:
         return kept if kept.exists() else DEFAULT
     # Without root, the lock is inside the cluster, where the whole command runs again.
@@ -102,6 +107,18 @@ def settle_up(
         if (root / "hosts").exists():
             _refuse_fewer(read(kept if kept.exists() else DEFAULT), wanted)
         return write(root, wanted)
+
+
+def _with_ip_family(document: sizes.Document, ip_family: str, *, exists: bool) -> sizes.Document:
+    """A refusal must come before the file is written, or every later `up` would meet it too."""
+    was_dual = topology.parse(document).network.ipv6 is not None
+    if ip_family == "dual" and not kernel.has_ipv6():
+        raise TopologyError(f"--ip-family: {kernel.NO_IPV6}")
+    if ip_family != "dual" and was_dual and exists:
+        raise TopologyError(
+            "--ip-family: nodes and Services have addresses of IPv6, so it cannot be taken away"
+        )
+    return {**document, "network": {**document["network"], "ipFamily": ip_family}}
 
 
 def refuse_foreign(found: str, name: str | None, root: Path) -> None:

@@ -244,6 +244,14 @@ def _tunnels() -> CheckResult:
     return CheckResult("tunnels", not error, error or "VXLAN devices can be made", advice)
 
 
+def _ipv6() -> CheckResult:
+    if not kernel.has_ipv6():
+        return CheckResult("IPv6", False, kernel.NO_IPV6, "set `network: {ipFamily: ipv4}`")
+    if not (installed.cni_folder() / "bridge").exists():
+        return CheckResult("IPv6", False, "dual stack needs the CNI plugins", "hardway install-packages")
+    return CheckResult("IPv6", True, "the kernel has it")
+
+
 def _memory() -> CheckResult:
     fields = dict(
         line.split(":", 1) for line in Path("/proc/meminfo").read_text().splitlines() if ":" in line
@@ -381,6 +389,8 @@ def examine(topology: Topology, state: Path, *, cluster_up: bool) -> Iterator[Ch
                 yield extras.ipvs(topology.network.ipvs_scheduler)
         yield _bridge_filter()
         yield capability_note()
+    if topology.network.ipv6:
+        yield _ipv6()
     yield _inotify(topology)
     yield _memory()
     yield addresses(topology)

@@ -32,12 +32,15 @@ def drop_outdated(host: Path, network: Network) -> None:
     """
     file = host / configs.CNI_CONF.lstrip("/")
     try:
-        mtu = json.loads(file.read_bytes())["plugins"][0].get("mtu")
+        bridge = json.loads(file.read_bytes())["plugins"][0]
+        mtu = bridge.get("mtu")
+        lacks_ipv6 = network.ipv6 is not None and len(bridge["ipam"]["ranges"]) < 2
     except FileNotFoundError:
         return
     except (ValueError, LookupError, AttributeError, TypeError):
-        mtu = "unreadable"
-    if mtu != network.pod_mtu if network.has_pod_network else _is_ours(file):
+        mtu, lacks_ipv6 = "unreadable", False
+    is_outdated = mtu != network.pod_mtu or lacks_ipv6
+    if is_outdated if network.has_pod_network else _is_ours(file):
         file.unlink()
 
 

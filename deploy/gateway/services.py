@@ -123,7 +123,11 @@ def _through_nodes(
     def target(node: str) -> Target:
         if port.get("nodePort"):
             return Target(nodes[node], port["nodePort"])
-        return Target(spec.get("clusterIP", ""), port["port"], via=nodes[node])  # it has no node ports
+        # It has no node ports. The gateway reaches only the IPv4 address of a dual-stack Service.
+        address = next(
+            (each for each in spec.get("clusterIPs") or () if "." in each), spec.get("clusterIP", "")
+        )
+        return Target(address, port["port"], via=nodes[node])
 
     usable = list(nodes)
     if spec.get("externalTrafficPolicy") == "Local":  # a node without a pod drops the packets

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from componentbase import linux
 from deploy.topology import Host, Network
+from deploy.topology.model import IPV6_SUBNET
 
 BRIDGE = "lab0"
 # Pods' routes pass through the router and leave by the interface they came from. It must not send ICMP
@@ -39,6 +40,15 @@ HOST_SYSCTLS = {
     "net/ipv4/conf/all/send_redirects": "0",
     "net/ipv4/conf/default/send_redirects": "0",
     "net/bridge/bridge-nf-call-iptables": "1",
+}
+# Only in a dual-stack cluster. Its addresses are all planned, so no interface needs to wait a second and
+# ask if another has the same (duplicate address detection).
+IPV6_SYSCTLS = {
+    "net/ipv6/conf/all/disable_ipv6": "0",
+    "net/ipv6/conf/default/disable_ipv6": "0",
+    "net/ipv6/conf/all/forwarding": "1",
+    "net/ipv6/conf/default/accept_dad": "0",
+    "net/bridge/bridge-nf-call-ip6tables": "1",
 }
 # Pods have `route_localnet` if the load balancers are in 127.0.0.0/8. So they would accept frames that a
 # neighbour addresses to their loopback. Packets to a load balancer go to the node, which translates them.
@@ -66,6 +76,7 @@ def router_plan(network: Network) -> list[str]:
         "link set lo up",
         f"link add {BRIDGE} type bridge",
         f"address add {network.router} dev {BRIDGE}",
+        *_ipv6_address(network, str(network.router.ip), BRIDGE),
         f"link set {BRIDGE} up",
     ]
 
@@ -80,12 +91,20 @@ def cable_plan(host: Host, pid: int) -> list[str]:
 
 
 def host_plan(host: Host, network: Network) -> list[str]:
-    """The commands inside the host: its address and default route."""
+    """The commands inside the host: its address and default route, in each family."""
     return [
         "link set lo up",
         f"address add {host.address}/{network.router.network.prefixlen} dev eth0",
+        *_ipv6_address(network, host.address, "eth0"),
         "link set eth0 up",
-        f"route add default via {network.router.ip}",
+        *(f"route add default via {gateway}" for gateway in network.addresses_of(str(network.router.ip))),
+    ]
+
+
+def _ipv6_address(network: Network, address: str, device: str) -> list[str]:
+    """The command that gives a device the IPv6 address which goes with this one of IPv4, if there is one."""
+    return [
+        f"address add {each}/{IPV6_SUBNET} dev {device} nodad" for each in network.addresses_of(address)[1:]
     ]
 
 
@@ -124,12 +143,12 @@ def open_router(path: Path, network: Network) -> bool:
     if is_namespace(path):
         return False
     path.touch(mode=0o600)
-    _pin_fresh(path)
+    _pin_fresh(path, ROUTER_SYSCTLS | (IPV6_SYSCTLS if network.ipv6 else {}))
     run(path, router_plan(network))
     return True
 
 
-def _pin_fresh(path: Path) -> None:
+def _pin_fresh(path: Path, sysctls: dict[str, str]) -> None:
     """Mount a new network namespace on `path`. A child makes it, so this process stays in its own."""
     ours, theirs = socket.socketpair()
     pid = os.fork()
@@ -138,7 +157,7 @@ def _pin_fresh(path: Path) -> None:
         try:
             ours.close()
             linux.unshare(linux.CLONE_NEWNET)
-            set_sysctls(ROUTER_SYSCTLS)
+            set_sysctls(sysctls)
             theirs.sendall(b"made")
             theirs.recv(1)
             code = 0
@@ -169,6 +188,8 @@ def close_router(path: Path) -> None:
 def connect_host(router: Path, host: Host, network: Network, pid: int) -> None:
     """Connect the host to the bridge, after removing the interface of its previous run."""
     run(router, [f"link delete {host.name}"], force=True)
+    for name, value in IPV6_SYSCTLS.items() if network.ipv6 else ():
+        _feed(pid, ["tee", f"/proc/sys/{name}"], value)  # as in `set_sysctls`, the kernel may lack one
     run(router, cable_plan(host, pid))
     run(f"/proc/{pid}/ns/net", host_plan(host, network))
 

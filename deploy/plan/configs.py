@@ -5,14 +5,14 @@ from __future__ import annotations
 import ipaddress
 import json
 import uuid
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePath
 from typing import Any
 
 import yaml
 
-from componentbase import wellknown
+from componentbase import dualstack, wellknown
 from componentbase.flags import parse_duration
 from deploy.plan import balancer, handlers
 from deploy.plan.units import (
@@ -31,6 +31,7 @@ from deploy.topology import Handler, Host, Topology
 from deploy.topology.fields import PROXY_MODES
 
 PAUSE_IMAGE = "registry.k8s.io/pause:3.9"
+DEFAULT_ROUTES = {4: "0.0.0.0/0", 6: "::/0"}
 CNI_CONF = "/etc/cni/net.d/10-bridge.conflist"
 CNI_LEASES = "/run/cni/networks"
 CNI_BIN = "/opt/cni/bin"  # the plugins on a simulated node, where DaemonSets add theirs
@@ -121,7 +122,9 @@ def resolv_conf(topology: Topology, machine: Machine) -> str:
     return f"{note}\noptions timeout:1 attempts:1\n"
 
 
-def _bridge(subnet: str, routes: list[dict[str, str]], mtu: int | None) -> dict[str, Any]:
+def _bridge(
+    subnets: Sequence[dualstack.Network], routes: list[dict[str, str]], mtu: int | None
+) -> dict[str, Any]:
     """The settings of the CNI plugin `bridge`. Pods get `routes` beside their default route."""
     bridge: dict[str, Any] = {
         "type": "bridge",
@@ -131,8 +134,8 @@ def _bridge(subnet: str, routes: list[dict[str, str]], mtu: int | None) -> dict[
         "hairpinMode": True,
         "ipam": {
             "type": "host-local",
-            "ranges": [[{"subnet": subnet}]],
-            "routes": [{"dst": "0.0.0.0/0"}, *routes],
+            "ranges": [[{"subnet": str(subnet)}] for subnet in subnets],
+            "routes": [*({"dst": DEFAULT_ROUTES[subnet.version]} for subnet in subnets), *routes],
             # Leases of containers that exited in a crash must not survive a restart of the host.
             "dataDir": CNI_LEASES,
         },
@@ -152,6 +155,8 @@ def cni_conflist(
 ) -> str:
     """The CNI configuration of the hard way: a bridge per node, with addresses from its range `subnet`.
 
+    A dual-stack node has two ranges, with a comma between them.
+
     With `routed`, pods send to their neighbours through the node too, so its rules see those packets without
     br_netfilter. Routes to the two halves of the range win over the one that the pod's address brings.
 
@@ -160,8 +165,9 @@ def cni_conflist(
     no plugins.
     """
     local = [{"dst": str(balancers)}] if balancers is not None and balancers.is_loopback else []
-    halves = [{"dst": str(half)} for half in ipaddress.IPv4Network(subnet).subnets()] if routed else []
-    bridge = _bridge(subnet, [*halves, *local], mtu)
+    subnets = dualstack.parse_ranges(subnet, "podCIDRs")
+    halves = [{"dst": str(half)} for each in subnets for half in each.subnets()] if routed else []
+    bridge = _bridge(subnets, [*halves, *local], mtu)
     portmap = {"type": "portmap", "capabilities": {"portMappings": True}}
     tuned = (
         [{"type": "tuning", "sysctl": {"net.ipv4.conf.eth0.route_localnet": "1"}}] if local and tuning else []
@@ -326,7 +332,7 @@ def kube_proxy_config(topology: Topology, *, real: bool = False) -> str:
             "mode": topology.network.proxy_mode if topology.network.has_proxy else PROXY_MODES[0],
             **({"conntrack": {"maxPerCore": 0}} if real else {}),
             **(ipvs if topology.network.proxy_mode == "ipvs" else {}),
-            "clusterCIDR": str(topology.network.pods),
+            "clusterCIDR": topology.network.pod_ranges,
             "healthzBindAddress": f"0.0.0.0:{wellknown.PROXY_HEALTH_PORT}",
             "metricsBindAddress": f"127.0.0.1:{wellknown.PROXY_METRICS_PORT}",
         }
@@ -376,7 +382,12 @@ def cloud_config(topology: Topology) -> str:
     if pool is not None:
         document["balancers"] = {"pool": str(pool)}
     document["instances"] = [
-        {"name": host.name, "address": host.address, "type": "lab.host"} for host in topology.nodes
+        {
+            "name": host.name,
+            "address": ",".join(topology.network.addresses_of(host.address)),
+            "type": "lab.host",
+        }
+        for host in topology.nodes
     ]
     return _yaml(document)
 

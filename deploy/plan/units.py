@@ -173,7 +173,7 @@ def _apiserver(topology: Topology, host: Host) -> Unit:
         "service-account-issuer": f"https://kubernetes.default.svc.{topology.network.cluster_domain}",
         "service-account-key-file": f"{PKI}/service-account.pem",
         "service-account-signing-key-file": f"{PKI}/service-account-key.pem",
-        "service-cluster-ip-range": str(topology.network.services),
+        "service-cluster-ip-range": topology.network.service_ranges,
         "service-node-port-range": wellknown.NODE_PORTS,
         "tls-cert-file": f"{PKI}/apiserver.pem",
         "tls-cipher-suites": ",".join(TLS_SUITES),
@@ -183,6 +183,7 @@ def _apiserver(topology: Topology, host: Host) -> Unit:
 
 
 def _controllers(topology: Topology, host: Host) -> Unit:
+    mask_flag = "node-cidr-mask-size-ipv4" if topology.network.ipv6 else "node-cidr-mask-size"
     flags = {
         "kubeconfig": f"{ETC}/controller-manager.kubeconfig",
         "leader-elect": "true",
@@ -190,9 +191,9 @@ def _controllers(topology: Topology, host: Host) -> Unit:
         "secure-port": str(wellknown.CONTROLLER_MANAGER_PORT),
         "profiling": "false",
         "allocate-node-cidrs": "true",
-        "cluster-cidr": str(topology.network.pods),
-        "node-cidr-mask-size": str(topology.network.node_mask_size),
-        "service-cluster-ip-range": str(topology.network.services),
+        "cluster-cidr": topology.network.pod_ranges,
+        mask_flag: str(topology.network.node_mask_size),
+        "service-cluster-ip-range": topology.network.service_ranges,
         "root-ca-file": f"{PKI}/ca.pem",
         "service-account-private-key-file": f"{PKI}/service-account-key.pem",
         "cluster-signing-cert-file": f"{PKI}/ca.pem",
@@ -214,7 +215,7 @@ def _cloudcontroller(topology: Topology, host: Host) -> Unit:
         "cloud-config": CLOUD_CONFIG,
         "cluster-name": topology.name,
         "allocate-node-cidrs": "true",
-        "cluster-cidr": str(topology.network.pods),
+        "cluster-cidr": topology.network.pod_ranges,
     }
     if topology.network.is_overlay:
         flags["configure-cloud-routes"] = "false"
@@ -265,7 +266,7 @@ def _kubelet(cgroup_root: str) -> Callable[[Topology, Host], Unit]:
             "config": f"{ETC}/kubelet-config.yaml",
             "kubeconfig": f"{ETC}/kubelet.kubeconfig",
             "hostname-override": host.name,
-            "node-ip": host.address,
+            "node-ip": ",".join(topology.network.addresses_of(host.address)),
             "cloud-provider": "external",
             "container-runtime-endpoint": EMBEDDED if topology.runtime == "embedded" else CONTAINERD_SOCKET,
             "cgroup-root": cgroup_root,

@@ -10,6 +10,7 @@ import contextlib
 import subprocess
 from pathlib import Path
 
+NO_IPV6 = "dual stack needs IPv6, which this kernel lacks, or which `ipv6.disable=1` has taken out"
 BRIDGE_FILTER = "br_netfilter"
 BRIDGE_SETTINGS = Path("/proc/sys/net/bridge")
 TIMEOUT = 30.0
@@ -42,3 +43,8 @@ def load_bridge_filter() -> None:
     for switch in BRIDGE_SETTINGS.glob("bridge-nf-call-*"):
         with contextlib.suppress(OSError):
             switch.write_text("0")
+
+
+def has_ipv6() -> bool:
+    """True if the kernel has IPv6. It may be turned off on the machine: each host turns it on for itself."""
+    return Path("/proc/sys/net/ipv6").exists()

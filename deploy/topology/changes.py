@@ -8,6 +8,7 @@ from __future__ import annotations
 import enum
 import json
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import asdict
 from typing import NamedTuple
 
 from deploy.topology.model import Host, Topology, UnitOverride
@@ -25,13 +26,15 @@ class Rule(NamedTuple):
     """The rule of a field and of all fields below it.
 
     `value` is the part that a running host cannot change. `live` is the part that `up` applies all the same.
-    With it, `rest` names the other part for the manual.
+    With it, `rest` names the other part for the manual. With `may_be_added`, only a value that was there
+    needs the commands.
     """
 
     needs: Needs
     value: Callable[[Topology, Host], object] = lambda topology, host: None
     live: str = ""
     rest: str = ""
+    may_be_added: bool = False
 
 
 def _units(units: Mapping[str, UnitOverride]) -> dict[str, object]:
@@ -48,6 +51,11 @@ def _shares(topology: Topology, host: Host) -> dict[str, object]:
 
 def _controllers(topology: Topology, host: Host) -> str:
     return ", ".join(sorted(f"{each.name} at {each.address}" for each in topology.by_role("controller")))
+
+
+def _ipv6(topology: Topology, host: Host) -> dict[str, object]:
+    """Nodes and Services hold addresses of these ranges, so a cluster cannot give up IPv6 again."""
+    return asdict(topology.network.ipv6) if topology.network.ipv6 else {}
 
 
 def _network(needs: Needs, attribute: str) -> Rule:
@@ -69,6 +77,8 @@ RULES: Mapping[str, Rule] = {
     "network.pods": _network(Needs.NEW_CLUSTER, "pods"),
     "network.nodeMaskSize": _network(Needs.NEW_CLUSTER, "node_mask_size"),
     "network.services": _network(Needs.NEW_CLUSTER, "services"),
+    "network.ipFamily": _network(Needs.RESTART, "ip_family"),
+    "network.ipv6": Rule(Needs.NEW_CLUSTER, _ipv6, may_be_added=True),
     "network.clusterDNS": _network(Needs.NEW_CLUSTER, "cluster_dns"),
     "network.clusterDomain": _network(Needs.RESTART, "cluster_domain"),
     "network.loadBalancers": _network(Needs.RESTART, "load_balancers"),
@@ -143,6 +153,8 @@ def changes(recorded: Values, topology: Topology, host: Host) -> Iterator[Change
     """The differences between a host's record and the topology. A field that the record lacks is skipped."""
     for field, after in values(topology, host).items():
         before = recorded.get(field, after)
+        if not before and RULES[field].may_be_added:
+            continue
         for key in sorted({*before, *after}):
             if before.get(key) != after.get(key):
                 where = field.replace("[]", f"[{host.name}]") + (key and f".{key}")

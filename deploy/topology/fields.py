@@ -27,11 +27,12 @@ from apimachinery.userfiles.shapes import (
 from componentbase import wellknown
 from kubeproxy.config import SCHEDULERS, USUAL_SCHEDULER
 
-# In each of these five, the first choice is the default.
+# In each of these six, the first choice is the default.
 RUNTIMES = ("auto", "containerd", "embedded")
 CONTROL_PLANES = ("units", "pods")
 PROXY_MODES = ("nftables", "iptables", "ipvs", "userspace", "none")
 POD_NETWORKS = ("routes", "overlay", "none")  # the ways of packets between the pods of different nodes
+IP_FAMILIES = ("ipv4", "dual")  # as kind calls them
 OUTSIDE = ("machine", "none")
 GUARDED = ("loopback", "linkLocal", "iscsi")  # closed unless `network.outsideAllow` lists them
 USUAL_PODS = ipaddress.IPv4Network("10.200.0.0/16")
@@ -125,6 +126,7 @@ class FlagValue:
 
 ADDRESS = Parsed("an IPv4 address", ipaddress.IPv4Address)
 RANGE = Parsed("an IPv4 network", ipaddress.IPv4Network)
+RANGE_OF_IPV6 = Parsed("an IPv6 network", ipaddress.IPv6Network)
 PATH = Text("the full path of a file", re.compile(r"/[^\0]*"))
 
 # fmt: off
@@ -151,6 +153,14 @@ HOST = Record(
           meaning="Changes to the units of this host alone, on top of those in `units`. "
           "`{kubelet: {exec: /opt/bin/kubelet}}` runs the real kubelet here."),
 )
+IPV6 = Record(
+    Field("hosts", RANGE_OF_IPV6, ipaddress.IPv6Network("fd00:10:240::/64"),
+          meaning="The hosts' subnet. A host's address ends as its IPv4 address does: `::20` for `.20`."),
+    Field("pods", RANGE_OF_IPV6, ipaddress.IPv6Network("fd00:10:200::/56"),
+          meaning="The addresses of all pods. Each node gets a /64 of it."),
+    Field("services", RANGE_OF_IPV6, ipaddress.IPv6Network("fd00:10:32::/112"),
+          meaning="The cluster IPs of Services."),
+)
 NETWORK = Record(
     Field("router", Parsed("an address with a prefix", ipaddress.IPv4Interface), None,
           usually="the first free address in the /24 of the first host",
@@ -162,6 +172,9 @@ NETWORK = Record(
           meaning="The prefix length of each node's part of `pods`."),
     Field("services", RANGE, USUAL_SERVICES,
           meaning="The cluster IPs of Services."),
+    Field("ipFamily", Choice(IP_FAMILIES), IP_FAMILIES[0],
+          meaning="`dual` gives hosts, pods and Services [IPv6 too](nodes.md#dual-stack)."),
+    Field("ipv6", IPV6, {}, meaning="The ranges of IPv6, with `ipFamily: dual`."),
     Field("clusterDNS", ADDRESS, None, usually="the tenth address of `services`",
           meaning="The address of the DNS server of pods."),
     Field("clusterDomain", Text("a domain name", DOMAIN), wellknown.CLUSTER_DOMAIN,

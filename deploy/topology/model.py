@@ -25,6 +25,7 @@ API_PORT = wellknown.API_PORT
 DEFAULT_NAME = "lab"
 # The MTU of pods in an overlay: that of the local cluster's cables, less the headers of a tunnel.
 OVERLAY_MTU = 1500 - 50
+IPV6_SUBNET = 64  # the prefix length of a link: that of the hosts, and that of one node's pods
 SERVERS = {"docker.io": "registry-1.docker.io"}  # where a server is not called as in the names of its images
 
 
@@ -48,6 +49,15 @@ class Host:
 
 
 @dataclass(frozen=True, kw_only=True)
+class IPv6Ranges:
+    """The second family of a dual-stack cluster."""
+
+    hosts: ipaddress.IPv6Network
+    pods: ipaddress.IPv6Network
+    services: ipaddress.IPv6Network
+
+
+@dataclass(frozen=True, kw_only=True)
 class Network:
     """The address plan of the local cluster."""
 
@@ -64,6 +74,28 @@ class Network:
     # what pods and hosts can reach outside the local cluster: the same as the machine, or none
     outside: str = OUTSIDE[0]
     outside_allow: tuple[str, ...] = ()  # of GUARDED
+    ipv6: IPv6Ranges | None = None
+
+    @property
+    def ip_family(self) -> str:
+        return "dual" if self.ipv6 else "ipv4"
+
+    @property
+    def pod_ranges(self) -> str:
+        """The range of each family, as the daemons' flags take them."""
+        return f"{self.pods},{self.ipv6.pods}" if self.ipv6 else str(self.pods)
+
+    @property
+    def service_ranges(self) -> str:
+        return f"{self.services},{self.ipv6.services}" if self.ipv6 else str(self.services)
+
+    def addresses_of(self, address: str) -> tuple[str, ...]:
+        """The address in each family of the host or router with this IPv4 address."""
+        if self.ipv6 is None:
+            return (address,)
+        offset = int(ipaddress.IPv4Address(address)) - int(self.router.network.network_address)
+        # Its decimal digits are read as hexadecimal ones, so that people see the same number in both.
+        return address, str(self.ipv6.hosts[int(str(offset), 16)])
 
     @property
     def is_open(self) -> bool:

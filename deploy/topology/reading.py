@@ -29,9 +29,11 @@ from deploy.topology.fields import (
 from deploy.topology.model import (
     API_PORT,
     DEFAULT_NAME,
+    IPV6_SUBNET,
     Handler,
     Host,
     HostPort,
+    IPv6Ranges,
     Network,
     Registry,
     Share,
@@ -65,6 +67,7 @@ NOT_ON_MACHINES: Mapping[str, Callable[[Topology], object]] = {
     "network.proxyMode: userspace": lambda found: found.network.proxy_mode == "userspace",
     "network.proxyMode: none": lambda found: not found.network.has_proxy,
     "network.podNetwork: none": lambda found: not found.network.has_pod_network,
+    "network.ipFamily: dual": lambda found: found.network.ipv6,
     "runtime: embedded": lambda found: found.runtime == "embedded",
     "runtimeClasses": lambda found: found.handlers,
     "controlPlane: pods": lambda found: found.has_static_pods,
@@ -73,6 +76,17 @@ NOT_ON_MACHINES: Mapping[str, Callable[[Topology], object]] = {
     "shares": lambda found: found.shares,
     "localRegistry": lambda found: found.local_registry,
 }
+# Settings that have only IPv4.
+NOT_IN_DUAL_STACK: Mapping[str, Callable[[Topology], object]] = {
+    "network.proxyMode: ipvs": lambda found: found.network.proxy_mode == "ipvs",
+    "network.proxyMode: userspace": lambda found: found.network.proxy_mode == "userspace",
+    "network.proxyMode: none": lambda found: not found.network.has_proxy,
+    "network.podNetwork: overlay": lambda found: found.network.is_overlay,
+    "network.podNetwork: none": lambda found: not found.network.has_pod_network,
+    "hosts[].podCIDR": lambda found: any(host.pod_cidr for host in found.hosts),
+}
+UNIQUE_LOCAL = ipaddress.IPv6Network("fc00::/7")
+GLOBAL_UNICAST = ipaddress.IPv6Network("2000::/3")
 
 
 # -- hosts -------------------------------------------------------------------------------------------------
@@ -188,9 +202,29 @@ def _network(given: Fields, name: str, hosts: Sequence[Host]) -> Network:
         load_balancers=_load_balancers(given["loadBalancers"], name),
         outside=given["outside"],
         outside_allow=given["outsideAllow"],
+        ipv6=_ipv6(given["ipv6"], hosts) if given["ipFamily"] == "dual" else None,
     )
     _check_disjoint(network)
     return network
+
+
+def _ipv6(given: Fields, hosts: Sequence[Host]) -> IPv6Ranges:
+    for name, network in given.items():
+        if not (network.subnet_of(UNIQUE_LOCAL) or network.subnet_of(GLOBAL_UNICAST)):
+            raise Invalid(f"network.ipv6.{name}", f"must lie in {UNIQUE_LOCAL} or {GLOBAL_UNICAST}")
+    ranges = IPv6Ranges(**given)
+    if ranges.hosts.prefixlen != IPV6_SUBNET:
+        raise Invalid("network.ipv6.hosts", f"must be a /{IPV6_SUBNET}")
+    # The real controller-manager takes no more than 2 ** 16 ranges of nodes.
+    longest = IPV6_SUBNET - (len(hosts) - 1).bit_length()
+    if not IPV6_SUBNET - 16 <= ranges.pods.prefixlen <= longest:
+        raise Invalid("network.ipv6.pods", f"must be from /48 to /{longest}, so that each host can get a /64")
+    if not IPV6_SUBNET <= ranges.services.prefixlen <= 126:
+        raise Invalid("network.ipv6.services", "must be from /64 to /126")
+    for one, other in itertools.combinations(given, 2):
+        if given[one].overlaps(given[other]):
+            raise Invalid(f"network.ipv6.{other}", f"overlaps network.ipv6.{one} ({given[one]})")
+    return ranges
 
 
 def _check_disjoint(network: Network) -> None:
@@ -309,6 +343,9 @@ def _topology(given: Fields, base: Path) -> Topology:
         raise Invalid(
             "network.proxyMode", "none contradicts `exec` of the unit kubeproxy, which needs a mode"
         )
+    for setting, is_used in NOT_IN_DUAL_STACK.items() if network.ipv6 else ():
+        if is_used(topology):
+            raise Invalid("network.ipFamily", f"dual is not supported with {setting}")
     if topology.on_machines:
         _check_machines(topology, balancer)
     return topology

@@ -27,7 +27,8 @@ def _wanted_file(command: Command, arguments: argparse.Namespace, chosen: Select
     is_refused = command.name == "restore" and restore.has_cluster(root)  # so its size must stay
     if command.creates and not is_refused:
         size = (arguments.controllers, arguments.workers)
-        return clusters.settle_up(given, name, root, *size, getattr(arguments, "tracing", None))
+        tracing, ip_family = (getattr(arguments, option, None) for option in ("tracing", "ip_family"))
+        return clusters.settle_up(given, name, root, *size, tracing, ip_family)
     return clusters.find(given, name, root)
 
 

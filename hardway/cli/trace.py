@@ -19,6 +19,7 @@ def trace_options(parser: argparse.ArgumentParser) -> None:
     ends = "from and to, each [pod/|svc/|host/][namespace/]name[:port]; or a URL, alone or as the second"
     parser.add_argument("ends", nargs="+", metavar="end", help=ends)
     namespaces.option(parser)
+    parser.add_argument("-6", "--ipv6", action="store_true", help="in a dual-stack cluster: follow IPv6")
     parser.add_argument("-X", "--method", default="GET", help="the method for a URL (default: %(default)s)")
     parser.add_argument(
         "-H", "--header", action="append", default=[], help="'NAME: VALUE' for a URL; repeatable"
@@ -58,10 +59,12 @@ def _traced(context: Context, modes: Mapping[str, str]) -> int:
     )
     try:
         if "://" in target and len(sources) <= 1:
+            if arguments.ipv6:
+                raise tracing.TraceError("--ipv6 is not supported for a URL: the ingress has only IPv4")
             asked = http.Asked.parse(target, arguments.method, arguments.header, *sources)
             return http.trace(admin, context.topology, modes, urls.reachable(context.state), asked)
         if len(sources) != 1 or arguments.header or arguments.method != "GET":
             raise tracing.TraceError("give two ends, or a URL; --method and --header are only for a URL")
-        return tracing.trace(admin, context.topology, modes, sources[0], target)
+        return tracing.trace(admin, context.topology, modes, sources[0], target, ipv6=arguments.ipv6)
     except (tracing.TraceError, Unreachable, APIError) as error:
         raise ValueError(f"trace: {error}") from None

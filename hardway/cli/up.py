@@ -44,6 +44,7 @@ from deploy.machines.ssh import Remote
 from deploy.machines.up import Up, ask
 from deploy.plan import folder, sizes
 from deploy.system import packages, searchpath, statedir, terminal
+from deploy.topology.fields import IP_FAMILIES
 from deploy.topology.origin import APPLIED
 from hardway.cli.context import Context
 from hardway.develop import schema
@@ -64,6 +65,9 @@ def up_options(parser: argparse.ArgumentParser) -> None:
         "--tracing",
         action=argparse.BooleanOptionalAction,
         help="trace each write of a user, for `story` and the console (default: unchanged; off if new)",
+    )
+    parser.add_argument(
+        "--ip-family", choices=IP_FAMILIES, help="dual adds IPv6 (default: unchanged; ipv4 if new)"
     )
     parser.add_argument("--verbose", action="store_true", help="print every step, also on a terminal")
 

@@ -41,6 +41,7 @@ class Context:
     domain: str = wellknown.CLUSTER_DOMAIN
     has_policies: bool = True
     absent: Mapping[str, str] = field(default_factory=dict)  # left out and not replaced: part -> sentence
+    ipv6_addresses: Mapping[str, str] = field(default_factory=dict)  # of the hosts, in a dual-stack cluster
     pods: list[Object] = field(default_factory=list)
     shared_node: str = ""
 
@@ -166,7 +167,7 @@ def cluster_ip(context: Context) -> str:
 
 
 def _fetching(server: str) -> str:
-    return f"timeout 5 wget -q -O - http://{server}/ | grep -q '{manifests.GREETING}'"
+    return f"timeout 5 wget -q -O - 'http://{server}/' | grep -q '{manifests.GREETING}'"
 
 
 def _resolving(context: Context, service: str) -> str:
@@ -256,6 +257,27 @@ def policy(context: Context) -> str:
     return f"{server} closed, and open again"
 
 
+def both_families(context: Context) -> str:
+    """Repeat over IPv6 what the other checks have tried over IPv4."""
+    client = context.client
+    service = manifests.service(context.namespace, "web")
+    service["metadata"]["name"] = "both"
+    service["spec"]["ipFamilyPolicy"] = "RequireDualStack"
+    client.create(f"{context.base}/services", service)
+    spec = client.get(f"{context.base}/services/both")["spec"]
+    ipv4, ipv6 = spec["clusterIPs"]
+    node_port = spec["ports"][0]["nodePort"]
+    servers = [ipv4, f"[{ipv6}]"]
+    servers += [f"[{pod['status']['podIPs'][1]['ip']}]:{manifests.PORT}" for pod in context.pods]
+    servers += [f"[{context.ipv6_addresses[host]}]:{node_port}" for host in context.workers]
+    for server in servers:
+        _reliably(context, "client", _fetching(server))
+    if DNS not in context.absent:
+        name = f"both.{context.namespace}.svc.{context.domain}"
+        _reliably(context, "client", f"nslookup -type=aaaa -retry=1 -timeout=5 {name} | grep -q -F -w {ipv6}")
+    return f"{ipv4} and {ipv6}, pods and node ports"
+
+
 def unbound_user(context: Context) -> str:
     with Curl(context.unbound_kubeconfig, server=context.outside_server) as stranger:
         code, text = stranger.request("GET", f"{context.base}/pods")
@@ -298,6 +320,7 @@ CHECKS: tuple[tuple[str, Callable[[Context], str]], ...] = (
     ("unbound user denied", unbound_user),
     ("kubelet confined to its node", kubelet_confined),
 )
+DUAL_STACK_CHECKS = (("Services and pods over IPv6", both_families),)
 # The parts that a check needs. It is skipped if one is left out and not replaced.
 NEEDS: Mapping[Callable[[Context], str], tuple[str, ...]] = {
     **dict.fromkeys((nodes_ready, deployment_runs, logs, execute, policy), (NETWORK,)),

@@ -22,7 +22,7 @@ from deploy.addons import leftout
 from deploy.plan.state import State
 from deploy.system import namespaces
 from deploy.topology import Topology
-from hardway.smoke.checks import CHECKS, NEEDS, Context
+from hardway.smoke.checks import CHECKS, DUAL_STACK_CHECKS, NEEDS, Context
 from hardway.smoke.clients import Client, Curl, Failed, Kubectl, has_kubectl, run
 from pki import kubeconfig
 from pki.ca import Authority, certificate_pem, key_pem, load_certificate, load_key
@@ -98,6 +98,11 @@ def smoke(state: State, topology: Topology, admin: Path, arguments: argparse.Nam
         domain=topology.network.cluster_domain,
         has_policies=topology.network.proxy_mode != "userspace",
         absent=_absent(state, topology, admin),
+        ipv6_addresses={
+            host.name: address
+            for host in topology.hosts
+            for address in topology.network.addresses_of(host.address)[1:]
+        },
     )
     print(f"smoke test of cluster {topology.name} with {client.name}")
     return run_checks(context)
@@ -113,9 +118,10 @@ def _absent(state: State, topology: Topology, admin: Path) -> dict[str, str]:
 
 def run_checks(context: Context) -> int:
     """Run the checks whose parts the cluster has, print the counts, and return the exit code."""
+    checks = (*CHECKS, *DUAL_STACK_CHECKS) if context.ipv6_addresses else CHECKS
     failed = skipped = 0
     try:
-        for name, check in CHECKS:
+        for name, check in checks:
             if lacking := [context.absent[part] for part in NEEDS.get(check, ()) if part in context.absent]:
                 print(f"  {'skipped':15} {name}: {', '.join(lacking)}", flush=True)
                 skipped += 1
@@ -124,7 +130,7 @@ def run_checks(context: Context) -> int:
     finally:
         _tidy(context)
     print(
-        f"{len(CHECKS) - failed - skipped} passed, {failed} failed"
+        f"{len(checks) - failed - skipped} passed, {failed} failed"
         + (f", {skipped} skipped" if skipped else "")
     )
     return 1 if failed else 0

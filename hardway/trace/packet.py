@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import ipaddress
+import re
 import socket
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -18,16 +19,19 @@ from typing import NamedTuple
 
 import yaml
 
+from apimachinery import nodenetwork
 from apimachinery import objects as o
 from apimachinery.api import Pod, Service
+from apimachinery.objects import AnyObject
 from clusterdns.records import Records, Result, Status
 from deploy.access.api import Api
 from deploy.gateway.plan import INTERFACE, LINK_LOCAL
 from deploy.plan.state import State
 from deploy.topology import Topology
-from hardway.trace.snapshot import Snapshot, snapshot
+from hardway.trace.snapshot import Snapshot, pod_addresses, snapshot
 from kubeproxy import iptables_compiler, policy
 from kubeproxy.compiler import Settings, compile_rules
+from kubeproxy.family import IPV4, IPV6, IPFamily, host_port
 from kubeproxy.ipvs import compiler as ipvs
 from kubeproxy.model import Location, ServicePort, location_of, service_ports, service_ranges
 from kubeproxy.overlay.plan import DEVICE, PORT
@@ -86,6 +90,8 @@ KINDS = {"pod": "pod", "pods": "pod", "svc": "service", "service": "service", "h
 def parse_end(text: str) -> _End:
     """`[pod/|svc/|host/][namespace/]name[:port]`. Raises TraceError."""
     name, _, port = text.partition(":")
+    if in_brackets := re.fullmatch(r"((?:\w+/)*)\[(.+)\](?::(.*))?", text):  # [fd00::1]:80
+        name, port = in_brackets[1] + in_brackets[2], in_brackets[3] or ""
     parts = name.split("/")
     kind = KINDS.get(parts[0], "") if len(parts) > 1 else ""
     rest = parts[1:] if kind else parts
@@ -100,6 +106,7 @@ class _Follower:
     topology: Topology
     modes: Mapping[str, str]
     resolve: Resolve = socket.gethostbyname
+    family: IPFamily = IPV4
     trace: Trace = field(default_factory=Trace)
 
     # -- ends
@@ -121,13 +128,29 @@ class _Follower:
             raise TraceError(f"pod {o.key(pod)} has no address yet: nothing can be sent from it or to it")
         return pod
 
+    def address_of(self, pod: Pod) -> str:
+        """The pod's address in the family of this trace."""
+        found = self.family.addresses(pod_addresses(pod))
+        if not found:
+            raise TraceError(f"pod {o.key(pod)} has no {self.family.name} address")
+        return found[0]
+
+    def family_for(self, end: _End) -> IPFamily:
+        """The family of a target that is an address, or a Service with only one. Otherwise the chosen one."""
+        if IPV6.has(end.name):
+            return IPV6
+        service = self.objects.service(end.namespace, end.name) if end.kind in ("", "service") else None
+        return (
+            IPV6 if service is not None and service["spec"].get("ipFamilies") == [IPV6.name] else self.family
+        )
+
     def target(self, end: _End) -> tuple[str, int, str]:
         """Address, port and protocol of the target. A service's name is resolved with DNS."""
         service = self.objects.service(end.namespace, end.name) if end.kind in ("", "service") else None
         if service is not None:
             return self._service(service, end)
         if end.kind != "host" and (pod := self.objects.pod(end.namespace, end.name)):
-            return self._placed(pod)["status"]["podIP"], _number(end.port, _first_port(pod)), "tcp"
+            return self.address_of(self._placed(pod)), _number(end.port, _first_port(pod)), "tcp"
         if end.kind in ("pod", "service"):
             raise TraceError(f"no {end.kind} {end.namespace}/{end.name}")
         for name, address in self.hosts.items():
@@ -139,9 +162,9 @@ class _Follower:
     def _beyond(self, name: str) -> str:
         """An address outside the cluster. Names are resolved by the machine's DNS servers."""
         with contextlib.suppress(ValueError):
-            return str(ipaddress.IPv4Address(name))
-        if "." not in name or not self.topology.network.is_open:
-            raise TraceError(f"{name!r} is no service, pod, host or IPv4 address")
+            return str(ipaddress.ip_address(name))
+        if "." not in name or not self.topology.network.is_open or self.family is IPV6:
+            raise TraceError(f"{name!r} is no service, pod, host or {self.family.name} address")
         try:
             address = self.resolve(name)
         except OSError as error:
@@ -159,8 +182,9 @@ class _Follower:
         zone = self.topology.network.cluster_domain
         name = f"{end.name}.{end.namespace}.svc.{zone}"
         records = Records(self.objects, zone)
-        resolved, elsewhere = _follow_cnames(records, name)
-        found = [str(each.data) for each in resolved.answers if each.type == "A"]
+        record_type = "AAAA" if self.family is IPV6 else "A"
+        resolved, elsewhere = _follow_cnames(records, name, record_type)
+        found = [str(each.data) for each in resolved.answers if each.type == record_type]
         said = ", ".join(found) or (
             "no such name" if resolved.status is Status.NO_SUCH_NAME else "no address"
         )
@@ -189,8 +213,9 @@ class _Follower:
         if self.relays(node):
             return RuleSet()
         settings = Settings(
-            cluster_cidrs=(str(self.topology.network.pods),),
-            service_cidrs=service_ranges(self.objects.service_cidrs),
+            cluster_cidrs=self.pod_ranges,
+            service_cidrs=service_ranges(self.objects.service_cidrs, self.family),
+            family=self.family,
         )
         ports = self.ports(node)
         if self.mode(node) == "iptables":
@@ -204,7 +229,7 @@ class _Follower:
     def ports(self, node: str) -> list[ServicePort]:
         """The ports of all services, as this node sees them."""
         registered = self.objects.node(node)
-        place = location_of(registered) if registered else Location(node)
+        place = location_of(registered, self.family) if registered else Location(node)
         return [
             port
             for service in self.objects.services
@@ -212,21 +237,36 @@ class _Follower:
                 service,
                 self.objects.slices(service["metadata"]["namespace"], service["metadata"]["name"]),
                 place,
+                self.family,
             )
         ]
 
     def policies(self, node: str) -> RuleSet:
-        pods = [pod for each in self.objects.pods if (pod := policy.pod_of(each)) is not None]
+        pods = [pod for each in self.objects.pods if (pod := policy.pod_of(each, self.family)) is not None]
         labels = {
             each["metadata"]["name"]: each["metadata"].get("labels") or {} for each in self.objects.namespaces
         }
-        return policy.compile_policies(self.objects.policies, pods, labels, node)
+        return policy.compile_policies(self.objects.policies, pods, labels, node, family=self.family)
 
     def addresses(self, node: str) -> frozenset[str]:
         """The node's own addresses: its host address, and the gateway of its pods."""
-        cidr = ((self.objects.node(node) or {}).get("spec") or {}).get("podCIDR")
-        gateway = {str(ipaddress.IPv4Network(cidr)[1])} if cidr else set()
+        pods = self.range_of(self.objects.node(node) or {})
+        gateway = {str(pods[1])} if pods else set()
         return frozenset({self.address(node), *gateway})
+
+    def range_of(self, node: AnyObject) -> nodenetwork.Network | None:
+        """The range of a node's pods in the family of this trace."""
+        return next(
+            (each for each in nodenetwork.pod_networks(node) if each.version == self.family.version), None
+        )
+
+    @property
+    def pod_ranges(self) -> tuple[str, ...]:
+        return self.family.ranges(self.topology.network.pod_ranges.split(","))
+
+    def in_family(self, ipv4_address: str) -> str:
+        """The address of the router or of a host in the family of this trace."""
+        return self.family.addresses(self.topology.network.addresses_of(ipv4_address))[0]
 
     @cached_property
     def hosts(self) -> dict[str, str]:
@@ -235,15 +275,15 @@ class _Follower:
             node["metadata"]["name"]: each["address"]
             for node in self.objects.nodes
             for each in (node.get("status") or {}).get("addresses") or ()
-            if each["type"] == "InternalIP"
+            if each["type"] == "InternalIP" and self.family.has(each["address"])
         }
-        return {**joined, **{host.name: host.address for host in self.topology.hosts}}
+        return {**joined, **{host.name: self.in_family(host.address) for host in self.topology.hosts}}
 
     def address(self, node: str) -> str:
         return self.hosts.get(node, "")
 
     def run(self, source: Pod, target: tuple[str, int, str]) -> Trace:
-        node, ip = source["spec"]["nodeName"], source["status"]["podIP"]
+        node, ip = source["spec"]["nodeName"], self.address_of(source)
         in_host = bool(source["spec"].get("hostNetwork"))
         packet = Packet(ip, target[0], target[1], target[2], from_host=in_host)
         way = "is in the network of its node" if in_host else f"default route to {node}"
@@ -323,7 +363,7 @@ class _Follower:
         if pod is not None and pod["spec"].get("nodeName") == node and not pod["spec"].get("hostNetwork"):
             gateway = "; the source becomes the bridge's address" if outcome.masqueraded else ""
             self.trace.add(node, "bridge", f"cni0 to pod {o.key(pod)}{gateway}")
-            self.trace.add(f"pod {o.key(pod)}", "arrive", f"{ip}:{port} from {source}")
+            self.trace.add(f"pod {o.key(pod)}", "arrive", f"{host_port(ip, port)} from {source}")
             self.trace.arrived = True
             return None
         if outcome.masqueraded:
@@ -334,19 +374,21 @@ class _Follower:
             self.trace.add(node, "source", f"{outcome.packet.source} becomes {source} (podnetwork)")
         onward = Packet(source, ip, port, outcome.packet.protocol)
         for each in self.objects.nodes:
-            name, cidr = each["metadata"]["name"], (each.get("spec") or {}).get("podCIDR")
+            name, pods = each["metadata"]["name"], self.range_of(each)
             if ip == self.address(name):
                 self.trace.add(node, "route", f"{ip} is {name}, on the same wire")
                 return name, onward
-            if cidr and ipaddress.IPv4Address(ip) in ipaddress.IPv4Network(cidr):
-                return self._to_pods(node, name, cidr, onward)
+            if pods and ipaddress.ip_address(ip) in pods:
+                return self._to_pods(node, name, str(pods), onward)
         self._egress(node, ip)
         return None
 
     def _leaves_pods(self, source: str, ip: str) -> bool:
         """True if a pod sends this packet to something that is no pod."""
-        pods = self.topology.network.pods
-        return ipaddress.IPv4Address(source) in pods and ipaddress.IPv4Address(ip) not in pods
+        return self._is_of_pods(source) and not self._is_of_pods(ip)
+
+    def _is_of_pods(self, ip: str) -> bool:
+        return any(ipaddress.ip_address(ip) in ipaddress.ip_network(each) for each in self.pod_ranges)
 
     def _to_pods(self, node: str, owner: str, cidr: str, packet: Packet) -> tuple[str, Packet] | None:
         if owner == node:
@@ -360,15 +402,15 @@ class _Follower:
         if self.topology.on_machines:
             self.trace.add(node, "route", f"{cidr} via {self.address(owner)} ({owner})")
             return owner, packet
-        router = str(self.topology.network.router.ip)
+        router = self.in_family(str(self.topology.network.router.ip))
         self.trace.add(node, "route", f"default via the router {router}")
         self.trace.add("router", "route", f"{cidr} via {self.address(owner)} ({owner})")
         return owner, packet
 
     def _egress(self, node: str, ip: str) -> None:
-        router = str(self.topology.network.router.ip)
+        router = self.in_family(str(self.topology.network.router.ip))
         network = self.topology.network
-        if ipaddress.IPv4Address(ip) in network.pods:
+        if self._is_of_pods(ip):
             self.trace.add(node, "route", f"default via the router {router}")
             self.trace.add("router", "route", f"no node has a range with {ip}")
             return
@@ -382,6 +424,8 @@ class _Follower:
         if self.topology.on_machines:
             self.trace.add("router", "leave", f"to {ip}; what follows is not part of the cluster")
             self.trace.arrived = True
+        elif self.family is IPV6:
+            self.trace.add("router", "route", "the cluster's network ends here: egress has only IPv4")
         elif not network.is_open:
             self.trace.add("router", "route", "the cluster's network ends here (network.outside: none)")
         elif ipaddress.IPv4Address(ip) in LINK_LOCAL and "linkLocal" not in network.outside_allow:
@@ -426,12 +470,16 @@ def follow(
     modes: Mapping[str, str] | None = None,
     *,
     resolve: Resolve = socket.gethostbyname,
+    family: IPFamily = IPV4,
 ) -> Trace:
     """Trace one connection. `modes` are the proxy modes of nodes that differ from the topology.
 
     Raises TraceError if an end does not exist. A packet that is dropped is not an error.
     """
-    follower = _Follower(objects, topology, modes or {}, resolve)
+    follower = _Follower(objects, topology, modes or {}, resolve, family)
+    follower.family = follower.family_for(parse_end(target))
+    if follower.family is IPV6 and topology.network.ipv6 is None:
+        raise TraceError("this cluster has no IPv6; `hardway up --ip-family dual` adds it")
     sender = follower.source(parse_end(source))
     try:
         wanted = follower.target(parse_end(target))
@@ -461,14 +509,16 @@ def modes_in(configurations: Mapping[str, str]) -> dict[str, str]:
     return found
 
 
-def trace(admin: Path, topology: Topology, modes: Mapping[str, str], source: str, target: str) -> int:
+def trace(
+    admin: Path, topology: Topology, modes: Mapping[str, str], source: str, target: str, *, ipv6: bool = False
+) -> int:
     """Print the trace. Returns 0 if the packet arrives, else 1. `admin` is the administrator's kubeconfig.
 
     Raises TraceError, Unreachable, APIError, OSError.
     """
     api = Api.from_kubeconfig(admin)
     try:
-        found = follow(snapshot(api), topology, source, target, modes)
+        found = follow(snapshot(api), topology, source, target, modes, family=IPV6 if ipv6 else IPV4)
     finally:
         api.close()
     print(found)
@@ -476,17 +526,17 @@ def trace(admin: Path, topology: Topology, modes: Mapping[str, str], source: str
 
 
 def _destination(packet: Packet) -> str:
-    return f"{packet.destination}:{packet.port}"
+    return host_port(packet.destination, packet.port)
 
 
-def _follow_cnames(records: Records, name: str) -> tuple[Result, str]:
+def _follow_cnames(records: Records, name: str, record_type: str) -> tuple[Result, str]:
     """The result at the end of a chain of ExternalName Services, and its name if that is outside the zone."""
-    result = records.resolve(name, "A")
+    result = records.resolve(name, record_type)
     seen = set()
     while name not in seen and result.answers and result.answers[0].type == "CNAME":
         seen.add(name)
         name = str(result.answers[0].data)
-        result = records.resolve(name, "A")
+        result = records.resolve(name, record_type)
     return result, name if result.status is Status.NOT_OURS else ""
 
 

@@ -59,7 +59,11 @@ class Snapshot:
         return pod is not None and pod["metadata"]["namespace"] == namespace
 
     def services_at(self, ip: str) -> list[Service]:
-        return [each for each in self.services if each["spec"].get("clusterIP") == ip]
+        return [
+            each
+            for each in self.services
+            if ip in (each["spec"].get("clusterIPs") or [each["spec"].get("clusterIP", "")])
+        ]
 
     def slices_at(self, ip: str) -> list[EndpointSlice]:
         return [
@@ -69,9 +73,17 @@ class Snapshot:
         ]
 
     def pod_at(self, ip: str) -> Pod | None:
-        found = (each for each in self.pods if (each.get("status") or {}).get("podIP") == ip)
+        found = (each for each in self.pods if ip in pod_addresses(each))
         alive = [each for each in found if each["status"].get("phase") not in ("Succeeded", "Failed")]
         return alive[0] if alive else None
+
+
+def pod_addresses(pod: Pod) -> list[str]:
+    """One for each family."""
+    status = pod.get("status") or {}
+    return [each["ip"] for each in status.get("podIPs") or ()] or (
+        [status["podIP"]] if "podIP" in status else []
+    )
 
 
 def snapshot(api: Api) -> Snapshot:

@@ -184,6 +184,8 @@ class Bridge:
             raise ValueError(f"network {network['name']}: plugin {unknown[0]} is not installed")
         self.name = str(first.get("bridge", "cni0"))
         ipam = first["ipam"]
+        if len(ipam.get("ranges") or ()) > 1:
+            raise ValueError(f"network {network['name']}: dual stack needs the CNI plugins")
         subnet = ipam["ranges"][0][0]["subnet"] if ipam.get("ranges") else ipam["subnet"]
         self.subnet = ipaddress.IPv4Network(subnet)
         self.routes = [str(each["dst"]) for each in ipam.get("routes") or [{"dst": "0.0.0.0/0"}]]

@@ -13,6 +13,7 @@ from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, closed_by, parse
 from hardway.trace.packet import PROXY_CONFIG, TraceError, follow, parse_end, proxy_modes
 from hardway.trace.snapshot import Snapshot
+from kubeproxy.family import IPV4, IPV6, IPFamily
 
 OPEN = parse(yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text()))
 TOPOLOGY = closed_by(OPEN, "none")
@@ -330,3 +331,29 @@ def test_the_zone_of_the_node_chooses_among_hinted_endpoints(name: str) -> None:
     objects.nodes[0]["metadata"]["labels"] = {"topology.kubernetes.io/zone": name}
     hops, _ = steps("client", "svc/near", objects)
     assert hops[-1] == f"pod default/{name} arrive"
+
+
+def dual_stack_world() -> Snapshot:
+    objects = world(pods=(pod("client", "10.200.0.2", NODE_0), pod("far", "10.200.1.4", NODE_1)))
+    for number, (one_node, one_pod) in enumerate(zip(objects.nodes, objects.pods, strict=True)):
+        one_node["spec"]["podCIDRs"] = [one_node["spec"]["podCIDR"], f"fd00:10:200:{number + 1}::/64"]
+        one_pod["status"]["podIPs"] = [
+            {"ip": one_pod["status"]["podIP"]},
+            {"ip": f"fd00:10:200:{number + 1}::9"},
+        ]
+    objects.services[1]["spec"]["clusterIPs"] = ["10.32.0.21", "fd00:10:32::21"]
+    objects.endpoint_slices.append(endpoints("far", ("fd00:10:200:2::9", NODE_1)) | {"addressType": "IPv6"})
+    return objects
+
+
+@pytest.mark.parametrize("mode", ["nftables", "iptables"])
+@pytest.mark.parametrize(("target", "family"), [("svc/far", IPV6), ("[fd00:10:32::21]:80", IPV4)])
+def test_a_trace_follows_ipv6(mode: str, target: str, family: IPFamily) -> None:
+    document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
+    document["network"] |= {"ipFamily": "dual", "proxyMode": mode}
+    found = follow(dual_stack_world(), parse(document), "client", target, family=family)
+    assert found.arrived
+    assert "[fd00:10:32::21]:80 becomes [fd00:10:200:2::9]:8080" in str(found)
+    assert "fd00:10:200:2::/64 via fd00:10:240::21" in str(found)
+    with pytest.raises(TraceError, match="has no IPv6"):
+        follow(dual_stack_world(), TOPOLOGY, "client", target, family=family)

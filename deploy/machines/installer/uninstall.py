@@ -40,7 +40,8 @@ IN_THE_KERNEL = {  # the commands that take back what a unit leaves there
     "kubelet": ("nft delete table ip kubelet-firewall",),
     "kubeproxy": (
         "nft delete table ip kube-proxy",
-        *(f"nft delete table {family} hardway-policy" for family in ("ip", "ip6", "bridge")),
+        "nft delete table ip hardway-policy",
+        *(f"nft delete table {family} hardway-link-local" for family in ("ip6", "bridge")),
     ),
     "podnetwork": ("nft delete table ip hardway-podnetwork", "ip route flush proto 136"),
 }

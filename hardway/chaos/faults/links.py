@@ -57,22 +57,20 @@ def others(cluster: Layout, side: Iterable[str], wanted: str) -> tuple[str, ...]
 
 def addresses(cluster: Cluster, hosts: Iterable[str], *, router: bool) -> list[str]:
     """The addresses that these hosts and their pods use on the network."""
-    found = [str(cluster.topology.network.router.ip)] if router else []
+    plan = cluster.topology.network
+    found = list(plan.addresses_of(str(plan.router.ip))) if router else []
     for host in hosts:
-        found.append(cluster.address(host))
-        if (pods := _pod_range(cluster, host)) is not None:
-            found.append(pods)
+        found += [*plan.addresses_of(cluster.address(host)), *_pod_ranges(cluster, host)]
     return found
 
 
-def _pod_range(cluster: Cluster, host: str) -> str | None:
-    """The range of a worker's pods, from its CNI configuration."""
+def _pod_ranges(cluster: Cluster, host: str) -> list[str]:
+    """The range of a worker's pods in each family, from its CNI configuration."""
     try:
         text = (cluster.root(host) / configs.CNI_CONF.lstrip("/")).read_text()
     except (OSError, HostDown):
-        return None
-    subnet: str = json.loads(text)["plugins"][0]["ipam"]["ranges"][0][0]["subnet"]
-    return subnet
+        return []
+    return [ranges[0]["subnet"] for ranges in json.loads(text)["plugins"][0]["ipam"]["ranges"]]
 
 
 def partitioned(

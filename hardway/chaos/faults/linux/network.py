@@ -59,7 +59,7 @@ def partitioned(
     direction: Direction = "both",
     table: str | None = None,
 ) -> Fault:
-    """Drop packets between this namespace and `peers` (IPv4 addresses or networks; None: everyone).
+    """Drop packets between this namespace and `peers` (addresses or networks; None: everyone).
 
     With `ports`, only TCP from or to these ports is dropped. For example, etcd's peer port (2380) cuts
     consensus but not clients. Direction `in` drops only incoming packets, `out` only outgoing ones, which
@@ -125,21 +125,24 @@ def _rules(
     peers: Iterable[str] | None, ports: Iterable[int], direction: Direction, verdict: str
 ) -> dict[str, list[str]]:
     """The rules per hook, each ending in `verdict`. On the way in, the peer is the source address."""
-    who = None if peers is None else "{ " + ", ".join(sorted(peers)) + " }"
+    by_header: dict[str, list[str]] = {}
+    for peer in sorted(peers or ()):
+        by_header.setdefault("ip6" if ":" in peer else "ip", []).append(peer)
     port_set = ", ".join(str(port) for port in sorted(ports))
     services = ["tcp dport", "tcp sport"] if port_set else [""]
 
     def lines(field: str) -> list[str]:
-        match = f"{field} {who} " if who else ""
-        return [match + (f"{service} {{ {port_set} }} " if service else "") + verdict for service in services]
+        of_peers = [f"{header} {field} {{ {', '.join(each)} }} " for header, each in by_header.items()]
+        of_ports = [f"{service} {{ {port_set} }} " if service else "" for service in services]
+        return [who + what + verdict for who in ([""] if peers is None else of_peers) for what in of_ports]
 
     rules: dict[str, list[str]] = {"input": [], "output": [], "forward": []}
     if direction in ("both", "in"):
-        rules["input"] += lines("ip saddr")
-        rules["forward"] += lines("ip saddr")
+        rules["input"] += lines("saddr")
+        rules["forward"] += lines("saddr")
     if direction in ("both", "out"):
-        rules["output"] += lines("ip daddr")
-        rules["forward"] += lines("ip daddr")
+        rules["output"] += lines("daddr")
+        rules["forward"] += lines("daddr")
     return rules
 
 

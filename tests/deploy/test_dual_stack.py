@@ -1,0 +1,119 @@
+"""`network.ipFamily: dual`: what it refuses, what it renders, and how a cluster gains it."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+import yaml
+
+from deploy.access.api import APIError, Unreachable
+from deploy.bringup import clusters, podnetwork
+from deploy.bringup.dualstack import NodeRenewal
+from deploy.hosts import network
+from deploy.plan import configs
+from deploy.system import kernel
+from deploy.topology import TOPOLOGIES, Topology, TopologyError, parse
+from deploy.topology.changes import Needs, changes, values
+
+
+def topology(**fields: Any) -> Topology:
+    document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
+    document["network"] |= fields
+    return parse(document)
+
+
+IPV4, DUAL = topology(), topology(ipFamily="dual")
+WORKER = DUAL.host("worker-1")
+
+
+@pytest.mark.parametrize(
+    ("fields", "message"),
+    [
+        ({"ipFamily": "ipv6"}, "network.ipFamily"),
+        ({"proxyMode": "ipvs"}, "dual is not supported with network.proxyMode: ipvs"),
+        ({"proxyMode": "userspace"}, "dual is not supported with network.proxyMode: userspace"),
+        ({"podNetwork": "overlay"}, "dual is not supported with network.podNetwork: overlay"),
+        ({"ipv6": {"pods": "10.9.0.0/16"}}, "network.ipv6.pods: .* is not an IPv6 network"),
+        ({"ipv6": {"pods": "fd00:1::1/56"}}, "network.ipv6.pods: .* is not an IPv6 network"),
+        ({"ipv6": {"pods": "fd00:1::/62"}}, "must be from /48 to /61"),
+        ({"ipv6": {"pods": "fd00::/40"}}, "must be from /48"),
+        ({"ipv6": {"hosts": "fd00:1::/80"}}, "must be a /64"),
+        ({"ipv6": {"hosts": "fe80::/64"}}, "must lie in fc00::/7"),
+        ({"ipv6": {"services": "fd00:1::/127"}}, "must be from /64 to /126"),
+        ({"ipv6": {"services": "fd00:10:200:1::/112"}}, "services: overlaps network.ipv6.pods"),
+    ],
+)
+def test_refused_by_name(fields: dict[str, Any], message: str) -> None:
+    with pytest.raises(TopologyError, match=message):
+        topology(**{"ipFamily": "dual"} | fields)
+
+
+def test_a_host_gets_an_address_and_a_route_of_each_family() -> None:
+    added = set(network.host_plan(WORKER, DUAL.network)) - set(network.host_plan(WORKER, IPV4.network))
+    assert added == {"address add fd00:10:240::21/64 dev eth0 nodad", "route add default via fd00:10:240::1"}
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "needs"),
+    [
+        (IPV4, DUAL, {Needs.RESTART}),
+        (DUAL, IPV4, {Needs.RESTART, Needs.NEW_CLUSTER}),
+        (DUAL, topology(ipFamily="dual", ipv6={"pods": "fd00:9::/56"}), {Needs.NEW_CLUSTER}),
+    ],
+)
+def test_ipv6_can_only_be_added(before: Topology, after: Topology, needs: set[Needs]) -> None:
+    assert {change.needs for change in changes(values(before, WORKER), after, WORKER)} == needs
+
+
+def test_a_kernel_without_ipv6_is_named_before_a_file_is_written(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(kernel, "has_ipv6", lambda: False)
+    with pytest.raises(TopologyError, match="dual stack needs IPv6"):
+        clusters.settle_up(None, None, tmp_path, None, None, ip_family="dual")
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize(("ranges", "stays"), [("10.200.1.0/24", False), ("10.200.1.0/24,fd00:1::/64", True)])
+def test_no_pod_starts_with_the_old_cni_configuration(ranges: str, stays: bool, tmp_path: Path) -> None:
+    file = tmp_path / configs.CNI_CONF.lstrip("/")
+    file.parent.mkdir(parents=True)
+    file.write_text(configs.cni_conflist(ranges))
+    assert len(json.loads(file.read_text())["plugins"][0]["ipam"]["routes"]) == 1 + stays
+    podnetwork.drop_outdated(tmp_path, DUAL.network)
+    assert file.exists() is stays
+
+
+OLD_NODE = {
+    "metadata": {"name": "n", "uid": "old", "labels": {"disk": "ssd"}},
+    "spec": {"podCIDR": "10.200.1.0/24", "podCIDRs": ["10.200.1.0/24"], "unschedulable": True},
+}
+NEW_NODE = {"metadata": {"name": "n", "labels": {"disk": "ssd"}}, "spec": {"unschedulable": True}}
+
+
+@pytest.mark.parametrize(
+    ("responses", "methods"),
+    [
+        ([None, None], "DELETE POST"),
+        ([None, APIError(409, "the kubelet was faster"), None], "DELETE POST PATCH"),
+        ([None, Unreachable("lost"), APIError(404, "gone"), None], "DELETE POST DELETE POST"),
+    ],
+)
+def test_a_renewed_node_keeps_what_users_gave_it(responses: list[object], methods: str) -> None:
+    api, control = Mock(), Mock()
+    api.get.side_effect = [OLD_NODE, {"spec": {"podCIDRs": ["a", "b"]}}]
+    api.request.side_effect = responses
+    renewal = NodeRenewal(api, control, "n")
+    ranges: list[str] = []
+    while not ranges:
+        try:
+            ranges = renewal.pod_ranges()
+        except Unreachable:
+            continue
+    assert " ".join(call.args[0] for call in api.request.call_args_list) == methods
+    assert api.request.call_args.args[2] == {"apiVersion": "v1", "kind": "Node", **NEW_NODE}
+    control.stop.assert_called_once_with("kubelet")
