@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar
 
 from apimachinery import errors
+from componentbase import tasks
 from componentbase.backoff import Backoff
 from kubeclient.resources import GVR
 from kubeclient.rest import ConnectionFailed, RestClient
@@ -18,7 +19,7 @@ T = TypeVar("T")
 async def insist(request: Callable[[], Awaitable[T]]) -> T:
     """Repeat a request until it gets a response. Raises client errors (4xx, except 429) and TimeoutError."""
     backoff = Backoff(0.1, 2.0)
-    async with asyncio.timeout(TIMEOUT):
+    async with tasks.deadline(TIMEOUT, "a request to the API"):
         while True:
             try:
                 return await request()

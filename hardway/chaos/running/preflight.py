@@ -21,7 +21,7 @@ from hardway.chaos.targets import Target
 UNFIT = (targets.TargetError, CatalogueError, FaultError, TopologyError)
 OWN_WORKLOADS = ("all", "web")
 SAMPLES = 8  # of the random choices of a selector, for each leader
-ENDS_THE_HEALTH = ("corrupt-wal", "restore")  # beside the faults that take something for certain
+ENDS_THE_HEALTH = ("corrupt-wal", "disk-full", "restore")  # beside the faults that take something for certain
 
 
 def choices(step: Step, cluster: Layout) -> list[tuple[Target, ...]]:
@@ -95,6 +95,8 @@ def why_no_load(scenario: Scenario, cluster: Layout) -> str | None:
 def _ends_the_health(step: Step, cluster: Layout) -> bool:
     if not step.entry.lasting:
         return False
+    if step.fault in ENDS_THE_HEALTH and not step.values.get("leave"):
+        return True
     hosts = hosts_of(cluster)
     for chosen in choices(step, cluster):
         effects = [losses.effects(step.fault, step.values, [target], hosts) for target in chosen]
@@ -103,7 +105,7 @@ def _ends_the_health(step: Step, cluster: Layout) -> bool:
         has_api = lost.has_api(hosts) and all(lost.connects(losses.CLIENTS, each) for each in hosts.balancers)
         has_proxies = all(lost.reaches_balancer(hosts, each, "kubeproxy") for each in hosts.workers)
         if has_members and has_api and has_proxies:
-            return step.fault in ENDS_THE_HEALTH
+            return False
     return True
 
 

@@ -122,7 +122,9 @@ class Step:
     def ends(self) -> float:
         """The latest time at which the fault is in force."""
         waiting = self.moment.timeout + self.moment.delay if self.moment else 0.0
-        return self.at + waiting + self.every * (self.times - 1) + (self.duration or 0.0)
+        duration = self.duration or 0.0
+        interval = max(self.every, duration)  # a repetition waits for the end of the one before
+        return self.at + waiting + interval * (self.times - 1) + duration
 
 
 @dataclass(frozen=True)

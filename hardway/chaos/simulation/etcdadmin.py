@@ -30,17 +30,17 @@ async def member_lacking(cluster: SimulatedCluster, host: str) -> str | None:
 
 
 @contextlib.asynccontextmanager
-async def snapshot(cluster: SimulatedCluster) -> AsyncIterator[Path]:
+async def snapshot(cluster: SimulatedCluster, rounds: int = SNAPSHOT_ROUNDS) -> AsyncIterator[Path]:
     """A file with all acknowledged writes, which exists during the block. Raises FaultError."""
-    content = await _read_snapshot(cluster)
+    content = await _read_snapshot(cluster, rounds)
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder, "snapshot.db")
         await asyncio.to_thread(file.write_bytes, content)
         yield file
 
 
-async def _read_snapshot(cluster: SimulatedCluster) -> bytes:
-    for host in cluster.hosts("controller") * SNAPSHOT_ROUNDS:
+async def _read_snapshot(cluster: SimulatedCluster, rounds: int) -> bytes:
+    for host in cluster.hosts("controller") * rounds:
         async with cluster.etcd_client([host]) as etcd:
             with contextlib.suppress(EtcdError):
                 await etcd.range(b"health")  # only a member that is up to date responds

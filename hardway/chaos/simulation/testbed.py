@@ -73,7 +73,8 @@ class SimulatedTestbed:
     async def backup(self, namespace: str, during: str) -> Backup:
         began = time.monotonic()
         try:
-            async with etcdadmin.snapshot(self._cluster) as snapshot:
+            # The fault lasts until the backup has ended, so each member is asked only once.
+            async with etcdadmin.snapshot(self._cluster, rounds=1) as snapshot:
                 return backups.examine(Backup(during, began), snapshot, self._cluster.topology, namespace)
         except FaultError as error:
             return Backup(during, began, refused=str(error))

@@ -53,6 +53,7 @@ def test_accepted(fields: str) -> None:
         ("faults: [{fault: stall, target: leader/etcd}]", "only to its peers"),
         ("faults: [{fault: rollout, target: all, with: {workload: shop}}]", "the only workload is `web`"),
         ("prepare: [{fault: pause, target: follower}]", "prepare[0]: the load begins only on a healthy"),
+        ("prepare: [{fault: disk-full, target: follower}]", "only on a healthy cluster"),
         ("prepare: [{fault: power-off, target: worker-0}]", "put it into `faults`"),
         (
             "faults: [{fault: disk-full, target: leader}, {fault: power-off, target: follower}]",

@@ -30,14 +30,16 @@ UNIT_NAMES = [unit for units in UNITS.values() for unit in units]
 AGAINST_RAFT = ("kill", "kill", "pause", "partition", "partition", "power-off", "restart", "torn-wal")
 SHARE_AGAINST_RAFT = 0.4
 # Seconds, on both sides of an election, a client's timeout and a lease. A node is lost only after LONG ones.
-DURATIONS = (0.5, 2, 4, 6, 9, 12, 18)
+SHORT = (0.5, 2, 4)
+DURATIONS = (*SHORT, 6, 9, 9, 12, 18)
 LONG = (40, 70, 130)
-SHARE_OF_LONG = 0.04
+SHARE_OF_LONG = 0.025
 TEXTS = {
     "from": ("everyone", "controllers", "controllers", "workers", "balancer", "controllers,balancer", *HOSTS),
     "workload": ("all", "web"),
 }
 NUMBERS = {"port": (6443, 6443, 2379, 2380), "seconds": (-3600, -20, 2, 90, 3600), "leave": (0,)}
+COSTLY = ("rolls-out", "backups-complete")  # they make a run longer
 ATTEMPTS = 60
 
 
@@ -66,10 +68,12 @@ def _fault(random: Random, entry: Entry, *, against_raft: bool) -> Document:
 
 
 def _times(random: Random) -> Document:
-    times: Document = {"at": f"{random.choice((0, 1, 1, 2, 3, 4.5, 6, 8))}s"}
+    times: Document = {"at": f"{random.choice((0, 0, 1, 1, 2, 3, 4.5))}s"}
+    repeats = random.random() < 0.2
     if random.random() < 0.7:
-        times["for"] = f"{random.choice(LONG if random.random() < SHARE_OF_LONG else DURATIONS)}s"
-    if random.random() < 0.2:
+        usual = LONG if random.random() < SHARE_OF_LONG else DURATIONS
+        times["for"] = f"{random.choice(SHORT if repeats else usual)}s"
+    if repeats:
         times |= {"every": f"{random.choice((1, 2, 3))}s", "times": random.choice((2, 3))}
     elif random.random() < 0.12:
         times["until"] = random.choice(schema.UNTIL)
@@ -105,7 +109,7 @@ def generate(seed: int, *, also_real: bool = False) -> Document:
             "toleration": random.choice(("0s", "5s")),
             "pause": random.choice(("700ms", "2s")),
         },
-        "expect": [name for name in schema.ASKED if random.random() < 0.6],
+        "expect": [name for name in schema.ASKED if random.random() < (0.2 if name in COSTLY else 0.7)],
     }
     if not document["expect"]:
         del document["expect"]
@@ -114,7 +118,10 @@ def generate(seed: int, *, also_real: bool = False) -> Document:
         """The kind is chosen first, or those that fit most targets would crowd out the others."""
         entry = SCHEDULABLE[random.choice(AGAINST_RAFT if against_raft else usable)]
         for _ in range(ATTEMPTS):
-            steps = [*document.get(field, ()), times() | _fault(random, entry, against_raft=against_raft)]
+            step = times() | _fault(random, entry, against_raft=against_raft)
+            if field == "prepare":
+                step.pop("with", None)  # with a delay of seconds, no load starts, and the run has no verdict
+            steps = [*document.get(field, ()), step]
             if _is_accepted(document | {field: steps}, also_real=also_real):
                 document[field] = steps
                 return

@@ -30,6 +30,7 @@ def test_a_good_one() -> None:
     assert made.steps[0] == Step(1.0, "kill", "leader/etcdlite", None, {}, 4.0, 3)
     assert made.steps[1].values == {"ms": 50.0, "jitter": 0.0}
     assert made.steps[1].ends == 62.0
+    assert Step(1.0, "kill", "leader", 10.0, every=2.0, times=3).ends == 31.0
     assert made.checks == (*ALWAYS, "writes-continue")
 
 

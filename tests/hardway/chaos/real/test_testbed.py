@@ -1,0 +1,34 @@
+"""The testbed of real processes, with faults that only note what is done."""
+
+from __future__ import annotations
+
+import asyncio
+from unittest.mock import Mock
+
+import pytest
+
+from componentbase import virtualtime
+from hardway.chaos.real import testbed
+from hardway.chaos.scenarios.schema import Step
+
+
+def test_no_fault_begins_or_ends_while_the_cluster_sleeps(monkeypatch: pytest.MonkeyPatch) -> None:
+    done = []
+
+    def inject(cluster: object, fault: str, *more: object) -> Mock:
+        done.append(fault)
+        return Mock(undo=lambda: done.append(f"end of {fault}"))
+
+    async def hold(real: testbed.RealTestbed, fault: str, at: float, seconds: float) -> None:
+        await asyncio.sleep(at)
+        undo = await real.inject(Step(at, fault, "all", seconds), ())
+        await asyncio.sleep(seconds)
+        await undo()
+
+    async def scenario() -> None:
+        real = testbed.RealTestbed(Mock())
+        await asyncio.gather(hold(real, "kill", 0, 5), hold(real, "sleep", 2, 10), hold(real, "pause", 8, 1))
+
+    monkeypatch.setattr(testbed.active, "inject", inject)
+    virtualtime.run(scenario())
+    assert done == ["kill", "sleep", "end of sleep", "end of kill", "pause", "end of pause"]
