@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from hardway.chaos.catalogue import MAINTENANCE
 from hardway.chaos.checks import pods, writes
@@ -153,20 +153,24 @@ def _is_left_out(run: Run, strike: Strike) -> bool:
     if strike.had_nothing_to_break:
         return True
     since = strike.asked if strike.targets else strike.asked - CHOICE_TIMEOUT
-    lost, hosts = timeline(run, without=strike).during(since, strike.over).possible, run.hosts
+    others = [each for each in run.strikes if each is not strike and _is_between(each, since, strike.over)]
+    lost, hosts = timeline(replace(run, strikes=others)).during(since, strike.over).possible, run.hosts
     if not strike.targets and "-holder" not in run.scenario.steps[strike.step].target:
         return not lost.quorum(hosts) or lost.has_slow_member(hosts) or lost.lacks_anywhere(CPU)
     if not strike.targets or strike.fault in NEED_OTHER_HOSTS:
         return bool(lost)
     is_off = any(lost.lacks(host, POWER) for host in strike.hosts)
-    return is_off or any(_is_in_the_way(other, strike) for other in (*run.prepared, *run.strikes))
+    return is_off or any(_is_in_the_way(other, strike) for other in (*run.prepared, *others))
 
 
 def _is_in_the_way(other: Strike, strike: Strike) -> bool:
     """A host has only one delay and one rate, and a member that is being replaced has no log to damage."""
-    is_meanwhile = other.asked <= strike.ended and strike.asked <= other.over + RETURN
     excludes = other.fault in (strike.fault, "replace-member") and not other.error
-    return excludes and is_meanwhile and not other.hosts.isdisjoint(strike.hosts)
+    return excludes and not other.hosts.isdisjoint(strike.hosts)
+
+
+def _is_between(strike: Strike, start: float, end: float) -> bool:
+    return strike.asked <= end and start <= strike.over + RETURN
 
 
 ALWAYS_CHECKED: Mapping[str, Callable[[Run, list[Violation]], list[str]]] = {

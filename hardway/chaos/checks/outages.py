@@ -90,14 +90,14 @@ class _Span(NamedTuple):
     fault: str
 
 
-def timeline(run: Run, *, without: Strike | None = None) -> Timeline:
-    """The timeline of a run. `without` gives the one that all other faults have made."""
+def timeline(run: Run) -> Timeline:
+    """The timeline of a run, from its faults and those of `prepare`."""
     scenario, hosts = run.scenario, run.hosts
-    hits = [
-        *_hits(run.prepared, scenario.prepare, hosts),
-        *_hits((strike for strike in run.strikes if strike is not without), scenario.steps, hosts),
-    ]
-    spans = [span for hit in hits for span in _spans(hit, hits) if span.lost and span.end > span.start]
+    by_host: dict[str, list[_Hit]] = {}
+    for hit in (*_hits(run.prepared, scenario.prepare, hosts), *_hits(run.strikes, scenario.steps, hosts)):
+        by_host.setdefault(hit.host, []).append(hit)
+    spans = [span for hits in by_host.values() for hit in hits for span in _spans(hit, hits)]
+    spans = [span for span in spans if span.lost and span.end > span.start]
     changes = {moment for span in spans for moment in (span.start, span.end) if run.start < moment < run.end}
     return Timeline(hosts, list(_periods(sorted({run.start, *changes, run.end}), spans)))
 
@@ -108,23 +108,23 @@ def _hits(strikes: Iterable[Strike], steps: Sequence[Step], hosts: View) -> Iter
         yield from (_Hit(strike, host, effect) for host, effect in effects.items())
 
 
-def _spans(hit: _Hit, all_hits: Sequence[_Hit]) -> Iterator[_Span]:
+def _spans(hit: _Hit, on_its_host: Sequence[_Hit]) -> Iterator[_Span]:
     """A fault that failed may have happened in part. So it takes nothing for certain."""
     strike, effect, name = hit.strike, hit.effect, str(hit.strike)
     over = strike.over + RETURN
-    if not strike.error:
-        yield _Span(strike.began, _certain_until(hit, all_hits), effect.certain, True, name)
+    if not strike.error and strike.ended > strike.began:
+        yield _Span(strike.began, _certain_until(hit, on_its_host), effect.certain, True, name)
     yield _Span(strike.asked, over, effect.possible, False, name)
     yield _Span(strike.asked, strike.began + RETURN, effect.restarted, False, name)
     yield _Span(strike.ended, over, effect.restarted, False, name)
     yield _Span(strike.asked, min(strike.began + NOTICE, over), effect.silenced, False, name)
 
 
-def _certain_until(hit: _Hit, all_hits: Sequence[_Hit]) -> float:
+def _certain_until(hit: _Hit, on_its_host: Sequence[_Hit]) -> float:
     """Another fault can end this one early: it starts the same daemon, or boots the host anew."""
     until = hit.strike.ended
-    for other in all_hits:
-        if other is hit or other.host != hit.host or not _can_end(other, hit):
+    for other in on_its_host:
+        if other is hit or not _can_end(other, hit):
             continue
         strike = other.strike
         actions = [(strike.ended, strike.over)]

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import http.client
 import json
+import logging
 import os
 import signal
 import sys
@@ -158,6 +159,8 @@ def run_scenario(cluster: Cluster, scenario: Scenario, seed: int, say: Say) -> R
             finally:
                 await execution.tidy()
 
+    # The faults break our own watches too. That is no news.
+    logging.getLogger("kubeclient").setLevel(logging.CRITICAL)
     try:
         return asyncio.run(main())
     finally:
