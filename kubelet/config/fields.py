@@ -5,7 +5,6 @@ In Kubernetes a zero value usually means the default. Fields for which zero has 
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
@@ -103,12 +102,6 @@ def headers(value: Any) -> dict[str, tuple[str, ...]]:
     return {text(name): words(values) for name, values in value.items()}
 
 
-def networks(value: Any) -> str:
-    for each in filter(None, text(value).split(",")):
-        ipaddress.ip_network(each, strict=False)
-    return str(value)
-
-
 def by_signal(check: Reader) -> Reader:
     """Reads a table whose keys are eviction signals. Its values stay text."""
 
@@ -148,7 +141,7 @@ USED: Mapping[str, Field] = {
     "staticPodURL": Field("static_pod_url", url),
     "staticPodURLHeader": Field("static_pod_headers", headers),
     "httpCheckFrequency": Field("http_check", seconds()),
-    "podCIDR": Field("pod_cidr", networks),
+    "podCIDR": Field("pod_cidr", text),
     "volumePluginDir": Field("volume_plugin_dir", text),
     "podLogsDir": Field("log_root", text),
     "syncFrequency": Field("sync_frequency", seconds()),
