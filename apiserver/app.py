@@ -469,6 +469,8 @@ def main(argv: Sequence[str]) -> int:
     wrong += plugins.unknown(values.enable_admission_plugins, values.disable_admission_plugins)
     wrong += _file_flaws(values)
     if wrong:
+        if not argv:  # a learner tries this first, to see what the server needs
+            wrong.append(options.NO_TOKENS)
         for text in wrong:
             print(f"kube-apiserver: {text}", file=sys.stderr)
         return 2

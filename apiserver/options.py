@@ -28,6 +28,10 @@ AUTHORIZED_TTL, UNAUTHORIZED_TTL = 300.0, 30.0
 BATCH_BUFFER, BATCH_EVENTS, BATCH_BYTES = 10_000, 400, 10 << 20
 BATCH_WAIT, BATCH_RATE, BATCH_BURST = 30.0, 10.0, 15
 AUDIT = "audit.k8s.io/v1"
+NO_TOKENS = (
+    "--service-account-signing-key-file and --service-account-issuer are required flags: "
+    "without them pods get no tokens"
+)
 # Kubernetes serves this version only if it is enabled. The first release of Hardway served it. So it is
 # served here too, but discovery lists it only if it is enabled.
 BETA = "admissionregistration.k8s.io/v1beta1"
@@ -415,10 +419,7 @@ def warnings(values: Values) -> list[str]:
             "Without --advertise-address the Service kubernetes has no endpoint"
         )
     if not (values.service_account_signing_key_file or values.service_account_signing_endpoint):
-        found.append(
-            "--service-account-signing-key-file and --service-account-issuer are required flags: "
-            "without them pods get no tokens"
-        )
+        found.append(NO_TOKENS)
     return found
 
 

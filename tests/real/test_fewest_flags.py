@@ -125,7 +125,8 @@ def a_lone_kubelet_runs_a_static_pod(sides: Sides) -> None:
 
 def etcd_and_the_api_server_store_a_deployment(sides: Sides) -> None:
     assert sides.alike("""
-        (kube-apiserver 2>&1 || true) | grep -o -e '--etcd-servers must be specified'
+        kube-apiserver 2> complaints || grep -o -e '--etcd-servers must be specified' complaints
+        grep --quiet -e '--service-account-signing-key-file and --service-account-issuer' complaints
         start etcd
         eventually answers http://localhost:2379/health
         openssl req -x509 -newkey rsa:2048 -nodes -keyout me.key -out me.crt -subj /CN=me 2> /dev/null
