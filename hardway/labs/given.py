@@ -39,7 +39,11 @@ def files(plan: Plan, host: Host, machine: configs.Machine) -> Files:
         if steps.of_file(path) is not steps.HOSTS
     }
     if plan.topology.runs_pods(host):
-        texts[configs.CNI_CONF] = (conflist(plan, POD_RANGE, machine), configs.mode(configs.CNI_CONF))
+        sample = str(plan.topology.network.pods)  # the file can only be rendered for a real range
+        template = conflist(plan, sample, machine).replace(
+            f'"subnet": "{sample}"', f'"subnet": "{POD_RANGE}"'
+        )
+        texts[configs.CNI_CONF] = (template, configs.mode(configs.CNI_CONF))
     for name in unit_names(plan.topology, host):
         service = systemd.HERE / f"{name}.service"
         if service.exists():
