@@ -238,15 +238,18 @@ def etcdctl(cluster: Cluster, endpoints: Sequence[str], *arguments: str) -> str:
         f"--key={pki}/etcd-client-key.pem",
     ]
     environment = {**os.environ, "ETCDCTL_API": "3"}
-    done = subprocess.run(
-        [*argv, *arguments],
-        process_group=0,
-        capture_output=True,
-        text=True,
-        timeout=ETCDCTL_TIMEOUT,
-        check=False,
-        env=environment,
-    )
+    try:
+        done = subprocess.run(
+            [*argv, *arguments],
+            process_group=0,
+            capture_output=True,
+            text=True,
+            timeout=ETCDCTL_TIMEOUT,
+            check=False,
+            env=environment,
+        )
+    except subprocess.TimeoutExpired:
+        raise FaultError(f"etcdctl {' '.join(arguments)}: no result in {ETCDCTL_TIMEOUT:g} s") from None
     if done.returncode != 0:
         raise FaultError(f"etcdctl {' '.join(arguments)}: {done.stderr.strip()[-300:]}")
     return done.stdout

@@ -61,15 +61,18 @@ def power_on(cluster: Cluster, hosts: Sequence[str]) -> None:
         *down,
     ]
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(entry for entry in sys.path if entry)}
-    done = subprocess.run(
-        argv,
-        capture_output=True,
-        text=True,
-        timeout=POWER_ON_TIMEOUT,
-        check=False,
-        env=environment,
-        process_group=0,
-    )
+    try:
+        done = subprocess.run(
+            argv,
+            capture_output=True,
+            text=True,
+            timeout=POWER_ON_TIMEOUT,
+            check=False,
+            env=environment,
+            process_group=0,
+        )
+    except subprocess.TimeoutExpired:
+        raise FaultError(f"power on {', '.join(down)}: not done in {POWER_ON_TIMEOUT:g} s") from None
     if done.returncode != 0:
         raise FaultError(f"power on {', '.join(down)}: {(done.stderr or done.stdout).strip()[-300:]}")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock
@@ -14,7 +15,8 @@ from deploy.bringup.plan import Plan
 from deploy.bringup.start import Start
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
-from hardway.chaos.faults import poweron
+from hardway.chaos.faults import hosts, poweron
+from hardway.chaos.faults.fault import FaultError
 
 FILE = TOPOLOGIES / "lab.yaml"
 
@@ -50,3 +52,9 @@ def test_a_metrics_server_that_is_left_out_stays_off(tmp_path: Path, monkeypatch
     monkeypatch.setattr(Plan, "stop_metrics", stop := Mock())
     poweron.main([str(FILE), str(tmp_path / "state"), "controller-0"])
     stop.assert_called_once()
+
+
+def test_a_start_that_takes_too_long_is_an_error_of_the_fault(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(hosts.subprocess, "run", Mock(side_effect=subprocess.TimeoutExpired("python", 1)))
+    with pytest.raises(FaultError, match="power on worker-0: not done in 120 s"):
+        hosts.power_on(Mock(**{"is_up.return_value": False}), ["worker-0"])
