@@ -20,7 +20,7 @@ from deploy.plan import configs
 from deploy.plan.state import State
 from deploy.plan.units import static_units, units_for
 from deploy.topology import Host, Topology
-from deploy.topology.changes import RULES, Needs, changes, values
+from deploy.topology.changes import RULES, Needs, changes, refused, values
 from deploy.topology.fields import TOPOLOGY
 from tests.deploy.up import Up
 
@@ -54,6 +54,7 @@ CHANGES: dict[str, tuple[str, object, Needs]] = {
     "network.pods": ("network/pods", "10.244.0.0/16", NEW),
     "network.nodeMaskSize": ("network/nodeMaskSize", 25, NEW),
     "network.services": ("network/services", "10.32.0.0/16", NEW),
+    "network.ipFamily": ("network/ipFamily", "dual", RESTART),
     "network.clusterDNS": ("network/clusterDNS", "10.32.0.11", NEW),
     "network.clusterDomain": ("network/clusterDomain", "example.test", RESTART),
     "network.loadBalancers": ("network/loadBalancers", "127.241.77.0/27", RESTART),
@@ -89,6 +90,12 @@ CHANGES: dict[str, tuple[str, object, Needs]] = {
     "units.UNIT.flags": ("units/apiserver/flags/profiling", None, RESTART),
     "kubelet": ("kubelet/evictionHard", {"memory.available": "1Gi"}, RESTART),
 }
+# These fields exist only in a dual-stack cluster.
+IPV6_CHANGES = {
+    "network.ipv6.hosts": "fd00:1::/64",
+    "network.ipv6.pods": "fd00:2::/56",
+    "network.ipv6.services": "fd00:3::/112",
+}
 MORE = [
     ("network/outsideAllow", ["loopback"], UP),
     ("hosts", [*BASE["hosts"], {"name": "more", "role": "worker", "address": "10.240.0.21"}], UP),
@@ -111,7 +118,8 @@ def changed(place: str, value: object) -> Topology:
 def test_each_field_has_a_rule_and_a_row() -> None:
     fields = [where for where, _ in walk(TOPOLOGY)]
     leaves = {one for one in fields if not any(each.startswith((f"{one}.", f"{one}[")) for each in fields)}
-    assert leaves == {*CHANGES, "hosts[].machine"}  # with `machine`, it is another kind of cluster
+    # With `machine`, it is another kind of cluster.
+    assert leaves == {*CHANGES, *IPV6_CHANGES, "hosts[].machine"}
     assert set(RULES) <= set(fields)
     general = set(RULES) - {"hosts"}
     assert [one for one in leaves if not any(f"{one}.".startswith((f"{r}.", f"{r}[")) for r in general)] == []
@@ -139,6 +147,14 @@ def test_a_change_is_applied_or_refused(place: str, value: object, needs: Needs)
         assert [at_start(BEFORE, old) for old, _ in pairs] == [at_start(after, new) for _, new in pairs]
     else:
         assert all(each.where.startswith(place.partition("/")[0]) for each in found)
+
+
+@pytest.mark.parametrize(("field", "value"), IPV6_CHANGES.items())
+def test_a_cluster_keeps_its_ranges_of_ipv6(field: str, value: str) -> None:
+    network = BASE["network"] | {"ipFamily": "dual"}
+    before = topology.parse(BASE | {"network": network})
+    after = topology.parse(BASE | {"network": network | {"ipv6": {field.rpartition(".")[2]: value}}})
+    assert [change.where for change in refused(before, after)] == [field]
 
 
 @pytest.fixture

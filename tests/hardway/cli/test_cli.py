@@ -67,7 +67,7 @@ def run(tmp_path: Path, *arguments: str) -> int:
     return main(["--state", str(tmp_path / "state"), *arguments])
 
 
-@pytest.mark.parametrize(("command", "part", "name"), [("lab", None, "01"), ("chaos", "faults", "kill")])
+@pytest.mark.parametrize(("command", "part", "name"), [("lab", None, "00"), ("chaos", "faults", "kill")])
 def test_lists_are_data_too(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], command: str, part: str | None, name: str
 ) -> None:
@@ -162,7 +162,7 @@ def test_what_cannot_be_traced_is_said_in_one_line(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    def refuse(*_: object) -> int:
+    def refuse(*_: object, ipv6: bool) -> int:
         raise refusal
 
     monkeypatch.setattr("hardway.trace.packet.trace", refuse)
