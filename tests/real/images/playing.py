@@ -9,7 +9,7 @@ from typing import TypedDict
 
 from google.protobuf.json_format import ParseDict
 
-from kubelet.cri.interface import Runtime
+from kubelet.cri.interface import Runtime, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.pods.security import MASKED_PATHS, READONLY_PATHS
 from tests.kubelet.criconfigs import until_exited
@@ -20,6 +20,7 @@ from tests.real.images.registries import DOMAIN, REGISTRIES, TAGGED
 PLAIN = f"plain.{DOMAIN}"
 CGROUP_VARIABLE = "TABLE_CGROUP"
 GRACE = 30
+ATTEMPTS = 3
 
 
 class Outcome(TypedDict, total=False):
@@ -76,14 +77,28 @@ class Player:
         ParseDict(fields, config)
         return await self._runtime.run_sandbox(config), config
 
+    async def _start(self, sandbox: str, config: pb.ContainerConfig, pod: pb.PodSandboxConfig) -> str:
+        """Start a container. Like the kubelet, make a new one if containerd could not reach the pod's shim.
+
+        containerd gives a shim 0.1 s to accept a connection, which a busy machine can miss.
+        """
+        while True:
+            container = await self._runtime.create_container(sandbox, config, pod)
+            try:
+                await self._runtime.start_container(container)
+                return container
+            except RuntimeFailure as error:
+                config.metadata.attempt += 1
+                if "failed to start shim" not in str(error) or config.metadata.attempt == ATTEMPTS:
+                    raise
+
     async def _run(self, name: str, reference: str, row: Row) -> Outcome:
         sandbox, pod = await self._pod(name, row["pod"]) if "pod" in row else self._shared
         await self._runtime.pull_image(reference, None, pod)
         image = await self._runtime.image_status(reference)
         assert image is not None, f"{reference} is missing right after its pull"
         async with self._starting:
-            container = await self._runtime.create_container(sandbox, _config(name, image, row, pod), pod)
-            await self._runtime.start_container(container)
+            container = await self._start(sandbox, _config(name, image, row, pod), pod)
         log = self._folder / f"{name}.log"
         if "exec" in row or "stop" in row:
             while not _lines(log):  # noqa: ASYNC110
