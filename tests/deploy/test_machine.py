@@ -107,7 +107,8 @@ def test_a_member_shows_its_own_complaints() -> None:
         "7",
         "4 KiB; disk full",
     )
-    assert member_row("c", {"header": {"member_id": "1"}})[2] == "follower"
+    assert member_row("c", {"header": {"member_id": "1"}, "leader": "2"})[2] == "follower"
+    assert member_row("c", {"header": {"member_id": "1"}})[2] == "no leader"
 
 
 def test_without_the_bridge_filter_pods_reach_their_neighbours_through_the_node() -> None:
