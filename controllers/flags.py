@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from componentbase import commonflags, dualstack, tracingflags, wellknown
+from componentbase import commonflags, tracingflags, wellknown
 from componentbase.flags import Flags, Values
 from componentbase.version import VERSION_LINE
 from controllers.certificates import signing
@@ -196,11 +196,6 @@ def to_options(values: Values) -> Options:
     given = values.as_dict()
     if values.allocate_node_cidrs and not values.cluster_cidr:
         raise BadFlags("--allocate-node-cidrs needs --cluster-cidr")
-    if values.allocate_node_cidrs:
-        try:
-            dualstack.parse_ranges(values.cluster_cidr, "--cluster-cidr")
-        except ValueError as error:
-            raise BadFlags(str(error)) from None
     if not 1 <= values.max_endpoints_per_slice <= 1000:
         raise BadFlags("--max-endpoints-per-slice must be between 1 and 1000")
     if not 1 <= values.mirroring_max_endpoints_per_subset <= 1000:

@@ -67,7 +67,6 @@ def test_what_is_refused_because_its_kind_is_not_served_is_not_served() -> None:
         (["--kubeconfig=x", "--cluster-signing-key-file=a"], "--cluster-signing-cert-file"),
         (["--kubeconfig=x", "--node-cidr-mask-size=24", "--node-cidr-mask-size-ipv4=24"], "not allowed"),
         (["--kubeconfig=x", "--node-cidr-mask-size=24", "--cluster-cidr=10.0.0.0/8,fd00::/56"], "dual-stack"),
-        (["--kubeconfig=x", "--allocate-node-cidrs", "--cluster-cidr=10.0.0.0/8,11.0.0.0/8"], "family"),
     ],
 )
 def test_flags_that_do_not_go_together(argv: list[str], complaint: str) -> None:

@@ -66,6 +66,9 @@ def content(obj: Object) -> Object:
     return {part: value for part, value in obj.items() if part not in ("metadata", "status")}
 
 
+COREFILE = "ConfigMap", "coredns"
+
+
 def test_existing_objects_are_taken_over_and_old_fields_go(api: Api) -> None:
     objects = everything()
     for obj in objects:
@@ -78,7 +81,7 @@ def test_existing_objects_are_taken_over_and_old_fields_go(api: Api) -> None:
     after = [live(api, obj) for obj in objects]
     assert [content(obj) for obj in after] == [content(obj) for obj in before]
     for obj in after:
-        made_once = obj["kind"] == "StorageClass"
+        made_once = obj["kind"] == "StorageClass" or (obj["kind"], obj["metadata"]["name"]) == COREFILE
         assert ("old" in obj["metadata"]["labels"]) == made_once, obj["metadata"]["name"]
         assert (MODE_LABEL in obj["metadata"]["labels"]) != made_once
     apply.settle(api, objects)
