@@ -34,7 +34,8 @@ def document(verdicts: Sequence[Verdict], subject: Subject) -> str:
     results = []
     names: Counter[str] = Counter()
     for verdict in verdicts:
-        for what in (*verdict.findings, *verdict.unjudged):
+        reported: list[Finding | Remark] = [*verdict.findings, *verdict.unjudged]
+        for what in reported:
             name = f"{summary.name_of(what)}, in {verdict.run.scenario.name}"
             names[name] += 1
             results.append(

@@ -102,11 +102,13 @@ class Owned:
 
     async def _apply(self, resource: GVR, obj: Object, **precondition: str) -> Object:
         body = {**obj, "metadata": {**obj["metadata"], **precondition}}
-        apply = functools.partial(self.client.patch, resource.untyped, o.name(obj), body, o.namespace(obj))
+        params = {"fieldManager": FIELD_MANAGER}
 
         async def attempt() -> Object:
             try:
-                return await apply(content_type=APPLY, params={"fieldManager": FIELD_MANAGER})
+                return await self.client.patch(
+                    resource.untyped, o.name(obj), body, o.namespace(obj), content_type=APPLY, params=params
+                )
             except errors.StatusError as error:
                 if error.message.startswith(UNFIT_FOR_APPLY):
                     raise errors.bad_request(error.message) from None
