@@ -134,10 +134,11 @@ class Prepare:
         link.parent.mkdir(exist_ok=True)
         if not link.is_symlink():
             link.symlink_to(file)
-        control = self.plan.control(host)
+        # A host that has just started is busy with the services that the reader has enabled.
+        control = systemctl.RetryingControl(host.name, self.plan.state.socket(host.name))
         try:
             control.call("reload")
-            state = states(self.plan, host).get(unit.name)
+            state = control.call("status")["units"].get(unit.name)
             if state and state["state"] == "running":
                 running = commandlines.running(root, int(state["pid"]))
                 if restarts or commandlines.difference(commandlines.wanted(unit), running):
