@@ -40,7 +40,7 @@ def votes_for_old_logs() -> None:
 
 
 def acknowledges_alone() -> None:
-    """A leader commits what it has on its own disk, once its followers are some entries behind."""
+    """A leader never steps down. It commits alone once its followers are some entries behind."""
 
     class Impatient:
         def __getattr__(self, name: str) -> object:
@@ -51,6 +51,7 @@ def acknowledges_alone() -> None:
             return most if most > majority + 1 else majority
 
     replication.quorum = Impatient()
+    election._check_quorum = lambda raft: True
 
 
 BUGS: dict[str, Callable[[], None]] = {

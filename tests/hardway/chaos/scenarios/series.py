@@ -5,6 +5,7 @@ The start of a cluster and its last checks cost more CPU time than a short scena
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 from collections.abc import Callable, Sequence
 
@@ -15,7 +16,17 @@ from hardway.chaos.scenarios.schema import Scenario
 from hardway.chaos.simulation.cluster import SimulatedCluster, simulate
 from hardway.chaos.simulation.judges.judges import Judges
 from hardway.chaos.simulation.rafttrace import RaftTrace
+from hardway.chaos.simulation.runner import POLL
 from hardway.chaos.simulation.testbed import SimulatedTestbed
+
+
+async def _until_violation(execution: Execution, judges: Judges) -> Run:
+    """A broken etcd may crash again and again, and each start costs CPU time. So the judges end the run."""
+    # The machine owns the task, and ends it with all others.
+    work = asyncio.get_running_loop().create_task(execution.execute(), name="scenario")
+    while not work.done() and not judges.violations:
+        await asyncio.wait([work], timeout=POLL)
+    return execution.run
 
 
 def run_series(scenarios: Sequence[Scenario], on_run: Callable[[Run], None], *, with_judges: bool) -> None:
@@ -29,13 +40,14 @@ def run_series(scenarios: Sequence[Scenario], on_run: Callable[[Run], None], *, 
                 execution = Execution(
                     testbed, scenario, scenario.seed, client, scenario.name, lambda line: None
                 )
-                run = await execution.execute()
+                run = await _until_violation(execution, judges)
                 testbed.add_etcd_record(run)
-                await execution.tidy()
+                if not judges.violations:
+                    await execution.tidy()
                 if with_judges and scenario is scenarios[-1] and not (run.broken or run.lacking):
                     await judges.check_convergence()
                 results = [CheckResult(each.rule, "", (each.what,)) for each in judges.violations]
-                run.simulated = Simulated(results=results)
+                run.simulated = Simulated(results=results, cut_short=not run.end and not run.broken)
                 on_run(run)
                 if not decide(run).passed:
                     return
