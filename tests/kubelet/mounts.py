@@ -3,11 +3,17 @@
 from __future__ import annotations
 
 import os
+import subprocess
+import sys
 import traceback
 from collections.abc import Callable
 
+import pytest
+
 from componentbase import linux
 from tests.support.needs import require
+
+RESTARTED = "HARDWAY_TEST_HAS_OWN_MOUNTS"
 
 
 def in_own_mounts(work: Callable[[], None]) -> None:
@@ -25,3 +31,19 @@ def in_own_mounts(work: Callable[[], None]) -> None:
         finally:
             os._exit(1)
     assert os.waitpid(pid, 0)[1] == 0, "see what the child printed"
+
+
+def in_own_mounts_without_fork(request: pytest.FixtureRequest, work: Callable[[], None]) -> None:
+    """The same for work that uses gRPC, which can abort in a forked child. A new pytest runs the test."""
+    if os.environ.get(RESTARTED):
+        work()
+        return
+    require("root" if os.getuid() == 0 else "user-namespaces")
+    unshare = ["unshare", "--mount", *(["--map-root-user"] if os.getuid() else [])]
+    folder = request.getfixturevalue("tmp_path") / "again"
+    again = [sys.executable, "-m", "pytest", "-q", f"--basetemp={folder}", request.node.nodeid]
+    environment = os.environ | {RESTARTED: "1"}
+    done = subprocess.run(
+        [*unshare, *again], cwd=request.config.rootpath, env=environment, capture_output=True, text=True
+    )
+    assert done.returncode == 0 and "1 passed" in done.stdout, done.stdout + done.stderr

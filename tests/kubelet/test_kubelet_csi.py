@@ -28,7 +28,7 @@ from kubelet.volumes import attachments, expansion, mounts, reconciler
 from kubelet.volumes.csi import registration
 from kubelet.volumes.manager import SUB_PATHS
 from tests.kubelet.csidriver import NAME, NODE_ID, SocketDriver
-from tests.kubelet.mounts import in_own_mounts
+from tests.kubelet.mounts import in_own_mounts_without_fork
 from tests.kubelet.world import NODE, World
 
 CSI_NODE = "/apis/storage.k8s.io/v1/csinodes/worker-0"
@@ -237,7 +237,7 @@ def test_two_pods_share_one_staged_volume(play_csi: Callable[..., None]) -> None
 
 
 def test_sub_paths_are_unmounted_before_the_driver_gets_its_volume_back(
-    play_csi: Callable[..., None],
+    play_csi: Callable[..., None], request: pytest.FixtureRequest
 ) -> None:
     """A subPath is a bind mount of its own. It would keep the disk in use after the unstage."""
 
@@ -259,7 +259,7 @@ def test_sub_paths_are_unmounted_before_the_driver_gets_its_volume_back(
         await gone(world, "a")
         assert still_mounted["NodeUnpublishVolume"] == still_mounted["NodeUnstageVolume"] == []
 
-    in_own_mounts(lambda: play_csi(scenario))
+    in_own_mounts_without_fork(request, lambda: play_csi(scenario))
 
 
 def test_a_volume_is_mounted_only_when_it_is_attached(play_csi: Callable[..., None]) -> None:
