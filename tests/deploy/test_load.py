@@ -295,7 +295,7 @@ def test_a_new_load_repairs_a_damaged_layer_and_a_damaged_tree(images: Path, tmp
         page = store.tree(store.present()[0]) / "index.html"
         assert page.read_bytes() == b"hello"
         page.write_bytes(b"rot")
-    store.sweep_unless_busy()
+    store.sweep()
     assert list(store.root.glob("sha256-*")) == [page.parent]
 
 
