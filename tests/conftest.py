@@ -170,6 +170,8 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, obje
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     """List what was skipped, by reason. `make` collects the reasons of all its runs in a file."""
+    if hasattr(terminalreporter.config, "workerinput"):
+        return  # the main process has the reports of all workers
     if warning := egress.warning():
         terminalreporter.write_line(warning, yellow=True)
     skipped: dict[str, collections.Counter[str]] = collections.defaultdict(collections.Counter)
