@@ -20,7 +20,7 @@ IPV4, IPV6 = "10.96.0.0/16", "fd00:96::/108"
 SERVICES = "/api/v1/namespaces/default/services"
 STORIES, UPDATES = 150, 4
 FIELDS = ("type", "clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy")
-ADDRESS = re.compile(r"10\.96\.\d+\.\d+|fd00:96::[\da-f:]*")
+ADDRESS = re.compile(r"10\.96\.\d+\.\d+|fd00:96::(?:[\da-f]+(?::[\da-f]+)?)?")
 STATIC = 256  # the first addresses of a range, which a server chooses last
 KEPT = "kept"  # stands for an address that the server has given the Service
 
@@ -82,6 +82,14 @@ def comparable(response: httpx.Response) -> str:
     return ADDRESS.sub(named_or_family, f"{response.status_code} {outcome}")
 
 
+def used_and_allocated(client: httpx.Client) -> tuple[set[str], set[str]]:
+    """The addresses that Services have, and those with an IPAddress object."""
+    services = client.get(SERVICES).json()["items"]
+    used = {address for each in services for address in each["spec"].get("clusterIPs", ())} - {"None"}
+    allocated = client.get("/apis/networking.k8s.io/v1/ipaddresses").json()["items"]
+    return used, {each["metadata"]["name"] for each in allocated}
+
+
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("ranges", [f"{IPV4},{IPV6}", f"{IPV6},{IPV4}"])
 def test_generated_services(ranges: str, tmp_path: Path) -> None:
@@ -107,9 +115,9 @@ def test_generated_services(ranges: str, tmp_path: Path) -> None:
                 if responses[0].is_success:
                     stored = [response.json()["spec"] for response in responses]
                     with_two_addresses += len(stored[0].get("clusterIPs", ())) == 2
-        held = [
-            len(client.get("/apis/networking.k8s.io/v1/ipaddresses").json()["items"]) for client in clients
-        ]
+        (used_by_real, _), (used, allocated) = map(used_and_allocated, clients)
     assert not differences, f"{len(differences)} differences:\n" + "\n".join(differences[:12])
     assert with_two_addresses > 30
-    assert held[0] == held[1]
+    assert len(used) == len(used_by_real)
+    # The real server is no judge here: after these updates, some of its Services lack their IPAddress.
+    assert allocated == used
