@@ -94,6 +94,13 @@ class Control:
             return False
         return True
 
+    def is_shutting_down(self) -> bool:
+        """True if the host was told to stop, and has not exited yet."""
+        try:
+            return bool(self.call("status").get("shutting_down"))
+        except HostDown:
+            return False
+
     def start(self, command: Sequence[str], stdin: int = subprocess.DEVNULL) -> subprocess.Popen[str]:
         """Start a program on the host. The calling process must have one thread. Raises HostDown."""
         pid = self.pid()

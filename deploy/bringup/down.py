@@ -44,6 +44,14 @@ def known_hosts(state: State, topology: Topology) -> list[str]:
     return names
 
 
+def finish_shutdowns(state: State, topology: Topology, say: Callable[[str], None]) -> None:
+    """Wait for hosts that are still shutting down, as an interrupted `down` leaves them."""
+    names = known_hosts(state, topology)
+    if stopping := [name for name in names if Control(name, state.socket(name)).is_shutting_down()]:
+        say(f"waiting for hosts that are shutting down: {', '.join(stopping)}")
+        hosts.stop_hosts(state, stopping, grace=configs.shutdown_seconds(topology) + hosts.STOP_GRACE)
+
+
 def release_leases(state: State, topology: Topology) -> None:
     """Stop the daemons with leader election while an apiserver can still release their leases.
 

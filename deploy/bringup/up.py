@@ -17,6 +17,7 @@ from deploy.addons import leftout
 from deploy.addons.folders import Folders
 from deploy.bringup import apiclients, applied, imagegoals, podnetwork, pressure, renewal, updates
 from deploy.bringup.crashloop import Watch
+from deploy.bringup.down import finish_shutdowns
 from deploy.bringup.goals import Goals, now
 from deploy.bringup.handover import Handover
 from deploy.bringup.plan import Plan
@@ -57,6 +58,7 @@ class BringUp:
         Raises UpError, CannotStart, and errors of the parts.
         """
         topology, state = self.plan.topology, self.plan.state
+        finish_shutdowns(state, topology, self.report.step)
         if note := replacement.settle(state):
             self.report.step(note)
         up = [host for host in topology.hosts if self.plan.control(host).is_up()]

@@ -41,6 +41,7 @@ LOG_LIMIT = 16 << 20
 LOG_CHECK = 30.0
 REFRESH = 2.0  # seconds after which the host sees files that the machine has replaced
 SHUTDOWN_GRACE = 5.0
+SHUTDOWN_POLL = 0.02
 INHIBIT_LIMIT = 3600.0  # seconds; the process that stops the host usually waits less
 HANDLED = (signal.SIGCHLD, signal.SIGTERM, signal.SIGINT)
 
@@ -361,6 +362,8 @@ class Supervisor:
         action = request.get("command")
         if action == "status":
             return self._command_status()
+        if self.shutting_down:
+            return {"error": "the host is shutting down"}
         self.refresh()  # the program that starts next may have been edited on the machine
         if action == "refresh":
             return {}
@@ -389,7 +392,7 @@ class Supervisor:
             }
             for name, life in self.lives.items()
         }
-        return {"host": self.host, "units": units}
+        return {"host": self.host, "units": units, "shutting_down": self.shutting_down}
 
     def _command_on_unit(self, action: object, request: Mapping[str, Any]) -> dict[str, Any]:
         name = str(request.get("unit"))
@@ -541,9 +544,16 @@ class Supervisor:
             return
         deadline = self.clock() + INHIBIT_LIMIT
         while inhibitors.any_is_held() and self.clock() < deadline:
-            self.reap()
-            self.tick()
-            time.sleep(0.05)
+            self._supervise_during_shutdown()
+
+    def _supervise_during_shutdown(self) -> None:
+        """Wait a moment. The socket is served meanwhile, so a client learns that the host shuts down."""
+        listening = select.poll()
+        listening.register(self.listener, select.POLLIN)
+        if listening.poll(SHUTDOWN_POLL * 1000):
+            self.serve_one()
+        self.reap()
+        self.tick()
 
     def _on_stop(self, number: int, frame: FrameType | None) -> None:
         self.shutting_down = True
@@ -558,7 +568,5 @@ class Supervisor:
             self.stop(name)
         deadline = self.clock() + SHUTDOWN_GRACE
         while any(life.pid is not None for life in self.lives.values()) and self.clock() < deadline:
-            self.reap()
-            self.tick()
-            time.sleep(0.01)
+            self._supervise_during_shutdown()
         say("stopped")

@@ -5,13 +5,16 @@ from __future__ import annotations
 import errno
 import os
 import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from deploy.access.control import Control, Refused
 from deploy.bringup import apiclients
-from deploy.hosts import supervisor
+from deploy.hosts import inhibitors, supervisor
 from deploy.hosts.restarts import FIRST_DELAY, HOLD, Phase
 from deploy.hosts.supervisor import Supervisor, rotate, say
 from deploy.plan.units import Unit
@@ -96,3 +99,28 @@ def test_a_log_that_cannot_be_copied_stays_whole(tmp_path: Path, monkeypatch: py
     assert log.read_bytes() == b"line\n" * 100
     assert supervisor.rotate(log, limit=10)
     assert (log.read_bytes(), (tmp_path / "a.log.1").read_bytes()) == (b"", b"line\n" * 100)
+
+
+def test_a_host_that_shuts_down_says_so_and_starts_nothing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A `down` that is interrupted leaves such hosts, and the next `up` must not take them for running."""
+    control = Control("host", tmp_path / "socket")
+    has_asked = threading.Event()
+    monkeypatch.setattr(inhibitors, "any_is_held", lambda: not has_asked.is_set())
+    monkeypatch.setattr(inhibitors, "announce_shutdown", lambda: None)
+    with socket.socket(socket.AF_UNIX) as listener, ThreadPoolExecutor() as pool:
+        listener.bind(str(control.path))
+        listener.listen()
+        host = Supervisor("host", [Unit(name="store", package="etcdlite")], listener)
+        assert host.command({"command": "status"})["shutting_down"] is False
+        host.command({"command": "shutdown"})
+        shutdown = pool.submit(host._shut_down)
+        try:
+            assert control.is_shutting_down()
+            with pytest.raises(Refused, match="host: the host is shutting down"):
+                control.call("start", unit="store")
+        finally:
+            has_asked.set()
+        shutdown.result()
+    assert not control.is_shutting_down()
