@@ -3,6 +3,7 @@
 `python -m bench real` compares etcdlite and our API with the real etcd and kube-apiserver.
 `python -m bench turns REVISION` compares etcdlite of the checkout with that of an older revision, or with
 `etcd`. `python -m bench apiturns REVISION` compares the API, and `podturns` scheduler and controllers.
+`python -m bench calls [REVISION]` counts the function calls of a put and of a pod's creation.
 `python -m bench control [REVISION]` compares those two with the real ones.
 `python -m bench scale` grows a cluster to 5,000 nodes, and checks Kubernetes' objectives for latency.
 `python -m bench edits [REVISION]` measures the time from an edit to its effect, and compares `up`.
@@ -20,7 +21,7 @@ import signal
 import sys
 from collections.abc import Callable
 
-from bench import applications, real, simulation
+from bench import applications, calls, real, simulation
 from bench.api import apiturns, rates, testing
 from bench.cluster import costs, edits, soak, startup, starved
 from bench.etcd import compare, turns
@@ -51,6 +52,7 @@ MEASUREMENTS: dict[str, Callable[[], object]] = {
 WITH_ARGUMENTS = {
     "real": real.main,
     "scale": growth.main,
+    "calls": calls.main,
     "turns": turns.main,
     "apiturns": apiturns.main,
     "podturns": podturns.main,

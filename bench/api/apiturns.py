@@ -49,7 +49,7 @@ def _create(client: RestClient, number: int) -> Awaitable[object]:
     return client.create(CONFIGMAPS, config(number))
 
 
-def _create_pod(client: RestClient, number: int) -> Awaitable[object]:
+def create_pod(client: RestClient, number: int) -> Awaitable[object]:
     """All these pods have one template."""
     replica = pod(0)
     replica["metadata"]["name"] = f"replica-{number}"
@@ -81,8 +81,8 @@ MEASURES: dict[str, tuple[Call, int, int]] = {
     f"list of {STORED} pods": (_list, 1, 0),
     "create": (_create, 1, 0),
     "create, 16 clients": (_create, 16, 0),
-    "create a pod": (_create_pod, 1, 0),
-    "create a pod, 16 clients": (_create_pod, 16, 0),
+    "create a pod": (create_pod, 1, 0),
+    "create a pod, 16 clients": (create_pod, 16, 0),
     "update": (_update, 1, 0),
     "update, 32 clients": (_update, 32, 0),
     "patch": (_patch, 1, 0),

@@ -51,16 +51,16 @@ class Measure:
     clients: int = 1
 
 
-_PUT = rpc.PutRequest(key=b"turns", value=b"v" * 256).SerializeToString()
+PUT = rpc.PutRequest(key=b"turns", value=b"v" * 256).SerializeToString()
 _GET = rpc.RangeRequest(key=b"turns").SerializeToString()
 MEASURES = (
-    Measure("put-leader", KV + "Put", _PUT, at_leader=True),
-    Measure("put-follower", KV + "Put", _PUT, at_leader=False),
+    Measure("put-leader", KV + "Put", PUT, at_leader=True),
+    Measure("put-follower", KV + "Put", PUT, at_leader=False),
     Measure("get-leader", KV + "Range", _GET, at_leader=True),
     Measure("get-follower", KV + "Range", _GET, at_leader=False),
-    Measure("put-64", KV + "Put", _PUT, at_leader=None, clients=64),
+    Measure("put-64", KV + "Put", PUT, at_leader=None, clients=64),
     Measure("get-64", KV + "Range", _GET, at_leader=None, clients=64),
-    Measure("put-256", KV + "Put", _PUT, at_leader=None, clients=256),
+    Measure("put-256", KV + "Put", PUT, at_leader=None, clients=256),
 )
 
 

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from bench.harness import counted
 from bench.harness.processes import cpu_seconds, pss
 from etcdlite.client.endpoints import Endpoint, read_credentials
 from etcdlite.pb import rpc_pb2 as rpc
@@ -43,7 +44,8 @@ class Plane:
     """A running control plane.
 
     `processes` are named after their daemon (`etcdlite-0`, `apiserver`, ...). Those in `sampled` write a
-    profile when they exit (`bench.harness.sampled`). For the packages in `real`, the real program runs.
+    profile when they exit (`bench.harness.sampled`). With `counts_calls`, all run under
+    `bench.harness.counted`. For the packages in `real`, the real program runs.
     """
 
     directory: Path
@@ -53,6 +55,7 @@ class Plane:
     tree: Path = ROOT  # the source of the daemons
     python: str = sys.executable
     real: frozenset[str] = frozenset()
+    counts_calls: bool = False
     processes: dict[str, Daemon] = field(default_factory=dict)
     restarts: int = 0
     _flags: dict[str, commandlines.Flags] = field(default_factory=dict)
@@ -77,14 +80,21 @@ class Plane:
 
     def start(self, name: str, package: str, flags: commandlines.Flags) -> None:
         """Start a daemon. Its log is a file in the directory, with its name."""
-        run = (
-            ["bench.harness.sampled", str(self.profile(name)), package] if name in self.sampled else [package]
-        )
-        program = [REAL[package]] if package in self.real else [self.python, "-m", *run]
+        program = self._program(name, package)
         daemon = Daemon([*program, *commandlines.arguments(flags)], self.directory / f"{name}.log", self.tree)
         self.processes[name] = daemon
         self._flags[name] = flags
         daemon.start()
+
+    def _program(self, name: str, package: str) -> list[str]:
+        if package in self.real:
+            return [REAL[package]]
+        if self.counts_calls:
+            # With -P, the file's folder hides no module.
+            return [self.python, "-P", counted.__file__, str(self.profile(name)), package]
+        if name in self.sampled:
+            return [self.python, "-m", "bench.harness.sampled", str(self.profile(name)), package]
+        return [self.python, "-m", package]
 
     def revive(self, names: Iterable[str]) -> None:
         """Restart daemons that have exited, like a supervisor. A leader that loses its lease exits."""
@@ -127,12 +137,16 @@ class Plane:
             },
         )
 
-    async def lead_from(self, member: int) -> None:
-        """Make this etcd member the leader. Raises RpcError."""
+    def etcd_endpoints(self) -> list[Endpoint]:
+        """A client for each etcd member, with the apiserver's credentials. The caller shuts them."""
         tls = read_credentials(
             *(self.flag("apiserver", f"etcd-{name}file") for name in ("ca", "cert", "key"))
         )
-        members = [Endpoint(url, tls) for url in self.flag("apiserver", "etcd-servers").split(",")]
+        return [Endpoint(url, tls) for url in self.flag("apiserver", "etcd-servers").split(",")]
+
+    async def lead_from(self, member: int) -> None:
+        """Make this etcd member the leader. Raises RpcError."""
+        members = self.etcd_endpoints()
         async with asyncio.timeout(START_SECONDS):
             while not all([await each.probe() for each in members]):  # noqa: ASYNC110 -- another process
                 await asyncio.sleep(0.1)
@@ -201,6 +215,7 @@ def running(
     python: str = sys.executable,
     real: Iterable[str] = (),
     etcd: Mapping[str, str] | None = None,
+    counts_calls: bool = False,
 ) -> Iterator[Plane]:
     """A plane with etcd and an apiserver that is ready. All its processes stop with the context.
 
@@ -209,7 +224,9 @@ def running(
     with tempfile.TemporaryDirectory(prefix="hardway-bench-") as folder:
         directory, port = Path(folder), free_port()
         inventory = generate(directory, _names(port))
-        plane = Plane(directory, inventory, port, frozenset(sampled), tree, python, frozenset(real))
+        plane = Plane(
+            directory, inventory, port, frozenset(sampled), tree, python, frozenset(real), counts_calls
+        )
         try:
             _start_apiserver(plane, _start_etcd(plane, etcd or {}), apiserver or {})
             yield plane
