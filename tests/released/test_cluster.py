@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import yaml
 
 from deploy.system import debs, packages
 from tests.e2e.cluster import Cluster, eventually, run
@@ -18,7 +19,7 @@ from tests.released.version import TODAY, Version
 from tests.support import pages
 from tests.support.ports import free_port
 
-pytestmark = pytest.mark.needs("root", "busybox", "containerd", "kubectl")
+pytestmark = pytest.mark.needs("root", "busybox", "containerd", "kubectl", "ipv6")
 UNLISTED = "admissionregistration.k8s.io/v1beta1"  # served, but not in discovery (docs/api.md)
 KEPT = """
 apiVersion: v1
@@ -146,6 +147,26 @@ def run_its_two_lines(release: Version, cluster: Cluster) -> None:
     assert output == "delay True\n[] True\n"
 
 
+def gain_ipv6(cluster: Cluster) -> None:
+    """The pod then has both families and its data, and the Services keep their addresses."""
+
+    def service_addresses() -> dict[str, list[str]]:
+        services = cluster.get("services", "--all-namespaces")["items"]
+        return {each["metadata"]["uid"]: each["spec"]["clusterIPs"] for each in services}
+
+    addresses, released_topology = service_addresses(), cluster.topology.read_text()
+    document = yaml.safe_load(released_topology)
+    document["network"]["ipFamily"] = "dual"
+    cluster.hardway("down")
+    cluster.topology.write_text(yaml.safe_dump(document))
+    cluster.hardway("up")
+    eventually("the pod has IPv6", lambda: "inet6 fd00:" in inside(cluster, "ip address"), 120)
+    assert inside(cluster, "echo $word; cat /data/file") == "released\nwritten\n"
+    assert service_addresses() == addresses
+    cluster.hardway("clean")
+    cluster.topology.write_text(released_topology)
+
+
 def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> None:
     then, backup = release.python("-m", "deploy", *where(cluster)), cluster.state.parent / "backup.tar"
     manual = release.etcd_page() + release.page("docs/backup.md")
@@ -175,9 +196,9 @@ def test_its_state_and_its_backup_open(release: Version, cluster: Cluster) -> No
     assert cluster.get("ingressclass", "hardway")["spec"] == {"controller": "hardway.dev/ingress"}
     run_its_blocks(release, cluster)
     run_its_fault_from_python(release, cluster)
+    gain_ipv6(cluster)
 
     if has_backups:
-        cluster.hardway("clean")
         cluster.hardway("restore", str(backup))
         cluster.hardway("up")
         eventually("the pod runs again", lambda: inside(cluster, "echo $word") == "released\n", 120)
