@@ -1,4 +1,4 @@
-# Hardway: two commands do all set-up: `make up` (the cluster) and `make test` (everything CI checks).
+# Hardway: two commands do all set-up: `make up` (the cluster) and `make test` (the checks).
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
@@ -28,14 +28,14 @@ PACKAGES := apimachinery apiserver cloudcontroller clusterdns componentbase cont
 
 # The parts of `make test-all`; tests/conftest.py says what is in them.
 PLAIN := $(addprefix test-,serial e2e chaos drills rootless embedded world machines bare browser install released)
-PARTS := test-slow test-random test-http test-real $(PLAIN) test-etcd test-labs docs
+PARTS := test-medium test-slow test-random test-http test-real $(PLAIN) test-etcd test-labs docs
 
 # Tests and measurements need nothing of the world, so their clusters have no egress.
 labs robustness bench: export HARDWAY_OUTSIDE := none
 # A cluster starts many Python programs, which must not compile the same modules each time.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: help up down status smoke labs chaos test test-quick test-core test-all test-guest $(PARTS) unit e2e simulate robustness verify fix bench clean generate environment programs parts pictures dist
+.PHONY: help up down status smoke labs chaos test test-quick test-core test-changed test-all test-guest $(PARTS) unit e2e simulate robustness verify fix bench clean generate environment programs parts pictures dist
 
 help: ## Show the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -63,14 +63,15 @@ labs: $(TESTS) ## Run every command of every lab on new hosts, and compare the o
 
 LISTED := $(if $(SKIPS),--skips="$(SKIPS)")
 PYTEST := $(BIN)/pytest -q $(LISTED)
-TWO    := -n 2 --dist loadfile
+TWO    := --forks 2
 # Where many tests wait for a daemon or a timeout, it takes three workers to fill two cores.
-THREE  := -n 3 --dist loadfile
+THREE  := --forks 3
 # Tests on a cluster mostly wait, so several clusters run at once. With CLUSTERS=0, pytest starts no workers.
 CLUSTERS ?= 2
-SIDE_BY_SIDE := -n $(CLUSTERS) --no-loadscope-reorder
-test-e2e test-bare: SPREAD := $(SIDE_BY_SIDE) --dist loadfile
-test-drills test-released: SPREAD := $(SIDE_BY_SIDE) --dist loadgroup
+test-e2e test-bare: SPREAD := --forks $(CLUSTERS)
+test-drills test-released: SPREAD := -n $(CLUSTERS) --no-loadscope-reorder --dist loadgroup
+# The tests that need no cluster and run in CI.
+IN_CI  := --part quick --part medium
 
 # Runs the targets in $1, and ends with one line on the tests that they have skipped.
 WITH_SKIPS = skips=$$(mktemp); $(MAKE) --no-print-directory SKIPS="$(or $(SKIPS),$$skips)" $1; code=$$?; \
@@ -78,7 +79,7 @@ WITH_SKIPS = skips=$$(mktemp); $(MAKE) --no-print-directory SKIPS="$(or $(SKIPS)
 
 # The tests on the cluster mostly wait. Meanwhile the static checks run, and then the quick tests.
 # The set-up has two halves too: the tests' libraries are installed while their programs are fetched.
-test: $(READY) ## Run the checks of CI: static checks, quick tests, one real cluster
+test: $(READY) ## Run the static checks, the quick tests, and some on a real cluster
 	@echo "The static checks run, and then the quick tests. Those on a cluster run beside them, and report when they are done."
 	@+$(call WITH_SKIPS,--jobs=2 verify core-in-background test-quick)
 
@@ -87,8 +88,14 @@ core-in-background: $(TESTS)
 	@said=$$($(MAKE) --no-print-directory test-core 2>&1); code=$$?; printf '\nOn the cluster:\n%s\n' "$$said"; exit $$code
 
 # A test can hang where the usual timeout does not reach it. The fault handler then prints its stack and ends it.
-test-quick: $(TESTS)
-	@$(PYTEST) $(THREE) --part quick -o faulthandler_timeout=600 -o faulthandler_exit_on_timeout=true
+test-quick test-medium: test-%: $(TESTS)
+	@$(PYTEST) $(THREE) --part $* -o faulthandler_timeout=600 -o faulthandler_exit_on_timeout=true
+
+SINCE ?= HEAD
+test-changed: $(TESTS) ## Run the quick and medium tests that your changes reach; SINCE=main includes commits
+	@files=$$($(BIN)/python -m tests.support.changed "$(SINCE)") || exit; \
+	[ -z "$$files" ] || $(PYTEST) $(THREE) $(IN_CI) $$files; code=$$?; \
+	if [ -z "$$files" ] || [ $$code = 5 ]; then echo "The changes reach no such test."; else exit $$code; fi
 
 test-core: $(TESTS)
 	@$(PYTEST) -m core tests/e2e
@@ -131,17 +138,17 @@ test-guest-arm64: ## Run a small cluster and its smoke test on an emulated arm64
 # A person must judge the survivors, so it is no part of `test-all`.
 .PHONY: test-mutation
 SEED ?= 1
-test-mutation: $(TESTS) ## Plant 200 small faults, and list those that the quick tests miss
+test-mutation: $(TESTS) ## Plant 200 small faults, and list those that the tests of CI miss
 	@$(AS_OWNER) $(BIN)/python -m tests.mutation --seed $(SEED)
 
 # The API's tests over a socket, in both versions of HTTP.
 test-http: $(TESTS)
-	@HARDWAY_HTTP=1.1 $(PYTEST) $(TWO) --part quick tests/apiserver
-	@HARDWAY_HTTP=2 $(PYTEST) $(TWO) --part quick tests/apiserver
+	@HARDWAY_HTTP=1.1 $(PYTEST) $(TWO) $(IN_CI) tests/apiserver
+	@HARDWAY_HTTP=2 $(PYTEST) $(TWO) $(IN_CI) tests/apiserver
 
 test-etcd: $(TESTS)
 	@$(PYTEST) --part etcd
-	@$(BIN)/python -m tests.apiserver.on_etcd $(LISTED) --part quick tests/apiserver
+	@$(BIN)/python -m tests.apiserver.on_etcd $(LISTED) $(IN_CI) tests/apiserver
 
 test-labs: $(TESTS)
 	@$(MAKE) --no-print-directory --jobs=$(if $(filter 0 1,$(CLUSTERS)),1,2) lab-mistakes labs
@@ -154,7 +161,7 @@ $(PLAIN): test-%: $(TESTS)
 	@$(PYTEST) $(SPREAD) --part $*
 
 unit: $(TESTS) ## Run the tests that need no cluster
-	@$(MAKE) --no-print-directory --jobs=1 test-quick test-slow test-serial
+	@$(MAKE) --no-print-directory --jobs=1 test-quick test-medium test-slow test-serial
 
 e2e: test-e2e ## Run the end-to-end tests on a cluster of their own
 

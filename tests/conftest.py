@@ -22,7 +22,7 @@ from hypothesis import HealthCheck, find, settings, strategies
 import componentbase.grpcfork  # noqa: F401
 from deploy import UMASK
 from deploy.system import invoker, packages
-from tests.support import blocking, collecting, durations, egress, needs
+from tests.support import blocking, durations, egress, forks, needs
 
 os.environ["HARDWAY_OUTSIDE"] = "none"
 os.umask(UMASK)  # containers and other users read the files that tests write
@@ -36,6 +36,7 @@ for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT):
         signal.signal(number, lambda *_: None)
 
 PARTS = {
+    "medium": "needs no cluster, but seconds of CPU time for its file; CI runs it after `make test`",
     "slow": "needs no cluster, and takes more than 2 s",
     "real": "needs no cluster, but the real Kubernetes daemons, Go or Helm",
     "serial": "needs no cluster, but the whole machine: it races daemons or compares the machine",
@@ -55,8 +56,9 @@ PARTS = {
 }
 """`make test-NAME` runs a part. A test is in the part of its nearest mark, and without one it is `quick`.
 
-A quick or slow test that needs a program of `make programs` is in the part `real`.
+A quick, medium or slow test that needs a program of `make programs` is in the part `real`.
 """
+WITHOUT_A_CLUSTER = {"quick", "medium", "slow"}
 FOLDERS = {"e2e": ("root", "kubectl"), "real": (), "released": ("git-history",)}
 """The folders that are a part, and what all their tests need."""
 MIXED_FOLDERS = ("real/control/", "real/parity/", "real/slips/")
@@ -70,16 +72,15 @@ settings.register_profile("fixed", settings.get_profile("random"), derandomize=T
 settings.load_profile("fixed")
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--part", choices=["quick", *PARTS], help="run only the tests of this part")
+def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
+    pluginmanager.register(forks)
+    parser.addoption("--part", action="append", choices=["quick", *PARTS], help="run only these parts")
     parser.addoption("--skips", type=Path, help="append the reason for each skipped test to this file")
 
 
 def pytest_configure(config: pytest.Config) -> None:
     if config.pluginmanager.has_plugin("cacheprovider"):
         config.pluginmanager.register(durations.Recorder())
-    if hasattr(config, "workerinput"):
-        config.pluginmanager.register(collecting)
     for name, meaning in PARTS.items():
         config.addinivalue_line("markers", f"{name}: {meaning}")
     config.addinivalue_line("markers", "core: a test with a cluster that `make test` runs, too")
@@ -101,13 +102,14 @@ def needs_of(item: pytest.Item) -> list[str]:
 def part_of(item: pytest.Item) -> str:
     default = part_by_folder(item.path) or "quick"
     part = next((mark.name for mark in item.iter_markers() if mark.name in PARTS), default)
-    return "real" if part in ("quick", "slow") and needs.FETCHED.intersection(needs_of(item)) else part
+    return "real" if part in WITHOUT_A_CLUSTER and needs.FETCHED.intersection(needs_of(item)) else part
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """A folder that is a part has no quick test, so the workers of a quick run need not import it."""
+    """A folder that is a part has no quick or medium test, so their runs need not import it."""
     is_part = collection_path.suffix == ".py" and part_by_folder(collection_path) is not None
-    if is_part and config.getoption("part") == "quick":
+    parts = config.getoption("part")
+    if is_part and parts and set(parts) <= {"quick", "medium"}:
         return True
     return None  # False would overrule pytest's own reasons, such as --ignore
 
@@ -122,9 +124,9 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if part := config.getoption("part"):
-        config.hook.pytest_deselected(items=[item for item in items if part_of(item) != part])
-        items[:] = [item for item in items if part_of(item) == part]
+    if parts := config.getoption("part"):
+        config.hook.pytest_deselected(items=[item for item in items if part_of(item) not in parts])
+        items[:] = [item for item in items if part_of(item) in parts]
 
 
 @pytest.hookimpl(wrapper=True)
@@ -170,7 +172,7 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, obje
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     """List what was skipped, by reason. `make` collects the reasons of all its runs in a file."""
-    if hasattr(terminalreporter.config, "workerinput"):
+    if forks.is_worker(terminalreporter.config):
         return  # the main process has the reports of all workers
     if warning := egress.warning():
         terminalreporter.write_line(warning, yellow=True)
@@ -241,7 +243,7 @@ def _no_egress(_refused_addresses: list[str]) -> Iterator[None]:
 
 def pytest_unconfigure(config: pytest.Config) -> None:
     """After `sudo make test`, the user can still run tests and remove the checkout."""
-    if SUDOER is None or hasattr(config, "workerinput"):
+    if SUDOER is None or forks.is_worker(config):
         return
     for cache in (config.rootpath / ".pytest_cache", config.rootpath / ".hypothesis"):
         invoker.give([cache, *cache.rglob("*")], SUDOER)

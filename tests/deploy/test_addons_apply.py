@@ -18,6 +18,8 @@ from tests.apiserver import devserver
 from tests.deploy.addonvalues import VALUES
 from tests.support.needs import require
 
+pytestmark = pytest.mark.medium
+
 
 def entry(manager: str, operation: str, fields: str, **more: str) -> Object:
     return {"manager": manager, "operation": operation, "fieldsV1": {f"f:{fields}": {}}, **more}

@@ -20,7 +20,7 @@ from tests.support.ports import free_port
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 WAIT_TIMEOUT = 60.0
 
-pytestmark = pytest.mark.needs("haproxy")
+pytestmark = [pytest.mark.medium, pytest.mark.needs("haproxy")]
 
 
 @dataclass

@@ -14,7 +14,7 @@ from deploy.system import apt, debs, newer, packages, provide, searchpath
 from deploy.system.debs import DebError
 from deploy.system.packages import Package, Way
 
-pytestmark = pytest.mark.needs("apt")
+pytestmark = [pytest.mark.medium, pytest.mark.needs("apt")]
 
 DEPENDS = {
     "web": "libweb1 (>= 1), helper",

@@ -17,6 +17,8 @@ from kubeclient.rest import RestClient
 from tests.apiserver import devserver
 from tests.support.needs import require
 
+pytestmark = pytest.mark.medium
+
 
 @pytest.fixture(scope="module")
 def admin(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:

@@ -16,6 +16,8 @@ from deploy.images import folder, nodes, stored
 from deploy.images.load import Loader
 from tests.deploy import archives
 
+pytestmark = pytest.mark.medium
+
 # containerd's tool with its images in a JSON file. Files beside it make an import fail, before or after the
 # names have been written.
 CTR = """

@@ -15,6 +15,8 @@ from ociimage import layers
 from ociimage.files import Tar
 from ociimage.layout import read_images
 
+pytestmark = pytest.mark.medium
+
 TEMPLATE = """mkdir /dev /etc/nginx/templates
 echo 'return 200 $OWN$uri-${OWN}${NONE};' > /etc/nginx/templates/a.template
 OWN='a&b' /docker-entrypoint.sh nginx -v && cat /etc/nginx/conf.d/a >&2"""

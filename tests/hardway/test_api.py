@@ -20,7 +20,7 @@ from hardway.testing.controlplane import access, supervisor
 from hardway.testing.controlplane.files import RunDirectory
 from tests.hardway.crd import CRD
 
-pytestmark = pytest.mark.timeout(300)
+pytestmark = [pytest.mark.medium, pytest.mark.timeout(300)]
 CONFIG = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"k": "v"}}
 
 

@@ -19,7 +19,7 @@ from hardway.testing.http import Api, ApiError
 from pki.ca import Authority, key_pem
 from tests.support.ports import free_port
 
-pytestmark = pytest.mark.timeout(300)
+pytestmark = [pytest.mark.medium, pytest.mark.timeout(300)]
 SECONDS = 100  # for busy machines
 
 

@@ -15,7 +15,7 @@ from hardway.testing import Cluster, Namespace, clients, eventually, start
 from hardway.testing.controlplane.existing import Existing
 from tests.hardway.crd import CRD
 
-pytestmark = pytest.mark.timeout(300)
+pytestmark = [pytest.mark.medium, pytest.mark.timeout(300)]
 
 PODS = {"containers": [{"name": "main", "image": "any"}]}
 HOUR = 3600.0

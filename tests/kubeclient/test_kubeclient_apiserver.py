@@ -19,7 +19,7 @@ from kubeclient.resources import CONFIGMAPS, EVENTS, LEASES, NAMESPACES, PODS
 from kubeclient.rest import APPLY, JSON_PATCH, RestClient, retry_on_conflict
 from tests.kubeclient.loops import eventually, on_loop
 
-pytestmark = pytest.mark.needs("etcd")
+pytestmark = [pytest.mark.medium, pytest.mark.needs("etcd")]
 
 
 @pytest.fixture(scope="module")

@@ -26,6 +26,8 @@ from tests.kubelet.criconfigs import CGROUP, container_config, sandbox_config, u
 from tests.kubelet.embeddedcontainers import alone, running
 from tests.support.needs import require
 
+pytestmark = pytest.mark.medium
+
 Scenario = Callable[[EmbeddedRuntime], Awaitable[None]]
 
 

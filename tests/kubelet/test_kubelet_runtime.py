@@ -25,6 +25,8 @@ from tests.kubelet import containerd, embedded
 from tests.kubelet.criconfigs import CGROUP, container_config, sandbox_config, until_exited
 from tests.support.needs import require
 
+pytestmark = pytest.mark.medium
+
 Scenario = Callable[[Runtime], Awaitable[None]]
 Play = Callable[[Scenario], None]
 EMBEDDED = ("embedded", "embedded-rootless")

@@ -24,6 +24,7 @@ from tests.kubeproxy.network import (
 from tests.kubeproxy.objects import service, slice_of
 
 pytestmark = [
+    pytest.mark.medium,
     pytest.mark.needs("root"),
     pytest.mark.needs("nft"),
 ]

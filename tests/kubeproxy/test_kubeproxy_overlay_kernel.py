@@ -17,6 +17,7 @@ from tests.kubeproxy.network import Network
 from tests.kubeproxy.nodes import node
 
 pytestmark = [
+    pytest.mark.medium,
     pytest.mark.timeout(300),
     pytest.mark.needs("root"),
 ]

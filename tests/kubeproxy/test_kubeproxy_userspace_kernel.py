@@ -23,6 +23,7 @@ from tests.kubeproxy.network import (
 from tests.kubeproxy.objects import endpoint, service, slice_of
 
 pytestmark = [
+    pytest.mark.medium,
     pytest.mark.needs("root"),
 ]
 

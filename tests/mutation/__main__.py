@@ -14,7 +14,7 @@ from tests.mutation import mutants, sandbox, scope
 from tests.mutation.campaign import Campaign
 
 STATE = Path(".pytest_cache/mutation")
-PYTEST = ("-qq", "--part=quick", "--assert=plain", "-p", "no:cacheprovider")
+PYTEST = ("-qq", "--part=quick", "--part=medium", "--assert=plain", "-p", "no:cacheprovider")
 
 
 def main() -> int:

@@ -6,7 +6,9 @@ second claim, and ends the first with its process.
 
 from __future__ import annotations
 
+import collections
 import contextlib
+import os
 import socket
 import threading
 from collections.abc import Iterator
@@ -41,10 +43,11 @@ def _claimed() -> Iterator[int]:
     raise RuntimeError(f"all ports from {LOWEST} to {HIGHEST} are claimed")
 
 
-_PORTS, _LOCK = _claimed(), threading.Lock()
+_PORTS: dict[int, Iterator[int]] = collections.defaultdict(_claimed)  # by process: a fork claims its own
+_LOCK = threading.Lock()
 
 
 def free_port() -> int:
     """A port of loopback for TCP and UDP that belongs to the caller."""
     with _LOCK:
-        return next(_PORTS)
+        return next(_PORTS[os.getpid()])

@@ -12,6 +12,8 @@ import pytest
 from componentbase.cel import libraries, types, values
 from componentbase.cel.runtime import Failed, Program, environment_of
 
+pytestmark = pytest.mark.medium
+
 MADE = [
     *(
         "quantity('1e400')",

@@ -18,9 +18,14 @@ from tests.apiserver.clients.conftest import Kubectl
 from tests.apiserver.devserver import Running
 
 # The libraries leave sockets to the garbage collector.
-pytestmark = pytest.mark.filterwarnings(
-    "ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning", "ignore::DeprecationWarning"
-)
+pytestmark = [
+    pytest.mark.medium,
+    pytest.mark.filterwarnings(
+        "ignore::ResourceWarning",
+        "ignore::pytest.PytestUnraisableExceptionWarning",
+        "ignore::DeprecationWarning",
+    ),
+]
 
 
 def test_kubernetes_asyncio(server: Running) -> None:

@@ -21,6 +21,8 @@ from apiserver.kinds import SCHEME
 from tests.apiserver.fuzz.mutate import MISFITS, json_patch, mutant, strategic, subtree
 from tests.apiserver.harness import Harness, run
 
+pytestmark = pytest.mark.medium
+
 SAMPLES: list[dict[str, Any]] = yaml.safe_load((Path(__file__).parent / "samples.yaml").read_text())
 ROUNDS = 300 if os.environ.get("HARDWAY_LONG") else 6
 MEDIA_TYPES = (

@@ -20,6 +20,8 @@ from etcdlite.wal.snapshots import SnapshotStore
 from tests.etcdlite.fuzz.damage import damaged
 from tests.etcdlite.fuzz.database import everything, make, open_machine
 
+pytestmark = pytest.mark.medium
+
 ROOT = Path(__file__).parents[3]
 OWNER, FOLDER = Metadata(11, 22), "member/wal"
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import grpc
 import grpc.aio
+import pytest
 from google.protobuf.message import DecodeError
 
 from etcdlite.client import EtcdClient
@@ -22,6 +23,8 @@ from etcdlite.raft.types import ConfState, Entry, EntryKind, Index, NodeId, Snap
 from tests.etcdlite.fuzz.damage import damaged
 from tests.etcdlite.raft.network import node
 from tests.etcdlite.server.members import MemberProcess, running
+
+pytestmark = pytest.mark.medium
 
 EDGES = (0, 1, 2, 3, 5, 10, 2**31, 2**63 - 1, 2**64 - 1)
 

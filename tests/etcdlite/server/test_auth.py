@@ -20,6 +20,8 @@ from tests.etcdlite.server.walker import Walker
 from tests.support.launcher import ROOT
 from tests.support.needs import require
 
+pytestmark = pytest.mark.medium
+
 
 class Call:
     """A client that sends calls with a token, or without one."""

@@ -23,6 +23,8 @@ from etcdlite.steps import without_pauses
 from tests.etcdlite.server.members import MemberProcess, running_cluster
 from tests.support.launcher import Exited
 
+pytestmark = pytest.mark.medium
+
 ALARM_SECONDS = 60
 
 

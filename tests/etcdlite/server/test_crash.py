@@ -13,6 +13,8 @@ from etcdlite.client import EtcdClient, OutcomeUnknown, RequestFailed, Unavailab
 from tests.etcdlite.server.members import MemberProcess, running, running_cluster
 from tests.support.launcher import Exited
 
+pytestmark = pytest.mark.medium
+
 WRITERS = 8
 
 

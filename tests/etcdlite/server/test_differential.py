@@ -9,11 +9,14 @@ from __future__ import annotations
 import itertools
 from typing import Any
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from etcdlite.pb import rpc_pb2 as rpc
 from tests.etcdlite.server.store import Store
+
+pytestmark = pytest.mark.medium
 
 KEYS = [b"a", b"aa", b"ab", b"b", b"c", b"c\0", b"\xff"]
 _run = itertools.count()

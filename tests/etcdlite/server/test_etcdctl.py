@@ -10,7 +10,7 @@ import pytest
 
 from tests.etcdlite.server.etcdctl import Ctl
 
-pytestmark = pytest.mark.needs("etcdctl")
+pytestmark = [pytest.mark.medium, pytest.mark.needs("etcdctl")]
 
 
 @pytest.fixture

@@ -29,6 +29,8 @@ from tests.etcdlite.server.certificates import make_pki, server_flags
 from tests.etcdlite.server.members import running
 from tests.support.needs import require
 
+pytestmark = pytest.mark.medium
+
 SECONDS = 30.0
 
 

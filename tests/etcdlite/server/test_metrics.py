@@ -18,6 +18,8 @@ from tests.e2e.cluster import eventually
 from tests.etcdlite.server.members import MemberProcess, running, running_cluster
 from tests.etcdlite.snapshot.history import Session
 
+pytestmark = pytest.mark.medium
+
 EQUAL = (
     "grpc_server_started_total",
     "grpc_server_handled_total",

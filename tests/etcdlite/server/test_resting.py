@@ -18,6 +18,8 @@ from etcdlite.server.resting import RestTracker
 from tests.etcdlite.server import members
 from tests.support.needs import require
 
+pytestmark = pytest.mark.medium
+
 
 async def leader_last(cluster: list[members.MemberProcess]) -> list[members.MemberProcess]:
     leads = {}

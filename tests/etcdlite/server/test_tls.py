@@ -24,6 +24,8 @@ from tests.etcdlite.server.members import member, running
 from tests.support.launcher import Exited
 from tests.support.ports import free_port
 
+pytestmark = pytest.mark.medium
+
 
 def client(url: str, pki: Path, name: str | None, timeout: float = 5.0) -> EtcdClient:
     cert, key = (pki / f"{name}.pem", pki / f"{name}-key.pem") if name else (None, None)

@@ -17,7 +17,7 @@ from tests.etcdlite.server import members
 from tests.support.launcher import START_SECONDS
 from tests.support.needs import require
 
-pytestmark = pytest.mark.needs("etcdctl")
+pytestmark = [pytest.mark.medium, pytest.mark.needs("etcdctl")]
 
 _TIMES = re.compile(r'"expiration":"[^"]+",|"ttl":-?\d+,|TTL: \d+')
 _PATIENT = ("--timeout", "60s", "--total-timeout", "60s")

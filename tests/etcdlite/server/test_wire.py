@@ -19,6 +19,8 @@ from etcdlite.pb import rpc_pb2 as rpc
 from tests.etcdlite.server.certificates import make_pki, server_flags
 from tests.etcdlite.server.members import running
 
+pytestmark = pytest.mark.medium
+
 PUT, WATCH = "/etcdserverpb.KV/Put", "/etcdserverpb.Watch/Watch"
 
 

@@ -18,6 +18,8 @@ from tests.etcdlite.server.members import MemberProcess, member, running
 from tests.etcdlite.server.walker import Walker
 from tests.support.ports import free_port
 
+pytestmark = pytest.mark.medium
+
 
 @pytest.fixture(scope="module")
 def saved(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, Path]:

@@ -43,6 +43,8 @@ from tests.hardway.why import cluster
 from tests.support.otherapi import listening
 from tests.support.ports import free_port
 
+pytestmark = pytest.mark.medium
+
 
 @pytest.fixture
 def machines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machines:

@@ -14,6 +14,8 @@ import pytest
 from componentbase import linux
 from deploy import ROOT
 
+pytestmark = pytest.mark.medium
+
 WAIT_TIMEOUT = 30.0
 PRELUDE = """
 import signal, sys

@@ -26,6 +26,8 @@ from pki import layout
 from pki.ca import ensure_authority, ensure_leaf, utc_now
 from pki.certs import Profile
 
+pytestmark = pytest.mark.medium
+
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 PID = 77
 

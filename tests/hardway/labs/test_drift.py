@@ -31,6 +31,8 @@ from pki.ca import in_traditional_form, load_certificate
 from pki.layout import Inventory
 from tests.support.needs import require
 
+pytestmark = pytest.mark.medium
+
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 NAMES = TOPOLOGY.cluster_names()
 CONFIGURATION = re.compile(r"put \w+ (/etc/(?!systemd)\S+).*? <<'EOF'\n(.*?)^EOF$", re.DOTALL | re.MULTILINE)

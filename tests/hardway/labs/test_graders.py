@@ -19,6 +19,8 @@ from hardway.labs.exercises.cases import BrokenRule
 from hardway.labs.exercises.catalogue import EXERCISES
 from scheduler import constraints
 
+pytestmark = pytest.mark.medium
+
 PAGES = {lab.number: lab.path.read_text() for lab in text.load()}
 FUNCTIONS = {
     name: (exercise, file)

@@ -84,8 +84,8 @@ def value(output: str, name: str) -> str:
     return str(re.findall(rf"\b{name}: (.*)", output)[-1])
 
 
+@pytest.mark.medium
 def test_a_few_seeds_pass(tmp_path: Path) -> None:
-    """It has no mark although it is slow, so that `make test` simulates the whole cluster."""
     output = chaos(tmp_path, "search --seeds 3 --length 15s --jobs 1 --shrink 0")
     assert "3 passed, 0 failed" in output
     assert re.search(r"(?m)^Raft commits +[1-9]\d+ +0 ", output)

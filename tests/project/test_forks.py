@@ -1,0 +1,50 @@
+"""The runner of `make test` runs each test once, and hides no failure."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+from tests.support.needs import ROOT
+
+FILES = {
+    "conftest.py": """
+import os, pytest
+
+@pytest.fixture(scope="session", autouse=True)
+def _once_in_each_fork():
+    with open("sessions", "a") as file:
+        print(os.getpid(), file=file)
+""",
+    "test_a.py": """
+import pytest
+
+@pytest.mark.parametrize("number", range(5))
+def test_passes(number): pass
+
+def test_is_skipped(): pytest.skip("a reason")
+""",
+    "test_b.py": """
+def test_fails():
+    print("its own output")
+    assert 1 == 2
+""",
+    "test_c.py": "def test_passes(): pass",
+    "test_d.py": "import os\ndef test_dies(): os._exit(0)",
+}
+
+
+def test_each_outcome_reaches_the_summary(tmp_path: Path) -> None:
+    for name, text in FILES.items():
+        (tmp_path / name).write_text(text)
+    command = [sys.executable, "-m", "pytest", "-q", "-p", "tests.support.forks", "--forks=2"]
+    environment = {**os.environ, "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stderr) == (1, "")
+    assert "2 failed, 6 passed, 1 skipped" in done.stdout
+    assert done.stdout.count("Captured stdout call") == done.stdout.count("\nits own output\n") == 1
+    assert "FAILED test_d.py::test_dies" in done.stdout
+    processes = (tmp_path / "sessions").read_text().split()
+    assert len(processes) == len(set(processes)) <= 2

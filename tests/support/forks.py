@@ -1,0 +1,137 @@
+"""`pytest --forks N`: collects the tests once, and then runs them in N forks.
+
+Each worker of pytest-xdist would collect all tests again, which costs more than half a minute of CPU time.
+A fork takes one file after another from a queue, and sends its reports to the main process.
+"""
+
+from __future__ import annotations
+
+import itertools
+import multiprocessing.connection
+import os
+import sys
+from collections.abc import Iterator, Sequence
+from multiprocessing.connection import Connection
+from pathlib import Path
+
+import pytest
+
+NUMBER_BYTES = 4
+IS_FORK = pytest.StashKey[bool]()
+FINISHED = "finished"  # the last message of a fork
+
+
+def is_worker(config: pytest.Config) -> bool:
+    """True in a fork, and in a worker of pytest-xdist."""
+    return IS_FORK in config.stash or hasattr(config, "workerinput")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--forks", type=int, default=0, help="run the files of tests in this many processes")
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtestloop(session: pytest.Session) -> bool | None:
+    forks = session.config.getoption("forks")
+    has_collection_errors = bool(session.testsfailed)
+    if not forks or has_collection_errors or session.config.getoption("collectonly"):
+        return None  # pytest's own loop
+    files: dict[object, list[pytest.Item]] = {}
+    for item in session.items:
+        files.setdefault(item.path, []).append(item)
+    queue = _queue_of_numbers(len(files))
+    children: dict[Connection, int] = {}
+    sys.stdout.flush()
+    for _ in range(forks):
+        receiving, sending = multiprocessing.Pipe(duplex=False)
+        if (pid := os.fork()) == 0:
+            for connection in (receiving, *children):
+                connection.close()
+            _work(session, _taken(queue, list(files.values())), sending)
+            return True  # the fork ends as any run of pytest does
+        sending.close()
+        children[receiving] = pid
+    try:
+        _report(session, list(children), queue)
+    finally:
+        os.close(queue)
+        for connection, pid in children.items():
+            connection.close()
+            os.waitpid(pid, 0)
+    return True
+
+
+def _queue_of_numbers(count: int) -> int:
+    """A pipe from which each number can be read once. It has room for 16,384."""
+    reading, writing = os.pipe()
+    os.write(writing, b"".join(number.to_bytes(NUMBER_BYTES) for number in range(count)))
+    os.close(writing)
+    return reading
+
+
+def _taken(queue: int, files: Sequence[list[pytest.Item]]) -> Iterator[pytest.Item]:
+    while number := os.read(queue, NUMBER_BYTES):
+        yield from files[int.from_bytes(number)]
+
+
+class _Sender:
+    """A plugin in a fork."""
+
+    def __init__(self, config: pytest.Config, connection: Connection) -> None:
+        self._config = config
+        self._connection = connection
+
+    def pytest_runtest_logstart(self, nodeid: str) -> None:
+        self._connection.send(nodeid)
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        config = self._config
+        self._connection.send(config.hook.pytest_report_to_serializable(config=config, report=report))
+
+
+def _work(session: pytest.Session, items: Iterator[pytest.Item], connection: Connection) -> None:
+    config = session.config
+    config.stash[IS_FORK] = True
+    _leave_the_terminal(config)
+    config.pluginmanager.register(_Sender(config, connection))
+    with connection:
+        for item, following in itertools.pairwise(itertools.chain(items, [None])):
+            config.hook.pytest_runtest_protocol(item=item, nextitem=following)
+        connection.send(FINISHED)
+
+
+def _leave_the_terminal(config: pytest.Config) -> None:
+    """Only the main process prints. A fork captures the output of its tests in files of its own."""
+    capture = config.pluginmanager.getplugin("capturemanager")
+    capture.stop_global_capturing()
+    with Path(os.devnull).open("wb") as nowhere:
+        os.dup2(nowhere.fileno(), sys.stdout.fileno())
+    capture.start_global_capturing()
+    capture.suspend_global_capture()
+
+
+def _report(session: pytest.Session, connections: list[Connection], queue: int) -> None:
+    """Pass on the reports, until all forks have finished or died."""
+    config = session.config
+    running = dict.fromkeys(connections, "")  # the current test of each fork
+    while running:
+        for connection in multiprocessing.connection.wait(list(running)):
+            try:
+                message = connection.recv()
+            except EOFError:
+                config.hook.pytest_runtest_logreport(report=_death(running.pop(connection)))
+                continue
+            if message == FINISHED:
+                del running[connection]
+            elif isinstance(message, str):
+                running[connection] = message
+            else:
+                report = config.hook.pytest_report_from_serializable(config=config, data=message)
+                config.hook.pytest_runtest_logreport(report=report)
+        if session.shouldfail:  # as with -x: no further file begins
+            os.read(queue, 1 << 16)
+
+
+def _death(test: str) -> pytest.TestReport:
+    reason = "The process of this test has died. The later tests of its file did not run."
+    return pytest.TestReport(test, (test.partition("::")[0], None, test), {}, "failed", reason, "call")
