@@ -34,6 +34,9 @@ SHORT = (0.5, 2, 4)
 DURATIONS = (*SHORT, 6, 9, 9, 12, 18)
 LONG = (40, 70, 130)
 SHARE_OF_LONG = 0.025
+# A long fault hardly ever hits a worker by chance, and only then `pods-moved` has something to judge.
+LOSES_A_WORKER = 20  # each such seed
+LOSSES = (("power-off", "any-worker"), ("partition", "any-worker"), ("kill", "any-worker/kubelet"))
 TEXTS = {
     "from": ("everyone", "controllers", "controllers", "workers", "balancer", "controllers,balancer", *HOSTS),
     "workload": ("all", "web"),
@@ -90,6 +93,16 @@ def _is_accepted(document: Document, *, also_real: bool) -> bool:
     return not (also_real and preflight.why_destructive(scenario, CLUSTER_PLAN))
 
 
+def _lose_a_worker(document: Document, random: Random) -> None:
+    fault, target = random.choice(LOSSES)
+    step = {"at": "1s", "for": f"{max(LONG)}s", "fault": fault, "target": target}
+    if random.random() < 0.7:
+        step["until"] = "pods-moved"
+    document["faults"].append(step)
+    document["workload"]["replicas"] = 3  # one on each worker
+    document["expect"] = sorted({"pods-moved", *document.get("expect", ())})
+
+
 def generate(seed: int, *, also_real: bool = False) -> Document:
     """A file that validation accepts for a simulation. With `also_real`, for a real cluster too."""
     random = Random(f"scenario file {seed}")
@@ -131,6 +144,8 @@ def generate(seed: int, *, also_real: bool = False) -> Document:
         add("faults", lambda: _times(random))
     if random.random() < 0.15:
         add("prepare", dict)
+    if seed % LOSES_A_WORKER == 0:
+        _lose_a_worker(document, random)
     last_start = max(step.at + step.every * (step.times - 1) for step in schema.parse(document).steps)
     document["length"] = f"{last_start}s"
     return document
