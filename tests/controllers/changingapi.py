@@ -4,12 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncGenerator, AsyncIterator, Callable
-from copy import deepcopy
+from collections.abc import AsyncIterator, Callable, Iterator
 
-import orjson
-
-from apimachinery import errors
 from apimachinery.objects import Object
 from componentbase.tasks import Background
 from controllers.options import Options
@@ -20,8 +16,9 @@ from kubeclient.resources import CUSTOMRESOURCEDEFINITIONS, GVR
 from kubeclient.rest import RestClient
 from kubeclient.transport import Target
 from tests.controllers.memoryapi import MemoryApi
+from tests.support.fakeapi.store import Watch
 
-Snapshot = tuple[int, dict[tuple[str, str, str], Object]]
+Snapshot = tuple[int, dict[str, Object]]
 
 
 def shops(version: str, number: int = 0) -> GVR:
@@ -32,10 +29,12 @@ class ChangingApi(MemoryApi):
     def __init__(self) -> None:
         super().__init__()
         self.requests = 0
-        self.watches: list[GVR] = []  # the open ones
         self.failing_groups: set[str] = set()  # as with a dead APIService
         self.lagging: set[GVR] = set()  # their watches deliver nothing
-        self._restores = 0
+
+    @property
+    def watches(self) -> list[GVR]:
+        return [watch.selection.gvr for watch in self.open_watches]
 
     def serve(self, gvr: GVR, *, with_crd: bool = True) -> None:
         """Serve a resource in this version only."""
@@ -61,45 +60,22 @@ class ChangingApi(MemoryApi):
         self.drop(CUSTOMRESOURCEDEFINITIONS, gvr.qualified)
 
     def snapshot(self) -> Snapshot:
-        return self.revision, deepcopy(self.objects)
+        return self.revision, dict(self.objects)
 
     def restore(self, snapshot: Snapshot) -> None:
-        self.revision, self.objects = deepcopy(snapshot)
-        self.log = []
-        self._restores += 1
-        self.wake_watches()
-
-    def wake_watches(self) -> None:
-        self._changed.set()
-        self._changed = asyncio.Event()
+        self.revision, objects = snapshot
+        self.objects = dict(objects)
+        self.forget_history()
 
     async def send(self, request: Request) -> Response:
         self.requests += 1
         if any(request.target.startswith(f"/apis/{group}/".encode()) for group in self.failing_groups):
             return Response(503, content=b"service unavailable")
-        try:
-            return await super().send(request)
-        except (KeyError, IndexError):  # no route
-            return Response(404, content=b"404 page not found\n")
+        return await super().send(request)
 
-    async def _watch(self, gvr: GVR, namespace: str, since: int) -> AsyncGenerator[bytes, None]:
-        restores, position = self._restores, 0
-        self.watches.append(gvr)
-        try:
-            while gvr[:3] in self.kinds:
-                changed = self._changed
-                if gvr not in self.lagging:
-                    if restores != self._restores:
-                        yield (
-                            orjson.dumps({"type": "ERROR", "object": errors.gone("restored").status}) + b"\n"
-                        )
-                    news, position = self.log[position:], len(self.log)
-                    for revision, kind, resource, obj in news:
-                        if revision > since and resource == gvr.qualified:
-                            yield orjson.dumps({"type": kind, "object": obj}) + b"\n"
-                await changed.wait()
-        finally:
-            self.watches.remove(gvr)
+    def _new_events(self, watch: Watch) -> Iterator[Object]:
+        if watch.selection.gvr not in self.lagging:
+            yield from super()._new_events(watch)
 
 
 @contextlib.asynccontextmanager

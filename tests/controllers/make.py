@@ -8,7 +8,7 @@ from typing import Any
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from tests.controllers.memoryapi import START as START
+from tests.support.fakeapi.verbs import START as START
 
 _uid = itertools.count(1)
 T0 = o.parse_time(START)

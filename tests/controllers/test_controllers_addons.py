@@ -35,6 +35,7 @@ from kubeclient import resources as r
 from kubeclient.rest import RestClient
 from kubeclient.transport import Target
 from tests.controllers.memoryapi import MemoryApi
+from tests.support.fakeapi.server import Call
 
 OURS = [{"manager": FIELD_MANAGER, "operation": "Apply"}]
 THEIRS = [{"manager": "kubectl", "operation": "Apply"}, {"manager": FIELD_MANAGER, "operation": "Update"}]
@@ -190,20 +191,13 @@ def test_the_stamp_shows_every_change(tmp_path: Path) -> None:
 
 
 class ApplyingApi(MemoryApi):
-    """The API in memory, with label selectors, and as much of server-side apply as whole values need."""
+    """The API in memory, which notes the field manager of an apply patch."""
 
-    def _handle(self, method: str, path: str, params: dict[str, str], body: Any, content_type: str) -> Object:
-        if "apply" not in content_type:
-            found = super()._handle(method, path, params, body, content_type)
-            if label := params.get("labelSelector"):
-                found["items"] = [obj for obj in found["items"] if label in obj["metadata"].get("labels", {})]
-            return found
-        assert params == {"fieldManager": FIELD_MANAGER, "force": "true"}
-        gvr, namespace, name, _ = self._route(path)
-        body = {**body, "metadata": {**body["metadata"], "managedFields": OURS}}
-        if self.get(gvr, name, namespace) is None:
-            return self._create(gvr, namespace, body)
-        return super()._handle(method, path, params, body, "merge")
+    def _handle(self, call: Call) -> Object:
+        if "apply" in call.content_type:
+            assert call.query == {"fieldManager": FIELD_MANAGER, "force": "true"}
+            call.body["metadata"]["managedFields"] = OURS
+        return super()._handle(call)
 
 
 class Cluster:

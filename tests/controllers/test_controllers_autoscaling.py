@@ -19,6 +19,7 @@ from tests.controllers.bench import Bench
 from tests.controllers.conftest import run
 from tests.controllers.memoryapi import MemoryApi
 from tests.controllers.world import World
+from tests.support.fakeapi.server import Call
 
 NOW = o.parse_time(make.START) + 1000
 FULL = dict.fromkeys((f"p{n}" for n in range(10)), 1000)
@@ -192,8 +193,8 @@ class WithMetrics(MemoryApi):
 
     cpu: str | None = None
 
-    def _handle(self, method: str, path: str, params: Any, body: Any, content_type: str) -> Object:
-        if path.startswith("/apis/metrics.k8s.io/v1beta1/namespaces/default/pods"):
+    def _handle(self, call: Call) -> Object:
+        if call.path.startswith("/apis/metrics.k8s.io/v1beta1/namespaces/default/pods"):
             if self.cpu is None:
                 from apimachinery.errors import StatusError
 
@@ -204,16 +205,16 @@ class WithMetrics(MemoryApi):
                 for pod in self.all(PODS)
             ]
             return {"kind": "PodMetricsList", "items": items}
-        if path.endswith("/scale"):
+        if call.path.endswith("/scale"):
             found = self.get(DEPLOYMENTS, "web", "default")
             assert found is not None
-            if method == "PUT":
-                found["spec"]["replicas"] = body["spec"]["replicas"]
+            if call.method == "PUT":
+                found["spec"]["replicas"] = call.body["spec"]["replicas"]
                 self.put(DEPLOYMENTS, found)
             metadata = {"name": "web", "namespace": "default"}
             spec = {"replicas": found["spec"]["replicas"]}
             return {"metadata": metadata, "spec": spec, "status": {"selector": "app=web"}}
-        return super()._handle(method, path, params, body, content_type)
+        return super()._handle(call)
 
 
 def fill(api: MemoryApi, size: int) -> None:

@@ -73,7 +73,7 @@ def test_lists_in_pages_then_follows(monkeypatch: pytest.MonkeyPatch) -> None:
                 api.put(ROOT, pod("a", touched="yes"))
                 api.remove(f"{ROOT}/b")
                 await eventually(lambda: journal.entries[5:] == ["+f", "~a", "-b"])
-                assert informer.resource_version == str(api.version)
+                assert informer.resource_version == str(api.revision)
                 assert api.lists == 3
 
     on_loop(test)
@@ -106,9 +106,9 @@ def test_after_compaction_deletions_that_were_missed_are_reported() -> None:
                 del journal.entries[:]
                 del api.objects[f"{ROOT}/gone"]
                 del api.objects[f"{ROOT}/again"]
-                api.version += 1
+                api.revision += 1
                 api.compact()
-                api.objects[f"{ROOT}/again"] = stored("again", "another", str(api.version))
+                api.objects[f"{ROOT}/again"] = stored("again", "another", str(api.revision))
                 api.cut()
                 await eventually(lambda: api.lists == 2 and len(journal.entries) >= 3)
                 assert sorted(journal.entries[:2]) == ["-again", "-gone"]
@@ -124,10 +124,9 @@ def test_an_error_event_in_the_stream_leads_to_a_new_list() -> None:
             api.put("/api/v1/nodes", {"metadata": {"name": "other"}})
             async with informing(client) as (_, journal):
                 await eventually(lambda: api.watchers == 1)
-                api.version += 5
+                api.revision += 5
                 api.compact()
-                api.objects[f"{ROOT}/b"] = stored("b", "u", str(api.version))
-                api._changed.set()
+                api.objects[f"{ROOT}/b"] = stored("b", "u", str(api.revision))
                 await eventually(lambda: journal.entries == ["+b"])
                 assert api.lists == 2
 

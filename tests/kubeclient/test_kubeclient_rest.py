@@ -80,7 +80,7 @@ def test_the_verbs() -> None:
                 await client.create(PODS, made)
             assert errors.is_already_exists(twice.value)
             assert changed["metadata"]["labels"] == {"k": "v"}
-            await client.patch(PODS, "x", {"status": {"phase": "Running"}}, "a")
+            await client.patch(PODS, "x", {"status": {"phase": "Running"}}, "a", subresource="status")
             assert (await client.list(PODS))["items"][0]["status"] == {"phase": "Running"}
             await client.delete(PODS, "x", "a", options={"gracePeriodSeconds": 0})
             with pytest.raises(StatusError) as gone:
@@ -204,7 +204,7 @@ def test_every_failure_becomes_a_status(status: int, body: bytes, reason: str, m
 def test_a_watch_yields_events_and_ends() -> None:
     async def test() -> None:
         async with running() as (api, client):
-            since = str(api.version)
+            since = str(api.revision)
             api.put(ROOT, {"metadata": {"name": "x", "namespace": "a"}})
             events = client.watch(PODS, "a", resource_version=since)
             async with contextlib.aclosing(events):

@@ -8,6 +8,7 @@ from apimachinery.objects import Object
 from metricsserver.endpoint import Endpoint, leads_alike, owned, slice_of
 from tests.kubeclient.fakeapi import FakeApi, running
 from tests.kubeclient.loops import eventually, on_loop
+from tests.support.fakeapi.server import Call
 
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices"
 PATH = f"{SLICES}/metrics-server"
@@ -16,13 +17,12 @@ SERVICE = {"metadata": {"name": "metrics-server", "namespace": "kube-system", "u
 
 
 class Applying(FakeApi):
-    """Also creates missing objects for an apply patch, as server-side apply does."""
+    """Checks the options of each apply patch."""
 
-    def _handle(self, method: str, path: str, query: dict[str, str], body: bytes) -> tuple[int, Object]:
-        if method == "PATCH" and path not in self.objects:
-            assert (query["fieldManager"], query["force"]) == ("metrics-server", "true")
-            return super()._handle("POST", path.rpartition("/")[0], query, body)
-        return super()._handle(method, path, query, body)
+    def _handle(self, call: Call) -> Object:
+        if call.method == "PATCH":
+            assert (call.query["fieldManager"], call.query["force"]) == ("metrics-server", "true")
+        return super()._handle(call)
 
     def addresses(self) -> list[str]:
         found = self.objects.get(PATH, {}).get("endpoints", [])
