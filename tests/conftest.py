@@ -207,6 +207,27 @@ def _forget_apiservers() -> Iterator[None]:
                 function.cache_clear()
 
 
+@pytest.fixture(autouse=True, scope="module")
+def _forget_series() -> Iterator[None]:
+    """Metrics are global. Drop the series that a file adds, or each later scrape would have to parse them."""
+
+    def tables() -> list[dict[tuple[str, ...], object]]:
+        if not (metrics := sys.modules.get("componentbase.metrics")):
+            return []
+        of_library = [metric._metrics for metric in metrics._known.values() if metric._labelnames]
+        return of_library + [render.__self__.series for render in metrics._text_sources]
+
+    before = {id(table): set(table) for table in tables()}  # some series are made by an import
+    yield
+    for table in tables():
+        for labels in table.keys() - before.get(id(table), set()):
+            del table[labels]
+    # These caches would go on counting in the dropped series.
+    for name, cache in (("apiserver.rest.metrics", "_open_requests"), ("clusterdns.metrics", "series")):
+        if module := sys.modules.get(name):
+            getattr(module, cache).cache_clear()
+
+
 @pytest.fixture(scope="session")
 def _blocking_calls() -> Iterator[list[str]]:
     found: list[str] = []
