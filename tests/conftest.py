@@ -217,10 +217,11 @@ def _forget_series() -> Iterator[None]:
         of_library = [metric._metrics for metric in metrics._known.values() if metric._labelnames]
         return of_library + [render.__self__.series for render in metrics._text_sources]
 
-    before = {id(table): set(table) for table in tables()}  # some series are made by an import
+    # An import makes some series for good. So a metric that first appears during the file keeps its series.
+    before = [(table, set(table)) for table in tables()]
     yield
-    for table in tables():
-        for labels in table.keys() - before.get(id(table), set()):
+    for table, old_series in before:
+        for labels in table.keys() - old_series:
             del table[labels]
     # These caches would go on counting in the dropped series.
     for name, cache in (("apiserver.rest.metrics", "_open_requests"), ("clusterdns.metrics", "series")):
