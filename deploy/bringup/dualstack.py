@@ -8,14 +8,18 @@ controller-manager gives a node that comes back its old IPv4 range again.
 from __future__ import annotations
 
 import contextlib
+import json
 from collections.abc import Iterator
 from http import HTTPStatus
+from pathlib import Path
 
+from apimachinery import atomicfile
 from apimachinery.objects import Object
 from deploy.access.api import Api, APIError
 from deploy.access.control import Control
 
 NODES = "/api/v1/nodes"
+OLD_NODE = "old-node.json"  # in the host's folder, while its Node is replaced
 
 
 def without_ranges(node: Object) -> Object:
@@ -27,39 +31,35 @@ def without_ranges(node: Object) -> Object:
     return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec}
 
 
-class NodeRenewal:
-    """The steps for one node. After an error, the next call goes on where this one has stopped."""
+def pod_ranges(api: Api, control: Control, host_folder: Path) -> list[str]:
+    """The node's two ranges; none while it waits for them. Raises Unreachable, APIError, HostDown, OSError.
 
-    def __init__(self, api: Api, control: Control, name: str) -> None:
-        self._api = api
-        self._control = control
-        self._path = f"{NODES}/{name}"
-        self._old: Object | None = None
+    After an error or a kill, the next call goes on from the copy of the old Node.
+    """
+    path, copy = f"{NODES}/{control.host}", host_folder / OLD_NODE
+    if not copy.exists():
+        node = api.get(path)
+        ranges: list[str] = node.get("spec", {}).get("podCIDRs") or []
+        if len(ranges) != 1:
+            return ranges
+        atomicfile.write(copy, json.dumps(node).encode())
+    _replace(api, path, json.loads(copy.read_bytes()))
+    # The kubelet makes its CSINode and its mirror pods at its start. They were deleted with the old Node.
+    control.stop("kubelet")
+    control.call("start", unit="kubelet", fresh=False)
+    copy.unlink()
+    return []
 
-    def pod_ranges(self) -> list[str]:
-        """The node's two ranges; none while it waits for them. Raises Unreachable, APIError, HostDown."""
-        if self._old is None:
-            node = self._api.get(self._path)
-            ranges: list[str] = node.get("spec", {}).get("podCIDRs") or []
-            if len(ranges) != 1:
-                return ranges
-            self._old = node
-        self._replace(self._old)
-        # The kubelet makes its CSINode and its mirror pods at its start. They were deleted with the old Node.
-        self._control.stop("kubelet")
-        self._control.call("start", unit="kubelet", fresh=False)
-        self._old = None
-        return []
 
-    def _replace(self, old: Object) -> None:
-        only_the_old = {"preconditions": {"uid": old["metadata"]["uid"]}}
-        with _unless(HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):
-            self._api.request("DELETE", self._path, only_the_old)
-        with _unless(HTTPStatus.CONFLICT):
-            self._api.request("POST", NODES, without_ranges(old))
-            return
-        # The kubelet has registered the node first.
-        self._api.request("PATCH", self._path, without_ranges(old), "application/merge-patch+json")
+def _replace(api: Api, path: str, old: Object) -> None:
+    only_the_old = {"preconditions": {"uid": old["metadata"]["uid"]}}
+    with _unless(HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):
+        api.request("DELETE", path, only_the_old)
+    with _unless(HTTPStatus.CONFLICT):
+        api.request("POST", NODES, without_ranges(old))
+        return
+    # The kubelet has registered the node first.
+    api.request("PATCH", path, without_ranges(old), "application/merge-patch+json")
 
 
 @contextlib.contextmanager

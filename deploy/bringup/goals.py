@@ -20,7 +20,7 @@ from deploy.addons import apply, leftout, table
 from deploy.addons.folders import Folders, content
 from deploy.addons.table import AddOn
 from deploy.bringup import apiclients, clusterinfo, doctor
-from deploy.bringup.dualstack import NodeRenewal
+from deploy.bringup.dualstack import pod_ranges
 from deploy.bringup.imagegoals import Building, ImageArchive, ImageGoal, ImageImport, Images
 from deploy.bringup.plan import Plan
 from deploy.hosts import start as hosts
@@ -169,9 +169,7 @@ class Goals:
             # All nodes get their CIDRs at about the same time. Until then, one probe is load enough.
             first = f"{topology.nodes[0].name}: pods' network configured"
             prefers = () if name == first else (first,)
-            configured = partial(
-                self._configure_pods, host, NodeRenewal(self.api, self.plan.control(host), host.name)
-            )
+            configured = partial(self._configure_pods, host)
             yield Goal(name, configured, (kubelet,), acts=True, after=after, prefers=prefers)
             after = name
         ready = partial(
@@ -181,11 +179,12 @@ class Goals:
         if host.role == "controller":
             yield from self._static_pods(host)
 
-    def _configure_pods(self, host: Host, renewal: NodeRenewal) -> str | None:
+    def _configure_pods(self, host: Host) -> str | None:
         """Write the node's CNI configuration once the controller-manager has assigned its pod CIDR."""
         try:
             if self.plan.topology.network.ipv6:
-                cidr = ",".join(renewal.pod_ranges())
+                folder = self.plan.state.host(host.name)
+                cidr = ",".join(pod_ranges(self.api, self.plan.control(host), folder))
             else:
                 cidr = self.api.get(f"/api/v1/nodes/{host.name}").get("spec", {}).get("podCIDR")
             if not cidr:

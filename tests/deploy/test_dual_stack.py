@@ -12,7 +12,7 @@ import yaml
 
 from deploy.access.api import APIError, Unreachable
 from deploy.bringup import clusters, podnetwork
-from deploy.bringup.dualstack import NodeRenewal
+from deploy.bringup.dualstack import pod_ranges
 from deploy.hosts import network
 from deploy.plan import configs
 from deploy.system import kernel
@@ -103,17 +103,20 @@ NEW_NODE = {"metadata": {"name": "n", "labels": {"disk": "ssd"}}, "spec": {"unsc
         ([None, Unreachable("lost"), APIError(404, "gone"), None], "DELETE POST DELETE POST"),
     ],
 )
-def test_a_renewed_node_keeps_what_users_gave_it(responses: list[object], methods: str) -> None:
+def test_a_renewed_node_keeps_what_users_gave_it(
+    responses: list[object], methods: str, tmp_path: Path
+) -> None:
+    """Each call knows only what is on disk, as an `up` does after one that was killed."""
     api, control = Mock(), Mock()
     api.get.side_effect = [OLD_NODE, {"spec": {"podCIDRs": ["a", "b"]}}]
     api.request.side_effect = responses
-    renewal = NodeRenewal(api, control, "n")
     ranges: list[str] = []
     while not ranges:
         try:
-            ranges = renewal.pod_ranges()
+            ranges = pod_ranges(api, control, tmp_path)
         except Unreachable:
             continue
     assert " ".join(call.args[0] for call in api.request.call_args_list) == methods
     assert api.request.call_args.args[2] == {"apiVersion": "v1", "kind": "Node", **NEW_NODE}
     control.stop.assert_called_once_with("kubelet")
+    assert list(tmp_path.iterdir()) == []
