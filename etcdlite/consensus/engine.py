@@ -258,7 +258,8 @@ class Engine:
         return effects
 
     def _drive_raft(self, effects: Effects, send: Send) -> None:
-        self._pass_proposals_to_raft()
+        if self._proposals.waiting:
+            self._pass_proposals_to_raft()
         while self.node.has_ready(may_write=self._disk_job is None):
             self._handle_ready(effects, send)
 

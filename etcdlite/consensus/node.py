@@ -215,7 +215,8 @@ class Consensus:
 
     def _announce_progress(self, engine: Engine) -> None:
         """After each turn, wake the callers that wait for an applied index or for another leader."""
-        self._waiters.applied(self._state_machine.applied_index)
+        if self._waiters.for_index:
+            self._waiters.applied(self._state_machine.applied_index)
         if self._saving_change != engine.node.is_saving_commit():
             self._saving_change = not self._saving_change
             self._connect_peers(engine.membership)

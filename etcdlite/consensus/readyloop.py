@@ -171,7 +171,11 @@ class ReadyLoop:
                 self.disk_writer.start(effects.job, self._finish_disk_job, resting=raft.resting)
             if effects.has_more:
                 self.schedule_turn()
-            self._watch_for_stall()
+            # A timer runs while a commit or a read depends on only some followers (raft/deferral.py).
+            if self._node.may_stall():
+                self._stall_timer.start(STALL)
+            else:
+                self._stall_timer.stop()
             self._after_turn(self._engine)
             if raft.leader == NOBODY:
                 self._campaign_if_only_voter()
@@ -194,13 +198,6 @@ class ReadyLoop:
             node.tick()
             self._reads.tick()
         self._reads.maybe_start_round(node)
-
-    def _watch_for_stall(self) -> None:
-        """Keep a timer running while a commit or a read depends on only some followers (raft/deferral.py)."""
-        if self._node.may_stall():
-            self._stall_timer.start(STALL)
-        else:
-            self._stall_timer.stop()
 
     def _campaign_if_only_voter(self) -> None:
         """Campaign at once if nobody else could lead.

@@ -13,7 +13,7 @@ class Waiters:
 
     def __init__(self) -> None:
         self._for_change: list[asyncio.Future[None]] = []
-        self._for_index: dict[asyncio.Future[None], int] = {}
+        self.for_index: dict[asyncio.Future[None], int] = {}
         self._index_deadlines = Deadlines(TimeoutError)
         self._applied_index = 0
 
@@ -30,7 +30,7 @@ class Waiters:
     async def index(self, index: int, timeout: float) -> None:
         """Wait until `applied` reports `index`. Raises DeadlineExceeded."""
         future: asyncio.Future[None] = self._index_deadlines.loop.create_future()
-        self._for_index[future] = index
+        self.for_index[future] = index
         self._index_deadlines.add(future, timeout)
         try:
             await future
@@ -38,7 +38,7 @@ class Waiters:
             raise DeadlineExceeded(f"index {index} was not applied in time") from None
         finally:
             self._index_deadlines.remove(future)
-            del self._for_index[future]
+            del self.for_index[future]
 
     def changed(self) -> None:
         """Report a change of leader, term, role or membership."""
@@ -52,10 +52,10 @@ class Waiters:
         if index == self._applied_index:
             return
         self._applied_index = index
-        for future, wanted_index in self._for_index.items():
+        for future, wanted_index in self.for_index.items():
             if wanted_index <= index and not future.done():
                 future.set_result(None)
 
     def waiting(self) -> list[asyncio.Future[None]]:
         """The futures of all callers."""
-        return [*self._for_change, *self._for_index]
+        return [*self._for_change, *self.for_index]

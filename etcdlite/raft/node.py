@@ -320,8 +320,10 @@ class RawNode:
         self._send_wanted_broadcasts()
         write = None
         if may_write and self._write_in_progress is None:
-            self._release_messages_that_need_no_write()
-            write = self._begin_write()
+            if raft.held and not self._has_unwritten_state():
+                self._release_held_messages()
+            if self._has_unwritten_state():
+                write = self._begin_write()
         committed = self._take_committed_entries()
         ready = Ready(raft.outbox, write, committed, raft.read_states, raft.events)
         raft.outbox = []
@@ -354,20 +356,16 @@ class RawNode:
             or raft.durable.commit < self._commit_to_save
         )
 
-    def _release_messages_that_need_no_write(self) -> None:
-        """Release the held messages if the disk has everything. A rejection, for one, causes no write."""
+    def _release_held_messages(self) -> None:
+        """Let messages go that wait for no write. A rejection, for one, causes none."""
         raft = self.raft
-        if not raft.held or self._has_unwritten_state():
-            return
         messages = raft.held
         raft.held = []
         self._release_messages(messages)
         self._send_wanted_broadcasts()  # its own vote may have made this member the leader
 
-    def _begin_write(self) -> Write | None:
-        """Collect all that the disk lacks, if anything. The messages held so far wait for this write."""
-        if not self._has_unwritten_state():
-            return None
+    def _begin_write(self) -> Write:
+        """Collect all that the disk lacks. The messages held so far wait for this write."""
         raft = self.raft
         self._write_in_progress = Write(raft.log.unstable_entries(), raft.hard_state(), raft.pending_snapshot)
         raft.pending_snapshot = None

@@ -271,9 +271,6 @@ class EtcdStateMachine:
         if kind != "alarm" and self.has_alarm(rpc.CORRUPT):
             raise CorruptionAlarm
         guard.check_applied(self.auth, kind, request, self.lessor.keys_of)
-        if kind is not None and kind.startswith("auth"):
-            auth_apply.apply(self.auth, kind, request, self.monotonic())
-            return b""
         match kind:
             case "put":
                 return self._put(request.put)
@@ -296,14 +293,17 @@ class EtcdStateMachine:
                 return self._alarm(request.alarm)
             case "v2":
                 return self._v2(request.v2)
+            case str() if kind.startswith("auth"):
+                auth_apply.apply(self.auth, kind, request, self.monotonic())
+                return b""
         raise NewerEntry(f"entry {self._index} of the log is a request that only newer versions know")
 
     def _put(self, request: rpc.PutRequest) -> bytes:
         self._refuse_without_space()
         if request.lease:
             self.lessor.get(request.lease)  # here etcd checks the lease first, in a transaction last
-        txn.require_key_and_lease(self.store.view(), self.lessor, request)
         with self.store.write() as write:
+            txn.require_key_and_lease(write, self.lessor, request)
             return txn.apply_put(write, request)
 
     def _txn(self, request: rpc.TxnRequest, budget: Budget) -> Steps[bytes]:

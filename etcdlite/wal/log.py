@@ -179,9 +179,10 @@ class Wal:
 
     def _write_batch(self, file: File, batch: bytearray) -> None:
         """Write and sync a batch. If the disk is full, take back the part that was written."""
-        end = self._size + len(batch)
-        reserved = self._reserved - len(batch)
-        new_zeros = self._zeros_to_reserve(len(batch)) if reserved < 0 else 0
+        batch_bytes = len(batch)
+        end = self._size + batch_bytes
+        reserved = self._reserved - batch_bytes
+        new_zeros = self._zeros_to_reserve(batch_bytes) if reserved < 0 else 0
         try:
             if new_zeros:
                 file.write(batch + bytes(new_zeros))

@@ -186,6 +186,8 @@ def validate_file_keys(spec: Spec, containers: Iterator[tuple[Spec, str]]) -> It
     volumes = {volume.get("name"): volume for volume in spec.get("volumes") or ()}
     for container, here in containers:
         for at, variable in enumerate(container.get("env") or ()):
+            if "valueFrom" not in variable:
+                continue  # most variables have a plain value
             reference = common.dig(variable, "valueFrom", "fileKeyRef")
             if reference is None:
                 continue

@@ -154,7 +154,7 @@ def test_reads_that_have_timed_out_are_forgotten(tmp_path: Path) -> None:
             waits = [member.wait_applied(10**9, timeout=0.01) for _ in range(10)]
             outcomes = await asyncio.gather(*reads, *waits, return_exceptions=True)
             assert all(isinstance(outcome, NoLeader | DeadlineExceeded) for outcome in outcomes)
-            assert not member._waiters._for_index
+            assert not member._waiters.for_index
             await cluster.until(lambda: not member._reads.waiting())
 
     run(test)
