@@ -96,12 +96,12 @@ class Cluster:
         )
 
 
-def small_topology(folder: Path, name: str) -> Path:
+def small_topology(folder: Path, name: str, source: Path = TOPOLOGIES / "lab.yaml") -> Path:
     """One controller and two workers, since the smoke test needs traffic between hosts.
 
     No runtime is configured.
     """
-    document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
+    document = yaml.safe_load(source.read_text())
     document["name"], document["outside"] = name, f"127.0.0.1:{free_port()}"
     document["hosts"] = [host for host in document["hosts"] if host["name"] in SMALL]
     assert document["runtime"] == "auto"

@@ -23,9 +23,10 @@ INVALID: dict[str, Object] = yaml.safe_load(Path(__file__).with_name("invalid.ya
 
 
 @pytest.fixture
-def cluster() -> Iterator[Cluster]:
+def cluster(release: Version) -> Iterator[Cluster]:
+    its_topology = release.tree / "deploy/topologies/lab.yaml"  # today's has fields that it does not know
     with tempfile.TemporaryDirectory(prefix="hardway-released-") as name:
-        made = Cluster(small_topology(Path(name), "invalid"), Path(name) / "state")
+        made = Cluster(small_topology(Path(name), "invalid", its_topology), Path(name) / "state")
         yield made
         made.hardway("clean")
 
