@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import signal
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,6 +11,8 @@ from pathlib import Path
 import pytest
 
 from deploy import topology
+from deploy.access.control import Control
+from deploy.plan.state import State
 from tests.deploy.archives import oci
 from tests.e2e import machine
 from tests.e2e.cluster import Cluster, run, small_topology
@@ -47,3 +50,20 @@ def test_down_leaves_nothing_and_up_finds_everything(cluster: Cluster, tmp_path:
     cluster.hardway("up")
     assert run([*kubectl, "get", "configmap", "kept", "-o", "jsonpath={.data.a}"]) == "b"
     assert "layers" in run([*cluster.front, "skopeo", "inspect", "--raw", "--tls-verify=false", stored])
+
+
+@pytest.mark.needs("containerd")
+def test_up_starts_a_host_that_is_still_shutting_down(tmp_path: Path) -> None:
+    """An interrupted `down` leaves such a host. A frozen unit makes its shutdown last some seconds."""
+    cluster = Cluster(small_topology(tmp_path, NAME), tmp_path / "state")
+    control = Control("controller-0", State(NAME, cluster.state).socket("controller-0"))
+    try:
+        cluster.hardway("up")
+        old_pid = control.pid()
+        control.call("signal", unit="scheduler", signal=signal.SIGSTOP)
+        control.call("shutdown")
+        cluster.hardway("up")
+        assert control.pid() != old_pid
+        assert cluster.kubectl("get", "--raw", "/readyz") == "ok"
+    finally:
+        cluster.hardway("clean")
