@@ -64,8 +64,9 @@ labs: $(TESTS) ## Run every command of every lab on new hosts, and compare the o
 LISTED := $(if $(SKIPS),--skips="$(SKIPS)")
 PYTEST := $(BIN)/pytest -q $(LISTED)
 TWO    := --forks 2
-# Where many tests wait for a daemon or a timeout, it takes three workers to fill two cores.
+# Where many tests wait for a daemon or a timeout, it takes more workers to fill two cores.
 THREE  := --forks 3
+FOUR   := --forks 4
 # Tests on a cluster mostly wait, so several clusters run at once. With CLUSTERS=0, pytest starts no workers.
 CLUSTERS ?= 2
 test-e2e test-bare: SPREAD := --forks $(CLUSTERS)
@@ -89,12 +90,12 @@ core-in-background: $(TESTS)
 
 # A test can hang where the usual timeout does not reach it. The fault handler then prints its stack and ends it.
 test-quick test-medium: test-%: $(TESTS)
-	@$(PYTEST) $(THREE) --part $* -o faulthandler_timeout=600 -o faulthandler_exit_on_timeout=true
+	@$(PYTEST) $(FOUR) --part $* -o faulthandler_timeout=600 -o faulthandler_exit_on_timeout=true
 
 SINCE ?= HEAD
 test-changed: $(TESTS) ## Run the quick and medium tests that your changes reach; SINCE=main includes commits
 	@files=$$($(BIN)/python -m tests.support.changed "$(SINCE)") || exit; \
-	[ -z "$$files" ] || $(PYTEST) $(THREE) $(IN_CI) $$files; code=$$?; \
+	[ -z "$$files" ] || $(PYTEST) $(FOUR) $(IN_CI) $$files; code=$$?; \
 	if [ -z "$$files" ] || [ $$code = 5 ]; then echo "The changes reach no such test."; else exit $$code; fi
 
 test-core: $(TESTS)

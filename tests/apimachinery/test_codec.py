@@ -126,7 +126,8 @@ def test_yaml_as_editors_save_it() -> None:
 @given(
     st.recursive(
         st.text(max_size=5) | st.integers(-(2**63), 2**63) | st.sampled_from(["y", "1e3", "010", "~", "0o7"]),
-        st.lists,
+        lambda inner: st.lists(inner, max_size=4),
+        max_leaves=20,
     )
 )
 @settings(max_examples=200)

@@ -34,6 +34,8 @@ from tests.ociimage import making
 from tests.ociimage.making import Entry, Layout, layer, named
 from tests.support import elsewhere
 
+pytestmark = pytest.mark.medium
+
 
 @pytest.fixture
 def images(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:

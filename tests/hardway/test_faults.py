@@ -25,6 +25,8 @@ from hardway.testing.faults.rules import Fault, Request
 from pki import kubeconfig
 from tests.hardway.caller import Caller, config_map
 
+pytestmark = pytest.mark.medium
+
 
 @pytest.fixture
 def caller(hardway: Namespace) -> Iterator[Caller]:

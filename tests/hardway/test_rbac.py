@@ -17,6 +17,8 @@ from hardway.testing.operators import rbac
 from tests.hardway.caller import Caller, config_map
 from tests.hardway.crd import CRD
 
+pytestmark = pytest.mark.medium
+
 AS_DEPLOYED = """
 apiVersion: v1
 kind: ServiceAccount

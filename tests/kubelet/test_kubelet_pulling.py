@@ -31,6 +31,8 @@ from pki.certs import Profile, Usage
 from tests.deploy.archives import OTHER, OURS, oci, tar
 from tests.kubelet.registry import OCI, Content, digest, serving
 
+pytestmark = pytest.mark.medium
+
 ANN = pb.AuthConfig(username="ann", password="sesame")
 
 

@@ -16,6 +16,7 @@ from tests.kubeproxy.network import CLIENT_IP, POD_ONE, Network
 from tests.kubeproxy.policies import app, policy
 
 pytestmark = [
+    pytest.mark.medium,
     pytest.mark.needs("root"),
     pytest.mark.needs("nft"),
     pytest.mark.parametrize("net", ["nftables"], indirect=True),

@@ -11,6 +11,7 @@ from typing import Any
 
 import httpx
 import orjson
+import pytest
 
 from apimachinery.objects import Object
 from componentbase.http.client import dial
@@ -21,6 +22,8 @@ from tests.apiserver.aggregation.credentials import Credentials
 from tests.apiserver.aggregation.extension import GROUP, ROOT, VERSION, Extension
 from tests.apiserver.harness import Harness, harness, run_on_virtual_time
 from tests.support.ports import free_port
+
+pytestmark = pytest.mark.medium
 
 FLUNDERS = f"{ROOT}/namespaces/default/flunders"
 NAME = f"{VERSION}.{GROUP}"

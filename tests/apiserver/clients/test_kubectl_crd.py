@@ -8,6 +8,8 @@ import pytest
 
 from tests.apiserver.clients.conftest import Kubectl
 
+pytestmark = pytest.mark.medium
+
 WIDGET = "apiVersion: clients.example.com/v1\nkind: Widget\nmetadata: {name: %s}\nspec: {size: %d}\n"
 
 

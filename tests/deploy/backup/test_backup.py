@@ -31,7 +31,7 @@ from tests.deploy import archives
 from tests.deploy.backup.oldcluster import TOPOLOGY, Old, volumes_of
 from tests.ociimage.making import described
 
-pytestmark = pytest.mark.needs("root", "etcdctl")
+pytestmark = [pytest.mark.medium, pytest.mark.needs("root", "etcdctl")]
 
 
 def run_restore(tmp_path: Path, file: Path, *more: str) -> int:

@@ -19,6 +19,8 @@ from tests.etcdlite.server import members
 from tests.etcdlite.server.members import running
 from tests.support.needs import require
 
+pytestmark = pytest.mark.medium
+
 
 class Stub:
     """The services of one member."""

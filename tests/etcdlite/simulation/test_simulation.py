@@ -24,6 +24,8 @@ from tests.etcdlite.simulation.rules import Violation
 from tests.etcdlite.simulation.scenario import Scenario
 from tests.support.seeds import seeds
 
+pytestmark = pytest.mark.medium
+
 BLOCK = 25
 
 

@@ -29,6 +29,8 @@ from hardway.testing.commands import HELP
 from tests.deploy import archives
 from tests.hardway.cli import reach
 
+pytestmark = pytest.mark.medium
+
 Run = Callable[[str], tuple[int, str, str]]
 
 
