@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+from contextlib import closing
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -95,8 +96,11 @@ class Application:
     def _kubectl(self, *words: str, stdin: str | None = None) -> str:
         return Cluster(Path(), self.state).kubectl(*words, stdin=stdin)
 
-    def _api(self) -> Api:
-        return replace(Api.from_kubeconfig(self.state / "pki/commands.kubeconfig"), timeout=30.0)
+    def _request(self, method: str, path: str, body: dict | None = None) -> dict:
+        """Each request has a new client, since the certificates may have changed."""
+        api = replace(Api.from_kubeconfig(self.state / "pki/commands.kubeconfig"), timeout=30.0)
+        with closing(api):
+            return api.request(method, path, body)
 
     def install(self) -> None:
         self._kubectl("apply", "-f", "-", stdin=MANIFESTS)
@@ -107,7 +111,7 @@ class Application:
         self.serial += 1
         name = f"w{self.serial}"
         self._kubectl("exec", "db-0", "--", "sh", "-c", f"echo {name} | tee -a /cache >> /data/rows")
-        self._api().request("POST", SECRETS, {"metadata": {"name": name}, "stringData": {"word": name}})
+        self._request("POST", SECRETS, {"metadata": {"name": name}, "stringData": {"word": name}})
         self.written.append(name)
 
     def secrets(self) -> list[dict]:
@@ -116,7 +120,7 @@ class Application:
 
         def read() -> bool:
             try:
-                found.append(self._api().get(SECRETS)["items"])
+                found.append(self._request("GET", SECRETS)["items"])
             except Unreachable as error:
                 raise AssertionError(error) from None
             return True
@@ -126,10 +130,10 @@ class Application:
 
     def rewrite_secrets(self) -> None:
         for secret in self.secrets():
-            self._api().request("PUT", f"{SECRETS}/{secret['metadata']['name']}", secret)
+            self._request("PUT", f"{SECRETS}/{secret['metadata']['name']}", secret)
 
     def node(self) -> str:
-        return str(self._api().get("/api/v1/namespaces/default/pods/db-0")["spec"]["nodeName"])
+        return str(self._request("GET", "/api/v1/namespaces/default/pods/db-0")["spec"]["nodeName"])
 
     def look(self) -> Seen:
         """Wait until the database runs and writes."""
