@@ -23,7 +23,6 @@ from deploy.topology import TOPOLOGIES
 from tests.support.ports import free_port
 
 # Where this run's API is reached; chosen anew, so that two runs on one machine do not meet.
-OUTSIDE = f"127.0.0.1:{free_port()}"
 
 SMALL = ("controller-0", "worker-0", "worker-1", "balancer")
 ONE_CONTROLLER = (*SMALL, "worker-2")
@@ -83,6 +82,11 @@ class Cluster:
         """
         argv = ["kubectl", "--kubeconfig", str(self.kubeconfig), *arguments]
         return LOG_LINE.sub("", run(argv, stdin=stdin, timeout=timeout, code=code))
+
+    @property
+    def outside(self) -> str:
+        """The address and port of the API on this machine."""
+        return str(yaml.safe_load(self.topology.read_text())["outside"])
 
     def get(self, *arguments: str) -> Object:
         argv = ["kubectl", "--kubeconfig", str(self.kubeconfig), "get", *arguments, "-o", "json"]

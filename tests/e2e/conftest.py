@@ -17,7 +17,7 @@ import pytest
 import yaml
 
 from deploy.topology import TOPOLOGIES
-from tests.e2e.cluster import OUTSIDE, Cluster
+from tests.e2e.cluster import Cluster
 from tests.support.needs import require
 from tests.support.ports import free_port
 
@@ -40,7 +40,7 @@ def _running(
     """These hosts of the cluster, or all. Name, state and port are its own, so other clusters can run."""
     with tempfile.TemporaryDirectory(prefix="hardway-e2e-") as folder:
         document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
-        document["name"], document["outside"] = "e2e", OUTSIDE
+        document["name"], document["outside"] = "e2e", f"127.0.0.1:{free_port()}"
         # In the cluster, where the clients of these tests are.
         document["network"]["loadBalancers"] = "10.240.1.0/27"
         document["localRegistry"] = free_port()

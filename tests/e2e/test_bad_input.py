@@ -8,7 +8,7 @@ import json
 import ssl
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -17,13 +17,17 @@ from apimachinery.objects import Object
 from pki.ca import Authority, certificate_pem, key_pem, load_certificate, load_key, utc_now
 from pki.certs import Profile
 from pki.kubeconfig import load
-from tests.e2e.cluster import OUTSIDE, Cluster
+from tests.e2e.cluster import Cluster
 
 CONFIGMAPS = "/api/v1/namespaces/default/configmaps"
-HOST, PORT = OUTSIDE.split(":")
 
 
-def context(cluster: Cluster, folder: Path, pair: tuple[bytes, bytes] | None) -> ssl.SSLContext:
+class Client(NamedTuple):
+    address: str
+    tls: ssl.SSLContext
+
+
+def client_of(cluster: Cluster, folder: Path, pair: tuple[bytes, bytes] | None) -> Client:
     ca = (cluster.state / "pki" / "ca.pem").read_text()
     made = ssl.create_default_context(cadata=ca)
     if pair:
@@ -31,13 +35,13 @@ def context(cluster: Cluster, folder: Path, pair: tuple[bytes, bytes] | None) ->
         file.touch(mode=0o600)
         file.write_bytes(pair[1] + pair[0])
         made.load_cert_chain(file)
-    return made
+    return Client(cluster.outside, made)
 
 
 def send(
-    tls: ssl.SSLContext, method: str, path: str, body: bytes | None = None, kind: str = "application/json"
+    client: Client, method: str, path: str, body: bytes | None = None, kind: str = "application/json"
 ) -> tuple[int, Object]:
-    connection = http.client.HTTPSConnection(HOST, int(PORT), context=tls, timeout=30)
+    connection = http.client.HTTPSConnection(client.address, context=client.tls, timeout=30)
     try:
         connection.request(method, path, body=body, headers={"Content-Type": kind} if body else {})
         response = connection.getresponse()
@@ -47,15 +51,15 @@ def send(
 
 
 @pytest.fixture(scope="module")
-def admin(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> ssl.SSLContext:
+def admin(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Client:
     config = load(cluster.kubeconfig)
     assert config.cert_pem is not None
     assert config.key_pem is not None
-    return context(cluster, tmp_path_factory.mktemp("admin"), (config.cert_pem, config.key_pem))
+    return client_of(cluster, tmp_path_factory.mktemp("admin"), (config.cert_pem, config.key_pem))
 
 
 @pytest.fixture(autouse=True)
-def nothing_changes(admin: ssl.SSLContext, cluster: Cluster) -> Iterator[None]:
+def nothing_changes(admin: Client, cluster: Cluster) -> Iterator[None]:
     """No refused request may leave an object."""
     before = {item["metadata"]["name"] for item in send(admin, "GET", CONFIGMAPS)[1]["items"]}
     yield
@@ -94,7 +98,7 @@ CASES: list[tuple[str, str, str, bytes, str, int, str, str]] = [
 
 @pytest.mark.parametrize("case", CASES, ids=[case[0] for case in CASES])
 def test_refused_with_its_reason(
-    admin: ssl.SSLContext, case: tuple[str, str, str, bytes, str, int, str, str]
+    admin: Client, case: tuple[str, str, str, bytes, str, int, str, str]
 ) -> None:
     _, method, path, body, kind, code, reason, field = case
     status, response = send(admin, method, path, body, kind)
@@ -109,7 +113,7 @@ def test_refused_with_its_reason(
 
 
 @pytest.mark.core
-def test_a_stale_version_is_a_conflict(admin: ssl.SSLContext) -> None:
+def test_a_stale_version_is_a_conflict(admin: Client) -> None:
     current = send(admin, "GET", f"{CONFIGMAPS}/kube-root-ca.crt")[1]
     current["metadata"]["resourceVersion"] = "1"
     status, response = send(admin, "PUT", f"{CONFIGMAPS}/kube-root-ca.crt", json.dumps(current).encode())
@@ -137,13 +141,13 @@ def issue(cluster: Cluster, *, trusted: bool, expired: bool = False) -> tuple[by
 def test_a_certificate_that_does_not_count(
     cluster: Cluster, tmp_path: Path, trusted: bool, expired: bool
 ) -> None:
-    tls = context(cluster, tmp_path, issue(cluster, trusted=trusted, expired=expired))
-    status, response = send(tls, "GET", CONFIGMAPS)
+    client = client_of(cluster, tmp_path, issue(cluster, trusted=trusted, expired=expired))
+    status, response = send(client, "GET", CONFIGMAPS)
     assert (status, response["reason"]) == (401, "Unauthorized"), response
 
 
 @pytest.mark.core
 def test_no_certificate(cluster: Cluster, tmp_path: Path) -> None:
-    status, response = send(context(cluster, tmp_path, None), "GET", CONFIGMAPS)
+    status, response = send(client_of(cluster, tmp_path, None), "GET", CONFIGMAPS)
     assert (status, response["reason"]) == (403, "Forbidden"), response
     assert 'User "system:anonymous" cannot list resource "configmaps"' in response["message"]

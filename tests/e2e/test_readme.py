@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.cluster import OUTSIDE, Cluster, run
+from tests.e2e.cluster import Cluster, run
 from tests.programs.identity import assert_real_etcd
 from tests.support import pages
 from tests.support.ports import free_port
@@ -59,7 +59,7 @@ def test_block(cluster: Cluster, tmp_path: Path, name: str) -> None:
     wrapper.write_text(f"#!/bin/sh\n{command}\n")
     wrapper.chmod(wrapper.stat().st_mode | stat.S_IXUSR)
     script = BLOCKS[name] + (ROLL_OUT_AND_DELETE if name == "kubectl" else "")
-    script = script.replace(".venv/bin/hardway", str(wrapper)).replace("127.0.0.1:6443", OUTSIDE)
+    script = script.replace(".venv/bin/hardway", str(wrapper)).replace("127.0.0.1:6443", cluster.outside)
     done = subprocess.run(
         ["bash", "-euo", "pipefail", "-c", script],
         capture_output=True,

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-import os
 from pathlib import Path
 
 from kubelet.cri.interface import Runtime
 from kubelet.cri.pb import api_pb2 as pb
 from tests.kubelet import containerd
+from tests.support import forks
 
-CGROUP = f"kubelet-test-{os.getpid()}"
+
+def cgroup_name() -> str:
+    """Tests that run at the same time have different ones."""
+    return f"kubelet-test-{forks.worker_pid()}"
 
 
 def sandbox_config(tmp: Path, name: str = "p", attempt: int = 0) -> pb.PodSandboxConfig:
@@ -20,7 +23,7 @@ def sandbox_config(tmp: Path, name: str = "p", attempt: int = 0) -> pb.PodSandbo
         log_directory=str(tmp / name),
         labels={"io.kubernetes.pod.uid": f"uid-{name}"},
         annotations={"a": "b"},
-        linux=pb.LinuxPodSandboxConfig(cgroup_parent=f"/{CGROUP}/kubepods/poduid-{name}"),
+        linux=pb.LinuxPodSandboxConfig(cgroup_parent=f"/{cgroup_name()}/kubepods/poduid-{name}"),
     )
 
 

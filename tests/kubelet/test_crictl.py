@@ -20,7 +20,7 @@ from kubelet.crictl import commands, tables, templates, terminal
 from kubelet.embedded.runtime import EmbeddedRuntime
 from kubelet.server import cri
 from tests.kubelet import embedded
-from tests.kubelet.criconfigs import CGROUP
+from tests.kubelet.criconfigs import cgroup_name
 from tests.kubelet.embeddedcontainers import alone, running
 
 CONTAINERS = [
@@ -266,7 +266,7 @@ def session(tmp_path: Path) -> None:
             assert await runtime.image_status(image) is None
             server.cancel()
 
-    embedded.play(scenario, tmp_path, rootless=False, group=CGROUP)
+    embedded.play(scenario, tmp_path, rootless=False, group=cgroup_name())
 
 
 if __name__ == "__main__":

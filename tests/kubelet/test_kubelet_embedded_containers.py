@@ -22,7 +22,7 @@ from kubelet.cri.pb import api_pb2 as pb
 from kubelet.embedded.runtime import EmbeddedRuntime
 from kubelet.linux import cgroups
 from tests.kubelet import containerd, embedded
-from tests.kubelet.criconfigs import CGROUP, container_config, sandbox_config, until_exited
+from tests.kubelet.criconfigs import cgroup_name, container_config, sandbox_config, until_exited
 from tests.kubelet.embeddedcontainers import alone, running
 from tests.support.needs import require
 
@@ -36,7 +36,7 @@ def live(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[[Scenario],
     require("root")
     require(*embedded.NEEDS)
     rootless = request.param == "embedded-rootless"
-    return lambda scenario: embedded.play(scenario, tmp_path, rootless=rootless, group=CGROUP)
+    return lambda scenario: embedded.play(scenario, tmp_path, rootless=rootless, group=cgroup_name())
 
 
 async def said(runtime: EmbeddedRuntime, container: str, *argv: str) -> str:
@@ -291,7 +291,7 @@ def test_more_memory_than_allowed_is_an_oom_kill(tmp_path: Path) -> None:
         exited = await until_exited(runtime, container)
         assert (exited.exit_code, exited.reason) == (137, "OOMKilled")
 
-    embedded.play(scenario, tmp_path, rootless=False, group=CGROUP)
+    embedded.play(scenario, tmp_path, rootless=False, group=cgroup_name())
 
 
 @pytest.mark.needs("root")
@@ -323,10 +323,12 @@ def test_a_container_reads_its_own_limits_and_cannot_change_them(tmp_path: Path)
         lines = await said(runtime, container, "cat", "/proc/1/cgroup", "/proc/self/cgroup")
         # As with containerd, only version 2 has a cgroup namespace.
         version = cgroups.version(cgroups.MOUNT)
-        mark, own = ("0::", "/") if version == 2 else (":memory:", f"/{CGROUP}/kubepods/poduid-p/{container}")
+        mark, own = (
+            ("0::", "/") if version == 2 else (":memory:", f"/{cgroup_name()}/kubepods/poduid-p/{container}")
+        )
         assert [line.partition(mark)[2] for line in lines.splitlines() if mark in line] == [own, own]
 
-    embedded.play(scenario, tmp_path, rootless=False, group=CGROUP)
+    embedded.play(scenario, tmp_path, rootless=False, group=cgroup_name())
 
 
 @pytest.mark.needs("root")
@@ -403,7 +405,7 @@ def test_runc_runs_a_pod_on_each_kind_of_machine(tmp_path: Path, rootless: bool,
         await runtime.remove_sandbox(sandbox)
         assert list(runtime.root.glob("[sc]*/*")) == []
 
-    embedded.play(scenario, tmp_path, rootless=rootless, group=CGROUP, machine=machine)
+    embedded.play(scenario, tmp_path, rootless=rootless, group=cgroup_name(), machine=machine)
 
 
 @pytest.mark.needs("root")

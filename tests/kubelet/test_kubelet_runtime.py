@@ -22,7 +22,7 @@ from kubelet.cri.interface import NotFound, Runtime, RuntimeFailure, TimedOut, U
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.sync.prober import Outcome, act
 from tests.kubelet import containerd, embedded
-from tests.kubelet.criconfigs import CGROUP, container_config, sandbox_config, until_exited
+from tests.kubelet.criconfigs import cgroup_name, container_config, sandbox_config, until_exited
 from tests.support.needs import require
 
 pytestmark = pytest.mark.medium
@@ -36,7 +36,7 @@ EMBEDDED = ("embedded", "embedded-rootless")
 def daemon(tmp_path_factory: pytest.TempPathFactory) -> Iterator[containerd.Containerd]:
     require("root")
     require(*containerd.NEEDS)
-    made = containerd.start(tmp_path_factory.mktemp("ctd"), CGROUP)
+    made = containerd.start(tmp_path_factory.mktemp("ctd"), cgroup_name())
     yield made
     made.stop()
 
@@ -77,7 +77,7 @@ def play(request: pytest.FixtureRequest, tmp_path: Path) -> Play:
 def play_embedded(tmp_path: Path, *, rootless: bool) -> Play:
     require("root")
     require(*embedded.NEEDS)
-    return lambda scenario: embedded.play(scenario, tmp_path, rootless=rootless, group=CGROUP)
+    return lambda scenario: embedded.play(scenario, tmp_path, rootless=rootless, group=cgroup_name())
 
 
 def test_a_sandbox_from_its_creation_to_its_removal(play: Play, tmp_path: Path) -> None:
@@ -254,7 +254,7 @@ def test_a_runtime_that_is_not_there_is_unavailable(tmp_path: Path) -> None:
 
 def check_streams(front: Sequence[str], endpoint: str, tmp_path: Path) -> None:
     root = Path(__file__).resolve().parents[2]
-    program = [sys.executable, "-m", "tests.kubelet.streams_check", endpoint, str(tmp_path), CGROUP]
+    program = [sys.executable, "-m", "tests.kubelet.streams_check", endpoint, str(tmp_path), cgroup_name()]
     done = subprocess.run(
         [*front, "env", "-C", str(root), *program], capture_output=True, text=True, timeout=90, check=False
     )
@@ -271,7 +271,14 @@ def check_streams(front: Sequence[str], endpoint: str, tmp_path: Path) -> None:
 
 @pytest.mark.needs("root")
 def test_an_image_is_a_volume_of_a_real_container(daemon: containerd.Containerd, tmp_path: Path) -> None:
-    program = [sys.executable, "-m", "tests.kubelet.images_check", daemon.endpoint, str(tmp_path), CGROUP]
+    program = [
+        sys.executable,
+        "-m",
+        "tests.kubelet.images_check",
+        daemon.endpoint,
+        str(tmp_path),
+        cgroup_name(),
+    ]
     root = Path(__file__).resolve().parents[2]
     done = subprocess.run(
         daemon.inside("env", "-C", str(root), *program),
@@ -300,7 +307,7 @@ def test_streams_reach_an_embedded_container(tmp_path: Path) -> None:
     try:
         check_streams([*own, "sh", "-c", 'ip link set lo up && exec "$@"', "sh"], ground.endpoint, tmp_path)
     finally:
-        embedded.remove_groups(CGROUP)
+        embedded.remove_groups(cgroup_name())
 
 
 def test_calls_end_with_their_channel_and_programs_start_meanwhile(tmp_path: Path) -> None:

@@ -2,6 +2,8 @@
 
 Each worker of pytest-xdist would collect all tests again, which costs more than half a minute of CPU time.
 A fork takes one file after another from a queue, and sends its reports to the main process.
+
+The forks share what an import has computed. So a helper must not choose a port or a unique name then.
 """
 
 from __future__ import annotations
@@ -19,6 +21,12 @@ import pytest
 NUMBER_BYTES = 4
 IS_FORK = pytest.StashKey[bool]()
 FINISHED = "finished"  # the last message of a fork
+_worker_pid = os.getpid()
+
+
+def worker_pid() -> int:
+    """The process that runs the current test. It is the same in a child that the test forks."""
+    return _worker_pid
 
 
 def is_worker(config: pytest.Config) -> bool:
@@ -90,6 +98,8 @@ class _Sender:
 
 
 def _work(session: pytest.Session, items: Iterator[pytest.Item], connection: Connection) -> None:
+    global _worker_pid
+    _worker_pid = os.getpid()
     config = session.config
     config.stash[IS_FORK] = True
     _leave_the_terminal(config)

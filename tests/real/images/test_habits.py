@@ -14,7 +14,7 @@ import pytest
 from deploy.system import pinned
 from kubelet.embedded.isolation import ONE_IDENTITY
 from tests.kubelet import embedded
-from tests.kubelet.criconfigs import CGROUP
+from tests.kubelet.criconfigs import cgroup_name
 from tests.programs import pins
 from tests.real.images.building import CONTAINERS
 from tests.real.images.formats import FORMATS
@@ -66,7 +66,7 @@ def outcomes(runtime: str, tmp_path_factory: pytest.TempPathFactory) -> dict[str
         require("containerd>=2.0" if runtime == JUDGE else "containerd>=1.7")
     # The test has no way out, so a proxy of the machine would only fail.
     environment = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
-    environment[CGROUP_VARIABLE] = CGROUP
+    environment[CGROUP_VARIABLE] = cgroup_name()
     if runtime == JUDGE:  # its own shim comes first
         environment["PATH"] = f"{pinned.folder_of(pins.CONTAINERD_2)}/root/usr/bin:{os.environ['PATH']}"
 
@@ -77,7 +77,7 @@ def outcomes(runtime: str, tmp_path_factory: pytest.TempPathFactory) -> dict[str
 
     machine = "subordinate ids" if runtime == "rootless" else ""
     embedded.in_child(
-        play, folder, rootless=runtime in ("rootless", "one-user"), group=CGROUP, machine=machine
+        play, folder, rootless=runtime in ("rootless", "one-user"), group=cgroup_name(), machine=machine
     )
     found: dict[str, Outcome] = json.loads((folder / "outcomes.json").read_text())
     return found
