@@ -38,7 +38,7 @@ def _collections_with(path: str) -> tuple[str, str]:
 
 
 class Selection:
-    """What a list or a watch asks for."""
+    """A list or a watch selects objects by their collection, labels and fields."""
 
     def __init__(self, gvr: GVR, namespace: str, query: dict[str, str]) -> None:
         self.gvr = gvr
