@@ -141,6 +141,19 @@ def test_concurrent_reads_share_a_round(tmp_path: Path) -> None:
     run(test)
 
 
+def test_a_wait_for_a_later_index_ends_when_that_is_applied(tmp_path: Path) -> None:
+    async def test() -> None:
+        async with running(tmp_path, 1) as cluster:
+            name = await cluster.leader()
+            await cluster.put(name, b"first")
+            later = cluster.machines[name].applied_index + 1
+            # The wait begins first, so it finds the index not yet applied.
+            await asyncio.gather(cluster.members[name].wait_applied(later), cluster.put(name, b"second"))
+            assert cluster.machines[name].applied_index >= later
+
+    run(test)
+
+
 def test_reads_that_have_timed_out_are_forgotten(tmp_path: Path) -> None:
     """Clients go on reading for as long as a member is cut off."""
 
