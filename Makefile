@@ -130,6 +130,7 @@ GUEST ?= /var/tmp/hardway-guest
 test-guest: ## Follow the README on a stock Debian 13 in qemu, as a user with sudo
 	@tests/guest/guest.sh build "$(GUEST)"
 	@tests/guest/guest.sh run "$(GUEST)" tests/guest/checks.sh
+	@tests/guest/guest.sh run "$(GUEST)" "tests/guest/checks.sh root_tests"
 
 .PHONY: test-guest-arm64
 test-guest-arm64: ## Run a small cluster and its smoke test on an emulated arm64

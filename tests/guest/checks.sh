@@ -129,6 +129,19 @@ container() {
             ls /sys/fs/cgroup/hardway/*/worker-0/kubepods/memory.max"
 }
 
+# The files of CI's tests that need root. Only here do they meet cgroup v2 and AppArmor.
+root_tests() {
+    local files
+    files=$(grep -rlE --include='test_*.py' '(needs|require)\(.*"root"|tests\.kubelet\.mounts' tests \
+        --exclude-dir={bare,e2e,machines,real,released})
+    check "zstd is installed" sudo apt-get install --yes --quiet --no-install-recommends zstd || return
+    # Some tests start pytest again, so the environment itself must find it.
+    echo /opt/pytest > "$(echo .venv/lib/python3*/site-packages)/pytest.pth"
+    # The tests take long, so their progress is shown. With CI, a denied privilege is a failure.
+    sudo env CI=true PATH="$PWD/.venv/bin:/usr/sbin:/usr/bin" python -m pytest -q --part quick --part medium $files
+    check "the tests that need root" test $? = 0
+}
+
 # The only part for the arm64 guest, where it runs as root.
 arm64() {
     local -x KUBECONFIG=$PWD/.state/small/pki/admin.kubeconfig
