@@ -70,8 +70,18 @@ def batches(scenarios: Sequence[Scenario]) -> list[list[Scenario]]:
     found: dict[tuple[object, ...], list[Scenario]] = {}
     for each in sorted(scenarios, key=lambda s: (-_longest_wait(s), zlib.crc32(s.name.encode()))):
         settings = json.dumps([each.manager, each.scheduler], sort_keys=True)
-        found.setdefault((settings, each.name if each.alone else "", *each.daemon_steps), []).append(each)
+        key = (settings, each.name if each.alone else "", _deletes_a_namespace(each), *each.daemon_steps)
+        found.setdefault(key, []).append(each)
     return [found[key] for key in sorted(found)]
+
+
+def _deletes_a_namespace(scenario: Scenario) -> bool:
+    """Such scenarios run apart from the others.
+
+    The real controller sends more than 100 requests for a namespace, one after another, and may need several
+    passes. On an API server that is busy with a full batch, one pass takes more than a minute.
+    """
+    return any(step.verb == "delete" and step.target.startswith("Namespace/") for step in scenario.steps)
 
 
 def _longest_wait(scenario: Scenario) -> float:
