@@ -301,7 +301,9 @@ class ServiceAllocator:
         if servicefamilies.is_headless(before or spec):
             return
         had = 0 if before is None else len(before.get("ipFamilies") or ()) or 1
-        missing = list(enumerate(spec.get("ipFamilies") or ()))[had:]
+        added = list(enumerate(spec.get("ipFamilies") or ()))[had:]
+        # An update to a headless Service can name a family that the cluster lacks. Validation refuses it.
+        missing = [(at, family) for at, family in added if family in self._networks]
         if not missing:
             return
         # Upstream's errors show "" for the addresses that are still to be chosen.

@@ -38,3 +38,19 @@ def test_a_dual_stack_service_gets_an_address_of_each_range(ranges: tuple[str, s
         assert ipaddress.ip_address(address) in ipaddress.ip_network(network)
     if old is not None:
         assert new["spec"]["clusterIP"] == old["spec"]["clusterIP"]
+
+
+@pytest.mark.parametrize("network", [IPV4, IPV6])
+@pytest.mark.parametrize("policy", ["PreferDualStack", "RequireDualStack"])
+def test_no_address_is_taken_of_a_family_that_the_cluster_lacks(network: str, policy: str) -> None:
+    """A headless Service may name both families. Validation then refuses the update that makes it so."""
+    old, new = service("SingleStack"), service(policy)
+    new["spec"]["clusterIP"] = "None"
+
+    async def write() -> None:
+        allocator = ServiceAllocator(MemoryStore(), network, "30000-30001")
+        await allocator.reserve(old, None, dry_run=False)
+        await allocator.reserve(new, old, dry_run=False)
+
+    virtualtime.run(write())
+    assert new["spec"]["clusterIPs"] == ["None"]
