@@ -41,7 +41,8 @@ def check(package: str, changed: Sequence[str], root: Path) -> None:
     """Import a daemon, and those of the `changed` files that it would import later. Raises BrokenCode."""
     sources.drop_stale_bytecode(changed, root)
     used = sources.ImportGraph(root).used_by(package, changed)
-    modules = [f"{package}.app", *(sources.module_of(name) for name in used if name.endswith(".py"))]
+    modules = [sources.main_module(package, root)]
+    modules += [sources.module_of(name) for name in used if name.endswith(".py")]
     try:
         result = subprocess.run(
             [sys.executable, "-c", PROGRAM, str(root), *modules],

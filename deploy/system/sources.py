@@ -100,6 +100,12 @@ def module_of(name: str) -> str:
     return name.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
 
 
+def main_module(package: str, root: Path) -> str:
+    """The module with a daemon's `main`. Cluster DNS names that module itself, and not a package."""
+    is_package = (root / package.replace(".", "/")).is_dir()
+    return f"{package}.app" if is_package else package
+
+
 def imports_in(text: str, package: str) -> Iterator[str]:
     """All names that a module of `package` imports, also inside functions. Not all are modules. Pure."""
     for listed in PLAIN_IMPORT.findall(text):
@@ -123,7 +129,7 @@ class ImportGraph:
         names = list(names)
         if not names:
             return []
-        modules = self._reachable_from(f"{package}.__main__")
+        modules = self._reachable_from({main_module(package, self._root), f"{package}.__main__"})
         return [name for name in names if self._owner_of(name) in modules]
 
     def _owner_of(self, name: str) -> str:
@@ -134,9 +140,9 @@ class ImportGraph:
                 return ".".join(folder.parts)
         return name
 
-    def _reachable_from(self, first: str) -> set[str]:
+    def _reachable_from(self, first: set[str]) -> set[str]:
         reached: set[str] = set()
-        pending = {first}
+        pending = set(first)
         while pending:
             module = pending.pop()
             reached.add(module)

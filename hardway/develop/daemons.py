@@ -29,13 +29,13 @@ OUR_IMAGE = re.compile(rf"(?:{_REPOSITORIES}):[0-9a-f]{{12}}")
 class AddOnDaemon:
     """A daemon that an add-on runs. An object of `kind`, with the daemon's name, describes its pods."""
 
-    package: str
+    package: str  # or a single module, if the pod runs one
     addon: str
     kind: str = "Deployment"
 
 
 IN_ADDONS: Mapping[str, AddOnDaemon] = {
-    "clusterdns": AddOnDaemon("clusterdns", "20-cluster-dns"),
+    "clusterdns": AddOnDaemon("clusterdns.coredns", "20-cluster-dns"),
     "local-path-provisioner": AddOnDaemon("controllers.localpath", "30-local-path"),
     "webui": AddOnDaemon("hardway.webui", "40-webui"),
     "ingress": AddOnDaemon("controllers.ingress", "50-ingress", "PodTemplate"),

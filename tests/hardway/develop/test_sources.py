@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import py_compile
+import re
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,7 @@ from deploy.hosts import launch
 from deploy.images.python import loaded_files
 from deploy.plan.units import Unit
 from deploy.system import importcheck, sources
+from hardway.develop import daemons
 from hardway.develop.restart import wait_for_save
 
 FILES = {
@@ -59,6 +61,25 @@ def test_the_graph_has_every_file_that_python_loads(package: str) -> None:
     ours = [name for name in sources.take_snapshot() if ROOT / name in loaded]
     assert f"{package}/app.py" in ours
     assert sources.ImportGraph().used_by(package, ours) == ours
+
+
+@pytest.mark.parametrize("name", daemons.IN_ADDONS)
+def test_the_graph_has_the_code_that_the_pod_of_an_addon_runs(name: str) -> None:
+    manifest = (ROOT / "deploy/addons" / f"{daemons.IN_ADDONS[name].addon}.yaml").read_text()
+    (module,) = set(re.findall(r"python3, -m, ([\w.]+)", manifest))
+    file = module.replace(".", "/") + ".py"
+    if not (ROOT / file).exists():
+        starter = (ROOT / file.removesuffix(".py") / "__main__.py").read_text()
+        (imported,) = re.findall(r"from ([\w.]+) import main", starter)
+        file = imported.replace(".", "/") + ".py"
+    assert sources.ImportGraph().used_by(daemons.package_in_pod(name), [file]) == [file]
+
+
+def test_a_daemon_may_be_one_module(root: Path) -> None:
+    importcheck.check("shared.used", [], root)
+    (root / "shared/used.py").write_text("VALUE = 1 / 0\n")
+    with pytest.raises(importcheck.BrokenCode, match="ZeroDivisionError"):
+        importcheck.check("shared.used", [], root)
 
 
 @pytest.mark.parametrize(
