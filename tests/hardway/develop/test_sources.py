@@ -77,9 +77,9 @@ def test_the_graph_has_the_code_that_the_pod_of_an_addon_runs(name: str) -> None
 
 def test_a_daemon_may_be_one_module(root: Path) -> None:
     importcheck.check("shared.used", [], root)
-    (root / "shared/used.py").write_text("VALUE = 1 / 0\n")
+    (root / "shared/broken.py").write_text("VALUE = 1 / 0\n")
     with pytest.raises(importcheck.BrokenCode, match="ZeroDivisionError"):
-        importcheck.check("shared.used", [], root)
+        importcheck.check("shared.broken", [], root)
 
 
 @pytest.mark.parametrize(
