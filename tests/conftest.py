@@ -34,6 +34,9 @@ os.environ.pop("SUDO_UID", None)  # or tests would use the real home of that use
 for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT):
     if signal.getsignal(number) is signal.SIG_IGN:
         signal.signal(number, lambda *_: None)
+# A forked child must not collect the garbage of earlier tests. That can be a channel of grpcio, whose
+# clean-up reads the stack of a thread that the child lacks. It crashes once a new thread has that memory.
+os.register_at_fork(after_in_child=gc.freeze)
 
 PARTS = {
     "medium": "needs no cluster, but seconds of CPU time for its file; CI runs it after `make test`",

@@ -1,10 +1,12 @@
-"""The runner of `make test` runs each test once, and hides no failure."""
+"""The runner of `make test` runs each test once, and hides no failure. A test may fork too."""
 
 from __future__ import annotations
 
+import gc
 import os
 import subprocess
 import sys
+import weakref
 from pathlib import Path
 
 from tests.support.needs import ROOT
@@ -48,3 +50,19 @@ def test_each_outcome_reaches_the_summary(tmp_path: Path) -> None:
     assert "FAILED test_d.py::test_dies" in done.stdout
     processes = (tmp_path / "sessions").read_text().split()
     assert len(processes) == len(set(processes)) <= 2
+
+
+def test_a_forked_child_does_not_collect_the_garbage_of_its_parent() -> None:
+    class Cycle:
+        def __init__(self) -> None:
+            self.itself = self
+
+    gc.disable()
+    try:
+        garbage = weakref.ref(Cycle())
+        if (pid := os.fork()) == 0:
+            gc.collect()
+            os._exit(1 if garbage() is None else 0)
+    finally:
+        gc.enable()
+    assert os.waitpid(pid, 0)[1] == 0
