@@ -142,9 +142,14 @@ def _begin_record(segment: Path, chance: random.Random) -> None:
 async def pause(targets: Targets) -> None:
     """SIGSTOP. When the member resumes, its state is old and its clock has moved on."""
     member = await targets.victim()
-    if member.running:
+    if not member.running:
+        return
+    try:
         async with targets.under(process.paused(member.pid)):
             await targets.hold(0.3, 6)
+    except ProcessLookupError:
+        # A second fault can kill it just now. An exit without such a cause is found by `Round._guard`.
+        targets.report(f"  {member.name} exited before its pause")
 
 
 async def partition(targets: Targets) -> None:
