@@ -15,10 +15,11 @@ TIMEOUT = 120.0
 PROGRAM = """
 import gc, importlib.util, os, sys, traceback
 gc.disable()
-root, *modules = sys.argv[1:]
+root, main_module, *modules = sys.argv[1:]
 try:
+    __import__(main_module)
     for module in modules:
-        if module.endswith(".__main__"):  # to import it would start the daemon
+        if module.endswith(".__main__"):  # to import it may start the daemon
             importlib.util.find_spec(module).loader.get_code(module)
         else:
             __import__(module)

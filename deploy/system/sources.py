@@ -101,7 +101,7 @@ def module_of(name: str) -> str:
 
 
 def main_module(package: str, root: Path) -> str:
-    """The module with a daemon's `main`. Cluster DNS names that module itself, and not a package."""
+    """The module with a daemon's `main`. Some add-ons name that module itself, and not a package."""
     is_package = (root / package.replace(".", "/")).is_dir()
     return f"{package}.app" if is_package else package
 

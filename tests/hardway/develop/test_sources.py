@@ -67,19 +67,21 @@ def test_the_graph_has_every_file_that_python_loads(package: str) -> None:
 def test_the_graph_has_the_code_that_the_pod_of_an_addon_runs(name: str) -> None:
     manifest = (ROOT / "deploy/addons" / f"{daemons.IN_ADDONS[name].addon}.yaml").read_text()
     (module,) = set(re.findall(r"python3, -m, ([\w.]+)", manifest))
-    file = module.replace(".", "/") + ".py"
-    if not (ROOT / file).exists():
-        starter = (ROOT / file.removesuffix(".py") / "__main__.py").read_text()
-        (imported,) = re.findall(r"from ([\w.]+) import main", starter)
-        file = imported.replace(".", "/") + ".py"
-    assert sources.ImportGraph().used_by(daemons.package_in_pod(name), [file]) == [file]
+    path = module.replace(".", "/")
+    files = [f"{path}.py"]
+    if (ROOT / path).is_dir():
+        starter = f"{path}/__main__.py"
+        (imported,) = re.findall(r"from ([\w.]+) import main", (ROOT / starter).read_text())
+        files = [starter, imported.replace(".", "/") + ".py"]
+    assert sources.ImportGraph().used_by(daemons.package_in_pod(name), files) == files
 
 
-def test_a_daemon_may_be_one_module(root: Path) -> None:
+@pytest.mark.parametrize("name", ["broken", "__main__"])
+def test_a_daemon_may_be_one_module(root: Path, name: str) -> None:
     importcheck.check("shared.used", [], root)
-    (root / "shared/broken.py").write_text("VALUE = 1 / 0\n")
+    (root / f"shared/{name}.py").write_text("VALUE = 1 / 0\n")
     with pytest.raises(importcheck.BrokenCode, match="ZeroDivisionError"):
-        importcheck.check("shared.broken", [], root)
+        importcheck.check(f"shared.{name}", [], root)
 
 
 @pytest.mark.parametrize(
