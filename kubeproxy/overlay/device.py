@@ -94,7 +94,10 @@ class Device:
         await self._run("nft", "-f", "-", stdin=guard(found["ifname"], [str(network), *others]))
 
     async def _query(self, program: str, *arguments: str) -> list[dict[str, Any]]:
-        return list(orjson.loads(await self._run(program, "-json", *arguments) or b"[]"))
+        entries = orjson.loads(await self._run(program, "-json", *arguments) or b"[]")
+        # The kernel filters by a link's type only once it has loaded that module. Until then, `ip` filters,
+        # and prints an empty object for each link that it leaves out.
+        return [entry for entry in entries if entry]
 
     async def _run(self, *command: str, stdin: str | None = None) -> bytes:
         status, output, stderr = await capture(*self._enter, *command, stdin=stdin)
