@@ -294,9 +294,27 @@ async def replace(targets: Targets) -> None:
             member.generation += 1
             member.state = "existing"
         targets.report(f"  replaced {member.name}: removed {removed}, added {added}")
+        await _let_real_etcd_join(member, [other for other in targets.members if other is not member])
     finally:
         member.replacing = False
     member.start()
+    await _let_real_etcd_join(member, [member])
+
+
+async def _let_real_etcd_join(new: Member, asked: Sequence[Member]) -> None:
+    """Wait until each of `asked` lists the new member. etcdlite gets no such help.
+
+    At its first start, the real etcd exits if a peer does not list it. That happens while the peer lags, or
+    replays its log after the next fault.
+    """
+    if new.kind != ETCD:
+        return
+    deadline = time.monotonic() + REPLACE_SECONDS
+    for member in asked:
+        while time.monotonic() < deadline:
+            if new.peer_url in await etcdctl(member, "member", "list"):
+                break
+            await asyncio.sleep(0.2)
 
 
 async def _remove_and_add(helper: Member, member: Member, old_id: str) -> tuple[bool, bool]:
