@@ -22,6 +22,7 @@ from kubeproxy.ipvs.backend import Ipvs
 from kubeproxy.model import ServicePort, service_ports
 from kubeproxy.rules import RuleSet
 from tests.kubeproxy.objects import endpoint, service, slice_of
+from tests.support.needs import require
 from tests.support.netns import namespace
 
 NODE_IP, CLIENT_IP, POD_ONE, POD_TWO = "10.240.0.20", "10.240.0.99", "10.200.0.5", "10.200.0.6"
@@ -197,6 +198,7 @@ def _end(process: subprocess.Popen[str]) -> None:
 
 def build_network(net: Network) -> None:
     """Create the node, its pods `one` and `two` with their servers, and `client` outside."""
+    require("br_netfilter")  # without it, a reply between two pods of the bridge is not translated back
     for name in ("node", "one", "two", "client"):
         net.add(name)
     bridges = (("pods", "10.200.0.1/24"), ("lan", f"{NODE_IP}/24"), ("wan", "198.51.100.1/24"))

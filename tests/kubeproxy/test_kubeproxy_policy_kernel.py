@@ -95,8 +95,11 @@ with socket.socket(socket.AF_INET6) as client:
 """
 
 
-@pytest.mark.needs("ipv6", "/proc/sys/net/bridge")
-def test_link_local_addresses_are_closed_while_a_pod_is_isolated(net: Network) -> None:
+@pytest.mark.needs("ipv6")
+@pytest.mark.parametrize(
+    "family", ["ip6", pytest.param("bridge", marks=pytest.mark.needs("bridge-nftables"))]
+)
+def test_link_local_addresses_are_closed_while_a_pod_is_isolated(net: Network, family: str) -> None:
     def reaches_neighbour() -> bool:
         """Nobody listens there, so an answer is a refusal."""
         return (
@@ -105,13 +108,15 @@ def test_link_local_addresses_are_closed_while_a_pod_is_isolated(net: Network) -
         )
 
     for number, pod in enumerate(("one", "two"), 1):
-        net.inside(pod, "ip", "address", "add", f"fe80::{number}/64", "dev", "eth0", "nodad")
+        net.inside(pod, "ip", "address", "replace", f"fe80::{number}/64", "dev", "eth0", "nodad")
+    by_br_netfilter = int(family == "ip6")
+    net.inside("node", "sysctl", "-qw", f"net.bridge.bridge-nf-call-ip6tables={by_br_netfilter}")
     link_local = LinkLocalFilter()
     assert reaches_neighbour()
     net.on_node(link_local.program(POD_ONE, anew=True))
     assert not reaches_neighbour()
     assert net.on_node(link_local.differences()) == []
-    net.inside("node", "nft", "flush table ip6 hardway-link-local")
+    net.inside("node", "nft", f"flush table {family} hardway-link-local")
     assert net.on_node(link_local.differences()) == ["chain link-local"]
     net.on_node(link_local.program(POD_ONE, anew=True))
     assert not reaches_neighbour()

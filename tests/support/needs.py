@@ -21,6 +21,7 @@ from pathlib import Path
 import pytest
 
 from componentbase import installed
+from deploy.system import kernel
 from tests.programs import go, identity, pins
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -65,7 +66,20 @@ def _has_user_namespaces() -> bool:
     return _succeeds(command, account=NOBODY if os.geteuid() == 0 else None)
 
 
+def _has_bridge_filter() -> bool:
+    """The kernel does not load this module by itself, so the tests load it as `hardway up` does."""
+    kernel.load_bridge_filter()
+    return kernel.filters_bridges()
+
+
+def _has_nftables_for_bridges() -> bool:
+    rules = "add table bridge t; add chain bridge t c; add rule bridge t c meta ibrname x"
+    return _succeeds(["unshare", "--net", "nft", rules])
+
+
 TRAITS: Mapping[str, Callable[[], bool]] = {
+    "br_netfilter": _has_bridge_filter,
+    "bridge-nftables": _has_nftables_for_bridges,
     "cgroup-limits": _has_cgroups,
     "freezer-v1": Path("/sys/fs/cgroup/freezer/cgroup.procs").exists,
     "glibc": lambda: hasattr(ctypes.CDLL(None), "malloc_trim"),

@@ -18,6 +18,8 @@ REMEDIES = {
     "cgroup-limits": PRIVILEGED,
     "tun": PRIVILEGED,
     "ipvs": "load the kernel module ip_vs",
+    "br_netfilter": "load that kernel module",
+    "bridge-nftables": "use a kernel with nftables for bridges",
     "HARDWAY_LONG=1": "set that variable",
 }
 OTHER_REMEDY = "see tests/support/needs.py"
