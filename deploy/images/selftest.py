@@ -15,10 +15,12 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from deploy.images import oci
-from deploy.images.oci import Image
+from deploy.images.oci import Entry, Image
 from deploy.images.python import PackingError
 
 TIMEOUT = 300.0  # seconds; an emulated processor is slow
+# Every container has this device, and Debian 13's dig aborts without it. A plain file needs no privilege.
+DEV_NULL = Entry("dev/null", 0o666, content=b"")
 
 
 class _CannotTest(Exception):
@@ -56,7 +58,7 @@ def _unshare_command(folder: Path) -> list[str]:
 
 
 def _unpack(image: Image, root: str) -> None:
-    for entry in oci.with_parents(image.entries):
+    for entry in oci.with_parents([*image.entries, DEV_NULL]):
         path = Path(root, entry.path.lstrip("/"))
         if not path.parent.resolve().is_relative_to(Path(root).resolve()):
             raise PackingError(f"image {image.references[0]}: {entry.path} leads out of the image")

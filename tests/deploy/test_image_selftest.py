@@ -19,6 +19,13 @@ def test_a_complete_image_is_written(tmp_path: Path) -> None:
     assert list(archive.parent.iterdir()) == [archive]
 
 
+def test_a_program_can_open_dev_null(tmp_path: Path) -> None:
+    command = ("/bin/sh", "-c", ": < /dev/null")
+    image = Image(references=("shell:1",), entries=python.program_entries(["sh"]), test=command)
+    selftest.write_tested([image], tmp_path / "shell.tar")
+    assert (tmp_path / "shell.tar").exists()
+
+
 @pytest.mark.parametrize(("missing", "cause"), [("/libc.so", "libc.so"), ("/ld-", "/bin/sh")])
 def test_an_image_that_lacks_a_file_is_refused(tmp_path: Path, missing: str, cause: str) -> None:
     entries = [entry for entry in python.program_entries(["sh"]) if missing not in entry.path]

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from deploy.images import python, substitutes
+from deploy.images import python, standard, substitutes
 from deploy.images.errors import ImageError
 from deploy.system import debs
 from ociimage import layers
@@ -17,10 +17,10 @@ from ociimage.layout import read_images
 
 pytestmark = pytest.mark.medium
 
-TEMPLATE = """mkdir /dev /etc/nginx/templates
+TEMPLATE = """mkdir /etc/nginx/templates
 echo 'return 200 $OWN$uri-${OWN}${NONE};' > /etc/nginx/templates/a.template
 OWN='a&b' /docker-entrypoint.sh nginx -v && cat /etc/nginx/conf.d/a >&2"""
-OWN_SCRIPT = """mkdir /dev; cd /docker-entrypoint.d
+OWN_SCRIPT = """cd /docker-entrypoint.d
 echo 'N=1' > 9.envsh; echo 'echo own script, then $N >&2' > 100.envsh; echo 'exit 1' > not-executable.sh
 chmod +x *.envsh; /docker-entrypoint.sh nginx -v"""
 
@@ -42,7 +42,7 @@ def test_a_misspelt_tag_is_unknown(name: str, tags: str, unknown: str) -> None:
 @pytest.mark.parametrize(
     ("name", "script", "words"),
     [
-        ("library/nginx", "mkdir /dev; nginx -t", "test is successful"),
+        ("library/nginx", "nginx -t", "test is successful"),
         ("library/nginx", TEMPLATE, "return 200 a&b$uri-a&b${NONE};"),
         ("library/nginx", OWN_SCRIPT, "own script, then 1"),
         ("hardway/toolbox", "dig -v && nc -h", "OpenBSD netcat"),
@@ -52,8 +52,12 @@ def test_an_image_has_all_that_its_programs_need(tmp_path: Path, name: str, scri
     with substitutes.build(name, tmp_path).open("rb") as file:
         [image] = read_images(Tar(file))
         layers.unpack(image.blobs[1].descriptor["mediaType"], image.blobs[1].open(), tmp_path / "root")
+    # A runtime would give it these. The machine's own PATH may lack /bin.
+    (tmp_path / "root/dev").mkdir()
+    (tmp_path / "root/dev/null").touch()
+    environment = standard.busybox_image().environment
     command = ["unshare", "--net", f"--root={tmp_path / 'root'}", "/bin/bash", "-c", f"curl -V && {script}"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=30, check=False)
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=30, check=False)
     assert done.returncode == 0 and done.stdout.startswith("curl") and words in done.stderr, done.stderr
 
 
