@@ -67,10 +67,15 @@ async def tunnel(
 
 
 async def chunks(response: httpx.Response) -> AsyncIterator[bytes]:
-    """The undecoded body in chunks."""
+    """The undecoded body in chunks. Raises StatusError if the backend breaks off."""
+    import httpx
+
     try:
         async for chunk in response.aiter_raw():
             yield chunk
+    except httpx.TransportError as error:
+        cause = str(error) or type(error).__name__
+        raise errors.service_unavailable(f"error reading from backend: {cause}") from error
     finally:
         await response.aclose()
 

@@ -1,12 +1,15 @@
-"""Tunnels whose server does not read."""
+"""Tunnels whose server does not read, and streams whose server breaks off."""
 
 from __future__ import annotations
 
 import asyncio
 import socket
+from collections.abc import AsyncIterator
 
+import httpx
 import pytest
 
+from apimachinery.errors import StatusError
 from apiserver.request import relay
 from componentbase.http.stream import RawStream
 
@@ -37,3 +40,20 @@ def test_a_client_that_has_gone_closes_the_tunnel_to_a_blocked_server(
         kubelet.abort()
 
     asyncio.run(test())
+
+
+@pytest.mark.parametrize("failure", [httpx.ReadError, httpx.ReadTimeout, httpx.RemoteProtocolError])
+def test_a_backend_that_breaks_off_is_no_crash_of_ours(failure: type[httpx.TransportError]) -> None:
+    async def body() -> AsyncIterator[bytes]:
+        yield b"first"
+        raise failure("")
+
+    async def scenario() -> None:
+        response = httpx.Response(200, content=body())
+        chunks = relay.chunks(response)
+        assert await anext(chunks) == b"first"
+        with pytest.raises(StatusError, match=f"error reading from backend: {failure.__name__}"):
+            await anext(chunks)
+        assert response.is_closed
+
+    asyncio.run(scenario())
