@@ -115,7 +115,9 @@ def test_a_removal_that_was_carried_out_without_a_response_is_gone_on_from(
 
     monkeypatch.setattr(schedule, "etcdctl", etcdctl)
     members = [
-        SimpleNamespace(name=f"m{n}", peer_url=f"http://m{n}:2380", generation=0, state="new", starts=0)
+        SimpleNamespace(
+            name=f"m{n}", peer_url=f"http://m{n}:2380", generation=0, kind="etcdlite", state="new", starts=0
+        )
         for n in range(3)
     ]
     victim, output = members[0], list[str]()
