@@ -294,14 +294,15 @@ async def replace(targets: Targets) -> None:
             member.generation += 1
             member.state = "existing"
         targets.report(f"  replaced {member.name}: removed {removed}, added {added}")
-        await _let_real_etcd_join(member, [other for other in targets.members if other is not member])
+        peers = [other for other in targets.members if other is not member]
+        await _let_real_etcd_join(member, peers, targets.report)
     finally:
         member.replacing = False
     member.start()
-    await _let_real_etcd_join(member, [member])
+    await _let_real_etcd_join(member, [member], targets.report)
 
 
-async def _let_real_etcd_join(new: Member, asked: Sequence[Member]) -> None:
+async def _let_real_etcd_join(new: Member, asked: Sequence[Member], report: Callable[[str], None]) -> None:
     """Wait until each of `asked` lists the new member. etcdlite gets no such help.
 
     At its first start, the real etcd exits if a peer does not list it. That happens while the peer lags, or
@@ -311,9 +312,10 @@ async def _let_real_etcd_join(new: Member, asked: Sequence[Member]) -> None:
         return
     deadline = time.monotonic() + REPLACE_SECONDS
     for member in asked:
-        while time.monotonic() < deadline:
-            if new.peer_url in await etcdctl(member, "member", "list"):
-                break
+        while new.peer_url not in await etcdctl(member, "member", "list"):
+            if time.monotonic() >= deadline:
+                report(f"  {member.name} does not list {new.name} after {REPLACE_SECONDS:.0f} s")
+                return
             await asyncio.sleep(0.2)
 
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import random
+import subprocess
 from pathlib import Path
 from types import SimpleNamespace
 from typing import cast
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -127,6 +128,38 @@ def test_a_removal_that_was_carried_out_without_a_response_is_gone_on_from(
     asyncio.run(schedule.replace(cast(schedule.Targets, targets)))
     assert output == ["  replaced m0: removed True, added True"]
     assert (victim.generation, victim.state, victim.starts) == (1, "existing", 1)
+
+
+@pytest.mark.parametrize(
+    ("kind", "seconds", "asked", "reports"),
+    [
+        (ETCD, 60, ["m1", "m1", "m2"], []),
+        (ETCD, 0, ["m1"], ["  m1 does not list m0 after 0 s"]),
+        (ETCDLITE, 60, [], []),
+    ],
+)
+def test_only_the_real_etcd_waits_until_its_peers_list_it(
+    monkeypatch: pytest.MonkeyPatch, kind: str, seconds: int, asked: list[str], reports: list[str]
+) -> None:
+    new, *peers = (SimpleNamespace(name=f"m{n}", kind=kind, peer_url=f"http://m{n}:2380") for n in range(3))
+    etcdctl = AsyncMock(side_effect=["", new.peer_url, new.peer_url])
+    monkeypatch.setattr(schedule, "etcdctl", etcdctl)
+    monkeypatch.setattr(schedule, "REPLACE_SECONDS", seconds)
+    monkeypatch.setattr(asyncio, "sleep", AsyncMock())
+    reported: list[str] = []
+    asyncio.run(schedule._let_real_etcd_join(new, peers, reported.append))
+    assert [call.args[0].name for call in etcdctl.await_args_list] == asked
+    assert reported == reports
+
+
+def test_a_pause_is_left_out_if_its_member_has_just_been_killed() -> None:
+    with subprocess.Popen(["true"]) as exited:
+        member = SimpleNamespace(name="m0", running=True, pid=exited.pid)
+    reports: list[str] = []
+    targets = schedule.Targets([member], AsyncMock(), random.Random(1), reports.append)
+    targets.victim = AsyncMock(return_value=member)
+    asyncio.run(schedule.pause(targets))
+    assert reports == ["  m0 exited before its pause"]
 
 
 def test_no_other_fault_starts_a_member_that_is_being_replaced(
