@@ -79,7 +79,8 @@ WITH_SKIPS = skips=$$(mktemp); $(MAKE) --no-print-directory SKIPS="$(or $(SKIPS)
 	[ -n "$(SKIPS)" ] || $(BIN)/python -m tests.support.skips "$$skips"; rm -f "$$skips"; exit $$code
 
 # The tests on the cluster mostly wait. Meanwhile the static checks run, and then the quick tests.
-# The set-up has two halves too: the tests' libraries are installed while their programs are fetched.
+# pip keeps one core busy for a minute. So a new environment gets the tests' libraries on a second core.
+test: MORE_LIBRARIES := test-libraries
 test: $(READY) ## Run the static checks, the quick tests, and some on a real cluster
 	@echo "The static checks run, and then the quick tests. Those on a cluster run beside them, and report when they are done."
 	@+$(call WITH_SKIPS,--jobs=2 verify core-in-background test-quick)
@@ -223,28 +224,36 @@ generate: $(READY) ## Generate code again (protobuf, API schema)
 
 $(READY): pyproject.toml requirements.lock hatch_build.py hardway/importhook.py componentbase/version.py $(shell find proto -name '*.proto') $(wildcard apimachinery/schema/*.py apimachinery/schema/*.txt apimachinery/schema/numbers/*.txt)
 	@# The second of two at once waits, and finds nothing to do. macOS has no flock.
-	@$$(command -v flock > /dev/null && echo flock Makefile) sh -c '$(IS_IN_PLACE) && [ -e $@ ] && [ -z "$$(find $^ -newer $@)" ] || $(MAKE) --silent environment'
+	@$$(command -v flock > /dev/null && echo flock Makefile) sh -c '$(IS_IN_PLACE) && [ -e $@ ] && [ -z "$$(find $^ -newer $@)" ] || $(MAKE) --silent environment MORE_LIBRARIES=$(MORE_LIBRARIES)'
 
 environment:
 	@echo "Setting up $(VENV). The first time, this takes a few minutes."
 	@# Only root can remove the cached data of containerd, which does no harm there.
 	@$(IS_IN_PLACE) || rm -rf $(VENV) 2> /dev/null || test ! -e $(BIN)
 	@test -x $(BIN)/pip || $(AS_OWNER) $(QUOTED_PYTHON) environment.py create $(VENV)
-	@$(STEP) "Python libraries" $(PIP) -r requirements.lock
+	@$(MAKE) --no-print-directory --jobs=2 libraries $(MORE_LIBRARIES)
 	@$(STEP) "generated code" $(BIN)/python hatch_build.py
 	@$(STEP) "the command hardway" $(PIP) --no-build-isolation --editable .
 	@$(AS_OWNER) $(BIN)/python -S environment.py escape $(VENV)
 	@$(STEP) "bytecode" $(BIN)/python -m compileall -q $(PACKAGES)
-	@$(AS_OWNER) touch $(READY)
+	@$(AS_OWNER) touch $(READY) $(if $(MORE_LIBRARIES),$(CHECKS))
+
+# These two can run at once, because no package is in both lock files.
+.PHONY: libraries test-libraries
+libraries:
+	@$(STEP) "Python libraries" $(PIP) -r requirements.lock
+
+# The tests import only a small share of these libraries, so Python compiles them on demand.
+test-libraries:
+	@$(STEP) "Python libraries for the tests" $(PIP) --no-compile -r requirements-test.lock
 
 $(SYSTEM): $(READY) deploy/system/packages.py deploy/system/debs.py deploy/system/pinned.py
 	@$(BIN)/hardway install-packages
 	@$(STEP) "container images" sh -c '$(BIN)/python -m deploy.images.standard && $(BIN)/python -m deploy.images.stock'
 	@$(AS_OWNER) touch $@
 
-# The tests import only a small share of these libraries, so Python compiles them on demand.
 $(CHECKS): $(READY) requirements-test.lock
-	@$(STEP) "Python libraries for the tests" $(PIP) --no-compile -r requirements-test.lock
+	@$(MAKE) --no-print-directory test-libraries
 	@$(AS_OWNER) touch $@
 
 $(DOCS): $(READY) requirements-docs.lock

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -14,6 +15,7 @@ pytestmark = pytest.mark.needs("make")
 SOURCES = (
     "pyproject.toml",
     "requirements.lock",
+    "requirements-test.lock",
     "hatch_build.py",
     "hardway/importhook.py",
     "componentbase/version.py",
@@ -22,7 +24,9 @@ SOURCES = (
 PYTHON = """\
 mkdir -p .venv/bin
 echo "command = /usr/bin/python3 -m venv $PWD/.venv" > .venv/pyvenv.cfg
-for name in python pip hardway; do echo 'exit ${CODE:-0}' > .venv/bin/$name; done
+for name in python pip hardway ruff mypy lint-imports; do
+    echo 'echo "$@" >> calls; exit ${CODE:-0}' > .venv/bin/$name
+done
 chmod +x .venv/bin/*
 echo >> built
 """
@@ -33,15 +37,38 @@ def status(checkout: Path, code: int = 0) -> int:
     return subprocess.run(command, cwd=checkout, capture_output=True, check=False).returncode
 
 
-def test_a_renamed_checkout_gets_a_new_environment(tmp_path: Path) -> None:
+@pytest.fixture
+def checkout(tmp_path: Path) -> Path:
     checkout = tmp_path / "my checkout"
     for name in SOURCES:
         (checkout / name).parent.mkdir(exist_ok=True)
         (checkout / name).touch()
     shutil.copy(ROOT / "Makefile", checkout)
     (checkout / "python").write_text(PYTHON)
+    return checkout
+
+
+def test_a_renamed_checkout_gets_a_new_environment(checkout: Path, tmp_path: Path) -> None:
     assert [status(checkout, code) for code in (0, 3, 4, 1, 127)] == [0, 0, 0, 2, 2]
     assert (checkout / "built").read_text() == "\n"
     renamed = checkout.rename(tmp_path / "renamed")
     assert status(renamed) == status(renamed) == 0
     assert (renamed / "built").read_text() == "\n\n"
+
+
+@pytest.mark.parametrize(
+    ("targets", "installed"),
+    [
+        (["status"], ["requirements.lock"]),
+        (["status", "verify"], ["requirements-test.lock", "requirements.lock"]),
+        (["test"], ["requirements-test.lock", "requirements.lock"]),
+        (["test", "verify"], ["requirements-test.lock", "requirements.lock"]),
+    ],
+)
+def test_only_the_needed_libraries_are_installed_and_only_once(
+    checkout: Path, targets: list[str], installed: list[str]
+) -> None:
+    for target in targets:
+        command = ["make", target, "PYTHON=sh python", "AS_OWNER=", "WITH_SKIPS=true"]
+        subprocess.run(command, cwd=checkout, capture_output=True, check=True)
+    assert sorted(re.findall(r"\S+\.lock", (checkout / "calls").read_text())) == installed
