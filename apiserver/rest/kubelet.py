@@ -6,9 +6,10 @@ Upgraded connections are tunnelled (request/relay.py), texts are passed on as st
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import socket
 import ssl
-from collections.abc import Mapping, Sequence
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 from urllib.parse import quote, urlencode
@@ -31,6 +32,7 @@ from componentbase.http.client import DIAL_TIMEOUT
 
 RESOLVE_TIMEOUT = 2.0
 DEFAULT_PORT = 10250
+MAX_ERROR_BYTES = 4096
 UPGRADES = {"exec": "exec", "attach": "attach", "portforward": "portForward"}
 GATED_PROTOCOLS = {
     "v5.channel.k8s.io": "TranslateStreamCloseWebsocketRequests",
@@ -190,7 +192,7 @@ class NodeProxy:
         if isinstance(response, Response) and response.status >= 400 and "json" not in response.content_type:
             # kubectl reads a text with a colon as YAML, and then prints an error without a message.
             assert isinstance(response.body, bytes)
-            raise _from_kubelet(response.status, response.body[:4096].decode(errors="replace").strip())
+            raise _from_kubelet(response.status, response.body)
         return response
 
     async def _read(
@@ -217,11 +219,22 @@ class NodeProxy:
         except (httpx.HTTPError, OSError) as error:
             await client.aclose()
             raise errors.status(500, "", f'Get "{built.url}": {kubelet.explain(error)}') from error
+        body = closing(client, response)
         if response.status_code >= 400:
-            detail = (await response.aread())[:4096].decode(errors="replace").strip()
-            await client.aclose()
-            raise _from_kubelet(response.status_code, detail)
-        return Stream(closing(client, response), response.headers.get("content-type", "text/plain"))
+            raise _from_kubelet(response.status_code, await _read_error(body))
+        return Stream(body, response.headers.get("content-type", "text/plain"))
+
+
+async def _read_error(body: AsyncGenerator[bytes]) -> bytes:
+    """The start of an error's body. If the kubelet breaks off or hangs, its status code is still of use."""
+    received = b""
+    with contextlib.suppress(errors.StatusError, TimeoutError):
+        async with contextlib.aclosing(body), asyncio.timeout(DIAL_TIMEOUT):
+            async for chunk in body:
+                received += chunk
+                if len(received) >= MAX_ERROR_BYTES:
+                    break
+    return received
 
 
 def _drop_gated_protocols(request: Request) -> None:
@@ -278,7 +291,8 @@ def _switch(value: str) -> str:
     return "1" if value in ("true", "1", "") else "0"
 
 
-def _from_kubelet(code: int, detail: str) -> errors.StatusError:
+def _from_kubelet(code: int, body: bytes) -> errors.StatusError:
+    detail = body[:MAX_ERROR_BYTES].decode(errors="replace").strip()
     reason = {400: "BadRequest", 401: "Unauthorized", 403: "Forbidden", 404: "NotFound"}.get(
         code, "InternalError"
     )

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import posixpath
 import ssl
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator
 from typing import TYPE_CHECKING
 
 from apimachinery import errors
@@ -75,8 +75,8 @@ def _stream(client: httpx.AsyncClient, response: httpx.Response, front: Front) -
         for name, value in response.headers.multi_items()
         if name not in DROPPED and not name.startswith(CORS)
     ]
-    body, moved = closing(client, response), "location" in response.headers
-    if moved:
+    body: AsyncIterator[bytes] = closing(client, response)
+    if "location" in response.headers:
         passed = [(name, front.link(value) if name == "location" else value) for name, value in passed]
     elif (
         media.partition(";")[0].strip().lower() == "text/html" and "content-encoding" not in response.headers
@@ -117,7 +117,7 @@ def _hosts(request: Request, base: str) -> frozenset[str]:
     return frozenset({base.partition("://")[2], request.headers.get("host", "")})
 
 
-async def closing(client: httpx.AsyncClient, response: httpx.Response) -> AsyncIterator[bytes]:
+async def closing(client: httpx.AsyncClient, response: httpx.Response) -> AsyncGenerator[bytes]:
     """The body of a response. The client is closed at its end."""
     try:
         async for chunk in chunks(response):
