@@ -56,8 +56,9 @@ def test_only_clients_of_the_ca(tmp_path: Path, kind: str, more: list[str]) -> N
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", ["etcdlite", "etcd"])
+@pytest.mark.parametrize("kind", ["etcdlite", pytest.param("etcd", marks=pytest.mark.needs("etcd>=3.5"))])
 def test_one_port_serves_http_and_https(tmp_path: Path, kind: str) -> None:
+    """etcd 3.4.23 has a race at its start, after which its TLS server gets the plain connections too."""
     pki = make_pki(tmp_path)
     one = member(kind, tmp_path, extra=server_flags(pki), scheme="https")
     secure, plain = one.client_url, one.client_url.replace("https", "http")
