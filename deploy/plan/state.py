@@ -175,10 +175,19 @@ class State:
         except FileNotFoundError:
             return False
 
+    def _open_lock_file(self, retries: int = 3) -> int:
+        try:
+            RUN.mkdir(mode=0o755, exist_ok=True)
+            return os.open(self.lock_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        except (FileExistsError, FileNotFoundError):
+            # Another cluster's `down` may just have removed the empty folder. Either call can notice that.
+            if retries == 0:
+                raise
+            return self._open_lock_file(retries - 1)
+
     def _locked(self) -> int:
         while True:
-            RUN.mkdir(mode=0o755, exist_ok=True)
-            descriptor = os.open(self.lock_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+            descriptor = self._open_lock_file()
             try:
                 fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:

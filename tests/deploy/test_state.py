@@ -80,3 +80,21 @@ def test_a_holder_leaves_the_file_of_its_successor() -> None:
             first.close()
             with pytest.raises(Busy), state.lock():
                 pass
+
+
+def test_the_lock_is_taken_while_another_cluster_goes_down(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    state = State("lab", tmp_path / "lab")
+    others = [State("other", tmp_path / "other")]
+    mkdir = os.mkdir
+
+    def mkdir_and_lose_it(path: Path, mode: int) -> None:
+        mkdir(path, mode)
+        if others:
+            others.pop().forget()
+
+    monkeypatch.setattr(os, "mkdir", mkdir_and_lose_it)
+    with state.lock():
+        assert state.lock_file.exists()
+    assert not others
