@@ -11,6 +11,7 @@ import contextlib
 import os
 import re
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Iterator
@@ -33,14 +34,15 @@ MINE = "written before the labs"
 # The tests run as root. `make test` would start them again.
 SUDO = 'sudo() { [ "$*" = "make test" ] || [ "$*" = -s ] || "$@"; }'
 # As pid 1, bash collects the processes whose parents have exited.
-INIT = f"""
-    set -e; ip link set lo up; mkdir -p {RUN}; mount -t tmpfs tmpfs {RUN}; echo up
+# All of /run is new. `down` outside removes an empty /run/hardway, which would detach a mount on that folder.
+INIT = """
+    set -e; ip link set lo up; mount -t tmpfs -o mode=755 tmpfs /run; echo up
     while sleep 3600; do :; done
 """
 
 
 class Machine:
-    """The newcomer's machine: its own processes, network and /run/hardway. A reboot keeps its disk."""
+    """The newcomer's machine: its own processes, network and /run. A reboot keeps its disk."""
 
     def __init__(self, clone: Path, home: Path) -> None:
         self.clone, self._home = clone, home
@@ -155,6 +157,19 @@ def go_on_tomorrow(machine: Machine) -> Session:
     assert "hardway lab hosts" in paste(terminal, "hardway shell controller-0").output
     succeed(terminal, f"hardway lab hosts\nretry hardway lab check {REBOOT_AFTER:02}")
     return terminal
+
+
+@pytest.mark.install
+@pytest.mark.needs("root")
+def test_the_machine_keeps_its_sockets_when_a_cluster_outside_goes_down(tmp_path: Path) -> None:
+    machine = Machine(tmp_path, tmp_path)
+    try:
+        terminal = machine.terminal()
+        succeed(terminal, f"mkdir -p {RUN} && touch {RUN}/host.sock")
+        run([sys.executable, "-m", "hardway", "--state", str(tmp_path / "outside"), "down"])
+        succeed(terminal, f"ls {RUN}/host.sock")
+    finally:
+        machine.power_off()
 
 
 @pytest.mark.install
