@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from componentbase import linux
+from componentbase.ethernet import mac_address
 from deploy.topology import Host, Network
 from deploy.topology.model import IPV6_SUBNET
 
@@ -74,7 +75,7 @@ def router_plan(network: Network) -> list[str]:
     """The commands for the bridge, with the gateway's address."""
     return [
         "link set lo up",
-        f"link add {BRIDGE} type bridge",
+        f"link add {BRIDGE} address {mac_address(network.router.ip)} type bridge",
         f"address add {network.router} dev {BRIDGE}",
         *_ipv6_address(network, str(network.router.ip), BRIDGE),
         f"link set {BRIDGE} up",
@@ -84,7 +85,7 @@ def router_plan(network: Network) -> list[str]:
 def cable_plan(host: Host, pid: int) -> list[str]:
     """The commands for a veth pair from the bridge to `eth0` of the host whose pid 1 is `pid`."""
     return [
-        f"link add {host.name} type veth peer name eth0 netns {pid}",
+        f"link add {host.name} type veth peer name eth0 address {mac_address(host.address)} netns {pid}",
         f"link set {host.name} master {BRIDGE}",
         f"link set {host.name} up",
     ]

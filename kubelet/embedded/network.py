@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from componentbase import installed
+from componentbase.ethernet import mac_address
 from componentbase.tasks import deadline
 from kubelet.cri.interface import RuntimeFailure
 from kubelet.embedded import cni
@@ -165,11 +166,6 @@ class PodNetwork:
             raise ValueError(f"{failed}: {error}") from None
 
 
-def hardware_of(address: ipaddress.IPv4Address) -> str:
-    """The hardware address for an IP address. Neighbours remember it, also when a new pod has that IP."""
-    return f"02:68:{address.packed.hex(':')}"
-
-
 class Bridge:
     """Replaces the plugins `bridge` and `host-local`. It needs only the programs `ip` and `nsenter`."""
 
@@ -196,12 +192,6 @@ class Bridge:
     @property
     def gateway(self) -> str:
         return f"{self.subnet[1]}/{self.subnet.prefixlen}"
-
-    @property
-    def hardware(self) -> str:
-        """The gateway's hardware address. Without a fixed one, a bridge takes that of a pod, and changes it
-        when that pod goes."""
-        return hardware_of(self.subnet[1])
 
     def lease(self, sandbox: str) -> str:
         """Reserve a free address.
@@ -267,7 +257,7 @@ def cable(link: PodLink) -> str:
 def host_plan(bridge: Bridge, link: PodLink) -> list[str]:
     """Commands that create the node's bridge, which may exist already, and delete an old veth pair."""
     return [
-        f"link add {bridge.name} address {bridge.hardware} type bridge",
+        f"link add {bridge.name} address {mac_address(bridge.subnet[1])} type bridge",
         f"address add {bridge.gateway} dev {bridge.name}",
         f"link set {bridge.name} up",
         f"link delete {cable(link)}",
@@ -289,7 +279,7 @@ def cable_plan(bridge: Bridge, link: PodLink) -> list[str]:
 def pod_plan(bridge: Bridge, address: str) -> list[str]:
     """Commands for the pod's interface: its address and routes."""
     return [
-        f"link set {INTERFACE} address {hardware_of(ipaddress.IPv4Interface(address).ip)}",
+        f"link set {INTERFACE} address {mac_address(ipaddress.IPv4Interface(address).ip)}",
         f"address add {address} dev {INTERFACE}",
         f"link set {INTERFACE} up",
         *(f"route add {each} via {bridge.subnet[1]} dev {INTERFACE} onlink" for each in bridge.routes),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import json
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -20,7 +21,7 @@ TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 def test_the_bridge_is_the_gateway() -> None:
     assert network.router_plan(TOPOLOGY.network) == [
         "link set lo up",
-        "link add lab0 type bridge",
+        "link add lab0 address 02:68:0a:f0:00:01 type bridge",
         "address add 10.240.0.1/24 dev lab0",
         "link set lab0 up",
     ]
@@ -28,7 +29,7 @@ def test_the_bridge_is_the_gateway() -> None:
 
 def test_a_cable_has_both_ends_inside_the_cluster() -> None:
     plan = network.cable_plan(TOPOLOGY.host("worker-1"), 4711)
-    assert plan[0] == "link add worker-1 type veth peer name eth0 netns 4711"
+    assert plan[0] == "link add worker-1 type veth peer name eth0 address 02:68:0a:f0:00:15 netns 4711"
     assert plan[1:] == ["link set worker-1 master lab0", "link set worker-1 up"]
 
 
@@ -54,6 +55,24 @@ def namespace() -> Iterator[int]:
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout.readline() == b"1\n"
         yield process.pid
+
+
+def mac_address_in(pid: int, device: str) -> str:
+    argv = ["nsenter", f"--net=/proc/{pid}/ns/net", "ip", "-json", "link", "show", device]
+    return json.loads(subprocess.check_output(argv, timeout=30))[0]["address"]
+
+
+@pytest.mark.needs("root")
+def test_a_host_that_returns_changes_no_mac_address() -> None:
+    with namespace() as router:
+        path = Path(f"/proc/{router}/ns/net")
+        network.run(path, network.router_plan(TOPOLOGY.network))
+        seen = []
+        for _ in range(2):
+            with namespace() as host:
+                network.connect_host(path, TOPOLOGY.host("worker-1"), TOPOLOGY.network, host)
+                seen.append((mac_address_in(router, "lab0"), mac_address_in(host, "eth0")))
+        assert seen[0] == seen[1]
 
 
 def arrives(pod: int, address: str) -> bool:

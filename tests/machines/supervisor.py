@@ -124,7 +124,7 @@ def start(folder: Path, machines: Mapping[str, str]) -> list[int]:
     linux.mount("none", "/", flags=linux.MS_REC | linux.MS_PRIVATE)
     ip(
         "link set lo up",
-        "link add lan0 type bridge",
+        "link add lan0 address 02:00:00:00:00:01 type bridge",
         *(f"address add {each}/{PREFIX} dev lan0" for each in sorted({*map(gateway, machines.values())})),
         "link set lan0 up",
     )

@@ -53,7 +53,10 @@ def enter() -> None:
     linux.unshare(linux.CLONE_NEWNET | linux.CLONE_NEWNS)
     linux.mount("none", "/", flags=linux.MS_REC | linux.MS_PRIVATE)
     _ip(
-        "link set lo up", "link add lab0 type bridge", f"address add {ROUTER}/24 dev lab0", "link set lab0 up"
+        "link set lo up",
+        "link add lab0 address 02:00:00:00:00:01 type bridge",
+        f"address add {ROUTER}/24 dev lab0",
+        "link set lab0 up",
     )
 
 
