@@ -14,9 +14,9 @@ from pathlib import Path
 from deploy import ROOT
 from deploy.plan.state import State
 from deploy.topology import Topology, TopologyError
-from hardway.labs import ownstate, sourcecopy
+from hardway.labs import ownstate, samples, sourcecopy
 from hardway.labs.exercises import workspace
-from hardway.labs.pattern import compare
+from hardway.labs.pattern import compare, excerpt
 from hardway.labs.session import Outcome, Session, SessionLost
 from hardway.labs.text import COPY, EXERCISES, GROUPS, WORKSTATION, Command, Lab
 from pki.layout import COMMANDS_KUBECONFIG
@@ -174,6 +174,8 @@ def perform(terminal: Terminal, command: Command, host: str) -> str | None:
         except SessionLost as error:
             return str(error)
         reason = mismatch(command, expected, outcome, terminal.facts(host))
+        if reason is None and expected:
+            samples.record(command, excerpt(expected, outcome.output, terminal.facts(host)))
         if reason is None or time.monotonic() >= deadline:
             return reason
         time.sleep(POLL)

@@ -1,4 +1,4 @@
-"""Compares output with the expected output of the labs (docs/labs/README.md). Pure.
+"""Compares output with the patterns in the pages of the labs (text.py). Pure.
 
 Text stands for itself, with these exceptions. A line `...` matches any number of lines. `<any>`, `<word>`,
 `<number>`, `<hex>`, `<time>` and `<age>` match changing values. `<host>` and `<address>` are those of the
@@ -39,6 +39,11 @@ class Difference:
         return f"expected {self.expected!r}, found {self.found!r}"
 
 
+def has_marks(text: str) -> bool:
+    """True if the text has a mark for a changing value, such as `<word>`."""
+    return any(name in (*KINDS, "host", "address") for name in TOKEN.findall(text))
+
+
 def lines_of(text: str) -> list[str]:
     """The lines that are not empty, with single blanks."""
     lines = (" ".join(line.split()) for line in text.splitlines())
@@ -62,38 +67,61 @@ def line_matches(expected: str, found: str, facts: Mapping[str, str]) -> bool:
 
 def compare(expected: str, found: str, facts: Mapping[str, str] | None = None) -> Difference | None:
     """The first difference, or None if `found` matches."""
-    return _compare(lines_of(expected), lines_of(found), facts or {})
+    aligned = _align(_runs(expected), lines_of(found), facts or {})
+    return aligned if isinstance(aligned, Difference) else None
 
 
-def _compare(expected: Sequence[str], found: Sequence[str], facts: Mapping[str, str]) -> Difference | None:
-    """Compare line by line between gaps.
+def excerpt(expected: str, found: str, facts: Mapping[str, str] | None = None) -> str:
+    """The lines of `found` that the pattern describes, as they were printed, with the pattern's gaps.
 
-    After a gap, a run of lines may begin anywhere; the first match is as good as any later one. The last run
-    must end the output.
+    Raises ValueError if `found` does not match.
     """
+    runs = _runs(expected)
+    starts = _align(runs, lines_of(found), facts or {})
+    if isinstance(starts, Difference):
+        raise ValueError(str(starts))  # noqa: TRY004 (the output is wrong, not its type)
+    printed = [line.rstrip() + "\n" for line in found.splitlines() if line.strip()]
+    pieces = ["".join(printed[start : start + len(run)]) for start, run in zip(starts, runs, strict=True)]
+    return f"{GAP}\n".join(pieces)
+
+
+def _runs(expected: str) -> list[list[str]]:
+    """Split a pattern at its gaps, into runs of lines. A gap at either end makes an empty run."""
     runs: list[list[str]] = [[]]
-    for line in expected:
+    for line in lines_of(expected):
         if line == GAP:
             runs.append([])
         else:
             runs[-1].append(line)
+    return runs
+
+
+def _align(
+    runs: Sequence[Sequence[str]], found: Sequence[str], facts: Mapping[str, str]
+) -> list[int] | Difference:
+    """The index in `found` at which each run begins, or the first difference.
+
+    The first run must begin the output, and the last must end it. The others may begin anywhere, and their
+    first match is as good as any later one.
+    """
+    starts: list[int] = []
     position = 0
     for number, run in enumerate(runs):
-        last = number == len(runs) - 1
         if number == 0:
-            if (difference := _run_differs(run, found, 0, facts)) is not None:
-                return difference
-            position = len(run)
-            continue
-        if last and run:
-            return _run_differs(run, found, max(position, len(found) - len(run)), facts)
-        start = _find(run, found, position, facts)
-        if start is None:
+            start = 0
+        elif number == len(runs) - 1:
+            start = max(position, len(found) - len(run))
+        elif (place := _find(run, found, position, facts)) is not None:
+            start = place
+        else:
             return Difference(run[0], None)
+        if (difference := _run_differs(run, found, start, facts)) is not None:
+            return difference
+        starts.append(start)
         position = start + len(run)
-    if len(runs) == 1 and position < len(found):
+    if position < len(found):
         return Difference(None, found[position])
-    return None
+    return starts
 
 
 def _run_differs(

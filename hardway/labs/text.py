@@ -13,6 +13,13 @@ The info string of a command block begins with `sh` and the host:
     ```sh workstation manual              only for readers; `make labs` skips it
 
 The line above a block names the host for readers of the rendered text (`heading`).
+
+A block `text expected` shows the output of one real run. If other runs differ, a comment directly below the
+block has the pattern with which they are compared (pattern.py). Readers do not see it:
+
+    <!-- pattern
+    pod/web-<word> created
+    -->
 """
 
 from __future__ import annotations
@@ -28,6 +35,7 @@ from deploy import ROOT
 DIRECTORY = ROOT / "docs" / "labs"
 FENCE = re.compile(r"^```(.*)$")
 FILE = re.compile(r"(\d\d)-[a-z-]+\.md")
+PATTERN_START, PATTERN_END = "<!-- pattern", "-->"
 WORKSTATION = "workstation"
 COPY = "copy"
 EXERCISES = "exercises"
@@ -74,20 +82,40 @@ class Lab:
 
 @dataclass(frozen=True)
 class Block:
-    """A fenced block: the line number of its fence, the words of its info string, and its content."""
+    """A fenced block: the line number of its fence, the words of its info string, and its content.
+
+    `pattern` is the content of the comment below it, if there is one.
+    """
 
     line: int
     info: tuple[str, ...]
     text: str
+    pattern: str | None = None
+
+
+def _pattern_below(lines: list[str], fence: int, name: str) -> str | None:
+    """The pattern in the comment that follows the line with the number `fence`. Raises LabError."""
+    if lines[fence : fence + 1] != [PATTERN_START]:
+        return None
+    pattern = ""
+    for line in lines[fence + 1 :]:
+        if line == PATTERN_END:
+            return pattern
+        if FENCE.match(line):
+            break
+        pattern += line + "\n"
+    raise LabError(f"{name}:{fence + 1}: the pattern does not end")
 
 
 def blocks(text: str, name: str) -> Iterator[Block]:
     """The fenced blocks of a Markdown text. Raises LabError if one does not end."""
     start, info, content = 0, "", list[str]()
-    for number, line in enumerate(text.splitlines(), 1):
+    lines = text.splitlines()
+    for number, line in enumerate(lines, 1):
         match = FENCE.match(line)
         if start and match and not match[1]:
-            yield Block(start, tuple(shlex.split(info)), "\n".join(content) + "\n")
+            pattern = _pattern_below(lines, number, name)
+            yield Block(start, tuple(shlex.split(info)), "\n".join(content) + "\n", pattern)
             start = 0
         elif start:
             content.append(line)
@@ -136,7 +164,7 @@ def commands(text: str, name: str) -> Iterator[Command]:
         if expected:
             if waiting is None:
                 raise LabError(f"{name}:{block.line}: expected output of which command?")
-            yield replace(waiting, expected=block.text)
+            yield replace(waiting, expected=block.pattern or block.text)
             waiting = None
         elif block.info[:1] == ("sh",):
             command, verify = _command(block, name)
