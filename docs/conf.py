@@ -10,7 +10,7 @@ from typing import Any
 from componentbase.version import VERSION
 
 ROOT = Path(__file__).resolve().parents[1]
-sys.path.append(str(ROOT / "docs"))  # for the extension in sourcepages.py
+sys.path.append(str(ROOT / "docs"))  # for course.py, and the extension in sourcepages.py
 
 project = "Hardway"
 release = VERSION
@@ -31,13 +31,15 @@ copybutton_selector = "div:not(.highlight-text) > div.highlight > pre"
 
 
 def _sections() -> dict[str, list[str]]:
-    """The sidebar: the sections of the manual's index with their pages, then the designs."""
+    """The sidebar: the sections of the manual's index with their pages, the course, and the designs."""
+    from course import sidebar
+
     _, *parts = re.split(r"(?m)^## (.+)", (ROOT / "docs/README.md").read_text())
     sections = {"Manual": ["docs/README"]}
     for title, rows in zip(parts[::2], parts[1::2], strict=True):
         pages = dict.fromkeys(re.findall(r"\]\(([^)#]+)\.md\)", rows))
         sections[title] = [str((ROOT / "docs" / page).resolve().relative_to(ROOT)) for page in pages]
-    return sections | {"Design": ["**/DESIGN", "apimachinery/**/README", "tests/**/README"]}
+    return sections | sidebar() | {"Design": ["**/DESIGN", "apimachinery/**/README", "tests/**/README"]}
 
 
 def _toctree(pages: list[str], caption: str = "") -> str:
@@ -46,7 +48,7 @@ def _toctree(pages: list[str], caption: str = "") -> str:
 
 
 def _add_navigation(_app: Any, page: str, source: list[str]) -> None:
-    children = {"docs/labs/README": "*", "docs/adr/README": "*", "bench/README": "*/README"}
+    children = {"docs/adr/README": "*", "bench/README": "*/README"}
     if page == root_doc:
         source[0] += "".join(_toctree(pages, title) for title, pages in _sections().items())
     elif page in children:

@@ -6,7 +6,7 @@
     Field("example.v1.Widget", "spec", "example.v1.WidgetSpec", 2, "The desired state."),
     Field("example.v1.WidgetSpec", "size", "int32", 1, "In centimetres."),
 
-`extend.py` explains the arguments. Lab 41 follows a field from here to the kubelet.
+`extend.py` explains the arguments. The lab "field" follows a field from here to the kubelet.
 """
 
 from apimachinery.schema.extend import Field, Kind, Struct

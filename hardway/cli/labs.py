@@ -10,9 +10,8 @@ from hardway.cli import output
 from hardway.cli.context import Context
 from hardway.labs import command as labs
 from hardway.labs import onehour, shell, text
+from hardway.labs.exercises import catalogue, workspace
 from hardway.labs.exercises import command as exercises
-from hardway.labs.exercises import workspace
-from hardway.labs.exercises.catalogue import EXERCISES
 
 
 def options(parser: argparse.ArgumentParser) -> None:
@@ -26,7 +25,7 @@ def _named_labs(arguments: argparse.Namespace) -> list[str]:
 
 def names_exercise(arguments: argparse.Namespace) -> bool:
     first = "".join(_named_labs(arguments)[:1])
-    return first.isdecimal() and int(first) in EXERCISES
+    return catalogue.named(first) is not None
 
 
 def needs_no_cluster(arguments: argparse.Namespace) -> bool:
@@ -60,12 +59,13 @@ def _environment(arguments: argparse.Namespace) -> int:
 
 
 def _exercise(arguments: argparse.Namespace) -> int:
-    number, *others = _named_labs(arguments)
-    if others:
+    word, *others = _named_labs(arguments)
+    exercise = catalogue.named(word)
+    if others or exercise is None:
         raise ValueError(f"lab {arguments.action}: name one lab")
     if arguments.action == "check":
-        exercises.check(int(number), simulate=not arguments.no_simulation)
-    exercises.begin(int(number))
+        exercises.check(exercise, simulate=not arguments.no_simulation)
+    exercises.begin(exercise)
 
 
 def _refuse_output(arguments: argparse.Namespace) -> None:
@@ -90,11 +90,18 @@ def _list_labs(arguments: argparse.Namespace) -> int:
     copy = workspace.location()
     lines, data = [], []
     for each in text.load():
-        exercise = EXERCISES.get(each.number)
+        exercise = catalogue.named(each.name)
         progress = workspace.progress(copy, exercise) if exercise else ""
-        lines.append(f"{each.number:02}  {each.title:<46} {progress:<13} {each.path}")
+        lines.append(f"{each.part:<8} {each.name:<13} {each.title:<46} {progress:<13} {each.path}")
         data.append(
-            {"name": f"{each.number:02}", "title": each.title, "path": str(each.path), "progress": progress}
+            {
+                "name": each.name,
+                "part": each.part,
+                "numbers": list(each.numbers),
+                "title": each.title,
+                "path": str(each.path),
+                "progress": progress,
+            }
         )
     output.show(arguments, "\n".join(lines), data)
     return 0

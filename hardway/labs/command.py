@@ -18,13 +18,13 @@ from deploy.plan import steps
 from deploy.plan.state import State
 from deploy.system import invoker
 from deploy.topology import Topology
-from hardway.labs import executor, onehour, ownstate, sourcecopy, text
+from hardway.labs import course, executor, onehour, ownstate, sourcecopy, text
 from hardway.labs.check import earliest_problems
 from hardway.labs.prepare import Prepare
 from hardway.labs.text import Lab
 
 PREPARE_TIMEOUT = 180.0
-BUILDING = range(2, 13)  # each of these labs builds on all before it
+BUILDING = [entry.name for entry in course.PARTS[course.BUILD][2:]]  # each builds on all before it
 SHOWN_PROBLEMS = 6
 MEMBERS = 3  # of etcd, in the text of the labs
 
@@ -36,33 +36,26 @@ def options(lab: argparse.ArgumentParser) -> None:
         "`lab 08` does the work of the labs before 08. `lab check 08` names the first problem in your "
         "work up to 08. `lab hosts` starts the hosts, also after a reboot. `lab folder` prints the "
         "directory for certificates. `lab run [08 ...]` runs every command of the labs. "
-        "`lab list` lists them. "
+        "`lab list` lists them: those after 12 have names, as in `lab backup`. "
         "`lab 00` starts the one host of lab 00, beside any cluster, and opens a terminal on it. "
-        "Labs 31 to 40 are exercises: `lab 31` empties functions in ~/hardway-exercises, or in "
-        "$HARDWAY_EXERCISES, and `lab check 31` grades what you write there."
+        "The last labs are exercises: `lab filter` empties functions in ~/hardway-exercises, or in "
+        "$HARDWAY_EXERCISES, and `lab check filter` grades what you write there."
     )
-    lab.add_argument("action", help="NN, check, env, hosts, folder, run or list")
+    lab.add_argument("action", help="a lab, or check, env, hosts, folder, run or list")
     lab.add_argument(
         "--patience", type=float, default=1.0, help="for run: multiplies every wait, on a busy machine"
     )
     lab.add_argument(
         "--no-simulation", action="store_true", help="for the check of an exercise: leave out its last stage"
     )
-    lab.add_argument("numbers", nargs="*", help="labs: NN, or NN-MM")
+    lab.add_argument(
+        "numbers", nargs="*", metavar="labs", help="names, numbers, NN-MM, or a part such as `use`"
+    )
 
 
-def _numbers(words: Sequence[str], labs: Sequence[Lab]) -> list[Lab]:
-    """The labs given as `08` or `01-05`. Raises ValueError."""
-    chosen: list[Lab] = []
-    for word in words:
-        first, _, last = word.partition("-")
-        if not (first.isdigit() and (last or first).isdigit()):
-            raise ValueError(f"lab: {word!r} is not NN or NN-MM")
-        found = [lab for lab in labs if int(first) <= lab.number <= int(last or first)]
-        if not found:
-            raise ValueError(f"lab: there is no lab {word} (there are 00-{labs[-1].number:02})")
-        chosen += found
-    return chosen
+def _labs_built_before(lab: Lab) -> int:
+    """Count the labs of the part Build that come before this one."""
+    return lab.number if lab.part == course.BUILD else len(course.PARTS[course.BUILD])
 
 
 def folder(state: State) -> Path:
@@ -93,30 +86,32 @@ def prepare(topology: Topology, state: State, lab: Lab, topology_file: Path | No
     """Do the work of the labs before this one; return the exit code. Raises ValueError."""
     ownstate.refuse_change(state.root)
     members = len(topology.by_role("controller"))
-    if lab.number > steps.ETCD.lab and members != MEMBERS:
+    built = _labs_built_before(lab)
+    if built > steps.ETCD.lab and members != MEMBERS:
         raise ValueError(
             f"lab: the labs' service files are for {MEMBERS} controllers; this cluster has {members}"
         )
-    if steps.before(lab.number):
+    if steps.before(built):
         _refuse_taken_address(topology, state)
     report = Reporter()
     with state.lock():
         if topology_file is not None:
             state.make()
             applied.Snapshot.of(topology_file).record(state.root)
-        missed = Prepare(Plan(topology, state, steps.before(lab.number)), report, PREPARE_TIMEOUT).run()
+        missed = Prepare(Plan(topology, state, steps.before(built)), report, PREPARE_TIMEOUT).run()
     if missed:
         report.missed(missed)
         return 1
-    print(f"\nReady for lab {lab.number:02}, {lab.title}: {lab.path}")
+    print(f"\nReady for lab {lab.label}: {lab.path}")
     return 0
 
 
 def lab_that_changes_code(word: str) -> Lab | None:
-    """The lab with this number, if it works on a copy of the source."""
-    if not word.isdecimal():
+    """Return the lab that a word names, if it works on a copy of the source."""
+    if len(course.named(word)) != 1:
         return None
-    return next((lab for lab in text.load() if lab.number == int(word) and lab.changes_code), None)
+    lab = text.find(word)
+    return lab if lab.changes_code else None
 
 
 def prepare_copy(lab: Lab) -> int:
@@ -124,7 +119,7 @@ def prepare_copy(lab: Lab) -> int:
     copy = sourcecopy.make()
     if user := invoker.sudoer():  # whose editor must be able to save
         invoker.give([*copy.root.rglob("*"), copy.root], user)
-    print(f"Ready for lab {lab.number:02}, {lab.title}: {lab.path}")
+    print(f"Ready for lab {lab.label}: {lab.path}")
     print(f"Enter your copy of the source with:\n\n    source {shlex.quote(str(copy.activate))}")
     return 0
 
@@ -147,10 +142,10 @@ def sentences(topology: Topology, state: State, lab: Lab, topology_file: Path) -
     """The problems of the reader's work on a lab: first from the bring-up's plan for it and the labs
     before, then from the lab's own checks.
     """
-    if lab.number == 1:
+    if lab.name == "01":
         results = doctor.examine(topology, state.root, cluster_up=True)
         yield from (f"{one.name}: {one.detail}" for one in results if not one.ok and one.fatal)
-    if lab.number in BUILDING and (wrong := earliest_problems(Plan(topology, state), lab.number)):
+    if lab.name in BUILDING and (wrong := earliest_problems(Plan(topology, state), lab.number)):
         yield from wrong
         return
     terminal = executor.Terminal(topology_file, topology, state)
@@ -169,7 +164,7 @@ def check(topology: Topology, state: State, lab: Lab, topology_file: Path) -> in
     with interrupts.on_stop_signals():
         wrong = list(sentences(topology, state, lab, topology_file))
     if not wrong:
-        print(f"Lab {lab.number:02}, {lab.title}: everything is as it must be.")
+        print(f"Lab {lab.label}: everything is as it must be.")
         return 0
     print(wrong[0])
     if len(wrong) > 1:
@@ -185,8 +180,9 @@ def run_labs(
     on_hosts = [lab for lab in labs if not lab.changes_code]
     if on_hosts:
         ownstate.refuse_change(state.root)
-    if on_hosts and on_hosts[0].number > 2 and prepare(topology, state, on_hosts[0], topology_file) != 0:
-        return 1
+        first = on_hosts[0]
+        if _labs_built_before(first) > 2 and prepare(topology, state, first, topology_file) != 0:
+            return 1
     terminal = executor.Terminal(topology_file, topology, state, patience=patience)
     with interrupts.on_stop_signals(), contextlib.closing(terminal):
         records = executor.execute(
@@ -209,18 +205,18 @@ def run(topology: Topology, state: State, topology_file: Path, given: argparse.N
     if what == "hosts":
         return start_hosts(topology, state)
     if what == "run":
-        named = _numbers(words, labs) or labs
-        others = [lab for lab in named if lab.number != onehour.NUMBER]
+        named = [lab for word in words for lab in text.select(word)] or labs
+        others = [lab for lab in named if lab != labs[onehour.NUMBER]]
         if len(others) < len(named) and onehour.run(labs[onehour.NUMBER], given.patience) != 0:
             return 1
         return run_labs(topology, state, others, topology_file, given.patience)
-    chosen = _numbers(words if what == "check" else [what], labs)
-    if len(chosen) != 1:
-        raise UpError(f"lab {what}: name one lab")
-    if chosen[0].changes_code:
+    if what == "check" and len(words) != 1:
+        raise UpError("lab check: name one lab")
+    chosen = text.find(words[0] if what == "check" else what)
+    if chosen.changes_code:
         raise UpError(f"lab {what}: this lab works on your copy of the source; its section Verify checks it")
     if what == "check":
-        if chosen[0].number in BUILDING:
+        if chosen.name in BUILDING:
             ownstate.refuse_foreign(state.root)
-        return check(topology, state, chosen[0], topology_file)
-    return prepare(topology, state, chosen[0], topology_file)
+        return check(topology, state, chosen, topology_file)
+    return prepare(topology, state, chosen, topology_file)

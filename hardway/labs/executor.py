@@ -14,7 +14,7 @@ from pathlib import Path
 from deploy import ROOT
 from deploy.plan.state import State
 from deploy.topology import Topology, TopologyError
-from hardway.labs import ownstate, samples, sourcecopy
+from hardway.labs import course, ownstate, samples, sourcecopy
 from hardway.labs.exercises import workspace
 from hardway.labs.pattern import compare, excerpt
 from hardway.labs.session import Outcome, Session, SessionLost
@@ -24,6 +24,7 @@ from pki.layout import COMMANDS_KUBECONFIG
 TIMEOUT = 180.0
 POLL = 0.5
 ROUTER = "router"
+IN_ONE_TERMINAL = (course.USE,)  # the labs of other parts each get new shells
 # The address in the labs' text, that of deploy/topologies/lab.yaml. It is replaced by the address of this
 # cluster.
 OUTSIDE = "127.0.0.1:6443"
@@ -183,6 +184,8 @@ def perform(terminal: Terminal, command: Command, host: str) -> str | None:
 
 def faults(terminal: Terminal, lab: Lab, record: Record) -> Iterator[Fault]:
     """Run a lab and yield each fault when it is found."""
+    if lab.part == course.USE:  # these pages suit any cluster, so they leave the choice to the reader
+        terminal.type(WORKSTATION, ownstate.ENTER)
     for command in lab.commands:
         if command.manual:
             continue
@@ -192,7 +195,8 @@ def faults(terminal: Terminal, lab: Lab, record: Record) -> Iterator[Fault]:
             reason = perform(terminal, command, host)
             if reason is not None:
                 yield Fault(lab, command, host, reason)
-    terminal.leave()
+    if lab.part not in IN_ONE_TERMINAL:
+        terminal.leave()
 
 
 def execute(
@@ -216,9 +220,7 @@ def execute(
             break
         else:
             for sentence in check(lab):
-                fault = Fault(
-                    lab, Command(0, WORKSTATION, f"hardway lab check {lab.number:02}"), "", sentence
-                )
+                fault = Fault(lab, Command(0, WORKSTATION, f"hardway lab check {lab.name}"), "", sentence)
                 record.faults.append(fault)
                 say(f"DIFFERENCE {fault}")
         record.seconds = time.monotonic() - started
@@ -232,18 +234,18 @@ def row(record: Record) -> str:
     """One line of the table."""
     lab = record.lab
     return (
-        f"{lab.number:02}  {lab.title:<46} {record.commands:>8} {record.compared:>8} "
+        f"{lab.name:<13}{lab.title:<46} {record.commands:>8} {record.compared:>8} "
         f"{len(record.faults):>11} {record.seconds:>7.1f} s"
     )
 
 
-HEADER = f"    {'lab':<46} {'commands':>8} {'compared':>8} {'differences':>11} {'time':>9}"
+HEADER = f"{'lab':<59} {'commands':>8} {'compared':>8} {'differences':>11} {'time':>9}"
 
 
 def summary(records: Sequence[Record]) -> str:
     """The whole table."""
     totals = (
-        f"    {'all':<46} {sum(r.commands for r in records):>8} {sum(r.compared for r in records):>8} "
+        f"{'all':<59} {sum(r.commands for r in records):>8} {sum(r.compared for r in records):>8} "
         f"{sum(len(r.faults) for r in records):>11} {sum(r.seconds for r in records):>7.1f} s"
     )
     return "\n".join([HEADER, *(row(record) for record in records), totals])

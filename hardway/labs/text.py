@@ -31,10 +31,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from deploy import ROOT
+from hardway.labs import course
 
 DIRECTORY = ROOT / "docs" / "labs"
 FENCE = re.compile(r"^```(.*)$")
-FILE = re.compile(r"(\d\d)-[a-z-]+\.md")
 PATTERN_START, PATTERN_END = "<!-- pattern", "-->"
 WORKSTATION = "workstation"
 COPY = "copy"
@@ -69,10 +69,26 @@ class Command:
 class Lab:
     """One lab."""
 
-    number: int
+    part: str
+    name: str
     title: str
     path: Path
     commands: tuple[Command, ...]
+
+    @property
+    def number(self) -> int:
+        """Return the number of a lab of the part Build. Raises ValueError for any other."""
+        return int(self.name)
+
+    @property
+    def numbers(self) -> tuple[int, ...]:
+        """Return the released numbers that lead to this lab."""
+        return tuple(number for entry in course.named(self.name) for number in entry.numbers)
+
+    @property
+    def label(self) -> str:
+        """Return the words that follow "lab" in a message."""
+        return f"{self.name}, {self.title}"
 
     @property
     def changes_code(self) -> bool:
@@ -178,16 +194,41 @@ def commands(text: str, name: str) -> Iterator[Command]:
 
 def parse(path: Path, text: str) -> Lab:
     """Parse `text`, the content of the file `path`. Raises LabError."""
-    match = FILE.fullmatch(path.name)
+    prefix, _, rest = path.stem.partition("-")
+    if prefix.isdecimal():
+        part, name, start = course.BUILD, prefix, f"# {prefix} "
+    else:
+        part, name, start = prefix, rest, "# "
     first = text.partition("\n")[0]
-    if match is None or not first.startswith(f"# {match[1]} "):
-        raise LabError(f"{path.name}: must be NN-title.md and begin with '# NN Title'")
-    return Lab(int(match[1]), first[5:].strip(), path, tuple(commands(text, path.name)))
+    if not first.startswith(start):
+        raise LabError(f"{path.name}: must begin with '{start}Title'")
+    return Lab(part, name, first.removeprefix(start).strip(), path, tuple(commands(text, path.name)))
 
 
 def load(directory: Path = DIRECTORY) -> tuple[Lab, ...]:
-    """All labs in order. Raises LabError, also if a number is missing or used twice."""
-    labs = tuple(parse(path, path.read_text()) for path in sorted(directory.glob("[0-9][0-9]-*.md")))
-    if [lab.number for lab in labs] != list(range(len(labs))):
-        raise LabError(f"{directory}: the labs' numbers are not 00, 01, ...")
-    return labs
+    """Read all labs, in the order of the course. Raises LabError."""
+    labs = []
+    for part, entries in course.PARTS.items():
+        for entry in entries:
+            page = f"{entry.name}-*.md" if part == course.BUILD else f"{part}-{entry.name}.md"
+            paths = list(directory.glob(page))
+            if len(paths) != 1:
+                raise LabError(f"{directory}: there must be one page {page}, not {len(paths)}")
+            labs.append(parse(paths[0], paths[0].read_text()))
+    return tuple(labs)
+
+
+def select(word: str) -> list[Lab]:
+    """Return the labs that a word of a command stands for (`course.named`). Raises ValueError for none."""
+    names = [entry.name for entry in course.named(word)]
+    if not names:
+        raise ValueError(f"lab: there is no lab {word!r}. `hardway lab list` shows their names")
+    return [lab for lab in load() if lab.name in names]
+
+
+def find(word: str) -> Lab:
+    """Return the one lab that a word stands for. Raises ValueError."""
+    labs = select(word)
+    if len(labs) > 1:
+        raise ValueError(f"lab: name one lab of {word}: {', '.join(lab.name for lab in labs)}")
+    return labs[0]

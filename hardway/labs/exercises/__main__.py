@@ -27,7 +27,7 @@ def begin(exercise: Exercise, lab: text.Lab) -> None:
         # Any command saves the code that imports (`lastgood`). It must do so before the learner's first typo.
         with contextlib.suppress(subprocess.TimeoutExpired):
             subprocess.run(importpath.command("hardway", "help"), capture_output=True, timeout=60)
-    print(f"Ready for lab {lab.number}, {lab.title}: {lab.path}\nWrite these functions:\n")
+    print(f"Ready for lab {lab.label}: {lab.path}\nWrite these functions:\n")
     for file, names in exercise.functions.items():
         print(f"    {file}: {', '.join(names)}")
     print(f"\nEnter your copy of the source with:\n\n    source {shlex.quote(str(copy.activate))}")
@@ -54,7 +54,7 @@ def passes_simulation(exercise: Exercise) -> bool:
         if other is exercise or not workspace.has_begun(ROOT, other):
             continue
         if any(grading.grade(other, stage) for stage in grading.STAGES):
-            print(f"simulation: not run, since a cluster needs lab {other.lab} too, which does not pass yet")
+            print(f"simulation: not run, since a cluster needs lab {other.name} too, which does not pass yet")
             return False
     # Imported here, because it loads all daemons.
     from hardway.labs.exercises import simulation
@@ -85,14 +85,16 @@ def run(action: str, number: int) -> int:
         raise ValueError(
             f"lab: {ROOT} is no copy for exercise {number}. Name a new one in ${workspace.VARIABLE}"
         )
-    exercise, lab = EXERCISES[number], text.load()[number]
+    exercise, lab = EXERCISES[number], text.find(str(number))
     if action == "begin":
         begin(exercise, lab)
         return 0
     if not workspace.has_begun(ROOT, exercise):
-        raise ValueError(f"lab check: you have not begun lab {number} in {ROOT}: `hardway lab {number}` does")
+        raise ValueError(
+            f"lab check: you have not begun lab {lab.name} in {ROOT}: `hardway lab {lab.name}` does"
+        )
     sources.drop_stale_bytecode(file for each in EXERCISES.values() for file in each.functions)
-    print(f"Lab {number}, {lab.title}, in {ROOT}", flush=True)
+    print(f"Lab {lab.label}, in {ROOT}", flush=True)
     return 0 if passes(exercise, lab, simulate=action != "cases") else 1
 
 

@@ -5,13 +5,20 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from hardway.labs import course
+
 
 @dataclass(frozen=True)
 class Exercise:
-    lab: int
+    lab: int  # its released number, under which a learner's copy records it
     grader: str  # a module in `graders`
     functions: Mapping[str, Sequence[str]]  # by file
     unreliable_network: bool = False  # its simulation ends with one
+
+    @property
+    def name(self) -> str:
+        """Return the name of its lab."""
+        return course.named(str(self.lab))[0].name
 
 
 _VOTE = {
@@ -94,3 +101,9 @@ EXERCISES = {
         Exercise(40, "servicerules", _SERVICE_RULES),
     )
 }
+
+
+def named(word: str) -> Exercise | None:
+    """Return the exercise that a word of a command names, or None."""
+    names = [entry.name for entry in course.named(word)]
+    return next((exercise for exercise in EXERCISES.values() if names == [exercise.name]), None)

@@ -1,4 +1,4 @@
-"""`hardway lab NN` and `hardway lab check NN` for an exercise. The learner's copy does the work."""
+"""`hardway lab NAME` and `hardway lab check NAME` for an exercise. The learner's copy does the work."""
 
 from __future__ import annotations
 
@@ -10,24 +10,25 @@ from typing import NoReturn
 from deploy.system import invoker
 from hardway import importpath
 from hardway.labs.exercises import workspace
+from hardway.labs.exercises.catalogue import Exercise
 
 
-def begin(lab: int) -> NoReturn:
+def begin(exercise: Exercise) -> NoReturn:
     """Make the copy if there is none, and begin an exercise in it. Raises OSError."""
     root = _locate_as_learner()
     if not workspace.exists(root):
         workspace.create(root)
-    _continue_in(root, "begin", lab)
+    _continue_in(root, "begin", exercise.lab)
 
 
-def check(lab: int, *, simulate: bool) -> NoReturn:
+def check(exercise: Exercise, *, simulate: bool) -> NoReturn:
     """Grade an exercise. Raises OSError."""
     root = _locate_as_learner()
     if not workspace.exists(root):
         raise OSError(
-            f"lab check: there is no copy for the exercises in {root}: `hardway lab {lab}` makes it"
+            f"lab check: there is no copy for the exercises in {root}: `hardway lab {exercise.name}` makes it"
         )
-    _continue_in(root, "check" if simulate else "cases", lab)
+    _continue_in(root, "check" if simulate else "cases", exercise.lab)
 
 
 def _locate_as_learner() -> Path:

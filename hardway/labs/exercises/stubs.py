@@ -26,7 +26,7 @@ def lines_of(source: bytes, name: str) -> list[bytes]:
     return source.splitlines()[function.lineno - 1 : function.end_lineno]
 
 
-def empty_function(source: bytes, name: str, lab: int) -> bytes:
+def empty_function(source: bytes, name: str, lab: str) -> bytes:
     """The source in which a function has only its signature and docstring, and raises NotImplementedError."""
     function = find_function(source, name)
     lines = source.splitlines(keepends=True)

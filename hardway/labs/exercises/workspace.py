@@ -96,13 +96,13 @@ def begin(root: Path, exercise: Exercise) -> None:
         return
     emptied = {file: _emptied(root, file, exercise) for file in exercise.functions}
     if _git(root, "status", "--porcelain", "--", *emptied):
-        _git(root, "commit", f"--message=Save your work before lab {exercise.lab}", "--", *emptied)
+        _git(root, "commit", f"--message=Save your work before lab {exercise.name}", "--", *emptied)
     for file, source in emptied.items():
         atomicfile.write(root / file, source)
     record = f"{RECORDS}/{exercise.lab}"
     (root / record).touch()
     _git(root, "add", "--force", record)
-    _git(root, "commit", f"--message=Begin lab {exercise.lab}", "--", record, *emptied)
+    _git(root, "commit", f"--message=Begin lab {exercise.name}", "--", record, *emptied)
 
 
 def _emptied(root: Path, file: str, exercise: Exercise) -> bytes:
@@ -113,15 +113,15 @@ def _emptied(root: Path, file: str, exercise: Exercise) -> bytes:
         try:
             found = stubs.lines_of(source, name)
         except (SyntaxError, LookupError) as error:
-            raise ValueError(f"lab {exercise.lab}: repair {file} first: {error}") from None
+            raise ValueError(f"lab {exercise.name}: repair {file} first: {error}") from None
         # After an interrupted start, it may be empty already.
-        ours = (original, stubs.empty_function(original, name, exercise.lab))
+        ours = (original, stubs.empty_function(original, name, exercise.name))
         if all(found != stubs.lines_of(version, name) for version in ours):
             raise ValueError(
-                f"lab {exercise.lab}: you have changed {name} in {file}, so nothing was emptied. "
+                f"lab {exercise.name}: you have changed {name} in {file}, so nothing was emptied. "
                 f"`git diff {ORIGINAL} -- {file}` shows the change. Take it back to begin this lab"
             )
-        source = stubs.empty_function(source, name, exercise.lab)
+        source = stubs.empty_function(source, name, exercise.name)
     return source
 
 

@@ -9,7 +9,7 @@ import pytest
 from deploy.topology import TOPOLOGIES, load
 from hardway.labs import ownstate, text
 
-ON_ONE_CLUSTER = [lab for lab in text.load() if 1 <= lab.number <= 22]
+ON_ONE_CLUSTER = [lab for lab in text.load() if any(1 <= number <= 22 for number in lab.numbers)]
 LABS = ON_ONE_CLUSTER[:12]
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 MOST_PASTES = 120

@@ -160,7 +160,7 @@ def test_each_host_gets_the_files_of_the_bring_up_and_no_other(made: Made, host:
 
 def test_each_configuration_of_the_bring_up_is_typed_or_copied(tmp_path: Path) -> None:
     plan, machine = Plan(TOPOLOGY, State("lab", tmp_path)), Machine(restrict_oom=False)
-    pages = {lab.number: "".join(command.text for command in lab.commands) for lab in text.load()}
+    pages = {lab.number: "".join(command.text for command in lab.commands) for lab in text.select("build")}
     for host in (TOPOLOGY.by_role(role)[0] for role in ("controller", "worker", "balancer")):
         provided = given.files(plan, host, machine)
         for path, content in configs.files_for(TOPOLOGY, host, machine).items():

@@ -21,7 +21,7 @@ from scheduler import constraints
 
 pytestmark = pytest.mark.medium
 
-PAGES = {lab.number: lab.path.read_text() for lab in text.load()}
+PAGES = {number: lab.path.read_text() for lab in text.load() for number in lab.numbers}
 FUNCTIONS = {
     name: (exercise, file)
     for exercise in EXERCISES.values()
@@ -158,7 +158,7 @@ def test_our_code_passes(lab: int) -> None:
 
 @pytest.mark.parametrize("name", FUNCTIONS)
 def test_each_empty_function_fails(name: str) -> None:
-    failure = grade_edited(name, lambda source: stubs.empty_function(source, name, 0))
+    failure = grade_edited(name, lambda source: stubs.empty_function(source, name, "any"))
     assert failure is not None
     assert grading.describe(failure, "").startswith(f"Not written yet: {name.rpartition('.')[2]} in ")
 

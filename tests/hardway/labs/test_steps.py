@@ -46,7 +46,7 @@ def test_what_belongs_to_no_step_is_refused() -> None:
 def test_steps_come_in_the_order_of_their_labs() -> None:
     numbers = [step.lab for step in STEPS]
     assert numbers == sorted(set(numbers))
-    titles = {lab.number: lab.title.lower() for lab in text.load()}
+    titles = {lab.number: lab.title.lower() for lab in text.select("build")}
     for step in STEPS:
         if step.lab in titles:
             assert step.name.split()[0].lower().rstrip("s") in titles[step.lab]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import pytest
 
@@ -65,13 +64,6 @@ def test_bad_marks_are_refused_by_name(markdown: str, why: str) -> None:
         commands(markdown)
 
 
-def test_a_missing_number_is_refused(tmp_path: Path) -> None:
-    (tmp_path / "01-a.md").write_text("# 01 A\n")
-    (tmp_path / "03-c.md").write_text("# 03 C\n")
-    with pytest.raises(LabError, match="numbers"):
-        text.load(tmp_path)
-
-
 @pytest.mark.parametrize("lab", LABS, ids=lambda lab: lab.path.stem)
 def test_every_lab_has_the_parts_of_a_lab(lab: text.Lab) -> None:
     content = lab.path.read_text()
@@ -81,10 +73,6 @@ def test_every_lab_has_the_parts_of_a_lab(lab: text.Lab) -> None:
     assert "<details><summary>Answer</summary>\n\n" in content and "\n\n</details>" in content
     assert any(command.expected is not None for command in lab.commands)
     assert ".py)" in content, f"{lab.path.name} links to no code"
-    following = next((other for other in LABS if other.number == lab.number + 1), None)
-    last = content.rstrip().splitlines()[-1]
-    if following is not None:
-        assert last == f"Next: [{following.path.stem[:2]} {following.title}]({following.path.name})"
 
 
 @pytest.mark.parametrize("lab", LABS, ids=lambda lab: lab.path.stem)
@@ -121,12 +109,6 @@ def test_info_strings_are_legal_markdown(lab: text.Lab) -> None:
 def test_a_lab_that_changes_the_code_types_nothing_in_the_checkout() -> None:
     places = {command.where for lab in LABS if lab.changes_code for command in lab.commands}
     assert places == {text.COPY, text.EXERCISES}
-
-
-def test_the_index_lists_every_lab() -> None:
-    index = (text.DIRECTORY / "README.md").read_text()
-    for lab in LABS:
-        assert f"| [{lab.number:02}]({lab.path.name}) | {lab.title} |" in index
 
 
 def test_links_lead_somewhere() -> None:

@@ -57,9 +57,7 @@ def test_there_is_a_service_file_for_every_unit_and_no_other() -> None:
 @pytest.mark.parametrize("name", SERVICES)
 def test_the_reader_writes_or_copies_exactly_this_file(name: str) -> None:
     # Plain routes need no agent: a later lab starts it.
-    [lab] = (
-        lab for lab in text.load() if lab.number == (20 if name == "overlay" else steps.of_unit(name).lab)
-    )
+    lab = text.find(name if name == "overlay" else str(steps.of_unit(name).lab))
     page = lab.path.read_text()
     if not re.search(rf"cp (/etc/hardway/given/)?{name}\.service /etc/systemd/system/$", page, re.MULTILINE):
         assert dict(HEREDOC.findall(page))[name] == (systemd.HERE / f"{name}.service").read_text()

@@ -62,7 +62,7 @@ def test_one_copy_holds_all_exercises(root: Path) -> None:
 @pytest.mark.parametrize("line_end", ["\n", "\r\n"])
 def test_a_solution_survives_a_second_start_and_the_next_lab(root: Path, line_end: str) -> None:
     workspace.begin(root, VOTE)
-    edit(root / QUORUM, 'raise NotImplementedError("lab 31: write vote_result")', "return 'mine'")
+    edit(root / QUORUM, 'raise NotImplementedError("lab vote: write vote_result")', "return 'mine'")
     edit(root / QUORUM, "\n", line_end)
     solved = (root / QUORUM).read_bytes()
     workspace.begin(root, VOTE)
@@ -116,10 +116,10 @@ def test_a_learners_session(tmp_path: Path) -> None:
         assert result.returncode == code, result.stdout + result.stderr
         return result.stdout + result.stderr
 
-    assert "`hardway lab 35` makes it" in hardway("lab", "check", "35", code=1)
+    assert "`hardway lab queue` makes it" in hardway("lab", "check", "35", code=1)
     hardway("lab", "35", code=0)
     variables |= SourceCopy(root).variables()
-    assert "not begun lab 31" in hardway("lab", "check", "31", code=1)
+    assert "not begun lab vote" in hardway("lab", "check", "31", code=1)
     hardway("lab", "31", code=0)
 
     queue = root / "kubeclient/workqueue.py"
@@ -128,12 +128,17 @@ def test_a_learners_session(tmp_path: Path) -> None:
     assert "Your code cannot be imported" in report and "SyntaxError" in report
 
     workspace._git(root, "checkout", workspace.ORIGINAL, "--", str(queue))
-    assert "edge cases: passed" in hardway("lab", "check", "35", "--no-simulation", code=0)
-    assert "a cluster needs lab 31 too" in hardway("lab", "check", "35", code=1)
+    assert "edge cases: passed" in hardway("lab", "check", "queue", "--no-simulation", code=0)
+    assert "a cluster needs lab vote too" in hardway("lab", "check", "35", code=1)
     progress = {
         each["name"]: each["progress"] for each in json.loads(hardway("lab", "list", "-o", "json", code=0))
     }
-    assert [progress[name] for name in ("30", "31", "32", "35")] == ["", "begun", "not begun", "cases passed"]
+    assert [progress[name] for name in ("controller", "vote", "commit", "queue")] == [
+        "",
+        "begun",
+        "not begun",
+        "cases passed",
+    ]
     assert b".result" not in workspace._git(root, "status", "--porcelain")
 
     before = contents(root)

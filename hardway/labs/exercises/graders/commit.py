@@ -1,4 +1,4 @@
-"""Lab 32: Raft's log and its commit."""
+"""Grades Raft's log and its commit."""
 
 from __future__ import annotations
 

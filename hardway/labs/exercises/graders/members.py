@@ -1,4 +1,4 @@
-"""A Raft member for the graders of labs 31 and 32. A log is written as the terms of its entries."""
+"""A Raft member for the graders `vote` and `commit`. A log is written as the terms of its entries."""
 
 from __future__ import annotations
 

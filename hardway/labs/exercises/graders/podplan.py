@@ -1,4 +1,4 @@
-"""Lab 39: the kubelet's pod plan. The messages of kills are free, and so is the order within a plan."""
+"""Grades the kubelet's pod plan. The messages of kills are free, and so is the order within a plan."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lab 34: RBAC. Other code of the API server calls the small functions too, so each is checked alone."""
+"""Grades RBAC. Other code of the API server calls the small functions too, so each is checked alone."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lab 36: a ReplicaSet. A pod is written as its state, and then its node if that matters."""
+"""Grades a ReplicaSet. A pod is written as its state, and then its node if that matters."""
 
 from __future__ import annotations
 

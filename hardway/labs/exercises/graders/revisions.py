@@ -1,4 +1,4 @@
-"""Lab 33: a read at a revision. The grader keeps a plain list of all changes, which it never compacts."""
+"""Grades a read at a revision. The grader keeps a plain list of all changes, which it never compacts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lab 37: a rolling update. Any step within the limits is right, as long as the rollout goes on."""
+"""Grades a rolling update. Any step within the limits is right, as long as the rollout goes on."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lab 38: filter and score."""
+"""Grades filter and score."""
 
 from __future__ import annotations
 

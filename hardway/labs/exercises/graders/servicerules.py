@@ -1,4 +1,4 @@
-"""Lab 40: a Service's rules. The grader sends packets through them, so their layout is free."""
+"""Grades a Service's rules. The grader sends packets through them, so their layout is free."""
 
 from __future__ import annotations
 

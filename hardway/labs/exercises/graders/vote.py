@@ -1,4 +1,4 @@
-"""Lab 31: Raft's vote."""
+"""Grades Raft's vote."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lab 35: the work queue. The grader sees only what workers see, so the queue may keep any state."""
+"""Grades the work queue. The grader sees only what workers see, so the queue may keep any state."""
 
 from __future__ import annotations
 

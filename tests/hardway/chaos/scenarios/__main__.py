@@ -35,7 +35,7 @@ IN_A_ROW = 10
 
 
 def votes_for_old_logs() -> None:
-    """The change of lab 28."""
+    """The change of the lab `raft`."""
     election._candidate_log_suffices = lambda raft, request: True
 
 
@@ -56,7 +56,7 @@ def acknowledges_alone() -> None:
 
 BUGS: dict[str, Callable[[], None]] = {
     "old-logs": votes_for_old_logs,
-    "stale-reads": broken.stale_reads,  # the change of lab 29
+    "stale-reads": broken.stale_reads,  # the change of the lab `stale`
     "no-quorum": acknowledges_alone,
 }
 

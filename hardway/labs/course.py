@@ -1,0 +1,82 @@
+"""Lists the labs in the order of the course. Pure.
+
+This list makes the index, the sidebar, each page's "Next" and `hardway lab list`. After a change, run
+`python -m docs.course`.
+
+A lab of the part Build is named by its number, and its page is `NN-title.md`. Any other is named by one
+word, and its page is `PART-NAME.md`.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+BUILD, USE, OPERATE, WRITE = "build", "use", "operate", "write"
+
+
+@dataclass(frozen=True)
+class Entry:
+    """Names one lab. Its `numbers` are released, so every command must go on accepting them."""
+
+    name: str
+    numbers: tuple[int, ...] = ()
+
+
+PARTS: dict[str, tuple[Entry, ...]] = {
+    BUILD: tuple(Entry(f"{number:02}", (number,)) for number in range(13)),
+    USE: (),
+    OPERATE: (
+        Entry("certificates", (13,)),
+        Entry("members", (14,)),
+        Entry("join", (15,)),
+        Entry("upgrade", (16,)),
+        Entry("backup", (17,)),
+        Entry("etcd", (18,)),
+        Entry("swap", (19,)),
+        Entry("overlay", (20,)),
+        Entry("csi", (21,)),
+        Entry("cleanup", (22,)),
+        Entry("static", (23,)),
+        Entry("ingress", (24,)),
+        Entry("requests", (42,)),
+    ),
+    WRITE: (
+        Entry("breakpoints", (26,)),
+        Entry("controller", (30,)),
+        Entry("admission", (25,)),
+        Entry("plugin", (27,)),
+        Entry("field", (41,)),
+        Entry("stale", (29,)),
+        Entry("raft", (28,)),
+        # The exercises, from easy to hard.
+        Entry("filter", (38,)),
+        Entry("rbac", (34,)),
+        Entry("queue", (35,)),
+        Entry("replicaset", (36,)),
+        Entry("revisions", (33,)),
+        Entry("rollout", (37,)),
+        Entry("rules", (40,)),
+        Entry("vote", (31,)),
+        Entry("commit", (32,)),
+        Entry("podplan", (39,)),
+    ),
+}
+
+
+def named(word: str) -> list[Entry]:
+    """Return the labs that a word stands for, in the order of the course.
+
+    It is a name (`backup`, or `operate-backup` as in its page), a part (`use`), a number (`08`), or a
+    range of numbers (`01-05`).
+    """
+    word = word.lower()
+    first, _, last = word.partition("-")
+    last = last or first
+    numbers = range(int(first), int(last) + 1) if first.isdecimal() and last.isdecimal() else range(0)
+    found = []
+    for part, entries in PARTS.items():
+        for entry in entries:
+            has_number = any(number in numbers for number in entry.numbers)
+            if has_number or word in (entry.name, part, f"{part}-{entry.name}"):
+                found.append(entry)
+    return found
