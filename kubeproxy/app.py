@@ -70,7 +70,9 @@ def main(argv: Sequence[str]) -> int:
     kubeconfig = config.kubeconfig or values.kubeconfig
     config = replace(config, master=values.master)
     if values.policies_only:
-        return tasks.run(lambda: run_policies(config, kubeconfig, node.strip().lower()))
+        return tasks.run(
+            lambda: run_policies(config, kubeconfig, node.strip().lower(), values.policy_metrics_port)
+        )
     pages = Pages("kube-proxy", values.texts(), (*COMMON, "/proxyMode"))
     with features.configured([*config.feature_gates, *values.feature_gates]):
         return tasks.run(lambda: run(config, kubeconfig, node.strip().lower(), pages))
@@ -131,19 +133,20 @@ async def _node_port_ranges(config: Config, kubeconfig: str, node: str, family: 
     return family.ranges([address or family.loopback])
 
 
-async def run_policies(config: Config, kubeconfig: str, node: str) -> None:
+async def run_policies(config: Config, kubeconfig: str, node: str, metrics_port: int) -> None:
     """Enforce NetworkPolicies until cancelled. The ports and rules of Services belong to another proxy."""
 
     async def enforce() -> None:
-        async with _connect(config, kubeconfig) as client:
+        async with _connect(config, kubeconfig) as client, asyncio.TaskGroup() as group:
             logger.info("starting, only for NetworkPolicies", extra={"node": node})
-            await _policy_agent(client, config, node).run()
+            # The other proxy may use IPVS, whatever our configuration says.
+            agent = PolicyAgent(client, node, ipvs=True, sync_period=config.sync_period)
+            group.create_task(agent.run(), name="policies")
+            if metrics_port:
+                serving = server.serve(PolicyHealth(agent), host="127.0.0.1", port=metrics_port)
+                group.create_task(serving, name="metrics")
 
     await _reconnecting(kubeconfig, enforce)
-
-
-def _policy_agent(client: RestClient, config: Config, node: str) -> PolicyAgent:
-    return PolicyAgent(client, node, ipvs=config.mode == "ipvs", sync_period=config.sync_period)
 
 
 async def _reconnecting(kubeconfig: str, serve: Callable[[], Coroutine[Any, Any, None]]) -> None:
@@ -178,7 +181,7 @@ async def _serve(
     async with _connect(config, kubeconfig) as client:
         factory = InformerFactory(client)
         proxy = MetaProxy([_proxy(factory, node, config, settings, mode) for settings, mode in modes.items()])
-        agent = _policy_agent(client, config, node)
+        agent = PolicyAgent(client, node, ipvs=config.mode == "ipvs", sync_period=config.sync_period)
         checks = HealthChecks(lambda: proxy.healthy)
         proxy.on_synced.append(checks.update)
         logger.info("Using %s Proxier", config.mode, extra={"node": node})
@@ -269,6 +272,19 @@ class Healthz:
         status = 200 if healthy else 503
         metrics.probes[scope["path"]].labels(status).inc()
         await respond(send, status, orjson.dumps(body), "application/json")
+
+
+class PolicyHealth(Health):
+    """`/metrics`, `/healthz`, `/livez` and `/readyz` of a policy agent that runs alone."""
+
+    def __init__(self, agent: PolicyAgent) -> None:
+        super().__init__()
+        self._agent = agent
+        self.add("policies-enforced", self._enforced, live=False)
+
+    def _enforced(self) -> None:
+        if not self._agent.enforced:
+            raise RuntimeError("the rules of NetworkPolicies are not in force")
 
 
 class Metrics(Health):

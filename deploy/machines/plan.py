@@ -57,6 +57,7 @@ HEALTH: Mapping[str, str] = {
     "scheduler": f"https://127.0.0.1:{wellknown.SCHEDULER_PORT}/healthz",
     "kubelet": f"http://127.0.0.1:{wellknown.KUBELET_HEALTH_PORT}/healthz",
     "kubeproxy": f"http://127.0.0.1:{wellknown.PROXY_HEALTH_PORT}/healthz",
+    "networkpolicy": f"http://127.0.0.1:{wellknown.POLICY_METRICS_PORT}/livez",
 }
 # The TCP ports of each unit.
 PORTS: Mapping[str, tuple[int, ...]] = {
@@ -67,6 +68,7 @@ PORTS: Mapping[str, tuple[int, ...]] = {
     "metricsserver": (METRICS_PORT,),
     "kubelet": (wellknown.KUBELET_HEALTH_PORT, wellknown.KUBELET_PORT),
     "kubeproxy": (wellknown.PROXY_METRICS_PORT, wellknown.PROXY_HEALTH_PORT),
+    "networkpolicy": (wellknown.POLICY_METRICS_PORT,),
     "haproxy": (API_PORT,),
     "tracecollector": (wellknown.OTLP_PORT,),
     "joining": (JOIN_PORT,),

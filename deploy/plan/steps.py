@@ -79,7 +79,7 @@ POD_NETWORK = Step(
     lab=10,
     name="pod network",
     files=("/etc/kubernetes/kube-proxy-config.yaml",),
-    units=("kubeproxy",),
+    units=("kubeproxy", "networkpolicy"),
 )
 CLUSTER_DNS = Step(
     lab=11,

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from componentbase import wellknown
 from deploy.topology import API_PORT, Host, Topology, TopologyError, UnitOverride
@@ -28,6 +28,7 @@ AUDIT_POLICY = f"{ETC}/audit-policy.yaml"
 # These run with `--v=2`, which shows what they decide and is quiet at rest.
 DECIDING = frozenset({"apiserver", "controllers", "scheduler", "cloudcontroller", "kubelet", "kubeproxy"})
 TRACE_COLLECTOR = "tracecollector"
+NETWORK_POLICY = "networkpolicy"
 TRACING_CONFIG = f"{ETC}/tracing-config.yaml"
 ETCDCTL = (
     *("env", "ETCDCTL_API=3", "etcdctl", f"--endpoints=https://127.0.0.1:{wellknown.ETCD_PORT}"),
@@ -276,11 +277,35 @@ def _kubelet(cgroup_root: str) -> Callable[[Topology, Host], Unit]:
     return build
 
 
-def _kubeproxy(topology: Topology, host: Host) -> Unit:
+def _proxy_flags(host: Host, *, policies_only: bool) -> dict[str, str]:
     flags = {"config": f"{ETC}/kube-proxy-config.yaml", "hostname-override": host.name}
-    if not topology.network.has_proxy:
+    if policies_only:
         flags["policies-only"] = "true"
+        flags["policy-metrics-port"] = str(wellknown.POLICY_METRICS_PORT)
+    return flags
+
+
+def _kubeproxy(topology: Topology, host: Host) -> Unit:
+    flags = _proxy_flags(host, policies_only=not topology.network.has_proxy)
     return Unit(name="kubeproxy", package="kubeproxy", flags=flags)
+
+
+def _networkpolicy(topology: Topology, host: Host) -> Unit:
+    return Unit(name=NETWORK_POLICY, package="kubeproxy", flags=_proxy_flags(host, policies_only=True))
+
+
+class PolicyAgentUnit(NamedTuple):
+    unit: str
+    metrics_port: int
+
+
+def policy_agent(topology: Topology, host: Host) -> PolicyAgentUnit:
+    """Name the unit that enforces NetworkPolicies on a node."""
+    if topology.change_of(host, "kubeproxy").exec is not None:
+        return PolicyAgentUnit(NETWORK_POLICY, wellknown.POLICY_METRICS_PORT)
+    if not topology.network.has_proxy:  # the agent runs alone, under the name that releases have given it
+        return PolicyAgentUnit("kubeproxy", wellknown.POLICY_METRICS_PORT)
+    return PolicyAgentUnit("kubeproxy", wellknown.PROXY_METRICS_PORT)
 
 
 def overlay(kubeconfig: str, address: str, **flags: str) -> Unit:
@@ -351,6 +376,8 @@ def unit_names(topology: Topology, host: Host) -> tuple[str, ...]:
     absent = {"containerd"} if topology.runtime == "embedded" else set()
     if not topology.network.is_overlay:
         absent.add("overlay")
+    if policy_agent(topology, host).unit != NETWORK_POLICY:
+        absent.add(NETWORK_POLICY)
     names = UNITS["worker" if topology.runs_pods(host) else host.role]
     if topology.tracing and not topology.tracing_endpoint and host.role in ("controller", "worker"):
         names = (*names, TRACE_COLLECTOR)
@@ -391,6 +418,7 @@ def _built(topology: Topology, host: Host, names: Iterable[str], cgroup_root: st
         "containerd": _containerd,
         "kubelet": _kubelet(cgroup_root),
         "kubeproxy": _kubeproxy,
+        NETWORK_POLICY: _networkpolicy,
         "overlay": _overlay,
         "haproxy": _haproxy,
         TRACE_COLLECTOR: _trace_collector,

@@ -48,7 +48,7 @@ UNITS: Mapping[str, tuple[str, ...]] = {
         "metricsserver",
         "addonmanager",
     ),
-    "worker": ("containerd", "kubelet", "kubeproxy", "overlay"),
+    "worker": ("containerd", "kubelet", "kubeproxy", "networkpolicy", "overlay"),
     "balancer": ("haproxy",),
 }
 # The name of a local cluster's host is also that of its port on the bridge. IFNAMSIZ allows 15 characters.

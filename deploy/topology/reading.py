@@ -80,7 +80,6 @@ NOT_ON_MACHINES: Mapping[str, Callable[[Topology], object]] = {
 NOT_IN_DUAL_STACK: Mapping[str, Callable[[Topology], object]] = {
     "network.proxyMode: ipvs": lambda found: found.network.proxy_mode == "ipvs",
     "network.proxyMode: userspace": lambda found: found.network.proxy_mode == "userspace",
-    "network.proxyMode: none": lambda found: not found.network.has_proxy,
     "network.podNetwork: overlay": lambda found: found.network.is_overlay,
     "network.podNetwork: none": lambda found: not found.network.has_pod_network,
     "hosts[].podCIDR": lambda found: any(host.pod_cidr for host in found.hosts),

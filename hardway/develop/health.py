@@ -42,6 +42,7 @@ CHECKS: Mapping[str, Check] = {
     "metricsserver": Check(METRICS_PORT, "/livez"),
     "kubelet": Check(wellknown.KUBELET_HEALTH_PORT, "/healthz", has_tls=False),
     "kubeproxy": Check(wellknown.PROXY_HEALTH_PORT, "/livez", has_tls=False),
+    "networkpolicy": Check(wellknown.POLICY_METRICS_PORT, "/healthz", has_tls=False),
 }
 
 
@@ -56,6 +57,8 @@ def check_of(name: str, argv: Sequence[str]) -> Check:
     """The health endpoint of a daemon that has these flags."""
     check = CHECKS[name]
     flags = dict(word.split("=", 1) for word in argv if "=" in word)
+    if agent_port := flags.get("--policy-metrics-port"):  # also the unit kubeproxy can be only the agent
+        return CHECKS["networkpolicy"]._replace(port=int(agent_port))
     port = int(flags.get("--secure-port") or flags.get("--healthz-port") or check.port)
     address = flags.get("--bind-address", check.address) if check.has_tls else check.address
     return check._replace(port=port, address=address)

@@ -123,7 +123,9 @@ class Executor:
         try:
             await policygate.ask(pod["spec"].get("nodeName", ""), new_pod)
         except OSError as error:
-            message = f"network is not ready: kube-proxy has not programmed the NetworkPolicies: {error}"
+            message = (
+                f"network is not ready: the policy agent has not programmed the NetworkPolicies: {error}"
+            )
             self.recorder.event(pod, "Warning", "NetworkNotReady", message)
             raise StartFailure(Waiting("ContainerCreating", message)) from error
 

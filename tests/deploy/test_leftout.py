@@ -27,7 +27,7 @@ from deploy.images.standard import Archive
 from deploy.machines import plan as machines
 from deploy.plan import configs
 from deploy.plan.state import State
-from deploy.plan.units import units_for
+from deploy.plan.units import policy_agent, units_for
 from deploy.topology import Topology, TopologyError
 from deploy.topology.fields import ADDONS
 from tests.deploy.up import Up
@@ -184,6 +184,27 @@ def test_containerd_looks_where_daemon_sets_put_their_plugins(share: str, own: b
     files = files_of(parsed(shares=[{"folder": "/srv", "at": share}]), own_cni=own)
     plugins = tomllib.loads(files["/etc/containerd/config.toml"])["plugins"]
     assert plugins["io.containerd.grpc.v1.cri"]["cni"]["bin_dir"] == bin_dir
+
+
+@pytest.mark.parametrize("family", ["ipv4", "dual"])
+@pytest.mark.parametrize(
+    ("mode", "change", "unit", "port"),
+    [
+        ("nftables", {}, "kubeproxy", 10249),
+        ("none", {}, "kubeproxy", 10247),
+        ("iptables", {"exec": "/opt/kube-proxy"}, "networkpolicy", 10247),
+    ],
+)
+def test_a_node_has_one_policy_agent_with_any_proxy(
+    family: str, mode: str, change: dict[str, str], unit: str, port: int
+) -> None:
+    hosts = [{key: value for key, value in host.items() if key != "podCIDR"} for host in HOSTS]
+    found = parsed(hosts=hosts, network={"proxyMode": mode, "ipFamily": family}, units={"kubeproxy": change})
+    [agent] = (
+        each for each in units_for(found, found.hosts[0], cgroup_root="/") if each.package == "kubeproxy"
+    )
+    assert (agent.name, "policies-only" in agent.flags) == (unit, port == 10247)
+    assert policy_agent(found, found.hosts[0]) == (unit, port)
 
 
 def test_without_our_proxy_policies_stay() -> None:

@@ -15,7 +15,7 @@ from deploy.plan.configs import Machine
 from deploy.plan.units import OUTSIDE_FD_VARIABLE, units_for
 from deploy.systemd import unitfile
 from deploy.systemd.unitfile import UnitFileError
-from deploy.topology import TOPOLOGIES, Host, load
+from deploy.topology import TOPOLOGIES, Host, UnitOverride, load
 from deploy.topology.fields import UNITS
 from hardway.labs import text
 
@@ -42,6 +42,10 @@ def read_on(host: Host) -> unitfile.Read:
 def test_command_lines_are_those_of_the_bring_up(host: Host) -> None:
     overlay = replace(TOPOLOGY, network=replace(TOPOLOGY.network, pod_network="overlay"))
     agent = [unit for unit in units_for(overlay, host, cgroup_root=GROUP) if unit.name == "overlay"]
+    other_proxy = replace(TOPOLOGY, units={"kubeproxy": UnitOverride(exec="/opt/kube-proxy")})
+    agent += [
+        unit for unit in units_for(other_proxy, host, cgroup_root=GROUP) if unit.name == "networkpolicy"
+    ]
     for planned in (*units_for(TOPOLOGY, host, cgroup_root=GROUP), *agent):
         content = (systemd.HERE / f"{planned.name}.service").read_text()
         unit = unitfile.parse(planned.name, content, read_on(host), {OUTSIDE_FD_VARIABLE: "5"})
@@ -54,7 +58,8 @@ def test_there_is_a_service_file_for_every_unit_and_no_other() -> None:
     assert sorted(name for names in UNITS.values() for name in names) == SERVICES
 
 
-@pytest.mark.parametrize("name", SERVICES)
+# The labs run our proxy, which has the policy agent in it.
+@pytest.mark.parametrize("name", [name for name in SERVICES if name != "networkpolicy"])
 def test_the_reader_writes_or_copies_exactly_this_file(name: str) -> None:
     # Plain routes need no agent: a later lab starts it.
     lab = text.find(name if name == "overlay" else str(steps.of_unit(name).lab))
