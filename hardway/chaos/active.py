@@ -28,7 +28,7 @@ from hardway.chaos import catalogue
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults import disks
 from hardway.chaos.faults.fault import Fault
-from hardway.chaos.targets import Choice, Target, needs_leaders, resolve
+from hardway.chaos.targets import Choice, Target, needs_leaders, resolve, resolve_peers
 
 WATCHDOG_INTERVAL = 0.5
 WATCHDOG_GRACE = 5.0  # seconds that the watchdog has to exit when asked to
@@ -185,6 +185,7 @@ def inject(
     entry = catalogue.entry(fault)
     wanted = entry.check(cluster, _resolve(cluster, target, entry.only))
     values = entry.values(params)
+    values.update(resolve_peers(values, wanted, choice(cluster, leaders=needs_leaders([], values))))
     owner = 0 if detached else os.getpid()
     lasting = entry.lasting or duration is not None
     until = None if duration is None else time.time() + duration
@@ -205,12 +206,17 @@ def inject(
     return handle
 
 
+def choice(cluster: Cluster, *, leaders: bool) -> Choice:
+    """Collect what selectors choose from: the hosts, the faults in force, and on request the leaders."""
+    faulty = [target for record in active(cluster) for target in record.targets]
+    return Choice(cluster.view(leaders=leaders), Random(), faulty=faulty)
+
+
 def _resolve(
     cluster: Cluster, target: str | Target | Sequence[Target], role: str | None
 ) -> tuple[Target, ...]:
     if isinstance(target, str):
-        view = cluster.view(leaders=needs_leaders([target]))
-        return resolve(target, Choice(view, Random()), role)
+        return resolve(target, choice(cluster, leaders=needs_leaders([target])), role)
     return (target,) if isinstance(target, Target) else tuple(target)
 
 

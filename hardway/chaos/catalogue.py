@@ -138,7 +138,7 @@ def _number(name: str, default: float, help_: str, least: float, most: float) ->
 
 
 PEERS = Parameter(
-    "from", "everyone", "cut off from: `everyone`, a role (`controllers`, `workers`) or hosts a,b"
+    "from", "everyone", "cut off from: `everyone`, or hosts and targets such as `workers,follower`"
 )
 
 ENTRIES = (

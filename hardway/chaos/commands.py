@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import functools
-import random
 import signal
 import time
 from collections.abc import Iterator, Sequence
@@ -219,10 +218,10 @@ def _inject(cluster: Cluster, arguments: argparse.Namespace) -> int:
     entry = catalogue.entry(arguments.fault)
     given = {name.removeprefix("value_"): value for name, value in vars(arguments).items()}
     params = {each.name: given[each.name] for each in entry.parameters if given[each.name] is not None}
-    leaders = targets.needs_leaders(arguments.targets)
-    choice = targets.Choice(cluster.view(leaders=leaders), random.Random())
+    choice = active.choice(cluster, leaders=targets.needs_leaders(arguments.targets, params))
     chosen = [target for spec in arguments.targets for target in targets.resolve(spec, choice, entry.only)]
-    where = ", ".join(str(target) for target in chosen)
+    params.update(targets.resolve_peers(params, chosen, choice))
+    where = " ".join([", ".join(map(str, chosen)), *schema.as_options(params)])
     if entry.target == catalogue.ANY and not entry.only and chosen and chosen[0].unit is None:
         units = cluster.units(chosen[0].host)
         print(f"A host stands for all its daemons. For one, name it: {arguments.targets[0]}/{units[0]}")

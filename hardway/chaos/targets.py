@@ -6,7 +6,7 @@ same hosts if the cluster elects the same leaders.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from random import Random
 
@@ -78,11 +78,17 @@ class Target:
 
 @dataclass(frozen=True)
 class Choice:
-    """The data for selectors. `struck` are the hosts that this step of the schedule has already chosen."""
+    """The data for selectors.
+
+    `struck` are the hosts that this step of the schedule has already chosen. `faulty` are the targets of the
+    faults that are in force. `own_side` are the hosts of a fault whose other side is being chosen.
+    """
 
     view: View
     random: Random
     struck: Sequence[str] = ()
+    faulty: Collection[str] = ()
+    own_side: Collection[str] = ()
 
     def leader(self) -> str:
         if self.view.leader is None:
@@ -90,7 +96,10 @@ class Choice:
         return self.view.leader
 
     def followers(self) -> list[str]:
-        return [host for host in self.view.controllers if host != self.leader()]
+        """The followers without a fault. If each has one, all of them."""
+        others = [host for host in self.view.controllers if host not in (self.leader(), *self.own_side)]
+        healthy = [host for host in others if {host, f"{host}/etcdlite"}.isdisjoint(self.faulty)]
+        return healthy or others
 
     def holder(self, unit: str) -> str:
         if unit not in self.view.holders:
@@ -98,9 +107,10 @@ class Choice:
         return self.view.holders[unit]
 
     def one(self, hosts: Sequence[str]) -> str:
-        if not hosts:
+        candidates = [host for host in hosts if host not in self.own_side]
+        if not candidates:
             raise TargetError("there is no such host in this topology")
-        return self.random.choice(list(hosts))
+        return self.random.choice(candidates)
 
     def next(self, hosts: Sequence[str]) -> str:
         """A host that was not chosen yet: the leader first, then in the topology's order."""
@@ -124,7 +134,7 @@ class Choice:
 
 SELECTORS: Mapping[str, tuple[str, Callable[[Choice], str | Sequence[str]]]] = {
     "leader": ("the etcd leader", lambda c: c.leader()),
-    "follower": ("one of its followers", lambda c: c.one(c.followers())),
+    "follower": ("one of its followers, if possible one without a fault", lambda c: c.one(c.followers())),
     "any-controller": ("one controller", lambda c: c.one(c.view.controllers)),
     "any-worker": ("one worker", lambda c: c.one(c.view.workers)),
     "any-host": ("one host, the balancer included", lambda c: c.one(c.view.hosts)),
@@ -184,7 +194,29 @@ def resolve(spec: str, choice: Choice, role: str | None = None) -> tuple[Target,
     return tuple(Target(name, unit) for name in names)
 
 
-def needs_leaders(specs: Sequence[str]) -> bool:
-    """True if one of the targets depends on the current leaders."""
+def resolve_peers(values: Mapping[str, object], side: Iterable[Target], choice: Choice) -> dict[str, str]:
+    """Replace selectors such as `follower` in a fault's parameter `from` by hosts. Raises TargetError.
+
+    Returns that parameter alone, or nothing if the fault lacks it.
+    """
+    if "from" not in values:
+        return {}
+    choice = replace(choice, own_side={target.host for target in side})
+    words = []
+    for word in (part.strip() for part in str(values["from"]).split(",")):
+        if word in ROLES or word in choice.view.hosts or word not in SELECTORS:
+            words.append(word)
+        elif word.startswith("next-"):
+            raise TargetError(f"from: only a target can take turns, as {word} does")
+        else:
+            words += [peer.host for peer in resolve(word, choice)]
+    return {"from": ",".join(words)}
+
+
+def needs_leaders(specs: Sequence[str], values: Mapping[str, object] | None = None) -> bool:
+    """True if one of the targets, or the parameter `from` in `values`, depends on the current leaders."""
     asking = ("leader", "follower", "next-", "-holder", "majority")
-    return any(word in split(spec)[0] for spec in specs for word in asking)
+    selectors = [split(spec)[0] for spec in specs]
+    if values:
+        selectors.append(str(values.get("from", "")))
+    return any(word in selector for selector in selectors for word in asking)

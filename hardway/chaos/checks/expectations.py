@@ -155,7 +155,8 @@ def _is_left_out(run: Run, strike: Strike) -> bool:
     since = strike.asked if strike.targets else strike.asked - CHOICE_TIMEOUT
     others = [each for each in run.strikes if each is not strike and _is_between(each, since, strike.over)]
     lost, hosts = timeline(replace(run, strikes=others)).during(since, strike.over).possible, run.hosts
-    if not strike.targets and "-holder" not in run.scenario.steps[strike.step].target:
+    step = run.scenario.steps[strike.step]
+    if not strike.targets and "-holder" not in f"{step.target} {step.values.get('from')}":
         return not lost.quorum(hosts) or lost.has_slow_member(hosts) or lost.lacks_anywhere(CPU)
     if not strike.targets or strike.fault in NEED_OTHER_HOSTS:
         return bool(lost)

@@ -104,7 +104,8 @@ def timeline(run: Run) -> Timeline:
 
 def _hits(strikes: Iterable[Strike], steps: Sequence[Step], hosts: View) -> Iterator[_Hit]:
     for strike in strikes:
-        effects = losses.effects(strike.fault, steps[strike.step].values, strike.victims, hosts)
+        values = {**steps[strike.step].values, **strike.parameters}
+        effects = losses.effects(strike.fault, values, strike.victims, hosts)
         yield from (_Hit(strike, host, effect) for host, effect in effects.items())
 
 

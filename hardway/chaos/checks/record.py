@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from hardway.chaos.catalogue import Values
 from hardway.chaos.checks.cases import Tally
 from hardway.chaos.checks.counters import Counters
 from hardway.chaos.checks.deployments import Look, Rollout, Seen
@@ -15,7 +16,7 @@ from hardway.chaos.checks.etcd.history import Call, History
 from hardway.chaos.checks.etcd.violation import Violation
 from hardway.chaos.checks.journal import Journal
 from hardway.chaos.checks.observed import Observed
-from hardway.chaos.scenarios.schema import Scenario
+from hardway.chaos.scenarios.schema import Scenario, as_options
 from hardway.chaos.targets import Target, View
 
 NOT_UNDONE = "could not be undone"  # the beginning of such an error of a fault
@@ -40,6 +41,7 @@ class Strike:
     error: str = ""
     undone: float = 0.0
     had_nothing_to_break: bool = False
+    parameters: Values = field(default_factory=dict)  # those of its step, with the hosts that `from` chose
 
     @property
     def over(self) -> float:
@@ -54,7 +56,7 @@ class Strike:
         return {target.split("/")[0] for target in self.targets}
 
     def __str__(self) -> str:
-        return f"{self.fault} {', '.join(self.targets)}"
+        return " ".join([self.fault, ", ".join(self.targets), *as_options(self.parameters)]).rstrip()
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,12 +171,14 @@ class Run:
             return shlex.join([*words, *seed])
         return shlex.join([*words, "--simulate", *seed, *self.simulated.options])
 
+    def describe(self, strike: Strike) -> str:
+        """A fault with its parameters and its planned duration, as on the command line."""
+        return " ".join([str(strike), *self.scenario.steps[strike.step].duration_option])
+
     def events(self) -> list[tuple[float, str]]:
         """The faults and the user's actions in their order, with the seconds since the start."""
         events = list(self.simulated.actions) if self.simulated else []
-        for strike in self.strikes:
-            step = self.scenario.steps[strike.step]
-            events.append((strike.asked, " ".join([str(strike), *step.options])))
+        events += [(strike.asked, self.describe(strike)) for strike in self.strikes]
         return sorted((at - self.start, text) for at, text in events)
 
     @property

@@ -31,9 +31,11 @@ def choices(step: Step, cluster: Layout) -> list[tuple[Target, ...]]:
     errors = []
     for leader, seed in itertools.product(hosts.controllers, range(SAMPLES)):
         view = replace(hosts, leader=leader, holders=dict.fromkeys(ELECTED, leader))
+        choice = targets.Choice(view, Random(seed))
         try:
-            chosen = targets.resolve(step.target, targets.Choice(view, Random(seed)), step.entry.only)
-            found[_checked(step, chosen, cluster)] = None
+            chosen = targets.resolve(step.target, choice, step.entry.only)
+            values = {**step.values, **targets.resolve_peers(step.values, chosen, choice)}
+            found[_checked(replace(step, values=values), chosen, cluster)] = None
         except UNFIT as error:
             errors.append(error)
     if not found:

@@ -31,6 +31,12 @@ INJECTING = (FaultError, HostDown, Refused, OSError, ValueError, StatusError, Co
 Say = Callable[[str], None]
 
 
+def _nobody(step: Step) -> str:
+    """Say which role of a step stayed vacant."""
+    role = step.target if targets.needs_leaders([step.target]) else step.values.get("from", step.target)
+    return f"nobody was {role} for {CHOICE_TIMEOUT:g} s"
+
+
 @dataclass
 class Schedule:
     """`hold` waits while a fault is in force. It returns whether the condition of `until` came true."""
@@ -49,12 +55,13 @@ class Schedule:
     async def prepared(self) -> AsyncIterator[None]:
         """Keep the faults of `prepare` in force. etcd must be healthy before each next target."""
         async with contextlib.AsyncExitStack() as in_force:
-            for index, step in enumerate(self.run.scenario.prepare):
-                chosen = await self.choose(step, random.Random(self.run.seed), [])
+            for index, planned in enumerate(self.run.scenario.prepare):
+                step, chosen = await self.choose(planned, random.Random(self.run.seed), [])
                 if not chosen:
-                    raise NotReady(f"prepare[{index}]: nobody was {step.target} for {CHOICE_TIMEOUT:g} s")
+                    raise NotReady(f"prepare[{index}]: {_nobody(step)}")
                 for group in [chosen] if step.entry.target == CLUSTER else [(each,) for each in chosen]:
                     strike = Strike(index, step.fault, tuple(map(str, group)), time.monotonic())
+                    strike.parameters = step.parameters
                     undo = await self.testbed.inject(step, group)
                     strike.began = time.monotonic()
                     if step.entry.lasting:
@@ -93,7 +100,7 @@ class Schedule:
             await self.sleep_until(step.at + number * step.every)
             if step.moment and self.wait_for_moment:
                 await self.wait_for_moment(step.moment)
-            chosen = await self.choose(step, chance, struck)
+            resolved, chosen = await self.choose(step, chance, struck)
             if chosen and step.fault in MAINTENANCE:
                 struck += [target.host for target in chosen]
                 await self.maintain(index, step, chosen)
@@ -102,12 +109,13 @@ class Schedule:
             self.run.strikes.append(strike)
             struck += strike.hosts
             if chosen:
-                await self.strike(step, strike, functools.partial(self.inject, step, chosen))
+                strike.parameters = resolved.parameters
+                await self.strike(step, strike, functools.partial(self.inject, resolved, chosen))
             elif step.optional:
                 self.run.strikes.remove(strike)
             else:
                 strike.began = strike.ended = strike.asked
-                strike.error = f"nobody was {step.target} for {CHOICE_TIMEOUT:g} s"
+                strike.error = _nobody(step)
 
     async def inject(self, step: Step, chosen: tuple[targets.Target, ...]) -> Undo:
         """Put the fault in force on all its targets, or on none."""
@@ -129,25 +137,32 @@ class Schedule:
 
     async def choose(
         self, step: Step, chance: random.Random, struck: list[str]
-    ) -> tuple[targets.Target, ...]:
-        """The current targets of a step. Waits some time for a leader; an empty tuple if there is none."""
+    ) -> tuple[Step, tuple[targets.Target, ...]]:
+        """Choose a step's hosts. Returns the step with those of its `from`, and its targets.
+
+        It waits some time for a leader. Without one, there are no targets.
+        """
         deadline = time.monotonic() + CHOICE_TIMEOUT
-        leaders = targets.needs_leaders([step.target])
+        leaders = targets.needs_leaders([step.target], step.values)
         while True:
             view = await self.testbed.view(leaders=leaders)
+            faulty = [target for each in self.run.strikes if not each.undone for target in each.targets]
+            choice = targets.Choice(view, chance, struck, faulty)
             if targets.split(step.target)[0] == "any-worker":
                 preferred = sorted(self.preferred_workers().intersection(view.workers))
                 view = replace(view, workers=tuple(preferred) or view.workers)
             try:
-                return targets.resolve(step.target, targets.Choice(view, chance, struck), step.entry.only)
+                chosen = targets.resolve(step.target, replace(choice, view=view), step.entry.only)
+                peers = targets.resolve_peers(step.values, chosen, choice)
+                return replace(step, values={**step.values, **peers}), chosen
             except targets.TargetError:
                 if step.optional or time.monotonic() > deadline:
-                    return ()
+                    return step, ()
             await asyncio.sleep(POLL)
 
     async def strike(self, step: Step, strike: Strike, inject: Callable[[], Awaitable[Undo]]) -> None:
         """Inject a fault, wait, and undo it. An error is recorded, and does not end the run."""
-        self.say(f"{strike.asked - self.run.start:6.1f} s  {strike}")
+        self.say(f"{strike.asked - self.run.start:6.1f} s  {self.run.describe(strike)}")
         undo: Undo | None = None
         try:
             undo = await inject()

@@ -108,15 +108,18 @@ class Step:
         return SCHEDULABLE[self.fault]
 
     @property
-    def options(self) -> list[str]:
-        """Its duration and parameters, as on the command line. Defaults are left out."""
-        options = [] if self.duration is None else [f"--for {self.duration:g}s"]
+    def parameters(self) -> dict[str, Value]:
+        """The values that say something: all amounts, and the other values unless they are defaults."""
+        shown = {}
         for parameter in self.entry.parameters:
             value = self.values.get(parameter.name, parameter.default)
-            if value != parameter.default:
-                text = value if isinstance(value, str) else f"{value:g}"
-                options.append(f"--{parameter.name} {text}")
-        return options
+            if value != parameter.default or (value and not isinstance(value, str)):
+                shown[parameter.name] = value
+        return shown
+
+    @property
+    def duration_option(self) -> list[str]:
+        return [] if self.duration is None else [f"--for {self.duration:g}s"]
 
     @property
     def ends(self) -> float:
@@ -125,6 +128,14 @@ class Step:
         duration = self.duration or 0.0
         interval = max(self.every, duration)  # a repetition waits for the end of the one before
         return self.at + waiting + interval * (self.times - 1) + duration
+
+
+def as_options(values: Mapping[str, Value]) -> list[str]:
+    """Write parameters as on the command line."""
+    return [
+        f"--{name} {value}" if isinstance(value, str) else f"--{name} {value:.10g}"
+        for name, value in values.items()
+    ]
 
 
 @dataclass(frozen=True)

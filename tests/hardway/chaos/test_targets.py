@@ -6,7 +6,17 @@ from random import Random
 
 import pytest
 
-from hardway.chaos.targets import SELECTORS, Choice, Target, TargetError, View, check, needs_leaders, resolve
+from hardway.chaos.targets import (
+    SELECTORS,
+    Choice,
+    Target,
+    TargetError,
+    View,
+    check,
+    needs_leaders,
+    resolve,
+    resolve_peers,
+)
 
 THREE = ("c0", "c1", "c2")
 VIEW = View(THREE, ("w0", "w1"), ("lb",), leader="c1", holders={"scheduler": "c2"})
@@ -100,3 +110,32 @@ def test_only_selectors_that_need_it_ask_for_leaders() -> None:
         "scheduler-holder", "controllers-holder", "majority",
     }  # fmt: skip
     assert Target("a", "b") < Target("b", "a")
+
+
+@pytest.mark.parametrize(
+    ("faulty", "chosen"),
+    [
+        (["c0/etcdlite"], {"c2"}),
+        (["c2"], {"c0"}),
+        (["c0/scheduler"], {"c0", "c2"}),
+        (["c0", "c2/etcdlite"], {"c0", "c2"}),
+    ],
+)
+def test_a_follower_is_one_without_a_fault(faulty: list[str], chosen: set[str]) -> None:
+    choices = [Choice(VIEW, Random(seed), faulty=faulty) for seed in range(20)]
+    assert {resolve("follower", choice)[0].host for choice in choices} == chosen
+
+
+@pytest.mark.parametrize(
+    ("target", "words", "peers"),
+    [
+        ("c1", "follower", {"c0", "c2"}),
+        ("c0", "follower", {"c2"}),
+        ("w0", "any-worker, leader", {"w1,c1"}),
+        ("w0", "controllers,lb", {"controllers,lb"}),
+        ("w0", "everyone", {"everyone"}),
+    ],
+)
+def test_the_other_side_may_be_a_selector(target: str, words: str, peers: set[str]) -> None:
+    choices = [Choice(VIEW, Random(seed)) for seed in range(20)]
+    assert {resolve_peers({"from": words}, [Target(target)], each)["from"] for each in choices} == peers

@@ -94,7 +94,10 @@ def _controllers_needed(scenario: Scenario) -> int:
     """One controller costs much less CPU than three, and is enough while no fault strikes it."""
     steps = [step for step in (*scenario.prepare, *scenario.steps) if step.fault not in MAINTENANCE]
     only_workers = all("worker" in targets.split(step.target)[0] for step in steps)
-    names_controller = any("controller-" in str(step.values.get("from")) for step in steps)
+    peers = [word.strip() for step in steps for word in str(step.values.get("from", "everyone")).split(",")]
+    names_controller = any(
+        "worker" not in word and word not in ("everyone", *targets.ROLES) for word in peers
+    )
     return 1 if only_workers and not names_controller else 3
 
 

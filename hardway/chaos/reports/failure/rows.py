@@ -119,9 +119,7 @@ def _action_rows(journal: Journal, concerned: Concerned, until: float) -> Iterat
 def _fault_rows(run: Run) -> Iterator[Row]:
     for strike in run.strikes:
         step = run.scenario.steps[strike.step]
-        yield Row(
-            strike.asked, "fault", "fault", " ".join([str(strike), *step.options]), details=strike.error
-        )
+        yield Row(strike.asked, "fault", "fault", run.describe(strike), details=strike.error)
         # The end of the run also ends the faults that are still in force.
         if step.duration is not None and strike.ended < run.end:
             yield Row(strike.ended, "fault", "end of a fault", str(strike))
