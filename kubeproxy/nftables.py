@@ -441,6 +441,12 @@ class Nft:
         except (ValueError, KeyError):
             return None
 
+    async def keys_of(self, name: str) -> list[str]:
+        """Read the keys of a map from the kernel. A missing map has none. Raises OSError, TimeoutError."""
+        _, output, _ = await capture("nft", "list", "map", *self._table.split(), name)
+        listed = drift.nft_listed(output.decode("utf-8", "replace"))
+        return [element.partition(" : ")[0] for elements in listed.values() for element in elements[0]]
+
     async def differences(self, programmed: RuleSet) -> list[str]:
         """Name the parts of our table that another program has changed. Raises OSError, TimeoutError."""
         status, output, _ = await capture("nft", "--numeric-priority", "list", "table", *self._table.split())

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from apimachinery import objects as o
@@ -22,6 +22,7 @@ from kubeclient.resources import NAMESPACES, NETWORKPOLICIES, NODES, PODS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubeproxy import policy
 from kubeproxy.config import SYNC_PERIOD
+from kubeproxy.deletedpods import DeletedPods
 from kubeproxy.family import IPV4, IPV6, IPFamily
 from kubeproxy.linklocal import LinkLocalFilter
 from kubeproxy.metrics import policy_enforced
@@ -54,15 +55,15 @@ class PolicyAgent:
         *,
         ipvs: bool = False,
         sync_period: float = SYNC_PERIOD,
-        nft: Nft | None = None,
+        nft: Callable[[str], Nft] = Nft,
         link_local: LinkLocalFilter | None = None,
         clock: Clock | None = None,
     ) -> None:
         self._client = client
         self._node, self._ipvs = node, ipvs
-        self._tables = {
-            IPV4: nft or Nft(policy.TABLE)
-        }  # that of IPv6 comes with the node's first such address
+        self._nft = nft
+        self._tables = {IPV4: nft(policy.TABLE)}  # that of IPv6 comes with the node's first such address
+        self._deleted: dict[IPFamily, DeletedPods] = {}
         self._clock = clock or RealClock()
         self._link_local = link_local or LinkLocalFilter()
         self._factory = InformerFactory(client)
@@ -106,6 +107,8 @@ class PolicyAgent:
         informers: list[Informer[Any]] = [self._factory.informer(resource) for resource in _RESOURCES]
         for informer in (*informers, self._nodes):
             informer.add_handler(self._touch, lambda old, new: self._touch(new), self._touch)
+        pods = self._factory.informer(PODS)
+        pods.add_handler(self._observe, lambda old, new: self._observe(new), self._observe)
         async with asyncio.TaskGroup() as group:
             group.create_task(self._factory.run(), name="policy-informers")
             group.create_task(self._node_factory.run(), name="policy-node")
@@ -113,6 +116,11 @@ class PolicyAgent:
 
     def _touch(self, _: AnyObject) -> None:
         self._reconciler.touch()
+
+    def _observe(self, pod: Pod) -> None:
+        """A sync would miss the last status of a pod that is deleted right after it."""
+        for deleted in self._deleted.values():
+            deleted.observe(pod)
 
     async def _permitted(self) -> None:
         """Wait until all resources may be read. Missing permissions are logged once.
@@ -159,7 +167,8 @@ class PolicyAgent:
     ) -> tuple[RuleSet, list[policy.Pod]]:
         """The rules of one family, and the node's pods that they know."""
         objects = self._factory.informer(PODS).store.list()
-        pods = [pod for each in objects if (pod := policy.pod_of(each, family)) is not None]
+        with_uids = [(pod, o.uid(each)) for each in objects if (pod := policy.pod_of(each, family))]
+        pods = [pod for pod, _ in with_uids]
         rules = policy.compile_policies(
             policies,
             pods,
@@ -170,13 +179,31 @@ class PolicyAgent:
             is_awaited=is_awaited,
             family=family,
         )
+        if not policies:
+            self._deleted[family].clear()
+        rules = self._deleted[family].added_to(rules, {pod.ip: uid for pod, uid in with_uids})
         return rules, [pod for pod in pods if pod.node == self._node]
 
     def _notice_ipv6(self, own_pods: list[Pod]) -> None:
         """Some network plugins ignore the ranges of nodes, so a pod's address counts too."""
         has_range = any(IPV6.has(each.partition("/")[0]) for each in self._pod_ranges())
         if IPV6 not in self._tables and (has_range or any(policy.pod_of(each, IPV6) for each in own_pods)):
-            self._tables[IPV6] = Nft(table_of(IPV6, policy.TABLE))
+            self._tables[IPV6] = self._nft(table_of(IPV6, policy.TABLE))
+
+    def _own_pods(self) -> list[Pod]:
+        pods = self._factory.informer(PODS).store.list()
+        return [each for each in pods if o.spec(each).get("nodeName") == self._node]
+
+    async def _take_over_tables(self) -> None:
+        """Read which addresses an earlier process has isolated, since their pods may have left the API."""
+        objects = self._own_pods()
+        self._notice_ipv6(objects)
+        for family in self._tables.keys() - self._deleted.keys():
+            inherited = []
+            for name in (policy.FROM_PODS, policy.TO_PODS):
+                addresses = family.addresses(await self._tables[family].keys_of(name))
+                inherited += [(name, address) for address in addresses]
+            self._deleted[family] = DeletedPods(inherited)
 
     async def _program(self, wanted: Mapping[IPFamily, RuleSet], pod_on_the_bridge: str) -> bool:
         """True if a rule has changed."""
@@ -190,28 +217,27 @@ class PolicyAgent:
 
     async def _sync(self) -> None:
         started = self._clock.monotonic()
+        await self._take_over_tables()
         policies = self._factory.informer(NETWORKPOLICIES).store.list()
         if policies:
             self._gate.open()
-        objects = [
-            each
-            for each in self._factory.informer(PODS).store.list()
-            if o.spec(each).get("nodeName") == self._node
-        ]
-        self._notice_ipv6(objects)
-        is_awaited = any(policy.awaits_isolation(each, policies, self._node) for each in objects)
+        is_awaited = any(policy.awaits_isolation(each, policies, self._node) for each in self._own_pods())
         compiled = {family: self._compile(policies, family, is_awaited=is_awaited) for family in self._tables}
         wanted = {family: rules for family, (rules, _) in compiled.items()}
         own = [pod for _, pods in compiled.values() for pod in pods]
+        deleted = {address for each in self._deleted.values() for address in each.addresses}
         isolated = max(
-            len(each.maps[policy.FROM_PODS].keys() | each.maps[policy.TO_PODS].keys())
-            for each in wanted.values()
+            len(rules.maps[policy.FROM_PODS].keys() | rules.maps[policy.TO_PODS].keys())
+            - len(self._deleted[family].addresses)
+            for family, rules in wanted.items()
         )
 
         on_the_bridge = next((pod.ip for pod in own if IPV4.has(pod.ip)), "")
-        changed = await self._program(wanted, on_the_bridge if isolated or is_awaited else "")
+        changed = await self._program(wanted, on_the_bridge if isolated or is_awaited or deleted else "")
         self._has_synced = True
-        self._gate.report_rules(InForce({(pod.namespace, pod.name, pod.ip) for pod in own}, is_awaited))
+        self._gate.report_rules(
+            InForce({(pod.namespace, pod.name, pod.ip) for pod in own}, is_awaited, deleted)
+        )
         if not policies:
             self._gate.close()
 

@@ -3,7 +3,7 @@
     the pod                                        waits
     a policy isolates it                           until the rules have it
     a policy names it as a peer, or the rules      the same, but at most MAX_COURTESY. It would only lose its
-    drop packets from unknown addresses            first packets
+    drop the packets of its address                first packets
     any other                                      not at all
 
 `componentbase/policygate.py` has the protocol. Without any policy nobody listens, so pods do not depend on
@@ -36,6 +36,7 @@ class InForce(NamedTuple):
 
     pods: Collection[tuple[str, str, str]]
     drops_unknown_sources: bool
+    of_deleted_pods: Collection[str]  # addresses, whose packets are dropped
 
 
 class Gate:
@@ -116,4 +117,5 @@ class Gate:
         role = self._role_of(pod)
         if only_if_isolated:
             return role is policy.Role.ISOLATED
-        return role is not policy.Role.NONE or self._in_force.drops_unknown_sources
+        is_dropped = self._in_force.drops_unknown_sources or pod.ip in self._in_force.of_deleted_pods
+        return role is not policy.Role.NONE or is_dropped

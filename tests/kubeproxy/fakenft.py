@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from kubeproxy.nftables import Inventory, Nft, NftError
+from kubeproxy.nftables import TABLE, Inventory, Nft, NftError
 from kubeproxy.rules import RuleSet
 
 
 class FakeNft(Nft):
     """Accepts transactions, or refuses the given number of them. `table` says whether our table exists."""
 
-    def __init__(self) -> None:
-        super().__init__()
+    def __init__(self, table: str = TABLE) -> None:
+        super().__init__(table)
+        self.keys: dict[str, list[str]] = {}  # of the maps that an earlier process has left
+        self.rules = RuleSet()
         self.transactions: list[str] = []
         self.refuse = 0
         self.table = False
@@ -21,6 +23,14 @@ class FakeNft(Nft):
             raise NftError("no")
         self.transactions.append(transaction)
         self.table = True
+
+    async def program(self, old: RuleSet | None, new: RuleSet) -> bool:
+        changed = await super().program(old, new)
+        self.rules = new
+        return changed
+
+    async def keys_of(self, name: str) -> list[str]:
+        return self.keys.get(name, [])
 
     async def differences(self, programmed: RuleSet) -> list[str]:
         return [] if self.table else ["table"]

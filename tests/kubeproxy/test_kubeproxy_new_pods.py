@@ -105,7 +105,7 @@ async def agent(nft: FakeNft, *policies: Any, forbidden: bool = False) -> AsyncI
         refusal = {"kind": "Status", "status": "Failure", "reason": "Forbidden", "code": 403}
         api.responses.extend([(403, {}, refusal)] * 100 * forbidden)
         link_local = LinkLocalFilter(lambda _: FakeNft())
-        task = group.create_task(PolicyAgent(client, NODE, nft=nft, link_local=link_local).run())
+        task = group.create_task(PolicyAgent(client, NODE, nft=lambda _: nft, link_local=link_local).run())
         await asyncio.sleep(0)
         yield api
         task.cancel()

@@ -261,10 +261,9 @@ def test_policies_are_programmed_as_they_come(monkeypatch: pytest.MonkeyPatch) -
             api.put("/api/v1/namespaces", {"metadata": {"name": "shop"}})
             for pod in (WEB, FRONT):
                 api.put(f"/api/v1/namespaces/{pod.namespace}/pods", pod_object(pod))
-            nft = FakeNft()
-            nft._table = TABLE
+            nft = FakeNft(TABLE)
             async with asyncio.TaskGroup() as group:
-                agent = PolicyAgent(client, HERE, nft=nft)
+                agent = PolicyAgent(client, HERE, nft=lambda _: nft)
                 task = group.create_task(agent.run())
                 await eventually(lambda: len(nft.transactions) == 1)
                 assert "10.200.0.2" not in nft.transactions[0]
@@ -287,7 +286,7 @@ def test_policies_count_as_enforced_only_while_their_rules_are_in_force() -> Non
     async def test() -> None:
         async with running() as (_, client), asyncio.TaskGroup() as group:
             nft = FakeNft()
-            agent = PolicyAgent(client, HERE, nft=nft, sync_period=0.05)
+            agent = PolicyAgent(client, HERE, nft=lambda _: nft, sync_period=0.05)
             assert (enforced(), agent.healthy) == (0, True)
             task = group.create_task(agent.run())
             await eventually(lambda: enforced() == 1)
@@ -316,11 +315,10 @@ def test_without_permission_one_warning_names_what_is_missing(caplog: pytest.Log
             refusal = {"kind": "Status", "status": "Failure", "reason": "Forbidden", "code": 403}
             for _ in range(6):
                 api.responses.append((403, {}, refusal))
-            nft = FakeNft()
-            nft._table = TABLE
+            nft = FakeNft(TABLE)
             clock: Any = Impatient()
             async with asyncio.TaskGroup() as group:
-                task = group.create_task(PolicyAgent(client, HERE, nft=nft, clock=clock).run())
+                task = group.create_task(PolicyAgent(client, HERE, nft=lambda _: nft, clock=clock).run())
                 await eventually(lambda: bool(nft.transactions))
                 task.cancel()
 

@@ -10,10 +10,13 @@ from typing import Any
 import pytest
 
 from kubeproxy import nftables
+from kubeproxy.deletedpods import DeletedPods
+from kubeproxy.family import IPFamily
 from kubeproxy.linklocal import LinkLocalFilter
-from kubeproxy.policy import TABLE, Pod, compile_policies
+from kubeproxy.policy import TABLE, TO_PODS, Pod, compile_policies
 from tests.kubeproxy.network import CLIENT_IP, POD_ONE, Network
 from tests.kubeproxy.policies import app, policy
+from tests.support.families import both_families, translated
 
 pytestmark = [
     pytest.mark.medium,
@@ -85,6 +88,20 @@ def test_the_kernel_accepts_every_change(net: Network) -> None:
     after = net.inside("node", "nft", "list", "table", *TABLE.split())
     program(net)
     assert after == net.inside("node", "nft", "list", "table", *TABLE.split())
+
+
+@both_families
+@pytest.mark.needs("ipv6")
+def test_the_isolated_addresses_are_read_back(net: Network, family: IPFamily) -> None:
+    nft = nftables.Nft(nftables.table_of(family, TABLE))
+    pod, deleted = translated(family, (ONE, [f"10.200.0.{number}" for number in range(20, 30)]))
+    rules = compile_policies([policy("web")], [pod], {}, "node", ipvs=True, family=family)
+    rules = DeletedPods((TO_PODS, address) for address in deleted).added_to(rules, {pod.ip: "uid"})
+    net.on_node(nft.program(None, rules))
+    assert set(net.on_node(nft.keys_of(TO_PODS))) == {pod.ip, *deleted}
+    assert net.on_node(nft.differences(rules)) == []
+    net.on_node(nft.remove())
+    assert net.on_node(nft.keys_of(TO_PODS)) == []
 
 
 CONNECT_TO_NEIGHBOUR = """
