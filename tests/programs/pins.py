@@ -28,7 +28,8 @@ ACTIONLINT = Conda(
     "actionlint-1.7.12-h8bc977c_0.conda", "1fff5ee0d83045ef90104ca83f52b4c44feb4ab2036fc7903fe9733f50721209"
 )
 GO = Conda("go-1.26.3-h1a1113d_0.conda", "79ca91d63d14f0eb151a6e3e199b880e277e8485083f7001321b6c3178f877da")
-ETCD = Debian13(("etcd-server=3.5.16-*",), "etcd-server_*.deb")
+ETCD = Debian14(("etcd-server=3.5.*",), "etcd-server_*.deb")
+KUBECTL = Debian14(("kubectl",), "kubectl_*.deb")
 CONTAINERD_2 = Debian14(("containerd=2.*",), "containerd_*.deb")
 REDIS = Distribution("redis-tools")  # it has the server too, under the name redis-check-rdb
 CLIENT_GO = Debian13(
@@ -54,6 +55,7 @@ PROGRAMS: Mapping[str, tuple[Source, str]] = {
     "actionlint": (ACTIONLINT, "bin/actionlint"),
     "go": (GO, "go/bin/go"),
     "etcd>=3.5": (ETCD, "usr/bin/etcd"),
+    "kubectl>=1.36": (KUBECTL, "usr/bin/kubectl"),
     "containerd>=2.0": (CONTAINERD_2, "usr/bin/containerd"),
     "buildah": (Distribution("buildah"), "usr/bin/buildah"),
     "nginx": (Distribution("nginx"), "usr/sbin/nginx"),
