@@ -56,9 +56,17 @@ def check_txn(auth: AuthStore, caller: Caller, request: rpc.TxnRequest, keys_of:
 
 
 def check_lease(auth: AuthStore, caller: Caller, keys: Iterable[bytes]) -> None:
-    """Check the revocation of a lease, which deletes its keys."""
+    """Check the revocation or renewal of a lease, which decides how long its keys live."""
     for key in keys:
         auth.check_write(caller, key)
+
+
+def check_readable(auth: AuthStore, caller: Caller, keys: Iterable[bytes]) -> None:
+    """Check that the caller may read each of the keys."""
+    if auth.is_admin(caller):
+        return
+    for key in keys:
+        auth.check_read(caller, key)
 
 
 def check_applied(

@@ -68,7 +68,6 @@ class AuthStore:
         name = user.name.decode()
         self.users[name] = user
         self._save("auth_user", row_of(name), user.SerializeToString())
-        self.tokens.invalidate(name)
         self._bump()
 
     def _keep_role(self, role: auth_pb2.Role) -> None:
@@ -133,6 +132,7 @@ class AuthStore:
         """Set another password. Raises UserNotFound."""
         user = self.user(request.name)
         user.password = request.hashedPassword.encode()
+        self.tokens.invalidate(request.name)
         self._keep_user(user)
 
     def user_grant_role(self, name: str, role: str) -> None:
@@ -183,7 +183,6 @@ class AuthStore:
                 user.roles.remove(name)
                 holder = user.name.decode()
                 self._save("auth_user", row_of(holder), user.SerializeToString())
-                self.tokens.invalidate(holder)
         self._bump()
 
     def role_grant_permission(self, name: str, permission: auth_pb2.Permission) -> None:
@@ -204,15 +203,17 @@ class AuthStore:
 
     # -- permission checks
 
+    def is_admin(self, caller: Caller) -> bool:
+        """True if the caller has the role root, or authentication is off."""
+        if not self.enabled:
+            return True
+        user = self.users.get(caller.name)
+        return user is not None and ROOT in user.roles
+
     def check_admin(self, caller: Caller) -> None:
         """Require the role root. Raises UserEmpty, PermissionDenied."""
-        if not self.enabled:
-            return
-        if not caller.name:
-            raise errors.UserEmpty
-        user = self.users.get(caller.name)
-        if user is None or ROOT not in user.roles:
-            raise errors.PermissionDenied
+        if not self.is_admin(caller):
+            raise errors.PermissionDenied if caller.name else errors.UserEmpty
 
     def check_read(self, caller: Caller, key: bytes, end: bytes = b"") -> None:
         """Raises UserEmpty, PermissionDenied, AuthOldRevision."""

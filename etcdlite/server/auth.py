@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from etcdlite.auth import errors as refused
 from etcdlite.auth.passwords import hash_password, matches
+from etcdlite.auth.ranges import interval
 from etcdlite.auth.store import AuthStore
 from etcdlite.pb import internal_pb2
 from etcdlite.pb import rpc_pb2 as rpc
@@ -163,6 +164,9 @@ class Auth:
         """Let a role read or write a range."""
         if not request.HasField("perm"):
             raise refused.PermissionNotGiven
+        first, last = interval(request.perm.key, request.perm.range_end)
+        if not first or (last is not None and last <= first):
+            raise refused.InvalidAuthManagement
         response = rpc.AuthRoleGrantPermissionResponse()
         return await self._change(response, auth_role_grant_permission=request)
 

@@ -42,7 +42,6 @@ class Cluster:
 
     async def add(self, request: rpc.MemberAddRequest) -> bytes:
         """Add a voter or a learner."""
-        self._member.check_admin()
         urls = _checked(request.peerURLs)
         id = membership.member_id(urls, self._member.settings.cluster_token, time.time_ns())
         kind = ChangeKind.ADD_LEARNER if request.isLearner else ChangeKind.ADD_VOTER
@@ -56,7 +55,6 @@ class Cluster:
 
     async def remove(self, request: rpc.MemberRemoveRequest) -> bytes:
         """Remove a member."""
-        self._member.check_admin()
         self._may_remove(request.ID)
         members = await self._change(MemberChange(ChangeKind.REMOVE, membership.Member(request.ID)))
         header = self._member.response_header()
@@ -64,7 +62,6 @@ class Cluster:
 
     async def update(self, request: rpc.MemberUpdateRequest) -> bytes:
         """Change a member's peer URLs."""
-        self._member.check_admin()
         await self._requests.confirm()  # the member may just have been added through another one
         known = self._requests.consensus.status().members.get(request.ID)
         if known is None:
@@ -78,7 +75,6 @@ class Cluster:
 
     async def promote(self, request: rpc.MemberPromoteRequest) -> bytes:
         """Make a learner a voter."""
-        self._member.check_admin()
         members = await self._change(MemberChange(ChangeKind.PROMOTE, membership.Member(request.ID)))
         header = self._member.response_header()
         return rpc.MemberPromoteResponse(header=header, members=members).SerializeToString()
@@ -99,7 +95,8 @@ class Cluster:
         # A cluster of one may grow to two, although the second member cannot have started yet.
         if not is_learner and started < after // 2 + 1 and (started, after) != (1, 2):
             raise errors.NotEnoughStartedMembers
-        if not {each.id for each in voters} <= consensus.reachable():
+        connected = {each.id for each in voters} & consensus.reachable()
+        if len(voters) > 1 and len(connected) < after // 2 + 1:
             raise errors.Unhealthy
 
     def _may_remove(self, id: int) -> None:
@@ -205,13 +202,11 @@ class Maintenance:
 
     async def defragment(self, request: rpc.DefragmentRequest) -> bytes:
         """Remove free pages from the database file."""
-        self._member.check_admin()
         await self._state_machine.defragment()
         return rpc.DefragmentResponse(header=self._member.response_header()).SerializeToString()
 
     async def hash(self, request: rpc.HashRequest) -> bytes:
         """Hash of all keys and values at the current revision."""
-        self._member.check_admin()
         found = await hash_data(self._state_machine, 0)
         # The revision counts too. So an empty store has no hash of 0, which clients take for a missing one.
         digest = google_crc32c.extend(found.digest, found.revision.to_bytes(8, "big"))
@@ -222,7 +217,6 @@ class Maintenance:
 
         It is equal on all members that have applied that revision and have the same compacted revision.
         """
-        self._member.check_admin()
         found = await hash_data(self._state_machine, request.revision)
         return rpc.HashKVResponse(
             header=self._member.response_header(),
@@ -233,7 +227,6 @@ class Maintenance:
 
     async def snapshot(self, request: rpc.SnapshotRequest) -> AsyncIterator[bytes]:
         """The whole database at this moment in etcd's format, then its SHA-256."""
-        self._member.check_admin()
         async with self._state_machine.saving():
             await self._state_machine.flush()
             self._warn_of_scrypt()
@@ -263,7 +256,6 @@ class Maintenance:
 
     async def move_leader(self, request: rpc.MoveLeaderRequest) -> bytes:
         """Hand leadership over. Only the leader accepts this."""
-        self._member.check_admin()
         consensus = self._requests.consensus
         status = consensus.status()
         if not status.is_leader:

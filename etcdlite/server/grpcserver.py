@@ -14,6 +14,7 @@ from google.protobuf.message import DecodeError
 
 from componentbase.grpcwire.server import Caller, Method, ServerStream, Streaming, Unary
 from componentbase.grpcwire.status import Code, RpcError
+from etcdlite.auth import rules
 from etcdlite.mvcc.errors import StoreError
 from etcdlite.pb import health_pb2, rpc_pb2, v3election_pb2, v3lock_pb2
 from etcdlite.server import errors
@@ -45,16 +46,31 @@ class _Interceptor:
         self._member, self._trust_certificates = member, trust_certificates
 
     async def enter(self, method: str, request: Any, call: Caller) -> None:
-        """Let a call in. Raises NotSupportedForLearner, and the errors of `Readiness`."""
+        """Let a call in. Raises NotSupportedForLearner, and the errors of `Readiness` and `rules`."""
         self._member.readiness.check(require_leader=_REQUIRE_LEADER in call.metadata)
         rest = self._member.rest
         rest.called |= method != "Maintenance/Status"  # monitors ask for it all the time
         if rest.may_lag:
             await rest.catch_up()
-        if self._member.state_machine.auth.enabled:
-            credentials.set(self._credentials(call))
         if self._member.is_learner and not _learners_too(method, request):
             raise errors.NotSupportedForLearner
+        if self._member.state_machine.auth.enabled:
+            credentials.set(self._credentials(call))
+            await self._authorize(rules.rule_of(method, request))
+
+    async def _authorize(self, rule: rules.Rule) -> None:
+        """Check the caller against the rule of the method."""
+        if rule in (rules.Rule.NOTHING, rules.Rule.KEYS):
+            return
+        member = self._member
+        try:
+            rules.check(member.state_machine.auth, member.caller(), rule)
+        except StoreError:
+            if not member.requests.consensus.status().leader_id:
+                raise
+            # The caller may just have got its token or role through another member.
+            await member.requests.confirm()
+            rules.check(member.state_machine.auth, member.caller(), rule)
 
     @asynccontextmanager
     async def stream(self, method: str, request: Any, call: Caller) -> AsyncIterator[None]:
@@ -70,7 +86,7 @@ class _Interceptor:
         metadata = dict(call.metadata)
         token = metadata.get("token") or metadata.get("authorization") or ""
         name = call.common_name if self._trust_certificates and not token else ""
-        return Credentials(str(token), name)
+        return Credentials(str(token).removeprefix("Bearer "), name)
 
 
 def _learners_too(method: str, request: Any) -> bool:

@@ -154,6 +154,9 @@ class Lease:
 
     async def _renew(self, id: int) -> bytes:
         """A response without header. For an unknown lease the TTL is 0."""
+        auth, caller = self._state_machine.auth, self._member.caller()
+        if not auth.is_admin(caller):  # a lease can have very many keys
+            guard.check_lease(auth, caller, self._state_machine.lessor.keys_of(id))
         renewal = rpc.LeaseCheckpointRequest(checkpoints=[rpc.LeaseCheckpoint(ID=id)])
         try:
             async with self._renewing:
@@ -169,14 +172,16 @@ class Lease:
             lease = self._state_machine.lessor.get(request.ID)
             response.TTL, response.grantedTTL = lease.remaining(self._state_machine.monotonic()), lease.ttl
             if request.keys:
-                for key in lease.keys:
-                    self._state_machine.auth.check_read(self._member.caller(), key)
+                guard.check_readable(self._state_machine.auth, self._member.caller(), lease.keys)
                 response.keys.extend(sorted(lease.keys))
         return response.SerializeToString()
 
     async def leases(self, request: rpc.LeaseLeasesRequest) -> bytes:
-        """All leases."""
+        """All leases. The caller must be allowed to read all their keys."""
         await self._requests.confirm()
-        statuses = [rpc.LeaseStatus(ID=id) for id in self._state_machine.lessor.ids()]
+        lessor = self._state_machine.lessor
+        keys = (key for id in lessor.ids() for key in lessor.keys_of(id))
+        guard.check_readable(self._state_machine.auth, self._member.caller(), keys)
+        statuses = [rpc.LeaseStatus(ID=id) for id in lessor.ids()]
         header = self._member.response_header()
         return rpc.LeaseLeasesResponse(header=header, leases=statuses).SerializeToString()

@@ -44,6 +44,7 @@ class Members:
         if method == "GET":
             return 200, self._read(rest, known.values())
         try:
+            self._member.check_admin()  # these calls do not pass the rules of the RPCs
             if method == "POST" and not rest:
                 added = await self._cluster.add(rpc.MemberAddRequest(peerURLs=_peer_urls(kind, body)))
                 id = rpc.MemberAddResponse.FromString(added).member.ID

@@ -174,7 +174,7 @@ class _Stream:
             self._control(_NO_WATCH, wire.number(_CREATED, 1) + _canceled(refusal))
             return
         store = self._state_machine.store
-        start = max(1, request.start_revision) if request.start_revision else store.revision + 1
+        start = request.start_revision or store.revision + 1
         watcher = self._watchers[id] = Watcher(
             id=id,
             key=request.key or b"\0",
@@ -199,6 +199,8 @@ class _Stream:
         return self._next_id - 1
 
     def _refusal(self, request: rpc.WatchCreateRequest, id: int) -> str:
+        if request.start_revision < 0:
+            return mvcc.Compacted.text
         if id in self._watchers:
             return "mvcc: duplicate watch ID provided on the WatchStream"
         if len(self._watchers) >= _MAX_WATCHES:

@@ -84,7 +84,9 @@ def calls() -> Iterator[list[Call]]:
         each.close()
 
 
-def test_a_token_is_good_at_every_member_until_its_user_changes(tmp_path: Path, calls: list[Call]) -> None:
+def test_a_token_is_good_at_every_member_until_its_password_changes(
+    tmp_path: Path, calls: list[Call]
+) -> None:
     with running_cluster(tmp_path) as now:
         ctl = Walker(now[0].client_url, tmp_path)
         prepare(ctl)
@@ -94,6 +96,11 @@ def test_a_token_is_good_at_every_member_until_its_user_changes(tmp_path: Path, 
         assert refusal(calls[1].get, "made up") == "etcdserver: invalid auth token"
         assert refusal(calls[1].get) == "etcdserver: user name is empty"
         ctl("--user=root:secret", "user", "revoke-role", "ann", "reader")
+        for call in calls:
+            assert refusal(call.get, token) == "etcdserver: permission denied"
+        change = rpc.AuthUserChangePasswordRequest(name="ann", password="pw")
+        root = token_of(calls[0], "root", "secret")
+        calls[0]("Auth/UserChangePassword", change, rpc.AuthUserChangePasswordResponse, root)
         for call in calls:
             assert refusal(call.get, token) == "etcdserver: invalid auth token"
         fresh = token_of(calls[2])
