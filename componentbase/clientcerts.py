@@ -11,13 +11,15 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from datetime import UTC, datetime
 from functools import lru_cache
 from typing import TYPE_CHECKING, NamedTuple
 
 from componentbase import tlsutil
+from componentbase.log import Limited
 from componentbase.tlsutil import PeerCertificate
 
 if TYPE_CHECKING:
@@ -25,6 +27,12 @@ if TYPE_CHECKING:
 
 UNKNOWN_AUTHORITY = "x509: certificate signed by unknown authority"
 OUT_OF_DATE = "x509: certificate has expired or is not yet valid"
+SHARED_CA = (
+    "ignoring the headers that name a user: --requestheader-client-ca-file also accepts ordinary clients. "
+    "Set --requestheader-allowed-names, or give the front proxy a CA of its own"
+)
+
+_log = Limited(logging.getLogger(__name__))
 
 
 class Validity(NamedTuple):
@@ -32,6 +40,7 @@ class Validity(NamedTuple):
 
     not_before: float
     not_after: float
+    length: int  # of the chain
 
 
 class AuthorityFile:
@@ -68,6 +77,41 @@ def flaw(der: bytes, authorities: bytes | None) -> str:
     return reason
 
 
+def is_front_proxy(
+    der: bytes, proxy_ca: bytes, allowed_names: Collection[str], client_ca: bytes | None
+) -> bool:
+    """True if the holder of the certificate may name another user in headers.
+
+    Without allowed names, only its CA tells a proxy from an ordinary client. So that CA must be the proxy's
+    own, though the clients' CA may have signed it.
+    """
+    if flaw(der, proxy_ca):
+        return False
+    if allowed_names:
+        return tlsutil.identity(der).common_name in allowed_names
+    if client_ca and _distance(der, client_ca) <= _distance(der, proxy_ca):
+        _log.warning(SHARED_CA)
+        return False
+    return True
+
+
+def accepts_clients(proxy_ca: bytes, client_ca: bytes) -> bool:
+    """True if a CA of front proxies is also a CA of clients, or has signed one."""
+    from cryptography import x509
+
+    return any(
+        of_clients.public_key() == of_proxies.public_key() or _is_issued_by(of_clients, of_proxies)
+        for of_proxies in x509.load_pem_x509_certificates(proxy_ca)
+        for of_clients in x509.load_pem_x509_certificates(client_ca)
+    )
+
+
+def _distance(der: bytes, authorities: bytes) -> float:
+    """The length of the shortest chain from the certificate to one of the CAs. Infinite if there is none."""
+    issuers = der.issuers if isinstance(der, PeerCertificate) else ()
+    return min((each.length for each in _validities((der, *issuers), authorities)), default=float("inf"))
+
+
 @lru_cache(4096)
 def _validities(encoded_chain: tuple[bytes, ...], authorities: bytes | None) -> tuple[Validity, ...]:
     """One for each path to a CA: a bundle may have a CA and its renewal. The time plays no part in it."""
@@ -102,6 +146,7 @@ def _validity_of(chain: Sequence[x509.Certificate]) -> Validity:
     return Validity(
         max(certificate.not_valid_before_utc for certificate in chain).timestamp(),
         min(certificate.not_valid_after_utc for certificate in chain).timestamp(),
+        len(chain),
     )
 
 

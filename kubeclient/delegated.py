@@ -107,9 +107,9 @@ class Delegated:
         """The caller of an ASGI request; None for unknown credentials."""
         headers = header_lists(scope)
         peer: bytes | None = (scope.get("extensions") or {}).get("tls", {}).get("peer_cert_der")
-        if peer is not None and self._front_proxy is not None and self._speaks_for_others(peer):
-            named = proxied_user(headers, self._front_proxy)
-            if named is not None:
+        if peer is not None and (proxy := self._front_proxy) is not None:
+            named = proxied_user(headers, proxy)
+            if named and clientcerts.is_front_proxy(peer, proxy.ca_pem, proxy.allowed_names, self._client_ca):
                 return named
         bearer = headers.get("authorization", [""])[0]
         if bearer.lower().startswith("bearer "):
@@ -121,12 +121,6 @@ class Delegated:
             return None
         identity = tlsutil.identity(peer)
         return User(identity.common_name, (*identity.organizations, "system:authenticated"))
-
-    def _speaks_for_others(self, peer: bytes) -> bool:
-        proxy = self._front_proxy
-        if proxy is None or clientcerts.flaw(peer, proxy.ca_pem):
-            return False
-        return not proxy.allowed_names or tlsutil.identity(peer).common_name in proxy.allowed_names
 
     async def _review_token(self, token: str) -> User | None:
         known: User | None = self._users.get(token)

@@ -61,13 +61,10 @@ class FrontProxy:
     extra_prefixes: Sequence[str] = ("x-remote-extra-",)
     uid_headers: Sequence[str] = ()
 
-    def user(self, der: bytes, headers: Mapping[str, str]) -> User | None:
-        if clientcerts.flaw(der, self.ca_pem):
-            return None
-        if self.allowed_names and tlsutil.identity(der).common_name not in self.allowed_names:
-            return None
+    def user(self, der: bytes, headers: Mapping[str, str], client_ca: bytes | None) -> User | None:
+        """The user whom the headers name. None if there is none, or the certificate is not a proxy's."""
         name = next((headers[header] for header in self.username_headers if headers.get(header)), "")
-        if not name:
+        if not name or not clientcerts.is_front_proxy(der, self.ca_pem, self.allowed_names, client_ca):
             return None
         groups = [group for header in self.group_headers for group in values_of(headers, header) if group]
         uid = next((headers[header] for header in self.uid_headers if headers.get(header)), "")
@@ -102,7 +99,7 @@ class Authenticator:
         """Raises 401 for an invalid token or certificate, and for anonymous requests that are not allowed."""
         flaw = ""
         if der is not None:
-            if self.front_proxy is not None and (user := self.front_proxy.user(der, headers)):
+            if self.front_proxy and (user := self.front_proxy.user(der, headers, self.client_ca_pem)):
                 return user
             flaw = clientcerts.flaw(der, self.client_ca_pem or b"")
             if not flaw and (user := user_of_certificate(der)):

@@ -8,16 +8,21 @@ Upstream: `controller/clusterauthenticationtrust`.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Mapping
 from pathlib import Path
 
 import orjson
 from cryptography import x509
 
+from componentbase import clientcerts
 from componentbase.flags import Values
 from pki.ca import certificate_pem
 
 EXPIRED_SECONDS = 300  # for which an expired CA stays, since clocks differ
+USUAL_PROXY_NAME = "front-proxy-client"
+
+log = logging.getLogger(__name__)
 
 
 def authentication_data(values: Values) -> dict[str, str]:
@@ -27,13 +32,32 @@ def authentication_data(values: Values) -> dict[str, str]:
         data["client-ca-file"] = Path(values.client_ca_file).read_text()
     if values.requestheader_client_ca_file:
         data["requestheader-client-ca-file"] = Path(values.requestheader_client_ca_file).read_text()
-        data["requestheader-allowed-names"] = _json_list(values.requestheader_allowed_names)
+        data["requestheader-allowed-names"] = _json_list(_allowed_names(values, data))
         data["requestheader-username-headers"] = _json_list(values.requestheader_username_headers)
         data["requestheader-group-headers"] = _json_list(values.requestheader_group_headers)
         data["requestheader-extra-headers-prefix"] = _json_list(values.requestheader_extra_headers_prefix)
         if values.requestheader_uid_headers:
             data["requestheader-uid-headers"] = _json_list(values.requestheader_uid_headers)
     return data
+
+
+def _allowed_names(values: Values, data: Mapping[str, str]) -> list[str]:
+    """The names of the front proxies that extension servers shall trust.
+
+    An empty list means all names. With a shared CA, any client could then name any user there. So the list
+    gets the name with which this server calls them.
+    """
+    names: list[str] = values.requestheader_allowed_names
+    if names or not values.client_ca_file:
+        return names
+    proxy_ca, client_ca = data["requestheader-client-ca-file"], data["client-ca-file"]
+    if not clientcerts.accepts_clients(proxy_ca.encode(), client_ca.encode()):
+        return names
+    log.warning(clientcerts.SHARED_CA)
+    if values.proxy_client_cert_file:
+        certificate = x509.load_pem_x509_certificate(Path(values.proxy_client_cert_file).read_bytes())
+        names = [str(each.value) for each in certificate.subject.get_attributes_for_oid(x509.OID_COMMON_NAME)]
+    return names or [USUAL_PROXY_NAME]
 
 
 def merged(published: Mapping[str, str], own: Mapping[str, str], now: float) -> dict[str, str]:

@@ -53,15 +53,17 @@ def metrics(port: int, tls: ssl.SSLContext, headers: dict[str, str]) -> int:
         ("users", "bob", {}, 403),
         ("users", "bob", {"X-Remote-User": "alice"}, 403),
         ("proxies", "front", {"X-Remote-User": "alice"}, 200),
+        ("shared", "bob", {"X-Remote-User": "alice"}, 403),
+        ("shared", "alice", {}, 200),
         ("proxies", "alice", {}, 401),  # a refused certificate does not make its client anonymous
     ],
 )
 def test_who_may_read_metrics(
     tmp_path: Path, signer: str, name: str, headers: dict[str, str], status: int
 ) -> None:
-    signers = {each: authority(each) for each in ("users", "proxies")}
-    for each, made in signers.items():
-        (tmp_path / f"{each}.pem").write_bytes(made.pem)
+    signers = {each: authority(each) for each in ("users", "proxies", "shared")}
+    for each in ("users", "proxies"):
+        (tmp_path / f"{each}.pem").write_bytes(signers[each].pem + signers["shared"].pem)
     flags, port = Flags("manager", ""), free_port()
     secureserving.add_flags(flags, port)
     values = flags.parse(

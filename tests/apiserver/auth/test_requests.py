@@ -48,9 +48,8 @@ CERTIFICATES = {
     "user named proxy": certificate("CN=proxy", "CN=users"),
 }
 PROXY = FrontProxy(certificate("CN=proxies", "CN=proxies", encoding=Encoding.PEM), ["first", "proxy"])
-AUTHENTICATOR = Authenticator(
-    certificate("CN=users", "CN=users", encoding=Encoding.PEM), PROXY, {"good": User("bob")}.get
-)
+USERS_CA = certificate("CN=users", "CN=users", encoding=Encoding.PEM)
+AUTHENTICATOR = Authenticator(USERS_CA, PROXY, {"good": User("bob")}.get)
 GOOD_TOKEN, BAD_TOKEN = {"authorization": "Bearer good"}, {"authorization": "Bearer bad"}
 FORWARDED = {"x-remote-user": "carol"}
 
@@ -94,6 +93,10 @@ def test_the_first_valid_credential_counts(holder: str, headers: dict[str, str],
         ({"client_ca_pem": None}, "alice", GOOD_TOKEN, "bob"),
         ({"front_proxy": None}, "proxy", FORWARDED, 401),
         ({"front_proxy": replace(PROXY, allowed_names=())}, "other proxy", FORWARDED, "carol"),
+        ({"front_proxy": FrontProxy(USERS_CA)}, "alice", FORWARDED, "alice"),
+        ({"front_proxy": FrontProxy(USERS_CA + PROXY.ca_pem)}, "alice", FORWARDED, "alice"),
+        ({"front_proxy": FrontProxy(USERS_CA + PROXY.ca_pem)}, "proxy", FORWARDED, "carol"),
+        ({"front_proxy": FrontProxy(USERS_CA, ["proxy"])}, "user named proxy", FORWARDED, "carol"),
     ],
 )
 def test_settings_that_are_off(
@@ -122,7 +125,7 @@ def test_headers_of_a_proxy_count_in_the_order_of_their_flag(headers: Object, ex
         group_headers=["group-1", "group-2"],
         extra_prefixes=["extra-1-", "extra-2-"],
     )
-    user = proxy.user(CERTIFICATES["proxy"], {"user-2": "second", **headers})
+    user = proxy.user(CERTIFICATES["proxy"], {"user-2": "second", **headers}, USERS_CA)
     assert user == replace(User("second", (AUTHENTICATED,)), **expected)
 
 

@@ -45,3 +45,20 @@ def test_the_headers_for_the_uid_are_published(tmp_path: Path) -> None:
     assert "requestheader-uid-headers" not in authentication_data(options.parse(flags))
     flags.append("--requestheader-uid-headers=X-Remote-Uid")
     assert authentication_data(options.parse(flags))["requestheader-uid-headers"] == '["X-Remote-Uid"]'
+
+
+def test_with_a_shared_ca_extension_servers_trust_one_name(tmp_path: Path) -> None:
+    shared, other, client = (tmp_path / name for name in ("shared", "other", "client"))
+    shared.write_text(authority("shared"))
+    client.write_text(authority("aggregator"))
+    other.write_bytes(Authority.create("other", ec.generate_private_key(ec.SECP256R1())).pem)
+
+    def names(client_ca: Path, *more: str) -> str:
+        flags = [f"--requestheader-client-ca-file={shared}", f"--client-ca-file={client_ca}", *more]
+        return authentication_data(options.parse(flags))[NAMES]
+
+    assert names(other) == "[]"
+    assert names(shared) == '["front-proxy-client"]'
+    assert names(shared, "--requestheader-allowed-names=mine") == '["mine"]'
+    proxy_client = f"--proxy-client-cert-file={client}", f"--proxy-client-key-file={client}"
+    assert names(shared, *proxy_client) == '["aggregator"]'
