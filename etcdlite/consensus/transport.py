@@ -57,7 +57,7 @@ class Receiver(Protocol):
         """Messages to `node` arrive from now on."""
 
     def on_disconnect(self, node: NodeId) -> None:
-        """The connection from `node` has closed."""
+        """The connection from `node` has closed, for another reason than its silence."""
 
     def on_removed(self) -> None:
         """A peer reports that this member was removed from the cluster."""
@@ -89,6 +89,7 @@ class _Inbound(FramedConnection):
         self._hello: pb.Hello | None = None
         self._snapshot: asyncio.Queue[bytes | None] | None = None  # None in it: the connection has closed
         self._has_echoed = False  # since the last check
+        self._has_timed_out = False
         self._arrived: list[m.Message] = []  # in the data that is being read
         self._timer = asyncio.get_running_loop().call_later(HANDSHAKE_SECONDS, self.close)
 
@@ -114,6 +115,7 @@ class _Inbound(FramedConnection):
             self.write(_SIGN_OF_LIFE)
         self._has_echoed = False
         if self.stays_silent():
+            self._has_timed_out = True
             self.close()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -129,7 +131,7 @@ class _Inbound(FramedConnection):
         if self._snapshot is not None:
             self._snapshot.put_nowait(None)
         if self._snapshot is None and self._hello is not None:
-            self._owner.lost(NodeId(self._hello.sender))
+            self._owner.lost(NodeId(self._hello.sender), timed_out=self._has_timed_out)
 
     def data_received(self, data: bytes) -> None:
         """Pass on the messages of one read together, so that they share a reply and an fsync."""
@@ -363,9 +365,11 @@ class TcpTransport:
         if self._receiver is not None:
             self._receiver.on_connect(node)
 
-    def lost(self, node: NodeId) -> None:
+    def lost(self, node: NodeId, *, timed_out: bool) -> None:
         """Notify the receiver that a peer's connection has closed, unless it has opened a new one."""
         self._update_links()
+        if timed_out:  # the peer may only be slow, and the election timeout decides on that
+            return
         if any(each.sender == node and not each.carries_snapshot for each in self.accepted):
             return
         if self._receiver is not None and self._tasks is not None:

@@ -200,7 +200,7 @@ def test_a_slow_sender_gets_signs_of_life_and_a_silent_one_is_dropped() -> None:
             with contextlib.suppress(ConnectionError):
                 assert await asyncio.wait_for(reader.read(), 5) == b""
             writer.close()
-            assert pair.other_inbox.lost == [3]
+            assert pair.other_inbox.lost == [], "silence is no sign of death"
 
     run(test)
 
