@@ -25,6 +25,7 @@ from hardway.chaos.application.run.runner import Execution
 from hardway.chaos.checks.observed import Observed, Remark, Requests
 from hardway.chaos.checks.record import Run
 from hardway.chaos.cluster import Cluster
+from hardway.chaos.real import cpu
 from hardway.chaos.real.testbed import RealTestbed
 from hardway.chaos.running.maintenance import api
 from hardway.chaos.running.schedule import INJECTING, Say
@@ -142,7 +143,8 @@ def run_scenario(cluster: Cluster, subject: Subject, scenario: Scenario, seed: i
     observed = Observed(notes=subject.notes, assumptions=list(ASSUMPTIONS))
     run = Run(scenario, seed, application=observed)
     try:
-        asyncio.run(_run(cluster, subject, run, say))
+        with cpu.measuring(cluster, run.cpu):
+            asyncio.run(_run(cluster, subject, run, say))
     except asyncio.CancelledError:
         raise KeyboardInterrupt from None
     return run

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+LOOK_TIMEOUT = 5.0  # seconds
+
 
 @dataclass(frozen=True, slots=True)
 class Look:
@@ -15,7 +17,7 @@ class Look:
     at: float
     ready: int
     nodes: dict[str, str] | None
-    restarts: int = 0
+    restarts: dict[str, int] = field(default_factory=dict)  # of the containers on each node
 
 
 @dataclass

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+import math
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from hardway.chaos.catalogue import MAINTENANCE
-from hardway.chaos.checks import pods, writes
+from hardway.chaos.checks import cpu, pods, service, writes
 from hardway.chaos.checks.counters import longest_gap, lost_writes, stale_reads, watch_violations
 from hardway.chaos.checks.etcd.checks import check_history
 from hardway.chaos.checks.etcd.violation import Violation
+from hardway.chaos.checks.gaps import Interval
 from hardway.chaos.checks.losses import CPU, POWER
 from hardway.chaos.checks.outages import RETURN, Timeline, timeline
-from hardway.chaos.checks.record import NOT_UNDONE, CheckResult, Outcome, Run, Strike
+from hardway.chaos.checks.record import CheckResult, Outcome, Run, Strike
 from hardway.chaos.scenarios.schema import ALWAYS, ASKED
 from hardway.chaos.targets import CHOICE_TIMEOUT
 
@@ -39,7 +41,7 @@ class Evaluation:
     back: Back
     gap: float  # longest time without an acknowledged write to etcd, from the first fault on
     left_out: tuple[str, ...] = ()  # the faults that other faults have prevented
-    no_verdict: str = ""  # why the run could not start
+    no_verdict: str = ""  # why the run has neither passed nor failed
 
     @property
     def passed(self) -> bool:
@@ -138,21 +140,42 @@ def _bound_once(run: Run, wrong: list[Violation]) -> list[str]:
     return [f"pod {uid}: bound to {', then '.join(seen)}" for uid, seen in nodes.items() if len(seen) > 1]
 
 
-def _recovered(run: Run, wrong: list[Violation]) -> list[str]:
-    failed = [strike for strike in run.strikes if strike.error and not _is_left_out(run, strike)]
-    found = [f"{strike}: {strike.error}" for strike in failed]
-    found += [f"not back: {run.lacking}"] if run.lacking else []
-    missing = [name for name, time in back(run, run.healed).parts.items() if time is None]
-    return found + ([f"after the last fault: not seen: {', '.join(missing)}"] if missing else [])
+def _recovered(run: Run) -> Outcome:
+    late = {}
+    for strike in run.strikes:
+        if strike.error and not _is_left_out(run, strike) and not _never_happened(run, strike):
+            late[f"{strike} at {strike.asked - run.start:.1f} s: {strike.error}"] = _attempt(strike)
+    recovery = Interval(run.healed, run.end)
+    if run.lacking:
+        late[f"not back: {run.lacking}"] = recovery
+    if missing := [name for name, time in back(run, run.healed).parts.items() if time is None]:
+        late[f"after the last fault: not seen: {', '.join(missing)}"] = recovery
+    return Outcome.of_deadlines(late, 1)
+
+
+def _attempt(strike: Strike) -> Interval:
+    """Give the time that a fault took, with its wait for a target."""
+    return Interval(strike.asked if strike.targets else strike.asked - CHOICE_TIMEOUT, strike.over)
+
+
+def _never_happened(run: Run, strike: Strike) -> bool:
+    """True if the machine could not inject a fault. That says nothing about the cluster.
+
+    It does say something if etcd has no leader to strike, or if a drain fails.
+    """
+    if strike.has_happened or run.simulated:
+        return False
+    needs_only_the_machine = bool(strike.targets) and strike.fault not in NEED_OTHER_HOSTS
+    return needs_only_the_machine and not _is_left_out(run, strike)
 
 
 def _is_left_out(run: Run, strike: Strike) -> bool:
     """True if a fault failed because the scenario's other faults had taken away what it needs."""
-    if not strike.error or strike.error.startswith(NOT_UNDONE):
+    if strike.has_happened:
         return False
     if strike.had_nothing_to_break:
         return True
-    since = strike.asked if strike.targets else strike.asked - CHOICE_TIMEOUT
+    since = _attempt(strike).start
     others = [each for each in run.strikes if each is not strike and _is_between(each, since, strike.over)]
     lost, hosts = timeline(replace(run, strikes=others)).during(since, strike.over).possible, run.hosts
     step = run.scenario.steps[strike.step]
@@ -179,13 +202,12 @@ ALWAYS_CHECKED: Mapping[str, Callable[[Run, list[Violation]], list[str]]] = {
     "linearizable": _linearizable,
     "watches": _watches,
     "bound-once": _bound_once,
-    "recovered": _recovered,
 }
 EXPECTATIONS: Mapping[str, Callable[[Run, Timeline], Outcome]] = {
     "writes-continue": writes.writes_continue,
     "no-quorum-no-write": writes.no_quorum_no_write,
     "backups-complete": writes.backups_complete,
-    "service-continues": pods.service_continues,
+    "service-continues": service.service_continues,
     "pods-moved": pods.pods_moved,
     "pods-stay": pods.pods_stay,
     "pods-ready": pods.pods_ready,
@@ -197,32 +219,54 @@ EXPECTATIONS: Mapping[str, Callable[[Run, Timeline], Outcome]] = {
 def _check_scenario(run: Run) -> Iterator[CheckResult]:
     # Clients that were stopped early have not read the final state, so all their writes would seem lost.
     if run.broken:
-        yield CheckResult("recovered", ALWAYS["recovered"], (run.broken,))
+        outcome = Outcome.of_deadlines({run.broken: Interval(run.healed, math.inf)}, 1)
+        yield _result(run, "recovered", ALWAYS["recovered"], outcome)
         return
     if run.simulated is not None and run.simulated.cut_short:
         return
     checks = run.scenario.checks
     wrong = check_history(run.etcd) if "linearizable" in checks else []
     for check in checks:
-        if check in ALWAYS:
+        if check in ALWAYS_CHECKED:
             yield CheckResult(check, ALWAYS[check], tuple(ALWAYS_CHECKED[check](run, wrong)))
+    yield replace(_result(run, "recovered", ALWAYS["recovered"], _recovered(run)), judged=None)
     outages = timeline(run)
     for check in run.scenario.expect:
-        outcome = EXPECTATIONS[check](run, outages)
-        why_not = "" if outcome.judged or outcome.violations else outcome.why_none
-        yield CheckResult(
-            check, ASKED[check], tuple(outcome.violations), outcome.judged, why_not_judged=why_not
-        )
+        yield _result(run, check, ASKED[check], EXPECTATIONS[check](run, outages))
+
+
+def _result(run: Run, check: str, meaning: str, outcome: Outcome) -> CheckResult:
+    """Make the result of a check. What came late for a measured lack of CPU time is no violation."""
+    shortages = {text: cpu.shortage(run, during) for text, during in outcome.late.items()}
+    violations = tuple(text for text in outcome.violations if not shortages.get(text))
+    if outcome.violations and not violations:
+        seen = outcome.violations[0]
+        return CheckResult(check, meaning, (), 0, why_not_judged=seen, cpu_shortage=shortages[seen])
+    why_not = "" if outcome.judged or violations else outcome.why_none
+    return CheckResult(check, meaning, violations, outcome.judged, why_not_judged=why_not)
+
+
+def _why_no_verdict(run: Run, results: Sequence[CheckResult]) -> str:
+    """Say why a run proves nothing. Empty if it has passed, or has a violation all the same."""
+    if not all(result.holds for result in results):
+        return ""
+    reasons = [f"the machine was too slow: {each.cpu_shortage}" for each in results if each.cpu_shortage][:1]
+    for strike in run.strikes:
+        if _never_happened(run, strike):
+            reasons.append(f"{strike} could not be injected: {strike.error}")
+    return "; ".join(reasons)
 
 
 def decide(run: Run) -> Evaluation:
     """Run all checks of the scenario. In a simulation, the results of its judges follow."""
     if run.could_not_start:
-        return Evaluation((), Back({}), 0.0, no_verdict=run.broken)
+        reasons = [f"the run could not start: {run.broken}", cpu.shortage(run, Interval(0.0, math.inf))]
+        return Evaluation((), Back({}), 0.0, no_verdict="; ".join(filter(None, reasons)))
     judged = run.simulated.results if run.simulated else []
     results = (*_check_scenario(run), *judged)
     first = min((strike.asked for strike in run.strikes), default=run.start)
     gap = longest_gap(run.etcd_acknowledged(), first, max(run.end, first))
     rollout = run.rollout.parts if "rolls-out" in run.scenario.expect else {}
     left_out = tuple(f"{strike}: {strike.error}" for strike in run.strikes if _is_left_out(run, strike))
-    return Evaluation(results, Back({**back(run, run.healed).parts, **rollout}), gap, left_out)
+    recovery = Back({**back(run, run.healed).parts, **rollout})
+    return Evaluation(results, recovery, gap, left_out, _why_no_verdict(run, results))

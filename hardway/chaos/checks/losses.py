@@ -27,6 +27,8 @@ CLIENTS = "the clients"  # they are outside the cluster, and count as one more h
 # Seconds that a fault may add to each step of a write. With more, elections and handshakes time out.
 BEARABLE_DELAY = 0.5
 PACKETS_PER_STEP = 4
+# TCP sends a lost packet again after 0.2 s, and doubles that wait. Above 5 %, it may stand still for long.
+DELAY_PER_LOST_PERCENT = 0.1
 FULL_CORE = 100  # percent
 
 
@@ -230,6 +232,10 @@ def _delay(victim: Victim) -> Effect:
     return Effect(possible=victim.slowed(PACKETS_PER_STEP * seconds))
 
 
+def _loss(victim: Victim) -> Effect:
+    return Effect(possible=victim.slowed(DELAY_PER_LOST_PERCENT * victim.number("percent")))
+
+
 def _slow_disk(victim: Victim) -> Effect:
     return Effect(possible=victim.slowed(victim.number("ms") / 1000), restarted=victim.parts(MEMBER))
 
@@ -256,7 +262,7 @@ EFFECTS: Mapping[str, Callable[[Victim], Effect]] = {
     "certificate": lambda victim: Effect(possible=victim.units()),
     "partition": _partition,
     "delay": _delay,
-    "loss": lambda victim: Effect(possible=victim.slowed()),
+    "loss": _loss,
     "rate": lambda victim: Effect(possible=victim.slowed()),
     "stall": lambda victim: Effect(silenced=victim.units()),
     "lose-requests": _failing_requests,

@@ -40,6 +40,10 @@ class Period:
     def seconds(self) -> float:
         return self.end - self.start
 
+    @property
+    def causes(self) -> str:
+        return "; ".join(self.faults) or "without a fault"
+
 
 @dataclass(frozen=True)
 class Timeline:

@@ -14,6 +14,7 @@ from hardway.chaos.checks.deployments import Look, Rollout, Seen
 from hardway.chaos.checks.elections import Election
 from hardway.chaos.checks.etcd.history import Call, History
 from hardway.chaos.checks.etcd.violation import Violation
+from hardway.chaos.checks.gaps import Interval
 from hardway.chaos.checks.journal import Journal
 from hardway.chaos.checks.observed import Observed
 from hardway.chaos.scenarios.schema import Scenario, as_options
@@ -48,6 +49,10 @@ class Strike:
         return max(self.asked, self.ended, self.undone)
 
     @property
+    def has_happened(self) -> bool:
+        return not self.error or self.error.startswith(NOT_UNDONE)
+
+    @property
     def victims(self) -> list[Target]:
         return [Target(*target.split("/")[:2]) for target in self.targets]
 
@@ -71,6 +76,16 @@ class Sample:
 
 
 @dataclass(frozen=True, slots=True)
+class CpuSample:
+    """The seconds for which all threads of the cluster together ran, and waited for a CPU."""
+
+    start: float
+    end: float
+    ran: float
+    waited: float
+
+
+@dataclass(frozen=True, slots=True)
 class Backup:
     """A backup that began during a fault. `numbers` are those of the API's load, if they can be read."""
 
@@ -84,11 +99,20 @@ class Backup:
 
 @dataclass(frozen=True)
 class Outcome:
-    """What an expectation has found in the `judged` cases. `why_none` explains why there may be none."""
+    """What an expectation has found in the `judged` cases. `why_none` explains why there may be none.
+
+    `late` has those violations that a slow machine could cause too, each with the time that it is about.
+    """
 
     violations: Sequence[str]
     judged: int
     why_none: str = ""
+    late: Mapping[str, Interval] = field(default_factory=dict)
+
+    @classmethod
+    def of_deadlines(cls, late: Mapping[str, Interval], judged: int, why_none: str = "") -> Outcome:
+        """Make the outcome of an expectation that has only such violations."""
+        return cls(list(late), judged, why_none, late)
 
 
 @dataclass(frozen=True)
@@ -100,7 +124,8 @@ class CheckResult:
     violations: tuple[str, ...] = ()
     judged: int | None = None  # the number of cases, if the check counts them
     excused: int = 0  # further cases, in which Kubernetes promises nothing
-    why_not_judged: str = ""  # only for an expectation of the scenario that had no case
+    why_not_judged: str = ""  # why it had no case, or what it saw during `cpu_shortage`
+    cpu_shortage: str = ""  # the measurement that explains all that came late
 
     @property
     def holds(self) -> bool:
@@ -140,6 +165,7 @@ class Run:
     stored: dict[str, int] = field(default_factory=dict)
     etcd: History = field(default_factory=History)
     samples: list[Sample] = field(default_factory=list)
+    cpu: list[CpuSample] = field(default_factory=list)  # a simulation has none
     bindings: list[tuple[int, str, str]] = field(default_factory=list)
     backups: list[Backup] = field(default_factory=list)
     service: Seen = field(default_factory=Seen)
@@ -155,6 +181,10 @@ class Run:
     @property
     def hosts(self) -> View:
         return View(self.members, self.workers, self.balancers)
+
+    @property
+    def window(self) -> Interval:
+        return Interval(self.start, self.end)
 
     @property
     def could_not_start(self) -> bool:
@@ -199,6 +229,10 @@ class Run:
     def etcd_acknowledged(self) -> list[float]:
         """The times at which etcd acknowledged a write."""
         return [call.returned for call in self.etcd_writes() if call.returned is not None]
+
+    def etcd_attempts(self) -> list[float]:
+        """The times at which a client sent a write to etcd."""
+        return sorted(call.invoked for call in self.etcd.calls if call.request.may_write)
 
     def etcd_failed(self) -> list[float]:
         """The times at which a client of etcd gave up a request."""

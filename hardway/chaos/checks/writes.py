@@ -5,6 +5,8 @@ from __future__ import annotations
 import bisect
 from collections.abc import Iterator, Sequence
 
+from hardway.chaos.checks import gaps
+from hardway.chaos.checks.gaps import Interval
 from hardway.chaos.checks.outages import Period, Timeline, joined
 from hardway.chaos.checks.record import Backup, Outcome, Run, leaders
 
@@ -12,42 +14,63 @@ ELECTION = 4.0  # seconds; enough for a split vote
 # A writer may send its last request to a lost leader just before that, wait for it, and pause.
 PATIENCE = 8.0
 STEPS_PER_WRITE = 16  # with an election; each is slowed down by a slow disk or link
-SAMPLE_GAP = 2.0  # seconds in which a leader is seen
+LONGEST_PAUSE = 4.0  # seconds between two attempts of a writer: its timeout, its pause, and some slack
 
 
 def writes_continue(run: Run, timeline: Timeline) -> Outcome:
-    """A write shows that etcd went on. Its absence counts only if the quorum had enough time."""
-    writes = sorted((call.invoked, call.returned or 0.0) for call in run.etcd_writes())
-    judged, violations = 0, []
-    for window in _windows_with_quorum(timeline):
-        first = bisect.bisect_left(writes, (window.start,))
-        last = bisect.bisect_left(writes, (window.end,))
-        if any(returned <= window.end for _, returned in writes[first:last]):
-            judged += 1
-        elif window.seconds >= _patience(window, timeline) and _has_fit_leader(run, window, timeline):
-            judged += 1
-            members = ", ".join(sorted(window.possible.quorum(timeline.hosts)))
-            violations.append(
-                f"{'; '.join(window.faults)}: no write was acknowledged in {window.seconds:.1f} s, "
-                f"from {window.start - run.start:.1f} s on, though {members} had a quorum"
-            )
-    return Outcome(violations, judged, f"no fault left the clients a healthy quorum for {PATIENCE:g} s")
+    """Judge each gap between two acknowledged writes. It counts while clients tried and etcd had a quorum."""
+    acknowledged, attempts = run.etcd_acknowledged(), run.etcd_attempts()
+    late: dict[str, Interval] = {}
+    longest = 0.0
+    for gap in gaps.without(acknowledged, run.window):
+        if _owed_write(run, timeline, gap) is None:
+            continue
+        longest = max(longest, gap.seconds)
+        for part in gaps.tried(attempts, gap, LONGEST_PAUSE):
+            if window := _owed_write(run, timeline, part):
+                members = ", ".join(sorted(window.possible.quorum(timeline.hosts)))
+                text = (
+                    f"{window.causes}: no write was acknowledged in {window.seconds:.1f} s, from "
+                    f"{window.start - run.start:.1f} s on, though the faults left {members} a quorum"
+                )
+                late[text] = Interval(window.start, window.end)
+    if longest and not late:
+        return Outcome([], 0, f"the clients themselves stood still, during a gap of {longest:.0f} s")
+    with_quorum = [
+        period for period in timeline.periods if period.possible and period.possible.serves_clients(run.hosts)
+    ]
+    judged = len(late) + sum(_has_any(period, acknowledged) for period in with_quorum)
+    return Outcome.of_deadlines(
+        late, judged, f"no fault left the clients a healthy quorum for {PATIENCE:g} s"
+    )
 
 
-def _windows_with_quorum(timeline: Timeline) -> Iterator[Period]:
-    """Times of faults in which one quorum stays whole. Short periods are joined to longer ones."""
-    window: Period | None = None
-    for period in timeline.periods:
-        if window is not None:
-            longer = joined([window, period], window.start, period.end)
-            is_short = window.seconds < _patience(window, timeline)
-            if is_short and period.possible and longer.possible.serves_clients(timeline.hosts):
-                window = longer
-                continue
+def _has_any(period: Period, times: Sequence[float]) -> bool:
+    return bisect.bisect_left(times, period.start) < bisect.bisect_left(times, period.end)
+
+
+def _owed_write(run: Run, timeline: Timeline, gap: Interval) -> Period | None:
+    """Find the longest part of a gap in which one quorum stayed whole, if that was enough for a write."""
+    if gap.seconds < PATIENCE:
+        return None
+    owed = (
+        window
+        for window in _windows_with_quorum(timeline, gap)
+        if window.seconds >= _patience(window, timeline) and not _may_have_slow_leader(run, window)
+    )
+    return max(owed, key=lambda window: window.seconds, default=None)
+
+
+def _windows_with_quorum(timeline: Timeline, gap: Interval) -> Iterator[Period]:
+    """Join the periods of a gap in all ways that leave the clients one whole quorum."""
+    periods = timeline.between(*gap)
+    for index, first in enumerate(periods):
+        window = first
+        for last in periods[index:]:
+            window = joined([window, last], max(first.start, gap.start), min(last.end, gap.end))
+            if not window.possible.serves_clients(timeline.hosts):
+                break
             yield window
-        window = period if period.possible and period.possible.serves_clients(timeline.hosts) else None
-    if window is not None:
-        yield window
 
 
 def _patience(window: Period, timeline: Timeline) -> float:
@@ -56,15 +79,19 @@ def _patience(window: Period, timeline: Timeline) -> float:
     return PATIENCE + STEPS_PER_WRITE * max(delays, default=0.0)
 
 
-def _has_fit_leader(run: Run, window: Period, timeline: Timeline) -> bool:
-    """Raft replaces a leader that is gone, but not one that is slow. So a slow member must not have led."""
-    if not window.possible.has_slow_member(timeline.hosts):
-        return True
-    return any(
-        reign.start <= window.start + SAMPLE_GAP and reign.end >= window.end - SAMPLE_GAP
-        for reign in leaders(run.samples)
-        if reign.host in window.possible.quorum(timeline.hosts)
-    )
+def _may_have_slow_leader(run: Run, window: Period) -> bool:
+    """True if a slow member may have led. Raft replaces a leader that is gone, but not one that is slow.
+
+    A slow member may not tell its status in time. So a term whose leader nobody has seen may be its term.
+    """
+    lost = window.possible
+    if not lost.has_slow_member(run.hosts):
+        return False
+    with_leader = [sample for sample in run.samples if sample.role >= 0 and sample.at <= window.end]
+    first_term = max((sample.term for sample in with_leader if sample.at <= window.start), default=0)
+    terms = {first_term, *(sample.term for sample in with_leader if sample.term > first_term)}
+    fit_terms = {reign.term for reign in leaders(run.samples) if not lost.is_too_slow(reign.host)}
+    return not terms <= fit_terms
 
 
 def no_quorum_no_write(run: Run, timeline: Timeline) -> Outcome:
@@ -79,10 +106,17 @@ def no_quorum_no_write(run: Run, timeline: Timeline) -> Outcome:
         meanwhile = timeline.during(call.invoked, call.returned)
         if not meanwhile.certain.can_commit(hosts):
             violations.append(
-                f"{'; '.join(meanwhile.faults)}: {call.client} was acknowledged a write "
+                f"{meanwhile.causes}: {call.client} was acknowledged a write "
                 f"made at {call.invoked - run.start:.2f} s, while no member reached a majority"
             )
-    return Outcome(violations, len(outages), "no fault took the quorum away for certain")
+    attempts = run.etcd_attempts()
+    judged = sum(_has_any(outage, attempts) for outage in outages)
+    reason = (
+        "no client wrote while the quorum was lost"
+        if outages
+        else "no fault took the quorum away for certain"
+    )
+    return Outcome(violations, judged, reason)
 
 
 def _begins_in(moment: float, periods: Sequence[Period]) -> bool:
@@ -92,16 +126,18 @@ def _begins_in(moment: float, periods: Sequence[Period]) -> bool:
 
 def backups_complete(run: Run, timeline: Timeline) -> Outcome:
     """Without a quorum, a backup may fail. It may never lack a write."""
-    judged, violations = 0, []
+    judged, violations, late = 0, [], {}
     for backup in run.backups:
         if backup.refused and not _had_leader(backup, timeline):
             continue
         judged += 1
         if problem := backup.damaged or backup.refused:
             violations.append(f"{backup.during}: {problem}")
+        if backup.refused:
+            late[violations[-1]] = Interval(backup.began, backup.ended)
         violations += _missing_writes(run, backup)
     reason = "etcd may have had no leader at each backup" if run.backups else "no fault had a `for`"
-    return Outcome(violations, judged, reason)
+    return Outcome(violations, judged, reason, late)
 
 
 def _had_leader(backup: Backup, timeline: Timeline) -> bool:

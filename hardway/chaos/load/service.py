@@ -9,11 +9,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
+from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import Any
 
 from apimachinery import errors
-from hardway.chaos.checks.deployments import Look, Seen
+from hardway.chaos.checks.deployments import LOOK_TIMEOUT, Look, Seen
 from hardway.chaos.load.setup import create
 from hardway.chaos.scenarios.schema import Work
 from kubeclient.resources import DEPLOYMENTS, PODS, SERVICES
@@ -134,7 +135,7 @@ class Load:
         while True:
             began = time.monotonic()
             try:
-                async with asyncio.timeout(5.0):
+                async with asyncio.timeout(LOOK_TIMEOUT):
                     self.seen.looks.append(await self.look())
             except FAILURES:
                 self.seen.looks.append(Look(time.monotonic(), 0, None))
@@ -149,11 +150,10 @@ class Load:
             for pod in listed["items"]
             if is_ready(pod)
         }
-        restarts = sum(
-            each["restartCount"]
-            for pod in listed["items"]
-            for each in (pod.get("status") or {}).get("containerStatuses") or ()
-        )
+        restarts: Counter[str] = Counter()
+        for pod in listed["items"]:
+            for each in (pod.get("status") or {}).get("containerStatuses") or ():
+                restarts[pod["spec"]["nodeName"]] += each["restartCount"]
         return Look(
             time.monotonic(), int((found.get("status") or {}).get("readyReplicas", 0)), nodes, restarts
         )

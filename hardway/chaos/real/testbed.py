@@ -25,6 +25,7 @@ from hardway.chaos.checks.record import Backup, Run, Sample
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.load import backups, service
 from hardway.chaos.load.etcd import Plan
+from hardway.chaos.real import cpu
 from hardway.chaos.running.maintenance import api
 from hardway.chaos.running.runner import Execution
 from hardway.chaos.running.schedule import Say
@@ -155,7 +156,8 @@ def run_scenario(cluster: Cluster, scenario: Scenario, seed: int, say: Say) -> R
         async with RestClient.from_kubeconfig(cluster.kubeconfig, user_agent="hardway-chaos") as client:
             execution = Execution(RealTestbed(cluster), scenario, seed, client, namespace, say)
             try:
-                return await execution.execute()
+                with cpu.measuring(cluster, execution.run.cpu):
+                    return await execution.execute()
             finally:
                 await execution.tidy()
 

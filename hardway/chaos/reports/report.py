@@ -87,7 +87,7 @@ def figures(run: Run, evaluation: Evaluation) -> tuple[object, ...]:
     """The values of COLUMNS for one run."""
     unknown = sum(call.unknown for call in run.etcd.calls)
     unknown += sum(len(each.unknown) for each in run.counters.keys.values())
-    faults = len(run.strikes) - len(evaluation.left_out)
+    faults = sum(strike.has_happened for strike in run.strikes)
     return faults, len(run.etcd_writes()), len(run.counters.writes), unknown, *recovery_times(run, evaluation)
 
 
@@ -124,7 +124,7 @@ def _overview(pairs: Sequence[tuple[Run, Evaluation]]) -> str:
 
 
 def _is_idle(check: CheckResult) -> bool:
-    return check.holds and check.judged == 0
+    return check.holds and (check.judged == 0 or bool(check.why_not_judged))
 
 
 def _check_row(check: CheckResult) -> str:
@@ -258,7 +258,7 @@ def _failure(run: Run, evaluation: Evaluation) -> str:
 def _remarks(evaluation: Evaluation) -> str:
     remarks = [f"Left out: {fault}" for fault in evaluation.left_out]
     if evaluation.no_verdict:
-        remarks.append(f"The run could not start: {evaluation.no_verdict}")
+        remarks.append(f"No verdict: {evaluation.no_verdict}")
     return "".join(f"<p><strong>{escape(remark)}</strong></p>" for remark in remarks)
 
 
@@ -278,8 +278,8 @@ def _headline(evaluations: Sequence[Evaluation]) -> tuple[str, str]:
     """Its style and its text."""
     if violations := sum(evaluation.violations for evaluation in evaluations):
         return "violated", count_violations(violations)
-    if unstarted := sum(bool(evaluation.no_verdict) for evaluation in evaluations):
-        return "dim", f"No verdict: {unstarted} of {len(evaluations)} runs could not start"
+    if undecided := sum(bool(evaluation.no_verdict) for evaluation in evaluations):
+        return "dim", f"No verdict for {undecided} of {len(evaluations)} runs"
     if not_judged := sum(len(evaluation.not_judged) for evaluation in evaluations):
         return "held", f"0 violations, {count_not_judged(not_judged)}"
     return "held", "0 violations: everything held"

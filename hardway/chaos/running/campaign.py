@@ -64,7 +64,7 @@ def report_title(cluster: str) -> str:
 
 
 def run(campaign: Campaign, scenarios: Sequence[Scenario], *, seed: int | None) -> bool:
-    """Run all scenarios. True if each could start, and had no violation.
+    """Run all scenarios. True if each has passed.
 
     After Ctrl-C, it reports the finished scenarios, and then passes the KeyboardInterrupt on.
     """
@@ -137,7 +137,7 @@ def _one(campaign: Campaign, scenario: Scenario, seed: int) -> Result:
 def print_outcome(result: Result) -> None:
     """Print the violations of a run, and how to repeat it."""
     if result.evaluation.no_verdict:
-        print(f"  NO VERDICT  the run could not start: {result.evaluation.no_verdict}")
+        print(f"  NO VERDICT  {result.evaluation.no_verdict}")
     for fault in result.evaluation.left_out:
         print(f"  LEFT OUT  {fault}")
     for check in result.evaluation.results:

@@ -6,3 +6,4 @@ why: |
 length: 50s
 faults:
   - {at: 1s, fault: power-off, target: next-host, for: 2s, every: 8s, times: 7}
+expect: [service-continues]

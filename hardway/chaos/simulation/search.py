@@ -122,7 +122,7 @@ class Search:
         self.cases.add(result.run.simulated.cases)
         self.situations.update(result.run.simulated.situations.keys())
         if reason := result.evaluation.no_verdict:
-            raise ValueError(f"chaos search: seed {result.run.seed} could not start: {reason}")
+            raise ValueError(f"chaos search: seed {result.run.seed}: {reason}")
         if not result.evaluation.violations:
             self.passed += 1
             log.unlink()

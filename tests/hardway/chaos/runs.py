@@ -26,6 +26,11 @@ def put(second: int, *, client: str = "a") -> Call:
     return Call(client=client, request=request, invoked=second, returned=second + 0.1, response=response)
 
 
+def refused_puts(start: int, end: int) -> list[Call]:
+    """One attempt a second."""
+    return [replace(put(second), response=None, refused="no leader") for second in range(start, end)]
+
+
 def value(second: int) -> KeyValue:
     return KeyValue("k", f"v{second}", BASE + 1, BASE + second + 1, second + 1, 0)
 

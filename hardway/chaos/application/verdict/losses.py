@@ -25,6 +25,8 @@ from hardway.chaos.application.verdict import advice
 from hardway.chaos.application.verdict.advice import BUDGET, SLEEP
 from hardway.chaos.application.verdict.findings import Cause
 from hardway.chaos.catalogue import MAINTENANCE, RELEASES
+from hardway.chaos.checks import cpu
+from hardway.chaos.checks.gaps import Interval
 from hardway.chaos.checks.observed import (
     BALANCER_DELAY,
     HEALTH_CHECK_PERIOD,
@@ -368,10 +370,12 @@ class Losses:
                 return Cause("container-exits", history.workload, text, change)
         return None
 
-    def hint(self) -> tuple[str, str]:
+    def hint(self, during: Interval) -> tuple[str, str]:
         """The reason, if any, and a likely cause for the losses that the pods do not explain."""
+        if shortage := cpu.shortage(self._run, during):
+            return "", f"The machine was too slow: {shortage}."
         if not self._run.simulated:
-            return "", "Its pods show no cause. The machine may be too busy, or the program may need another."
+            return "", "Its pods show no cause. The program may need another that was away."
         for container in map(self._container, self._pods):
             if o.dig(container, "lifecycle", "preStop") and not workloads.hook_seconds(container, "preStop"):
                 return "stop-time", (

@@ -14,7 +14,8 @@ from hardway.chaos.application.verdict import advice, secrets
 from hardway.chaos.application.verdict.findings import Cause, Judgement
 from hardway.chaos.application.verdict.losses import Losses
 from hardway.chaos.catalogue import RELEASES
-from hardway.chaos.checks.observed import NEVER, Requests
+from hardway.chaos.checks.gaps import Interval
+from hardway.chaos.checks.observed import NEVER, OUTAGE_GAP, Requests
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import count
 
@@ -82,7 +83,8 @@ def _judge_losses(judgement: Judgement, port: Requests, losses: Losses) -> None:
             judgement.add(flaw, _seen(port, cause, group))
     if not unexplained:
         return
-    reason, hint = losses.hint()
+    times = [loss.at for loss in unexplained]
+    reason, hint = losses.hint(Interval(min(times), max(times) + OUTAGE_GAP))
     if allowance and (
         not allowance.findings or allowance.allows(reason) or _join(port, unexplained, allowed)
     ):

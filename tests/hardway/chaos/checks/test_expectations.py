@@ -13,7 +13,7 @@ from hardway.chaos.checks.deployments import Look
 from hardway.chaos.checks.etcd.history import Event
 from hardway.chaos.checks.etcd.model import Response
 from hardway.chaos.checks.expectations import back, decide
-from hardway.chaos.checks.record import Backup, Reign, Run, Sample, Simulated, leaders
+from hardway.chaos.checks.record import NOT_UNDONE, Backup, CpuSample, Reign, Run, Sample, Simulated, leaders
 from tests.hardway.chaos import runs
 
 
@@ -74,8 +74,8 @@ def two_leaders_for_ever(run: Run) -> None:
     run.samples = [replace(one, role=1) if one.at >= 10 and one.host == "c0" else one for one in run.samples]
 
 
-def could_not_inject(run: Run) -> None:
-    run.strikes[0].error = "FaultError: nft: no"
+def could_not_undo(run: Run) -> None:
+    run.strikes[0].error = f"{NOT_UNDONE}: nft: no"
 
 
 def store_stands_still(run: Run) -> None:
@@ -96,7 +96,7 @@ def store_stands_still(run: Run) -> None:
             for batch in run.etcd.watches[0].batches
         ),
     )
-    run.etcd.calls = run.etcd.calls[:-1]
+    run.etcd.calls = run.etcd.calls[:-1] + runs.refused_puts(5, 15)
 
 
 def bare(event: Event) -> Event:
@@ -140,8 +140,8 @@ def backup_fails(run: Run) -> None:
         (a_worker_stays_mute, "recovered", "not seen: Service responds"),
         (no_leader_again, "recovered", "not seen: members agree"),
         (two_leaders_for_ever, "recovered", "not seen: members agree"),
-        (could_not_inject, "recovered", "partition c0: FaultError: nft: no"),
-        (store_stands_still, "writes-continue", "no write was acknowledged in 10.1 s"),
+        (could_not_undo, "recovered", "partition c0 at 4.4 s: could not be undone: nft: no"),
+        (store_stands_still, "writes-continue", "no write was acknowledged in 11.0 s"),
         (service_stands_still, "service-continues", "no response from the Service on w0"),
         (was_evicted, "pods-stay", "pod p2 was replaced"),
         (was_not_ready, "pods-ready", "only 2 pods were Ready"),
@@ -182,10 +182,58 @@ def test_a_fault_that_another_one_prevents_is_no_violation(
     name: str, targets: str, other: tuple[str, str], is_left_out: bool
 ) -> None:
     run = runs.good(expect=())
+    run.simulated = Simulated()
     runs.fault(run, *other, 6.0, 9.0)
     runs.fault(run, name, targets, 8.0, 8.0).error = "it has failed"
     evaluation = decide(run)
     assert (len(evaluation.left_out), evaluation.violated) == ((1, []) if is_left_out else (0, ["recovered"]))
+
+
+def test_a_fault_that_the_machine_could_not_inject_gives_no_verdict() -> None:
+    run = runs.good()
+    run.strikes[0].error = "nft: no"
+    evaluation = decide(run)
+    assert (evaluation.no_verdict, evaluation.violations) == (
+        "partition c0 could not be injected: nft: no",
+        0,
+    )
+
+
+def no_leader_to_kill(run: Run) -> None:
+    runs.fault(run, "kill", "", 21.0, 21.0).error = "nobody was leader/etcd for 20 s"
+
+
+@pytest.mark.parametrize(
+    ("spoil", "sample", "is_excused"),
+    [
+        (store_stands_still, CpuSample(4, 16, ran=0.3, waited=99.7), True),
+        (no_leader_to_kill, CpuSample(4, 16, ran=0.3, waited=99.7), True),
+        (service_stands_still, CpuSample(4, 16, ran=0.3, waited=99.7), True),
+        (store_stands_still, CpuSample(16, 29, ran=0.3, waited=99.7), False),  # at another time
+        (store_stands_still, CpuSample(4, 16, ran=10, waited=90), False),  # only busy
+        (store_stands_still, CpuSample(4, 16, ran=0.001, waited=1), False),  # nobody wanted to run
+        (lose_through_the_api, CpuSample(0, 30, ran=0.3, waited=99.7), False),
+        (backup_is_old, CpuSample(0, 30, ran=0.3, waited=99.7), False),
+    ],
+)
+def test_only_a_measured_lack_of_cpu_excuses_and_only_what_is_late(
+    spoil: Callable[[Run], None], sample: CpuSample, is_excused: bool
+) -> None:
+    run = runs.good()
+    spoil(run)
+    run.cpu = [sample]
+    evaluation = decide(run)
+    assert not evaluation.passed
+    assert ("only 0.3 % of the CPU" in evaluation.no_verdict) == is_excused
+    assert bool(evaluation.violations) != is_excused
+
+
+def test_a_scenario_that_starves_the_cluster_can_still_fail() -> None:
+    run = runs.good()
+    runs.fault(run, "starve", "c0 c1 c2 w0 w1 lb", 1, 20, percent=2)
+    run.cpu = [CpuSample(2, 18, ran=0.3, waited=99.7)]
+    was_evicted(run)
+    assert decide(run).violated == ["pods-stay"]
 
 
 def test_a_struck_worker_owes_no_response() -> None:
@@ -209,7 +257,10 @@ def test_how_long_until_each_part_was_back() -> None:
 
 def test_a_run_that_could_not_start_has_no_verdict() -> None:
     evaluation = decide(Run(runs.good().scenario, 1, broken="NotReady: the members"))
-    assert (evaluation.no_verdict, evaluation.violations) == ("NotReady: the members", 0)
+    assert (evaluation.no_verdict, evaluation.violations) == (
+        "the run could not start: NotReady: the members",
+        0,
+    )
     assert not evaluation.passed
 
 

@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from hardway.chaos.catalogue import SCHEDULABLE
-from hardway.chaos.checks import pods, writes
+from hardway.chaos.checks import pods, service, writes
 from hardway.chaos.checks.deployments import Look
 from hardway.chaos.checks.losses import EFFECTS
-from hardway.chaos.checks.outages import timeline
+from hardway.chaos.checks.outages import RETURN, timeline
 from hardway.chaos.checks.record import Backup, Outcome, Run, Sample
 from tests.hardway.chaos import runs
 
@@ -99,18 +99,63 @@ def test_a_write_can_collect_its_majority_across_two_outages() -> None:
         ([("delay", "c0", 1, 10, {"ms": 900})], "violated"),
         ([("delay", "c1", 1, 10, {"ms": 900})], "not judged"),  # it leads
         ([("starve", EVERYONE, 1, 60)], "not judged"),
+        ([("loss", "c0 c1 c2", 1, 10, {"percent": 1})], "violated"),
+        ([("loss", "c0 c1 c2", 1, 60, {"percent": 30})], "not judged"),
     ],
 )
 def test_when_etcd_owes_a_write(faults: list[Fault], expected: str) -> None:
     run = with_faults(*faults)
+    run.start, run.end = 1, run.healed + RETURN
+    run.etcd.calls = runs.refused_puts(0, 300)
     run.samples = [Sample(float(second), "c1", 1, 3, 0) for second in range(0, 300, 10)]
     assert verdict(writes.writes_continue(run, timeline(run))) == expected
 
 
 def test_a_write_after_a_kill_without_a_duration_counts() -> None:
     run = with_faults(("kill", "c0/etcdlite", 1, 1))
+    run.end = 6
     run.etcd.calls = [runs.put(2)]
     assert verdict(writes.writes_continue(run, timeline(run))) == "held"
+
+
+@pytest.mark.parametrize("start", [0, 5, 20, 31, 40, 50])
+@pytest.mark.parametrize(
+    ("seconds", "has_tried", "expected"), [(9, True, "violated"), (6, True, "held"), (9, False, "not judged")]
+)
+def test_a_gap_counts_wherever_clients_tried(
+    start: int, seconds: int, has_tried: bool, expected: str
+) -> None:
+    run = with_faults(("kill", "c0/etcdlite", 5, 40), ("kill", "w0/kubelet", 24, 24))
+    run.end = 60
+    run.etcd.calls = [runs.put(second) for second in range(60) if not start <= second < start + seconds]
+    if has_tried:
+        run.etcd.calls += runs.refused_puts(start, start + seconds)
+    assert verdict(writes.writes_continue(run, timeline(run))) == expected
+
+
+def test_a_lost_quorum_that_no_write_has_met_proves_nothing() -> None:
+    run = with_faults(("kill", "c0 c1", 1.2, 1.8))
+    run.etcd.calls = [runs.put(1), runs.put(2)]
+    assert verdict(writes.no_quorum_no_write(run, timeline(run))) == "not judged"
+
+
+@pytest.mark.parametrize(
+    ("host", "series", "expected"),
+    [
+        ("c0", "xx", "held"),
+        ("c0", "xxx", "violated"),
+        ("c0", "x..x..x..x..x", "violated"),
+        ("w1", "x.." * 15, "held"),  # one of the three pods is lost
+        ("w1", "x" * 25, "violated"),
+    ],
+)
+def test_the_service_may_lose_only_the_share_of_lost_pods(host: str, series: str, expected: str) -> None:
+    run = with_faults(("power-off", host, 1, 60))
+    run.service.looks = [Look(0.0, 3, PODS)]
+    run.service.responses = [
+        (tick / 2, "w0", mark == ".") for tick, mark in enumerate(series.center(120, "."))
+    ]
+    assert verdict(service.service_continues(run, timeline(run))) == expected
 
 
 @pytest.mark.parametrize(
@@ -162,8 +207,11 @@ def test_which_pods_must_stay(faults: list[Fault], expected: str) -> None:
 )
 def test_when_pods_must_move(faults: list[Fault], expected: str) -> None:
     run = with_faults(*faults)
-    run.service.looks = [Look(0.0, 3, PODS)]
+    run.service.looks = [Look(float(second), 3, PODS) for second in range(150)]
     assert verdict(pods.pods_moved(run, timeline(run))) == expected
+    if expected == "violated":
+        run.service.looks.append(Look(150.0, 3, MOVED))  # too late
+        assert verdict(pods.pods_moved(run, timeline(run))) == expected
 
 
 def test_pods_that_have_moved_and_a_node_that_had_none() -> None:
@@ -187,12 +235,13 @@ def test_pods_that_have_moved_and_a_node_that_had_none() -> None:
 def test_when_the_service_owes_a_response(fault: Fault, expected: str) -> None:
     run = with_faults(fault)
     run.service.looks = [Look(0.0, 3, PODS)]
+    run.start, run.end = 1, run.healed + RETURN
     run.service.responses = [(tick / 2, worker, False) for tick in range(600) for worker in run.workers]
-    assert verdict(pods.service_continues(run, timeline(run))) == expected
+    assert verdict(service.service_continues(run, timeline(run))) == expected
 
 
-@pytest.mark.parametrize(("fault", "expected"), [("power-off", "not judged"), ("pause", "violated")])
+@pytest.mark.parametrize(("fault", "expected"), [("power-off", "held"), ("pause", "violated")])
 def test_only_a_loss_of_power_excuses_a_restart(fault: str, expected: str) -> None:
     run = with_faults((fault, "w0", 1, 3))
-    run.service.looks = [Look(0.0, 3, PODS), replace(Look(20.0, 3, PODS), restarts=2)]
+    run.service.looks = [Look(0.0, 3, PODS), replace(Look(20.0, 3, PODS), restarts={"w0": 2})]
     assert verdict(pods.no_restart(run, timeline(run))) == expected

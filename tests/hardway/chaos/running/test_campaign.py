@@ -69,7 +69,7 @@ def test_a_run_without_a_verdict_does_not_pass(tmp_path: Path, capsys: pytest.Ca
     said = capsys.readouterr().out
     assert "\nno verdict for 1 scenario, " in said
     assert "violation" not in said
-    assert "No verdict: 1 of 1 runs could not start" in (tmp_path / "r.html").read_text()
+    assert "No verdict for 1 of 1 runs" in (tmp_path / "r.html").read_text()
 
 
 def test_ctrl_c_reports_what_is_done(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -37,8 +37,9 @@ SHARE_OF_LONG = 0.025
 # A long fault hardly ever hits a worker by chance, and only then `pods-moved` has something to judge.
 LOSES_A_WORKER = 20  # each such seed
 LOSSES = (("power-off", "any-worker"), ("partition", "any-worker"), ("kill", "any-worker/kubelet"))
+ROLES = ("everyone", "controllers", "controllers", "workers", "balancer", "controllers,balancer")
 TEXTS = {
-    "from": ("everyone", "controllers", "controllers", "workers", "balancer", "controllers,balancer", *HOSTS),
+    "from": (*ROLES, *HOSTS, "leader", "follower", "any-worker"),
     "workload": ("all", "web"),
 }
 NUMBERS = {"port": (6443, 6443, 2379, 2380), "seconds": (-3600, -20, 2, 90, 3600), "leave": (0,)}

@@ -1,0 +1,103 @@
+"""The expectation that the load's Service goes on during faults. Pure.
+
+kube-proxy sends each request to a random pod, which a fault may have taken. So a failure alone proves
+nothing. Nor does a response: it may come from the only pod that is still reached. The Service is accused if
+far more requests fail in some time than the lost pods explain.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from hardway.chaos.checks import pods
+from hardway.chaos.checks.gaps import Interval
+from hardway.chaos.checks.losses import CONTAINERS, CPU, POWER
+from hardway.chaos.checks.outages import Period, Timeline
+from hardway.chaos.checks.record import Outcome, Run
+
+BAD_LUCK = 1e-6  # the chance of so many failures, below which we accuse the Service
+STRAY = 0.005  # the share of requests that may fail without any cause; three in a row are then too many
+ON_A_BAD_LINK = 0.5  # the share of requests that may time out on a slow or lossy link
+LONGEST_SERIES = 200  # of requests that are judged together
+
+
+class Request(NamedTuple):
+    """One request that could have had a response. `risk` is the highest chance that the faults lose it."""
+
+    period: Period
+    responded: bool
+    risk: float
+
+
+def service_continues(run: Run, timeline: Timeline) -> Outcome:
+    """Judge the worst series of requests of each worker."""
+    judged, late = 0, {}
+    for worker in run.workers:
+        requests = list(_requests(run, timeline, worker))
+        judged += sum(each.responded for each in requests if each.period.possible)
+        if series := _worst_series(requests):
+            period = timeline.during(series[0].period.start, series[-1].period.end)
+            failed = sum(not each.responded for each in series)
+            text = (
+                f"{period.causes}: no response from the Service on {worker} to {failed} of {len(series)} "
+                f"requests in {period.seconds:.1f} s, from {period.start - run.start:.1f} s on; "
+                f"the faults explain about {int(sum(each.risk for each in series))}"
+            )
+            late[text] = Interval(period.start, period.end)
+            judged += failed
+    return Outcome.of_deadlines(late, judged, "no fault left a worker with a way to a pod for long enough")
+
+
+def _requests(run: Run, timeline: Timeline, worker: str) -> Iterator[Request]:
+    """List the requests of a worker that had a way to some pod. Each was sent after the end of the last."""
+    nodes, until = pods.first_pods(run), pods.promised_until(run, timeline)
+    sent, has_rules = run.start, True
+    for at, host, responded in run.service.responses:
+        if host != worker or not run.start < at <= run.end:
+            continue
+        period = timeline.during(sent, at)
+        sent = at
+        # A loss of power takes kube-proxy's rules, and starved pods fail their probes.
+        # Afterwards, only a response shows that the rules lead to pods again.
+        has_rules = (has_rules or responded) and not period.possible.lacks(worker, POWER, CPU)
+        risk = _risk(nodes, until, worker, period)
+        if has_rules and risk < 1 and not period.possible.lacks(worker, "kubeproxy", CONTAINERS):
+            yield Request(period, responded, max(risk, STRAY))
+
+
+def _risk(nodes: Mapping[str, str], until: Mapping[str, float], worker: str, period: Period) -> float:
+    """Give the highest share of a worker's requests that the faults can lose."""
+    lost = period.possible
+    kept = [nodes[uid] for uid, moment in until.items() if moment > period.end]
+    reached = 0.0
+    for node in kept:
+        if lost.connects(worker, node) and not lost.lacks(node, CONTAINERS):
+            has_bad_link = node != worker and (worker in lost.delays or node in lost.delays)
+            reached += 1 - ON_A_BAD_LINK if has_bad_link else 1
+    endpoints = 2 * len(nodes) - len(kept)  # a pod that was given up may have a successor
+    return 1 - reached / endpoints if endpoints else 1.0
+
+
+def _worst_series(requests: Sequence[Request]) -> Sequence[Request]:
+    """Find the consecutive requests whose failures are the least likely. Empty if bad luck explains all."""
+    worst, lowest = slice(0), math.log(BAD_LUCK)
+    for first in (index for index, request in enumerate(requests) if not request.responded):
+        failed, expected = 0, 0.0
+        for count, request in enumerate(requests[first : first + LONGEST_SERIES], start=1):
+            failed += not request.responded
+            expected += request.risk
+            if (chance := _log_chance(count, failed, expected)) < lowest:
+                worst, lowest = slice(first, first + count), chance
+    return requests[worst]
+
+
+def _log_chance(count: int, failed: int, expected: float) -> float:
+    """Give the logarithm of the chance that so many of `count` requests fail, by the Chernoff bound."""
+    if failed <= expected:
+        return 0.0
+    chance = failed * math.log(expected / failed)
+    if responded := count - failed:
+        chance += responded * math.log((count - expected) / responded)
+    return chance
