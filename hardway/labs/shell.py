@@ -8,7 +8,7 @@ from pathlib import Path
 
 from deploy.plan.state import State
 from deploy.topology import DEFAULT_NAME
-from hardway.labs import ownstate
+from hardway.labs import ownstate, text
 
 FUNCTIONS = r"""
 lab_exec() {  # HOST PROGRAM ARGUMENT...: the same as `hardway exec`, and quicker
@@ -45,6 +45,15 @@ send() {  # HOSTS FOLDER FILE...: like scp. The files keep their modes.
             lab_exec "$host" bash -ec 'mkdir -p "$0"; tar -x -C "$0"' "$2") || return
     done
 }
+lab_prints() {  # TEXT COMMAND...: runs the command, and succeeds if its output contains the text
+    local printed
+    printed=$("${@:2}" 2>&1) || true
+    echo "$printed"
+    grep -q -- "$1" <<< "$printed"
+}
+wait_for() {  # TEXT COMMAND...: like retry, until the output contains the text, which is a pattern of grep
+    retry lab_prints "$@" || { echo "wait_for: the output still lacks '$1'" >&2; return 1; }
+}
 retry() {  # COMMAND...: repeats it until it succeeds, for at most two minutes. Prints the last attempt.
     local said end=$((SECONDS + 120))
     until said=$("$@" 2>&1); do
@@ -68,4 +77,5 @@ def environment(chosen: Path | None) -> tuple[str, str]:
     lines.append(f'[ "${{PATH%%:*}}" = {programs} ] || export PATH={programs}:"$PATH"')
     lines.append(f"export HARDWAY_STATE={shlex.quote(str(state.root))}")
     lines.append(f"export KUBECONFIG={shlex.quote(str(state.exported_kubeconfig))}")
+    lines.append(f"LABS={shlex.quote(str(text.DIRECTORY))}")
     return "\n".join(lines) + FUNCTIONS, warning
