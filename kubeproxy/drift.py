@@ -35,8 +35,8 @@ def differing(written: Mapping[str, list[Terms]], listed: Mapping[str, list[Term
 
 _PROTOCOL_NUMBERS = {"tcp": "6", "udp": "17", "sctp": "132"}
 _PROTOCOL_NAME = re.compile(r"(?<= )(tcp|udp|sctp)(?= )")
-_LISTED_OBJECT = re.compile(r"^\t(chain|set|map) (\S+) \{\n(.*?)^\t\}", re.MULTILINE | re.DOTALL)
-_LISTED_ELEMENTS = re.compile(r"elements = (\{.*?\})", re.DOTALL)
+LISTED_OBJECT = re.compile(r"^\t(chain|set|map) (\S+) \{\n(.*?)^\t\}", re.MULTILINE | re.DOTALL)
+LISTED_ELEMENTS = re.compile(r"elements = (\{.*?\})", re.DOTALL)
 _ADDRESS_MATCH = re.compile(r"([sd]addr (?:!= )?)(\{[^}]*\}|[\da-f]*[.:][\da-f.:/-]+)")
 _MARK_OPERATION = re.compile(r"mark ([&|^]) (0x[0-9a-f]+)( [=!]=)?")
 _NFT_TERM = re.compile(
@@ -68,14 +68,14 @@ def nft_written(transaction: str) -> Contents:
 def nft_listed(listing: str) -> Contents:
     """The table in the output of `nft --numeric-priority list table`."""
     contents: Contents = {}
-    for kind, name, body in _LISTED_OBJECT.findall(listing):
+    for kind, name, body in LISTED_OBJECT.findall(listing):
         if kind == "chain":
             if body:
                 contents[f"chain {name}"] = [_nft_rule(line) for line in body.splitlines()]
             continue
         # The kernel itself fills the sets for session affinity.
         is_dynamic = "\tflags dynamic" in body
-        elements = _LISTED_ELEMENTS.search(body)
+        elements = LISTED_ELEMENTS.search(body)
         if elements and not is_dynamic:
             contents[f"elements of {name}"] = [_nft_elements(elements[1])]
     return contents

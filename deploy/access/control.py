@@ -128,6 +128,16 @@ class Control:
             raise PermissionError(f"host {self.host} was started by an earlier version: use sudo")
         return socket.socket(fileno=descriptors[0])
 
+    def inspect(self, argument: str, timeout: float) -> str:
+        """Run `deploy.hosts.inspection` on the host; return its output. Raises HostDown, Refused, OSError."""
+        with self._send(_request("inspect", {"argument": argument})) as connection:
+            connection.settimeout(timeout)
+            with connection.makefile(errors="replace") as stream:
+                output = stream.read()
+        if output.startswith('{"error"'):
+            raise Refused("an earlier version has started it; `hardway down` and `hardway up` renew it")
+        return output
+
     def stop(self, unit: str, number: int = signal.SIGTERM) -> None:
         """Stop a unit and wait until it has exited. Raises HostDown, Refused."""
         self.call("stop", unit=unit, signal=number)

@@ -10,10 +10,12 @@ import gc
 import importlib
 import os
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Collection, Iterable
 from dataclasses import replace
+from pathlib import Path
 from typing import Any, NoReturn
 
 from componentbase import linux, metrics
@@ -141,3 +143,14 @@ def run_before(unit: Unit) -> int:
             print(f"ExecStartPre={program} has failed", file=sys.stderr)
             return max(code, 1)
     return 0
+
+
+def inspection(argument: str, client: socket.socket) -> None:
+    """Start the inspection, which prints to the client. pid 1 collects it like any orphan. Raises OSError.
+
+    The supervisor starts it, because the cluster's user may lack the right to enter the host.
+    """
+    client.setblocking(True)
+    argv = [sys.executable, "-I", "-S", str(Path(__file__).with_name("inspection.py")), argument]
+    outputs = [(os.POSIX_SPAWN_DUP2, client.fileno(), descriptor) for descriptor in (1, 2)]
+    os.posix_spawn(sys.executable, argv, os.environ, file_actions=outputs)

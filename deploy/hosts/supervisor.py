@@ -491,6 +491,9 @@ class Supervisor:
                         return
                     try:
                         request = json.loads(line)
+                        if request.get("command") == "inspect":
+                            launch.inspection(str(request.get("argument")), connection)
+                            return
                         if request.get("command") == "reserve":
                             response = self._reserve(request, connection)
                         else:

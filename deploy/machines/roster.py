@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 from pathlib import Path
+from typing import Any
 
 from deploy.access.api import Api
 from deploy.machines import approval
@@ -15,20 +17,30 @@ def workers(topology: Topology, admin: Path) -> list[Host]:
     hosts = list(topology.nodes)
     if not admin.exists():  # before the first `up`
         return hosts
-    api, known = Api.from_kubeconfig(admin), {host.name for host in hosts}
-    found = approval.addresses(api.get("/api/v1/nodes")["items"])
-    others = [name for name, addresses in found.items() if addresses and name not in known]
-    hosts += [joined(topology, api, name) for name in others]
-    api.close()
-    return hosts
+    with contextlib.closing(Api.from_kubeconfig(admin)) as api:
+        return hosts + joined_among(topology, api.get("/api/v1/nodes")["items"])
+
+
+def joined_among(topology: Topology, nodes: list[Any]) -> list[Host]:
+    """The hosts of those nodes that the topology does not have."""
+    known = {host.name for host in topology.nodes}
+    found = approval.addresses(nodes).items()
+    return [
+        _host(topology, name, min(addresses)) for name, addresses in found if addresses and name not in known
+    ]
 
 
 def joined(topology: Topology, api: Api, name: str) -> Host:
-    """The host of a worker that joined by itself. Its machine is reached as the other hosts are."""
+    """The host of a worker that joined by itself."""
     found = approval.addresses(api.get("/api/v1/nodes")["items"]).get(name)
     if not found:
         raise ValueError(f"no host and no node is called {name!r}")
-    address, user = min(found), user_of(topology.hosts[0])
+    return _host(topology, name, min(found))
+
+
+def _host(topology: Topology, name: str, address: str) -> Host:
+    """Its machine is reached as the other hosts are."""
+    user = user_of(topology.hosts[0])
     return Host(name, "worker", address, machine=f"ssh://{user}@{address}" if user else f"ssh://{address}")
 
 

@@ -34,10 +34,10 @@ from deploy.access.api import Api
 from deploy.gateway.services import HOST_PORT, ON_LOCALHOST
 from deploy.gateway.urls import Row
 from deploy.topology import Topology
+from hardway.probes.snapshot import Snapshot, snapshot
 from hardway.trace import ingress
 from hardway.trace import packet as packets
 from hardway.trace.packet import Trace, TraceError
-from hardway.trace.snapshot import Snapshot, snapshot
 
 PROXY = "proxy"
 PORTS = {"http": 80, "https": 443}

@@ -28,7 +28,7 @@ from deploy.access.api import Api
 from deploy.gateway.plan import INTERFACE, LINK_LOCAL
 from deploy.plan.state import State
 from deploy.topology import Topology
-from hardway.trace.snapshot import Snapshot, pod_addresses, snapshot
+from hardway.probes.snapshot import Snapshot, pod_addresses, snapshot
 from kubeproxy import iptables_compiler, policy
 from kubeproxy.compiler import Settings, compile_rules
 from kubeproxy.family import IPV4, IPV6, IPFamily, host_port

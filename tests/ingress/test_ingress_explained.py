@@ -12,10 +12,10 @@ from controllers.ingress import classes, conditions
 from controllers.ingress.cache import Cache
 from controllers.ingress.model import Ref
 from controllers.ingress.plan import compute_plan
+from hardway.probes.snapshot import Snapshot
 from hardway.trace import http
 from hardway.trace import ingress as listeners
 from hardway.trace.packet import Trace, TraceError
-from hardway.trace.snapshot import Snapshot
 from hardway.why import ingresses as why
 from kubeclient import resources as r
 from tests.controllers.make import changed

@@ -11,8 +11,8 @@ import yaml
 
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, closed_by, parse
+from hardway.probes.snapshot import Snapshot
 from hardway.trace.packet import PROXY_CONFIG, TraceError, follow, parse_end, proxy_modes
-from hardway.trace.snapshot import Snapshot
 from kubeproxy.family import IPV4, IPV6, IPFamily
 
 OPEN = parse(yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text()))

@@ -33,7 +33,7 @@ from hardway.console import view
 from hardway.console.faults import Refused
 from hardway.console.remote import MachineFaults, MachineHosts
 from hardway.console.watcher import Reading
-from hardway.trace.snapshot import PATHS
+from hardway.probes.snapshot import PATHS
 from kubeclient.resources import NODES
 from pki import layout
 from tests.deploy import archives

@@ -1,16 +1,22 @@
-"""The API objects that `hardway trace` works on, read once."""
+"""The API objects that decide the way of packets, read once."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any
 
+from apimachinery import objects as o
+from apimachinery import selectors
 from apimachinery.api import EndpointSlice, Namespace, NetworkPolicy, Node, Pod, Service, ServiceCIDR
-from apimachinery.objects import Object, ObjectT
+from apimachinery.objects import AnyObject, Object, ObjectT
 from deploy.access.api import Api, APIError
 
 SERVICE_LABEL = "kubernetes.io/service-name"
+SETTLING = 5.0
+"""Seconds in which a node follows a change. Until then, a difference is no problem."""
+JOINING = 10.0  # seconds in which a new node gets its routes and rules
 PATHS = {
     "nodes": "/api/v1/nodes",
     "pods": "/api/v1/pods",
@@ -33,6 +39,7 @@ class Snapshot:
     endpoint_slices: list[EndpointSlice] = field(default_factory=list)
     policies: list[NetworkPolicy] = field(default_factory=list)
     service_cidrs: list[ServiceCIDR] = field(default_factory=list)
+    now: float = 0.0  # the API's time, in seconds since the epoch
 
     def service(self, namespace: str, name: str) -> Service | None:
         return _named(self.services, namespace, name)
@@ -44,12 +51,14 @@ class Snapshot:
         return next((each for each in self.nodes if each["metadata"]["name"] == name), None)
 
     def slices(self, namespace: str, name: str) -> list[EndpointSlice]:
-        return [
-            each
-            for each in self.endpoint_slices
-            if each["metadata"]["namespace"] == namespace
-            and (each["metadata"].get("labels") or {}).get(SERVICE_LABEL) == name
-        ]
+        return self._slices_by_service.get((namespace, name), [])
+
+    @cached_property
+    def _slices_by_service(self) -> dict[tuple[str, str], list[EndpointSlice]]:
+        found: dict[tuple[str, str], list[EndpointSlice]] = {}
+        for each in self.endpoint_slices:
+            found.setdefault((o.namespace(each), o.labels(each).get(SERVICE_LABEL, "")), []).append(each)
+        return found
 
     def has_namespace(self, namespace: str) -> bool:
         return any(each["metadata"]["name"] == namespace for each in self.namespaces)
@@ -77,6 +86,60 @@ class Snapshot:
         alive = [each for each in found if each["status"].get("phase") not in ("Succeeded", "Failed")]
         return alive[0] if alive else None
 
+    def pods_on(self, node: str) -> list[Pod]:
+        """List the pods of a node that run with an address of their own, and are not being deleted."""
+        return self._pods_by_node.get(node, [])
+
+    @cached_property
+    def _pods_by_node(self) -> dict[str, list[Pod]]:
+        found: dict[str, list[Pod]] = {}
+        for pod in self.pods:
+            is_running = o.status(pod).get("phase") == "Running" and not o.is_terminating(pod)
+            if is_running and pod_addresses(pod) and not pod["spec"].get("hostNetwork"):
+                found.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
+        return found
+
+    def pods_behind(self, service: Service) -> list[Pod]:
+        """List the pods that are ready endpoints of a Service."""
+        addresses = {
+            address
+            for each in self.slices(o.namespace(service), o.name(service))
+            for endpoint in each.get("endpoints") or ()
+            if o.dig(endpoint, "conditions", "ready") is not False
+            for address in endpoint["addresses"]
+        }
+        pods = (pod for on_node in self._pods_by_node.values() for pod in on_node)
+        return [pod for pod in pods if addresses.intersection(pod_addresses(pod))]
+
+    def isolating(self, pod: Pod, direction: str) -> list[NetworkPolicy]:
+        """List the policies that select a pod for `Ingress` or `Egress`."""
+        return [policy for policy in self.policies if isolates(policy, pod, direction)]
+
+    def is_settled(self, obj: AnyObject) -> bool:
+        """True if the nodes have had time to follow the object's last change."""
+        return self.now - last_change(obj) > SETTLING
+
+    def has_settled_endpoints(self, service: Service) -> bool:
+        slices = self.slices(o.namespace(service), o.name(service))
+        return self.is_settled(service) and all(map(self.is_settled, slices))
+
+    def is_new(self, node: Node) -> bool:
+        return self.now - o.created_at(node) < JOINING
+
+
+def isolates(policy: AnyObject, pod: AnyObject, direction: str) -> bool:
+    """True if a policy selects a pod for `Ingress` or `Egress`."""
+    if o.spec(pod).get("hostNetwork") or o.namespace(policy) != o.namespace(pod):
+        return False
+    selector = selectors.label_selector_from(o.spec(policy).get("podSelector") or {})
+    return direction in o.spec(policy).get("policyTypes", ()) and selector.matches(o.labels(pod))
+
+
+def last_change(obj: AnyObject) -> float:
+    """Find the time of the last write to an object."""
+    writes = (o.parse_time(each.get("time")) for each in o.meta(obj).get("managedFields") or ())
+    return max([o.created_at(obj), *writes])
+
 
 def pod_addresses(pod: Pod) -> list[str]:
     """One for each family."""
@@ -87,7 +150,7 @@ def pod_addresses(pod: Pod) -> list[str]:
 
 
 def snapshot(api: Api) -> Snapshot:
-    """Read all objects that a trace needs. Raises Unreachable, APIError."""
+    """Read all these objects. Raises Unreachable, APIError."""
     found: Mapping[str, list[Any]] = {name: _items(api, path) for name, path in PATHS.items()}
     return Snapshot(
         nodes=found["nodes"],
@@ -97,6 +160,7 @@ def snapshot(api: Api) -> Snapshot:
         endpoint_slices=found["slices"],
         policies=found["policies"],
         service_cidrs=found["service_cidrs"],
+        now=api.date,
     )
 
 

@@ -1,0 +1,257 @@
+"""Compares the facts of the hosts with the API's objects. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from ipaddress import ip_address
+from typing import NamedTuple
+
+from apimachinery import nodenetwork
+from apimachinery import objects as o
+from apimachinery.api import Pod, Service
+from deploy.hosts.inspection import NOT_TRIED
+from deploy.topology import ROUTER, Topology
+from hardway.probes import network
+from hardway.probes.facts import Attempt, Finding, HostFacts, PodNetwork, Topic
+from hardway.probes.rules import Endpoint, Rules
+from hardway.probes.snapshot import Snapshot, pod_addresses
+from kubeproxy import policy
+from kubeproxy.family import FAMILIES, IPV4, IPFamily, host_port, of_address
+from kubeproxy.model import ServicePort, location_of, service_ports
+
+PROXY, POLICY_AGENT = "kubeproxy", "networkpolicy"
+MAPS = {"Ingress": policy.TO_PODS, "Egress": policy.FROM_PODS}
+START_AGENT = (
+    "Beside another proxy, start the policy agent there: "
+    f"`cp /etc/hardway/given/{POLICY_AGENT}.service /etc/systemd/system/; "
+    f"systemctl enable --now {POLICY_AGENT}`."
+)
+
+
+class End(NamedTuple):
+    """One end of a connection: a host, or with `pod` a pod on it."""
+
+    host: str
+    address: str
+    pod: str = ""
+
+    @classmethod
+    def of(cls, pod: Pod, family: IPFamily = IPV4) -> End:
+        addresses = family.addresses(pod_addresses(pod))
+        name = "" if pod["spec"].get("hostNetwork") else o.key(pod)
+        return cls(pod["spec"]["nodeName"], addresses[0] if addresses else "", name)
+
+    def __str__(self) -> str:
+        return f"pod {self.pod} on {self.host}" if self.pod else self.host
+
+
+@dataclass(frozen=True)
+class Observation:
+    """The API's objects, and the hosts at about the same moment.
+
+    `missed` says for each host without facts why it has none. `daemons` are the findings on hosts and units.
+    """
+
+    topology: Topology
+    objects: Snapshot
+    facts: Mapping[str, HostFacts]
+    missed: Mapping[str, str] = field(default_factory=dict)
+    daemons: Sequence[Finding] = ()
+
+    @cached_property
+    def rules(self) -> dict[str, Rules]:
+        return {name: Rules(facts) for name, facts in self.facts.items()}
+
+    @property
+    def families(self) -> Sequence[IPFamily]:
+        return FAMILIES if self.topology.network.ipv6 else (IPV4,)
+
+    @property
+    def has_our_network(self) -> bool:
+        """False if the user has installed the pod network. That may have any ranges and routes."""
+        return self.topology.network.has_pod_network and not self.topology.is_bare
+
+    def outcome(self, host: str, attempt: Attempt) -> str:
+        return self.facts[host].outcomes.get(attempt, NOT_TRIED) if host in self.facts else NOT_TRIED
+
+    def inside(self, end: End) -> PodNetwork | None:
+        return self.facts[end.host].pods.get(end.address) if end.host in self.facts else None
+
+    def down(self, host: str) -> list[Finding]:
+        return [each for each in self.daemons if (each.host, each.topic) == (host, Topic.HOST) and each.fatal]
+
+    def _blame(self, finding: Finding, *units: str) -> Finding:
+        """Put the daemon that writes some rules before a finding on those rules, if it does not work."""
+        for each in self.daemons:
+            if each.host == finding.host and each.unit in units:
+                return replace(finding, text=f"{each.text}; {finding.text}", cure=each.cure, unit=each.unit)
+        return finding
+
+    # -- settings and routes
+
+    def settings(self, host: str, family: IPFamily) -> Iterator[Finding]:
+        """Check the links of a host, and that a node or the router forwards."""
+        if facts := self.facts.get(host):
+            yield from network.links(facts)
+            forwards = host == ROUTER or self.objects.pods_on(host)
+            if forwards and (finding := network.forwarding(facts, family)):
+                yield finding
+
+    def bridge_filter(self, node: str, family: IPFamily) -> Iterator[Finding]:
+        has_rules = node in self.facts and self.topology.network.proxy_mode != "userspace"
+        if has_rules and (finding := network.bridge_filter(self.facts[node], family)):
+            yield finding
+
+    def _range(self, node: str, family: IPFamily) -> nodenetwork.Network | None:
+        ranges = nodenetwork.pod_networks(self.objects.node(node) or {}) if self.has_our_network else ()
+        return next((each for each in ranges if each.version == family.version), None)
+
+    def pod_range(self, node: str, family: IPFamily) -> Iterator[Finding]:
+        pods = self._range(node, family)
+        if pods and node in self.facts and (finding := network.pod_range(self.facts[node], str(pods))):
+            yield finding
+
+    def routes(self, start: str, end: End) -> Iterator[Finding]:
+        """Check the way from a host to a pod."""
+        family = of_address(end.address)
+        pods = self._range(end.host, family)
+        if not pods or not end.pod or not end.address:
+            return
+        if ip_address(end.address) not in pods:
+            yield from self.pod_range(end.host, family)
+            text = f"pod {end.pod} has the address {end.address}, outside the node's podCIDR {pods}"
+            yield Finding(Topic.POD_RANGE, end.host, text, "No route leads there. Delete the pod.")
+            return
+        for host in (start, end.host):
+            if finding := network.route(self.facts, host, end.host, pods, end.address):
+                yield finding
+
+    # -- rules
+
+    def ports(self, node: str, service: Service, family: IPFamily) -> list[ServicePort]:
+        """Compute the ports of a Service's cluster IP, as a node should have them."""
+        registered = self.objects.node(node)
+        if registered is None:
+            return []
+        slices = self.objects.slices(o.namespace(service), o.name(service))
+        ports = service_ports(service, slices, location_of(registered, family), family)
+        return [port for port in ports if port.cluster_ip]
+
+    def service_rules(self, node: str, port: ServicePort) -> Iterator[Finding]:
+        """Check that a node leads a port of a Service to its endpoints, and to nothing else."""
+        if node not in self.facts or not self._has_kube_proxy(node):
+            return
+        real = self.rules[node].endpoints(port.cluster_ip, port.protocol, port.port)
+        wanted = {(each.ip, each.port) for each in port.internal_endpoints}
+        if real is None or real == wanted:
+            return
+        what = f"Service {port.namespace}/{port.name} ({host_port(port.cluster_ip, port.port)})"
+        text = f"the kernel has no rule of kube-proxy for {what}"
+        if real:
+            text = f"kube-proxy's rules lead {what} to {_listed(real)}, but it has {_listed(wanted)}"
+        cure = f"A restart writes all rules again: `hardway exec {node} -- systemctl restart kube-proxy`."
+        is_harmful = not real or not real <= wanted
+        yield self._blame(Finding(Topic.SERVICE_RULES, node, text, cure, PROXY, is_harmful), PROXY)
+
+    def _has_kube_proxy(self, node: str) -> bool:
+        if self.topology.is_bare:
+            return any(each.name == "kube-proxy" for each in self.facts[node].processes)
+        return self.topology.network.has_proxy
+
+    def policy_rules(self, pod: Pod, direction: str, family: IPFamily) -> Iterator[Finding]:
+        """Check that the node of a pod isolates it, if a policy asks for that."""
+        end, policies = End.of(pod, family), self.objects.isolating(pod, direction)
+        if not policies or not end.address or end.host not in self.facts:
+            return
+        if end.address in self.rules[end.host].isolated(family, MAPS[direction]):
+            return
+        name, topic = f"NetworkPolicy {o.key(policies[0])}", Topic.POLICY_RULES
+        if self.topology.network.proxy_mode == "userspace":
+            text = f"{name} is not enforced: the proxy's mode userspace has no packet filter"
+            yield Finding(topic, end.host, text, fatal=False)
+        elif self.topology.is_bare or self.facts[end.host].nftables is None:
+            text = f"no rule of ours was seen for {name}; only a network plugin may enforce it"
+            yield Finding(topic, end.host, text, fatal=False)
+        else:
+            text = f"{name} is not enforced: the kernel has no rule that isolates pod {end.pod}"
+            cure = f"Our kube-proxy writes the rules again within 30 s. {START_AGENT}"
+            yield self._blame(Finding(topic, end.host, text, cure), POLICY_AGENT, PROXY)
+
+    def _outdated_policies(self, end: End, direction: str) -> Iterator[Finding]:
+        """Find rules that drop the packets of a pod, although the API's policies do not ask for that."""
+        pod = self.objects.pod_at(end.address)
+        if pod is None or not end.pod or end.host not in self.facts:
+            return
+        rules = self.rules[end.host]
+        is_isolated = end.address in rules.isolated(of_address(end.address), MAPS[direction])
+        is_unknown = direction == "Ingress" and rules.drops_as_unknown(end.address)
+        if is_unknown or (is_isolated and not self.objects.isolating(pod, direction)):
+            text = f"its policy rules for pod {end.pod} are out of date"
+            yield self._blame(Finding(Topic.POLICY_RULES, end.host, text), POLICY_AGENT, PROXY)
+
+    def idle_agents(self, node: str) -> list[Finding]:
+        """List the daemons of a node that should write its rules, and do not work."""
+        return [each for each in self.daemons if each.host == node and each.unit in (POLICY_AGENT, PROXY)]
+
+    # -- connections
+
+    def obstacles(self, source: End, target: End, *, is_translated: bool = False) -> Iterator[Finding]:
+        """Find what surely stops a connection, in the order of its hops. The way of the replies is last."""
+        family = of_address(target.address)
+        is_bridged = source.host == target.host and source.pod and target.pod
+        yield from self.down(source.host)
+        yield from self.down(target.host)
+        if is_bridged and is_translated:
+            yield from self.bridge_filter(source.host, family)
+        if source.host != target.host:
+            yield from self._as_gateway(source)
+            if source.pod and target.pod and not self.topology.network.is_overlay:
+                yield from self.settings(ROUTER, family)
+            yield from self.routes(source.host, target)
+            yield from self._as_gateway(target)
+        if is_bridged or source.host != target.host:  # a node always reaches its own pods
+            yield from self._outdated_policies(source, "Egress")
+            yield from self._outdated_policies(target, "Ingress")
+        if source.host != target.host:
+            yield from self.routes(target.host, source)
+
+    def _as_gateway(self, end: End) -> Iterator[Finding]:
+        """Check the way between a pod and the wire of its node."""
+        if end.pod:
+            if (inside := self.inside(end)) and not inside.has_default_route:
+                yield Finding(Topic.ROUTE, end.host, f"pod {end.pod} has no default route", "Delete the pod.")
+            yield from self.settings(end.host, of_address(end.address))
+
+    def suspects(self, source: End, target: End) -> Iterator[Finding]:
+        """Find what may stop a connection. Foreign rules are not interpreted, so only an attempt can tell."""
+        hosts = [source.host] if source.host == target.host else [source.host, ROUTER, target.host]
+        for host in filter(self.facts.__contains__, hosts):
+            yield from self.settings(host, of_address(target.address))
+            yield from network.bridge_ports(self.facts[host])
+            yield from self.rules[host].firewalls()
+        yield from self._as_gateway(source)
+        yield from self.routes(source.host, target)
+        for end in (source, target):
+            if end.pod and self.objects.policies:
+                yield from self.idle_agents(end.host)
+
+    def listener(self, target: End, port: int) -> Iterator[Finding]:
+        """Check that a program listens on a TCP port of a pod's address."""
+        inside = self.inside(target)
+        if inside is None:
+            return
+        accepted = {target.address, f"::ffff:{target.address}", "::"}
+        if of_address(target.address) is IPV4:
+            accepted.add("0.0.0.0")
+        if not any(address in accepted and number == port for address, number in inside.listeners):
+            text = f"nothing listens on {host_port(target.address, port)}"
+            if target.pod:
+                text += f" in pod {target.pod}, which listens on {_listed(inside.listeners, 'no port')}"
+            yield Finding(Topic.CONNECTION, target.host, text, "Correct the port, or the program's address.")
+
+
+def _listed(endpoints: Iterable[Endpoint], nothing: str = "no endpoint") -> str:
+    shown = sorted(host_port(*each) for each in endpoints)
+    return ", ".join([*shown[:3], *(["..."] if shown[3:] else [])]) or nothing

@@ -1,0 +1,139 @@
+"""Reads the packet filter of a host: where a Service leads, which pods are isolated, what else drops. Pure.
+
+The real kube-proxy names its chains in another way than ours. So no name counts here. The rules of nftables
+and of iptables become one graph, and a search from the kernel's hook collects the endpoints that it reaches.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+from ipaddress import IPv4Address
+from typing import NamedTuple
+
+from hardway.probes.facts import Finding, HostFacts, Topic
+from kubeproxy import drift, nftables, policy
+from kubeproxy.family import FAMILIES, IPFamily, of_address
+
+Endpoint = tuple[str, int]
+HOOK = "PREROUTING"
+PROTOCOLS = {"6": "tcp", "17": "udp", "132": "sctp"}  # the tools print numbers without /etc/protocols
+# The tables of the cluster's daemons, and those in which nftables holds the rules of iptables.
+_KNOWN_TABLE = re.compile(r"\S+ (kube-|kubelet-|cni_|hardway-(?!chaos)).*|ip6? (nat|filter|raw|mangle)")
+_TABLE = re.compile(r"^table (\S+ \S+) \{[^\n]*\n(.*?)^\}", re.MULTILINE | re.DOTALL)
+_ADDRESS = r"\d+\.\d+\.\d+\.\d+|[\da-f]*:[\da-f:]*:[\da-f]*"
+_ENDPOINT = re.compile(rf"(?:\bto|-destination| :) \[?({_ADDRESS})(?:\]?:| \. )(\d+)")
+_NEXT = re.compile(r"(?:\bjump |\bgoto |@|-[jg] )([^\s,]+)")
+
+
+class _Edge(NamedTuple):
+    """A rule or an element of a map. Its protocol and port are empty if it takes any."""
+
+    protocol: str
+    port: str
+    text: str
+
+
+class Rules:
+    """The rules that are in force on one host."""
+
+    def __init__(self, facts: HostFacts) -> None:
+        self.facts = facts
+        self.tables: dict[str, str] = dict(_TABLE.findall(facts.nftables or ""))
+        # By the name of the chain or map, and the destination that the rule asks for, if any.
+        self._edges: dict[tuple[str, str], list[_Edge]] = defaultdict(list)
+        for family in FAMILIES:
+            self._add_nftables(self.tables.get(nftables.table_of(family), ""))
+        self._add_iptables(facts.iptables or "")
+        self._add_ipvs(facts.ipvs)
+        self._policies = {
+            family: drift.nft_listed(self.tables.get(nftables.table_of(family, policy.TABLE), ""))
+            for family in FAMILIES
+        }
+
+    def _add(self, name: str, text: str, address: str = "", protocol: str = "", port: str = "") -> None:
+        self._edges[name, address].append(_Edge(PROTOCOLS.get(protocol, protocol), port, text))
+
+    def _add_nftables(self, table: str) -> None:
+        for kind, name, body in drift.LISTED_OBJECT.findall(table):
+            if kind == "chain":
+                self._add(HOOK if "type nat hook prerouting" in body else name, body)
+            elif kind == "map" and (elements := drift.LISTED_ELEMENTS.search(body)):
+                for element in elements[1].strip("{}").split(","):
+                    match element.partition(" : ")[0].partition(" comment ")[0].strip().split(" . "):
+                        case [address, port, _] if name.startswith(nftables.SLOTS):
+                            self._add(name, element, address, "", port)
+                        case [address, protocol, port]:
+                            self._add(name, element, address, protocol, port)
+
+    def _add_iptables(self, saved: str) -> None:
+        for table in re.findall(r"^\*nat\n(.*?)^COMMIT", saved, re.MULTILINE | re.DOTALL):
+            for chain, rule in re.findall(r"^-A (\S+)(.*)", table, re.MULTILINE):
+                options = dict(re.findall(r"(?<!!) (-d|-p|--dport) ([^\s/]+)", rule))
+                if "--dst-type LOCAL" not in rule:  # node ports and host ports
+                    self._add(chain, rule, *(options.get(each, "") for each in ("-d", "-p", "--dport")))
+
+    def _add_ipvs(self, listing: str) -> None:
+        """Read /proc/net/ip_vs, in which each virtual server is followed by its endpoints."""
+        server = ("", "", "")
+        for first, digits, port, rest in re.findall(r"(\w+|->) +([\dA-F]{8}):([\dA-F]{4})(.*)", listing):
+            address = str(IPv4Address(int(digits, 16)))
+            if first != "->":
+                server = (address, first.lower(), str(int(port, 16)))
+            elif rest.split()[1:2] != ["0"]:  # with the weight 0, it only finishes its connections
+                self._add(HOOK, f"to {address}:{int(port, 16)}", *server)
+
+    def endpoints(self, address: str, protocol: str, port: int) -> set[Endpoint] | None:
+        """Find the endpoints to which a port of a Service leads. Returns None if the rules do not tell."""
+        found: set[Endpoint] = set()
+        waiting, seen = [HOOK], {HOOK}
+        while waiting:
+            name = waiting.pop()
+            for edge in (*self._edges.get((name, ""), ()), *self._edges.get((name, address), ())):
+                if edge.protocol in ("", protocol) and edge.port in ("", str(port)):
+                    found |= {(ip, int(number)) for ip, number in _ENDPOINT.findall(edge.text)}
+                    following = set(_NEXT.findall(edge.text)) - seen
+                    seen |= following
+                    waiting += following
+        found = {each for each in found if of_address(each[0]) is of_address(address)}
+        loopback = (each for link in self.facts.links if link["ifname"] == "lo" for each in link["addr_info"])
+        is_relayed = any(each["local"] == address for each in loopback)  # by a proxy in user space
+        is_unknown = is_relayed or self.facts.nftables is None or self.facts.iptables is None
+        return None if is_unknown and not found else found
+
+    def isolated(self, family: IPFamily, direction: str) -> set[str]:
+        """Find the addresses whose packets pass a policy's chain. `direction` is the name of a map."""
+        table = self._policies[family]
+        if not any(f"@{direction}" in rule for rule in table.get(f"chain {policy.FORWARD}", ())):
+            return set()
+        found = set()
+        for elements in table.get(f"elements of {direction}", ()):
+            for element in elements:
+                address, _, chain = element.partition(" : jump ")
+                if any("drop" in rule for rule in table.get(f"chain {chain}", ())):
+                    found.add(address)
+        return found
+
+    def drops_as_unknown(self, address: str) -> bool:
+        """True if the policies' rules admit only the pods that they know, and do not know this one."""
+        table = self._policies[of_address(address)]
+        is_known = any(address in each for each in table.get(f"elements of {policy.KNOWN_PODS}", ()))
+        return "chain to-unknown" in table and not is_known
+
+    def firewalls(self) -> Iterator[Finding]:
+        """Find the tables and chains that drop packets, and that no daemon of the cluster has written."""
+        host, saved = self.facts.host, self.facts.iptables or ""
+        for name, table in self.tables.items():
+            rule = re.search(r"^\t\t(.*\b(?:drop|reject)\b.*)", table, re.MULTILINE)
+            if rule and not _KNOWN_TABLE.fullmatch(name):
+                cure = f"See `hardway exec {host} -- nft list table {name}`."
+                if re.search("chaos|fault_", name):
+                    cure = "`hardway chaos undo` ends all faults."
+                text = f"the table {name} drops packets (`{rule[1][:120]}`)"
+                yield Finding(Topic.CONNECTION, host, text, cure, fatal=False)
+        if rule := re.search(r"^(?::\w+ DROP|-A (?!KUBE-|CNI-).* -j (?:DROP|REJECT))", saved, re.MULTILINE):
+            cure = f"See `hardway exec {host} -- iptables-save`."
+            yield Finding(
+                Topic.CONNECTION, host, f"iptables drops packets (`{rule[0][:120]}`)", cure, fatal=False
+            )

@@ -1,0 +1,225 @@
+"""Looks at a whole cluster: compares each host with the API, and tries the ways between the hosts."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from typing import NamedTuple
+
+from apimachinery import objects as o
+from apimachinery.api import Pod, Service
+from deploy.access.api import Api
+from deploy.access.control import HostDown
+from deploy.machines import roster
+from deploy.plan.state import State
+from deploy.topology import Host, Topology
+from hardway.probes import connections, daemons, hosts
+from hardway.probes.connections import Connection
+from hardway.probes.facts import Finding, Topic
+from hardway.probes.observation import MAPS, End, Observation
+from hardway.probes.snapshot import Snapshot, snapshot
+from kubeproxy.family import FAMILIES, IPV4, IPFamily
+
+NEIGHBOURS = 7  # each host tries so many others, so that the work grows only with the number of hosts
+MAX_PODS = 10  # endpoints of one Service that are described
+
+
+class Survey(NamedTuple):
+    """The findings, causes first, and what they rest on."""
+
+    findings: list[Finding]
+    seen: Observation
+
+
+def observe(
+    topology: Topology,
+    state: State,
+    objects: Snapshot,
+    tried: Iterable[Connection] = (),
+    only: Collection[str] | None = None,
+) -> Observation:
+    """Inspect all hosts, or `only` some, and make these connections."""
+    chosen = hosts.all_hosts(topology)
+    if topology.on_machines:
+        chosen += roster.joined_among(topology, objects.nodes)
+    chosen = [host for host in chosen if only is None or host.name in only]
+    units, down = _units(topology, state, chosen)
+    reachable = [host for host in chosen if host.name not in down]
+    facts, missed = hosts.inspect_all(topology, state, reachable, _requests(topology, objects, tried))
+    found = [daemons.host_down(name, cause) for name, cause in down.items()]
+    for name, its_units in units.items():
+        found += daemons.problems(state, name, its_units, facts.get(name))
+    return Observation(topology, objects, facts, missed | down, found)
+
+
+def _requests(topology: Topology, objects: Snapshot, tried: Iterable[Connection]) -> dict[str, hosts.Request]:
+    requests: dict[str, hosts.Request] = defaultdict(hosts.Request)
+    unseen = Observation(topology, objects, {})
+    for each in tried:
+        requests[each.source.host].attempts.append(each.attempt)
+        for end in (each.source, *(end for end, _ in each.endpoints(unseen)[:MAX_PODS])):
+            if end.address not in requests[end.host].pods:
+                requests[end.host].pods.append(end.address)
+    return requests
+
+
+def _units(
+    topology: Topology, state: State, chosen: Sequence[Host]
+) -> tuple[dict[str, daemons.Units], dict[str, str]]:
+    """Ask simulated hosts for their units. Also returns why each of the others is down."""
+    if topology.on_machines or topology.is_bare:
+        return {}, {}
+    with ThreadPoolExecutor(hosts.AT_ONCE) as pool:
+        jobs = {host.name: pool.submit(daemons.units_of, topology, state, host) for host in chosen}
+    units, down = {}, {}
+    for name, job in jobs.items():
+        try:
+            units[name] = job.result()
+        except HostDown as error:
+            down[name] = str(error)
+        except PermissionError:  # the inspection then fails too, and names the cause
+            continue
+    return units, down
+
+
+def confirmed(
+    api: Api, seen: Observation, judge: Callable[[Observation], Iterable[Finding]]
+) -> list[Finding]:
+    """Keep the findings that also hold for the API's present objects. Raises Unreachable, APIError.
+
+    A pod may have gone between the two, and then the hosts were right.
+    """
+    found = list(dict.fromkeys(judge(seen)))
+    if set(found) - set(seen.daemons):
+        again = set(judge(replace(seen, objects=snapshot(api))))
+        found = [each for each in found if each in again]
+    return found
+
+
+def survey(topology: Topology, state: State, api: Api | None, only: Collection[str] | None = None) -> Survey:
+    """Look at everything. Without an API, only the hosts are looked at. Raises Unreachable, APIError."""
+    objects = snapshot(api) if api else Snapshot()
+    tried = [*between_hosts(topology), *between_pods(topology, objects), *to_dns(topology, objects)]
+    tried = [each for each in tried if only is None or each.target.host in ("", *only)]
+    seen = observe(topology, state, objects, tried, only)
+
+    def judge(seen: Observation) -> Iterator[Finding]:
+        yield from seen.daemons
+        for host in seen.facts:
+            yield from of_host(seen, host)
+        yield from failures(seen, tried)
+        for rules in seen.rules.values() if seen.has_our_network and not topology.on_machines else ():
+            yield from rules.firewalls()
+
+    return Survey(_one_of_each_kind(confirmed(api, seen, judge) if api else judge(seen)), seen)
+
+
+def _one_of_each_kind(findings: Iterable[Finding]) -> list[Finding]:
+    """Sort findings, and keep the first of each topic on a host. A flushed table breaks every Service."""
+    first: dict[tuple[Topic, str, str], Finding] = {}
+    for each in sorted(findings, key=lambda each: each.rank):
+        first.setdefault((each.topic, each.host, each.unit), each)
+    return list(first.values())
+
+
+# -- what is tried -------------------------------------------------------------------------------------------
+
+
+def _ring(ends: Sequence[End]) -> Iterator[Connection]:
+    for index, source in enumerate(ends):
+        following = [*ends[index + 1 :], *ends[:index]]
+        yield from (Connection(source, target) for target in following[:NEIGHBOURS])
+
+
+def between_hosts(topology: Topology) -> Iterator[Connection]:
+    """Connect the hosts with each other. A firewall between real machines may rightly drop that."""
+    if not topology.on_machines:
+        yield from _ring([End(host.name, host.address) for host in topology.hosts])
+
+
+def clients(objects: Snapshot, family: IPFamily = IPV4) -> list[Pod]:
+    """Choose a pod of each node that no policy isolates: one of kube-system if possible, and the oldest."""
+    chosen = []
+    for node in objects.nodes:
+        pods = [pod for pod in objects.pods_on(o.name(node)) if is_open(objects, pod)]
+        pods = [pod for pod in pods if End.of(pod, family).address]
+        chosen += sorted(pods, key=lambda pod: (o.namespace(pod) != "kube-system", o.created_at(pod)))[:1]
+    return chosen
+
+
+def is_open(objects: Snapshot, pod: Pod) -> bool:
+    """True for a pod that no policy isolates, and that the nodes have had time to learn."""
+    return objects.is_settled(pod) and not any(objects.isolating(pod, direction) for direction in MAPS)
+
+
+def between_pods(topology: Topology, objects: Snapshot) -> Iterator[Connection]:
+    for family in FAMILIES if topology.network.ipv6 else (IPV4,):
+        yield from _ring([End.of(pod, family) for pod in clients(objects, family)])
+
+
+def to_dns(topology: Topology, objects: Snapshot) -> Iterator[Connection]:
+    """Ask the cluster's DNS from each node. The newest pod asks too, since it shows the kubelet's setting."""
+    for service in objects.services_at(topology.network.cluster_dns):
+        if any(objects.isolating(pod, "Ingress") for pod in objects.pods_behind(service)):
+            return
+    for client in clients(objects):
+        pods = [pod for pod in objects.pods_on(client["spec"]["nodeName"]) if is_open(objects, pod)]
+        newest = connections.dns_query(topology, objects, max(pods, key=o.created_at))
+        yield from filter(None, [newest or connections.cluster_dns_query(topology, objects, End.of(client))])
+
+
+# -- what is found -------------------------------------------------------------------------------------------
+
+
+def failures(seen: Observation, tried: Iterable[Connection]) -> Iterator[Finding]:
+    """Explain the connections that have failed, unless one of their ends is just changing."""
+    for each in tried:
+        if each.has_failed(seen) and _is_steady(seen, each.source) and _is_steady(seen, each.target):
+            yield each.cause(seen)
+
+
+def _is_steady(seen: Observation, end: End) -> bool:
+    objects = seen.objects
+    if end.pod:
+        return any(o.key(pod) == end.pod and objects.is_settled(pod) for pod in objects.pods_on(end.host))
+    services = objects.services_at(end.address or seen.topology.network.cluster_dns)
+    return bool(end.host) or any(map(objects.has_settled_endpoints, services))
+
+
+def of_host(seen: Observation, host: str) -> Iterator[Finding]:
+    """Compare the settings, routes and rules of one host with the API's objects."""
+    for family in seen.families:
+        yield from seen.settings(host, family)
+    node = seen.objects.node(host)
+    if node is None or seen.objects.is_new(node):
+        return
+    for family in seen.families:
+        yield from seen.bridge_filter(host, family)
+        yield from seen.pod_range(host, family)
+        for other in seen.objects.nodes:
+            pods = list(filter(seen.objects.is_settled, seen.objects.pods_on(o.name(other))))
+            for pod in pods if other is node else pods[:1]:
+                yield from seen.routes(host, End.of(pod, family))
+    for service in seen.objects.services:
+        yield from of_service(seen, host, service)
+    for pod in seen.objects.pods_on(host):
+        yield from of_policies(seen, pod)
+
+
+def of_service(seen: Observation, node: str, service: Service) -> Iterator[Finding]:
+    """Compare a node's rules for a Service with its endpoints, once the proxy has had time to write them."""
+    if seen.objects.has_settled_endpoints(service) or seen.idle_agents(node):
+        for family in seen.families:
+            for port in seen.ports(node, service, family):
+                yield from seen.service_rules(node, port)
+
+
+def of_policies(seen: Observation, pod: Pod) -> Iterator[Finding]:
+    """Check that the policies of a pod are in force, once its node has had time to write them."""
+    for direction in MAPS:
+        inputs = [pod, *seen.objects.isolating(pod, direction)]
+        if all(map(seen.objects.is_settled, inputs)) or seen.idle_agents(pod["spec"]["nodeName"]):
+            for family in seen.families:
+                yield from seen.policy_rules(pod, direction, family)
