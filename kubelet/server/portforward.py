@@ -19,13 +19,12 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from concurrent.futures import Future
 from typing import Any
 
-import orjson
-
 from componentbase.http.stream import RawStream
 from componentbase.streams.session import Session, SpdyStream
 from componentbase.streams.websocket import Channels
 from componentbase.tasks import Background
 from kubelet.cri.interface import Runtime
+from kubelet.cri.sandboxes import network_namespace
 from kubelet.server.remotecommand import ChannelPipe, Pipe, feed
 
 log = logging.getLogger(__name__)
@@ -41,13 +40,7 @@ Connect = Callable[[int], Awaitable[RawStream]]
 
 async def namespace_of(runtime: Runtime, sandbox_id: str) -> str:
     """The path of a sandbox's network namespace; "" if it is the host's. Raises `RuntimeFailure`."""
-    response = await runtime.sandbox_status(sandbox_id, verbose=True)
-    info = orjson.loads(response.info.get("info") or b"{}")
-    spaces = ((info.get("runtimeSpec") or {}).get("linux") or {}).get("namespaces") or []
-    own = next((space for space in spaces if space.get("type") == "network"), None)
-    if own is None:
-        return ""
-    return str(own.get("path") or f"/proc/{info.get('pid')}/ns/net")
+    return network_namespace(await runtime.sandbox_status(sandbox_id, verbose=True))
 
 
 def _socket_in(path: str, family: int, result: Future[socket.socket]) -> None:

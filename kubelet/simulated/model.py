@@ -208,6 +208,9 @@ class ModelExecutor(Executor):
             await self.annotations_changed.wait()
         await super().create_sandbox(pod, attempt)
 
+    def announce_addresses(self, pod: Pod, sandbox_id: str) -> None:
+        """A simulated pod has no neighbours."""
+
     async def wait_for_network_policies(self, pod: Pod, pod_ip: str) -> None:
         """A simulated pod sends no packets."""
 

@@ -34,9 +34,10 @@ from componentbase.tasks import Background
 from kubelet.base import supervisor
 from kubelet.cri.interface import Runtime, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
+from kubelet.cri.sandboxes import network_namespace
 from kubelet.devices.plugin import DeviceError
 from kubelet.dra.manager import ClaimManager
-from kubelet.linux import capabilities
+from kubelet.linux import capabilities, neighbours
 from kubelet.objects.payload import VolumeError
 from kubelet.objects.source import Objects
 from kubelet.pods.config import NodeFacts, dns_warnings, grace_period
@@ -102,11 +103,27 @@ class Executor:
             await self.logs.make_directory(pod)
             run_sandbox = partial(self.runtime.run_sandbox, config, handler)
             sandbox_id = await self._call_uninterrupted(pod, Priority.SANDBOX, run_sandbox)
+            self.announce_addresses(pod, sandbox_id)
         except Exception as error:
             message = f"Failed to create pod sandbox: {describe_error(error)}"
             self.recorder.event(pod, "Warning", "FailedCreatePodSandBox", message)
             raise StartFailure(Waiting("CreatePodSandboxError", message)) from error
         log.log(V2, "Created PodSandbox for pod", extra=log_fields(pod, podSandboxID=sandbox_id))
+
+    def announce_addresses(self, pod: Pod, sandbox_id: str) -> None:
+        """Make a new sandbox reachable at once. If that fails, its neighbours find it within a minute."""
+        # The pod need not wait: the packets leave at once, but the kernel takes 15 ms to close their socket.
+        self.tasks.spawn("announce addresses", self._announce(pod, sandbox_id))
+
+    async def _announce(self, pod: Pod, sandbox_id: str) -> None:
+        try:
+            response = await self.runtime.sandbox_status(sandbox_id, verbose=True)
+            network = response.status.network
+            addresses = [network.ip, *(each.ip for each in network.additional_ips)]
+            if namespace := network_namespace(response):
+                await asyncio.to_thread(neighbours.announce, namespace, addresses)
+        except (RuntimeFailure, OSError, ValueError) as error:
+            log.log(V2, "Failed to announce the pod's addresses", extra=log_fields(pod, err=str(error)))
 
     async def _prepare_resource_claims(self, pod: Pod) -> None:
         """Have the drivers make the pod's devices usable. Even its network may need one of them."""

@@ -14,6 +14,7 @@ import pytest
 
 from deploy.hosts import network
 from deploy.topology import TOPOLOGIES, load
+from kubelet.linux import neighbours
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 
@@ -73,6 +74,23 @@ def test_a_host_that_returns_changes_no_mac_address() -> None:
                 network.connect_host(path, TOPOLOGY.host("worker-1"), TOPOLOGY.network, host)
                 seen.append((mac_address_in(router, "lab0"), mac_address_in(host, "eth0")))
         assert seen[0] == seen[1]
+
+
+@pytest.mark.needs("root", "ipv6")
+@pytest.mark.parametrize(("address", "prefix"), [("10.200.0.2", "24"), ("fd00::2", "64 nodad")])
+def test_a_node_learns_that_a_new_pod_has_a_used_address(address: str, prefix: str) -> None:
+    with namespace() as node, namespace() as pod:
+        of_node, of_pod = f"/proc/{node}/ns/net", f"/proc/{pod}/ns/net"
+        network.run(of_node, [f"link add cni0 up type veth peer name eth0 netns {pod}"])
+        network.run(of_node, ["address add 10.200.0.1/24 dev cni0"])
+        network.run(
+            of_pod, ["link set eth0 up", f"address add {address}/{prefix} dev eth0", "link show eth0"]
+        )
+        of_old_pod = f"neighbour add {address} lladdr 02:00:00:00:00:01 dev cni0 nud reachable"
+        network.run(of_node, ["link show cni0", of_old_pod])  # `show` lets the kernel notice the carrier
+        neighbours.announce(of_pod, [address])
+        argv = ["nsenter", f"--net={of_node}", "ip", "neighbour", "show", address]
+        assert mac_address_in(pod, "eth0") in subprocess.check_output(argv, text=True, timeout=30)
 
 
 def arrives(pod: int, address: str) -> bool:
