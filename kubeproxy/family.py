@@ -44,6 +44,10 @@ def of_table(table: str) -> IPFamily:
     return IPV6 if table.startswith(f"{IPV6.nft} ") else IPV4
 
 
+def of_address(address: str) -> IPFamily:
+    return IPV6 if ":" in address else IPV4
+
+
 def host_port(address: str, port: int) -> str:
     """`10.0.0.1:80` or `[fd00::1]:80`."""
     return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
