@@ -105,6 +105,7 @@ def flaw(
     issuer: x509.Certificate,
     *,
     now: datetime.datetime,
+    any_subject: bool = False,
 ) -> str | None:
     """The first reason why an existing certificate is unusable for `profile`, or None.
 
@@ -116,7 +117,7 @@ def flaw(
         return reason
     if (reason := time_flaw(certificate, now)) is not None:
         return reason
-    if certificate.subject != profile.subject:
+    if certificate.subject != profile.subject and not any_subject:
         return f"subject is {certificate.subject.rfc4514_string()}"
     missing_names = [name for name in profile.alternative_names if name not in _names(certificate)]
     if missing_names:

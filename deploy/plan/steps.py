@@ -1,8 +1,7 @@
 """The steps from bare hosts to a cluster, in the order of the labs. Pure.
 
-`hardway up` takes all of them at once. `hardway lab NN` takes those before lab NN. `hardway lab check NN`
-compares the hosts with the result of step NN. A file or unit that belongs to no step is an error, so `up`
-cannot do anything that the labs do not explain.
+`hardway up` takes all of them at once. `hardway lab NN` takes those before lab NN. A file or unit that
+belongs to no step is an error, so `up` cannot do anything that the labs do not explain.
 """
 
 from __future__ import annotations

@@ -33,6 +33,8 @@ def needs_no_cluster(arguments: argparse.Namespace) -> bool:
     named = names_exercise(arguments)
     if arguments.no_simulation and not (named and arguments.action == "check"):
         raise ValueError("lab: --no-simulation is only for `lab check` of one exercise")
+    if arguments.functions and arguments.action != "env":
+        raise ValueError("lab: --functions is only for `lab env`")
     return named or arguments.action == "env" or onehour.is_named(arguments)
 
 
@@ -50,6 +52,11 @@ def without_cluster(arguments: argparse.Namespace) -> int:
 def _environment(arguments: argparse.Namespace) -> int:
     if arguments.numbers or arguments.name:
         raise ValueError("lab env: takes no lab and no --name; --state chooses another folder")
+    if arguments.functions:
+        if arguments.state:
+            raise ValueError("lab env: --functions keeps the terminal's cluster: leave out --state")
+        print(shell.functions(), end="")
+        return 0
     chosen = arguments.state or os.environ.get("HARDWAY_STATE")
     code, warning = shell.environment(Path(chosen) if chosen else None)
     if warning:

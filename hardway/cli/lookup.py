@@ -16,6 +16,7 @@ from deploy.plan.state import State
 from deploy.topology import Topology
 from hardway.cli import output
 from hardway.cli.command import Command
+from hardway.labs import ownstate
 
 NEED_THE_API = ("kubeconfig", "why", "story")
 
@@ -28,6 +29,8 @@ def _wanted_file(command: Command, arguments: argparse.Namespace, chosen: Select
     if command.creates and not is_refused:
         size = (arguments.controllers, arguments.workers)
         tracing, ip_family = (getattr(arguments, option, None) for option in ("tracing", "ip_family"))
+        if any(option is not None for option in (*size, tracing, ip_family)):
+            ownstate.refuse_other_topology(root)
         return clusters.settle_up(given, name, root, *size, tracing, ip_family)
     return clusters.find(given, name, root)
 

@@ -48,6 +48,8 @@ from deploy.topology.fields import IP_FAMILIES
 from deploy.topology.origin import APPLIED
 from hardway.cli.context import Context
 from hardway.develop import schema
+from hardway.labs import command as labs
+from hardway.labs import ownstate
 
 WAYS_ON = "`hardway status` shows what runs. `hardway up` goes on from here, and `hardway down` stops it."
 MEMBER_LIST = (
@@ -73,6 +75,20 @@ def up_options(parser: argparse.ArgumentParser) -> None:
 
 
 def up(context: Context) -> int:
+    """Start the cluster. That of the labs stays the reader's, so that the course can go on."""
+    root = context.state.root
+    if ownstate.is_half_built(root):
+        labs.start_hosts(context.topology, context.state)
+        print("\nThe hosts of the labs are up, with all your work. Their cluster is not complete yet.")
+        print(context.for_this_cluster("`hardway lab check 12` names your next step."))
+        return 0
+    # Only our own service files could apply another topology.
+    if ownstate.is_of_the_labs(root) and Path(context.arguments.topology) == clusters.DEFAULT:
+        labs.start_hosts(context.topology, context.state)
+    return _bring_up(context)
+
+
+def _bring_up(context: Context) -> int:
     report = Reporter(brief=terminal.is_interactive() and not context.arguments.verbose)
     if report.brief:
         print(f"Starting the cluster {context.topology.name}.")
@@ -220,6 +236,7 @@ def worker_options(parser: argparse.ArgumentParser) -> None:
 
 def worker(context: Context) -> int:
     root, file = context.state.root, context.arguments.topology
+    ownstate.refuse_other_topology(root)
     if file == root / APPLIED:  # the change belongs into its original
         file = applied.named_file(root) or clusters.find(None, None, root)
     elif file == root / folder.RECOVERED:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 from componentbase import interrupts
@@ -19,13 +19,13 @@ from deploy.plan.state import State
 from deploy.system import invoker
 from deploy.topology import Topology
 from hardway.labs import course, executor, onehour, ownstate, sourcecopy, text
-from hardway.labs.check import earliest_problems
+from hardway.labs.check import command as check
 from hardway.labs.prepare import Prepare
 from hardway.labs.text import Lab
 
 PREPARE_TIMEOUT = 180.0
 BUILDING = [entry.name for entry in course.PARTS[course.BUILD][2:]]  # each builds on all before it
-SHOWN_PROBLEMS = 6
+BUILD_SKIPPED = "/etc/hardway/build-skipped"  # lab 12 leaves no work, so its check reads this empty file
 MEMBERS = 3  # of etcd, in the text of the labs
 
 
@@ -33,8 +33,8 @@ def options(lab: argparse.ArgumentParser) -> None:
     """Declare the actions of `lab`, which `run` executes, except for `list`."""
     lab.description = (
         "`lab env` prints the shell code that gives the labs a state folder of their own. "
-        "`lab 08` does the work of the labs before 08. `lab check 08` names the first problem in your "
-        "work up to 08. `lab hosts` starts the hosts, also after a reboot. `lab folder` prints the "
+        "`lab 08` does the work of the labs before 08. `lab check 08` names the first step up to 08 that "
+        "fails or is not done. `lab hosts` starts the hosts, also after a reboot. `lab folder` prints the "
         "directory for certificates. `lab run [08 ...]` runs every command of the labs. "
         "`lab list` lists them: those after 12 have names, as in `lab backup`. "
         "`lab 00` starts the one host of lab 00, beside any cluster, and opens a terminal on it. "
@@ -44,6 +44,9 @@ def options(lab: argparse.ArgumentParser) -> None:
     lab.add_argument("action", help="a lab, or check, env, hosts, folder, run or list")
     lab.add_argument(
         "--patience", type=float, default=1.0, help="for run: multiplies every wait, on a busy machine"
+    )
+    lab.add_argument(
+        "--functions", action="store_true", help="for env: define the functions, and keep your cluster"
     )
     lab.add_argument(
         "--no-simulation", action="store_true", help="for the check of an exercise: leave out its last stage"
@@ -102,6 +105,9 @@ def prepare(topology: Topology, state: State, lab: Lab, topology_file: Path | No
     if missed:
         report.missed(missed)
         return 1
+    if lab.part != course.BUILD:
+        first = Plan(topology, state).root(topology.by_role("controller")[0])
+        (first / BUILD_SKIPPED.lstrip("/")).touch()
     print(f"\nReady for lab {lab.label}: {lab.path}")
     return 0
 
@@ -138,41 +144,6 @@ def start_hosts(topology: Topology, state: State) -> int:
     return 0
 
 
-def sentences(topology: Topology, state: State, lab: Lab, topology_file: Path) -> Iterator[str]:
-    """The problems of the reader's work on a lab: first from the bring-up's plan for it and the labs
-    before, then from the lab's own checks.
-    """
-    if lab.name == "01":
-        results = doctor.examine(topology, state.root, cluster_up=True)
-        yield from (f"{one.name}: {one.detail}" for one in results if not one.ok and one.fatal)
-    if lab.name in BUILDING and (wrong := earliest_problems(Plan(topology, state), lab.number)):
-        yield from wrong
-        return
-    terminal = executor.Terminal(topology_file, topology, state)
-    try:
-        for command in (command for command in lab.commands if command.check):
-            for host in terminal.hosts(command.where):
-                reason = executor.perform(terminal, command, host)
-                if reason is not None:
-                    yield f"{host}: {command.check} ({reason})"
-    finally:
-        terminal.close()
-
-
-def check(topology: Topology, state: State, lab: Lab, topology_file: Path) -> int:
-    """Print the problems of the work on a lab; return the exit code."""
-    with interrupts.on_stop_signals():
-        wrong = list(sentences(topology, state, lab, topology_file))
-    if not wrong:
-        print(f"Lab {lab.label}: everything is as it must be.")
-        return 0
-    print(wrong[0])
-    if len(wrong) > 1:
-        print(f"({len(wrong) - 1} more; the first is often the cause. The next are:)")
-        print("\n".join(f"    {sentence}" for sentence in wrong[1:SHOWN_PROBLEMS]))
-    return 1
-
-
 def run_labs(
     topology: Topology, state: State, labs: Sequence[Lab], topology_file: Path, patience: float
 ) -> int:
@@ -186,7 +157,7 @@ def run_labs(
     terminal = executor.Terminal(topology_file, topology, state, patience=patience)
     with interrupts.on_stop_signals(), contextlib.closing(terminal):
         records = executor.execute(
-            terminal, labs, lambda lab: list(sentences(topology, state, lab, topology_file))
+            terminal, labs, lambda lab: check.after_run(Plan(topology, state), lab, topology_file)
         )
     print("\n" + executor.summary(records))
     left = len(labs) - len(records)
@@ -218,5 +189,6 @@ def run(topology: Topology, state: State, topology_file: Path, given: argparse.N
     if what == "check":
         if chosen.name in BUILDING:
             ownstate.refuse_foreign(state.root)
-        return check(topology, state, chosen, topology_file)
+        with interrupts.on_stop_signals():
+            return check.report(chosen, check.sentences(Plan(topology, state), chosen, topology_file))
     return prepare(topology, state, chosen, topology_file)

@@ -12,17 +12,23 @@ import shlex
 import shutil
 import sys
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
 from componentbase import interrupts
-from deploy.access.goals import tail
 from deploy.bringup import applied, down, privileges
 from deploy.plan.state import INIT_SOCKET, State
 from deploy.system import statedir
 from hardway.labs import commandlines, executor, solo, text
+from hardway.labs.check import commands, marks
+from hardway.labs.check.command import report
+from hardway.labs.check.crashes import last_words
+from hardway.labs.check.marks import Mark
+from hardway.labs.check.verdict import Observations, Problem, Verdict
+from hardway.labs.check.walk import next_step, patiently, problems_of
 from hardway.labs.text import Lab
 
 NUMBER = 0
@@ -140,32 +146,26 @@ def daemon_starts(lab: Lab) -> list[DaemonStart]:
     return starts
 
 
-def due(starts: Sequence[DaemonStart], ever_started: set[str]) -> list[DaemonStart]:
-    """For each daemon, its latest start among those that the reader has reached, and the next one. Pure."""
-    names = [start.daemon for start in starts]
-    reached = max((names.index(name) + 1 for name in ever_started), default=0)
-    latest = {start.daemon: start for start in starts[: reached + 1]}
-    return list(latest.values())
+def reached(starts: Sequence[DaemonStart], ever_started: set[str]) -> dict[str, DaemonStart]:
+    """Choose for each daemon that was ever started the command that would start it now. Pure.
 
-
-def complaint(start: DaemonStart, running: Processes, last_words: str | None) -> str:
-    """What is wrong with a daemon, and the cure. It is empty if nothing is. Pure.
-
-    `last_words` is the last line of its log, or None if it has no log.
+    The page starts some daemons twice. The second start counts when no new daemon comes before it.
     """
-    if start.daemon not in running and last_words is None:
-        step = solo.DAEMONS.index(start.daemon) + 1
-        return f"{start.daemon} has never been started: go on with step {step} of the page."
-    if start.daemon not in running:
-        log = f" Its log ends with {last_words!r}." if last_words else ""
-        return f"{start.daemon} does not run.{log} On {solo.NAME}, type:\n    {start.command}"
-    pid, arguments = running[start.daemon]
-    if lacking := [flag for flag in start.flags if flag not in arguments]:
-        return (
-            f"{start.daemon} runs without {lacking[0]}. On {solo.NAME}, type `kill {pid}`, and then:\n"
-            f"    {start.command}"
-        )
-    return ""
+    latest: dict[str, DaemonStart] = {}
+    has_gap = False
+    for start in starts:
+        has_gap = has_gap or start.daemon not in ever_started
+        if start.daemon in ever_started and not (has_gap and start.daemon in latest):
+            latest[start.daemon] = start
+    return latest
+
+
+def _flag_names(words: Sequence[str]) -> set[str]:
+    return {word.partition("=")[0] for word in words}
+
+
+def _restart(start: DaemonStart, pid: int) -> str:
+    return f"On {solo.NAME}, type `kill {pid}`, and then:\n    {start.command}"
 
 
 def _running(root: Path) -> Processes:
@@ -180,34 +180,88 @@ def _running(root: Path) -> Processes:
     return found
 
 
-def problems(state: State, lab: Lab) -> Iterator[str]:
-    """The problems of the reader's work, the earliest first."""
-    plan = solo.plan_of(state)
-    if not plan.control(solo.HOST).is_up():
-        yield f"The host {solo.NAME} is not up: `hardway lab 00` starts it."
-        return
-    logs = {name: state.log(solo.NAME, name) for name in solo.DAEMONS}
-    last_words = {name: "".join(tail(log, 1)) for name, log in logs.items() if log.exists()}
-    running, starts = _running(plan.root(solo.HOST)), daemon_starts(lab)
-    wanted = due(starts, {*last_words, *running})
-    complaints = {start: complaint(start, running, last_words.get(start.daemon)) for start in wanted}
-    wrong = [start for start in wanted if complaints[start]]
-    # A check of the page means something only if the daemons before it run.
-    end = min((start.line for start in wrong), default=sys.maxsize)
-    with contextlib.closing(Terminal(state)) as terminal:
-        for block in (block for block in lab.commands if block.check and block.line < end):
-            if reason := executor.perform(terminal, block, solo.NAME):
-                yield f"{block.check} ({reason})"
-                return
-    yield from (complaints[start] for start in wrong)
+@dataclass
+class Check:
+    """Goes through the page's starts of daemons and its marks, in their order. Here each `done` must hold."""
+
+    state: State
+    lab: Lab
+    running: Callable[[], Processes]
+    examine: Callable[[Mark], Observations]
+
+    def verdict(self) -> Verdict | None:
+        items: list[DaemonStart | Mark] = [*daemon_starts(self.lab), *marks.of(self.lab)]
+        for item in sorted(items, key=lambda item: item.line):
+            if verdict := self._of_start(item) if isinstance(item, DaemonStart) else self._of_mark(item):
+                return verdict
+        return None
+
+    def _reached(self) -> dict[str, DaemonStart]:
+        logged = {name for name in solo.DAEMONS if self.state.log(solo.NAME, name).exists()}
+        return reached(daemon_starts(self.lab), {*logged, *self.running()})
+
+    def _dead(self, before: int) -> Verdict | None:
+        """Name all dead daemons and their commands, if the page starts one of them up to this line."""
+        running = self.running()
+        dead = [start for name, start in self._reached().items() if name not in running]
+        due = {start.daemon for start in daemon_starts(self.lab) if start.line <= before}
+        if not dead or dead[0].daemon not in due:
+            return None
+        problems = [
+            Problem(
+                f"{start.daemon} does not run. {last_words(self.state, solo.NAME, start.daemon)}",
+                f"On {solo.NAME}, type:\n    {start.command}",
+            )
+            for start in dead
+        ]
+        return Verdict(marks.step_at(self.lab, dead[0].line), problems)
+
+    def _of_start(self, start: DaemonStart) -> Verdict | None:
+        step, running, starts = marks.step_at(self.lab, start.line), self.running(), daemon_starts(self.lab)
+        if start.daemon not in running:
+            never = [Problem(f"{start.daemon} has never been started")]
+            return self._dead(start.line) or Verdict(step, never, is_next=True)
+        pid, arguments = running[start.daemon]
+        first = next(each for each in starts if each.daemon == start.daemon)
+        # A second start is known by the flag that it adds.
+        if lacking := _flag_names(start.flags) - _flag_names([*first.flags, *arguments]):
+            problem = Problem(f"{start.daemon} still runs without {min(lacking)}", _restart(start, pid))
+            return Verdict(step, [problem], is_next="kube-scheduler" not in running)
+        return None
+
+    def _of_mark(self, mark: Mark) -> Verdict | None:
+        if mark.kind == marks.DONE:
+            return next_step(mark) if any(self.examine(mark)) else None
+
+        def examine(mark: Mark) -> Observations:
+            if dead := self._dead(mark.line):  # it may die while we wait for it
+                yield from dead.problems
+            else:
+                yield from self.examine(mark)
+
+        if problems := problems_of(patiently(mark, examine)):
+            return self._dead(mark.line) or Verdict(mark.step, problems, list(self._hints(mark.line)))
+        return None
+
+    def _hints(self, before: int) -> Iterator[str]:
+        """Name the daemons whose flags differ from the page's."""
+        latest = {start.daemon: start for start in daemon_starts(self.lab) if start.line <= before}
+        for name, (pid, arguments) in self.running().items():
+            flags = tuple(argument for argument in arguments if argument.startswith("--"))
+            if name in latest and (difference := commandlines.difference(tuple(latest[name].flags), flags)):
+                yield f"{name} {difference}. {_restart(latest[name], pid)}"
 
 
 def check(state: State, lab: Lab) -> int:
-    """Print the problems; return the exit code."""
-    with interrupts.on_stop_signals():
-        wrong = list(problems(state, lab))
-    print("\n".join(wrong) or f"Lab {lab.number:02}, {lab.title}: everything is as it must be.")
-    return 1 if wrong else 0
+    """Print the verdict; return the exit code."""
+    plan = solo.plan_of(state)
+    if not plan.control(solo.HOST).is_up():
+        down = Problem(f"the host {solo.NAME} is not up", "`hardway lab 00` starts it")
+        return report(lab, Verdict(marks.step_at(lab, lab.commands[0].line), [down]).lines())
+    with interrupts.on_stop_signals(), contextlib.closing(Terminal(state)) as terminal:
+        examine = partial(commands.examine, terminal, host=solo.NAME)
+        verdict = Check(state, lab, partial(_running, plan.root(solo.HOST)), examine).verdict()
+    return report(lab, verdict.lines() if verdict else [])
 
 
 # -- hardway lab run 00 ------------------------------------------------------------------------------------

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from deploy import systemd
 from deploy.hosts.edits import Edits
+from deploy.plan.steps import STEPS
 from deploy.system import statedir
 from deploy.topology import DEFAULT_NAME
 from hardway.labs import given
@@ -32,6 +34,27 @@ def is_of_up(root: Path) -> bool:
 def is_built_by_hand(root: Path) -> bool:
     """True if the labs have made hosts in this folder, and `up` has not taken them over."""
     return bool(_hosts(root)) and not is_of_up(root)
+
+
+def is_of_the_labs(root: Path) -> bool:
+    """True if the hosts in this folder are the reader's, and not those of an `up` that failed early."""
+    is_begun = any(host.place(given.FOLDER).is_dir() or host.is_of_the_labs() for host in _hosts(root))
+    return is_begun and not is_of_up(root)
+
+
+def is_half_built(root: Path) -> bool:
+    """True if the reader has begun a cluster in this folder, and has not installed its last daemon."""
+    last = f"{systemd.DIRECTORY}/{STEPS[-1].units[-1]}.service"
+    return is_of_the_labs(root) and not any(host.place(last).exists() for host in _hosts(root))
+
+
+def refuse_other_topology(root: Path) -> None:
+    """Raise ValueError for a half-built cluster: the remaining labs are written for its hosts as they are."""
+    if is_half_built(root):
+        raise ValueError(
+            f"{root} has the half-built cluster of the labs, whose hosts and settings must stay. "
+            "Plain `hardway up` starts its hosts, and `hardway lab 12` does the remaining labs"
+        )
 
 
 def is_foreign(root: Path) -> bool:

@@ -27,7 +27,9 @@ on() {  # HOSTS COMMAND: like ssh. On each host, the command ends at its first e
     for host in $(lab_hosts "$1"); do
         ETCDCTL_API=3 ETCDCTL_CACERT=/etc/etcd/ca.pem \
         ETCDCTL_CERT=/etc/etcd/server.pem ETCDCTL_KEY=/etc/etcd/server-key.pem \
-            lab_exec "$host" bash -ec "${*:2}" || failed=$?
+            lab_exec "$host" bash -ec "${*:2}" && continue
+        failed=$?
+        [ "$host" = "$1" ] || echo "on: that has failed on $host" >&2
     done
     return $failed
 }
@@ -54,15 +56,30 @@ lab_prints() {  # TEXT COMMAND...: runs the command, and succeeds if its output 
 wait_for() {  # TEXT COMMAND...: like retry, until the output contains the text, which is a pattern of grep
     retry lab_prints "$@" || { echo "wait_for: the output still lacks '$1'" >&2; return 1; }
 }
+lab_crashes() {  # the daemons that have died, each with a line of its log
+    python -P -m hardway.labs.check.crashes
+}
 retry() {  # COMMAND...: repeats it until it succeeds, for at most two minutes. Prints the last attempt.
-    local said end=$((SECONDS + 120))
+    local said crashes= end=$((SECONDS + 120)) news=$((SECONDS + 10))
     until said=$("$@" 2>&1); do
         ((SECONDS < end)) || { echo "$said" >&2; return 1; }
+        if ((SECONDS >= news)); then  # the reader need not wait for a daemon that has died
+            news=$((SECONDS + 10))
+            [ ! -t 2 ] || echo "retry: not yet (Ctrl-C gives up): ${said##*$'\n'}" >&2
+            if [ -z "$crashes" ] && crashes=$(lab_crashes | grep .); then echo "$crashes" >&2; fi
+        fi
         sleep 1
     done
     [ -z "$said" ] || echo "$said"
 }
 """
+
+
+def functions() -> str:
+    """Write the code for `eval` that the labs need on any cluster."""
+    programs = shlex.quote(str(Path(sys.executable).parent))
+    path = f'[ "${{PATH%%:*}}" = {programs} ] || export PATH={programs}:"$PATH"'
+    return f"{path}\nLABS={shlex.quote(str(text.DIRECTORY))}{FUNCTIONS}"
 
 
 def environment(chosen: Path | None) -> tuple[str, str]:
@@ -73,9 +90,6 @@ def environment(chosen: Path | None) -> tuple[str, str]:
         lines.append("unset HARDWAY_TOPOLOGY")
         chosen = None
     state = State(DEFAULT_NAME, chosen.absolute() if chosen else ownstate.usual())
-    programs = shlex.quote(str(Path(sys.executable).parent))
-    lines.append(f'[ "${{PATH%%:*}}" = {programs} ] || export PATH={programs}:"$PATH"')
     lines.append(f"export HARDWAY_STATE={shlex.quote(str(state.root))}")
     lines.append(f"export KUBECONFIG={shlex.quote(str(state.exported_kubeconfig))}")
-    lines.append(f"LABS={shlex.quote(str(text.DIRECTORY))}")
-    return "\n".join(lines) + FUNCTIONS, warning
+    return "\n".join([*lines, functions()]), warning

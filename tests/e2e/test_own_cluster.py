@@ -113,6 +113,10 @@ def test_a_command(user: User, line: str) -> None:
     assert exported.read(user.state.exported_kubeconfig)["current-context"] == "work"
 
 
+def test_the_check_of_a_lab(user: User) -> None:
+    assert "is not begun" in user.types("lab check services", code=1)
+
+
 def test_a_shell(user: User) -> None:
     assert "node/worker-0" in user.types("shell controller-0", stdin="kubectl get nodes -o name\n")
 

@@ -31,7 +31,6 @@ LOCAL = (
     "addons remove 40-webui",
     "exec controller-0 -- kubectl get node worker-0",
     "exec worker-0 -- sh -c '! kubectl get --raw /version'",
-    "lab check 19",
     "stop controller-0 scheduler",
     "start controller-0 scheduler",
     "kill worker-0 kubeproxy",
@@ -49,7 +48,7 @@ DRILL = (
     "drill reset",
 )
 # These run until they are interrupted, or need steps around them. Each has a test of its own there.
-SPECIAL = ("console", "debug", "shell", "drill check", "restore", "clean")
+SPECIAL = ("console", "debug", "shell", "drill check", "lab check", "restore", "clean")
 # tests/hardway/cli/test_machines.py runs these on simulated machines.
 MACHINES = ("token create", "reboot worker-0", "worker remove worker-1", "load --remove web:1")
 # These have no client for the API of any cluster, or start an API of their own.

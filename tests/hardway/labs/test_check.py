@@ -5,8 +5,10 @@ Directories replace the hosts. They get all files of the bring-up, then the test
 
 from __future__ import annotations
 
+import re
 import shutil
 from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -17,12 +19,15 @@ from deploy.bringup import doctor
 from deploy.bringup.plan import Plan
 from deploy.hosts.start import write_files
 from deploy.plan.state import State
-from deploy.plan.steps import CERTIFICATES, CONTROL_PLANE, ENCRYPTION, ETCD, HOSTS, KUBECONFIGS, STEPS, Step
 from deploy.topology import TOPOLOGIES, Host, load
-from hardway.labs import commandlines
-from hardway.labs.check import Check, earliest_problems, lacks, text_difference
+from hardway.labs import commandlines, text
+from hardway.labs.check import marks, results
+from hardway.labs.check import work as checked
+from hardway.labs.check.controlplane import lacks
+from hardway.labs.check.files import text_difference
+from hardway.labs.check.walk import Walk
 from hardway.labs.commandlines import difference
-from pki import layout
+from pki import encryption, layout
 from pki.ca import ensure_authority, ensure_leaf, utc_now
 from pki.certs import Profile
 
@@ -30,6 +35,8 @@ pytestmark = pytest.mark.medium
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 PID = 77
+LABS = text.load()[:13]
+ON_FOLDERS = ("names", "made", "sent", "same-key", "file", "daemon")
 
 
 class OnFolders(Plan):
@@ -54,7 +61,7 @@ class Work:
             wants.mkdir(parents=True)
             for unit in plan.units(host):
                 (wants / f"{unit.name}.service").symlink_to("/etc")
-                (wants.parent / f"{unit.name}.service").write_text("")
+                shutil.copy(systemd.HERE / f"{unit.name}.service", wants.parent)
         self.stopped: set[tuple[str, str]] = set()  # these units of these hosts do not run
         for host in TOPOLOGY.hosts:
             for name, state in self.states(host).items():
@@ -67,6 +74,7 @@ class Work:
             name: {
                 "state": "waiting" if (host.name, name) in self.stopped else "running",
                 "last_exit": "exit code 1" if (host.name, name) in self.stopped else "",
+                "failures": 3 if (host.name, name) in self.stopped else 0,
                 "pid": PID + names.index(name),
             }
             for name in names
@@ -74,7 +82,10 @@ class Work:
 
     def write_command_line(self, host: str, pid: int, words: tuple[str, ...]) -> None:
         process = self.roots / host / "proc" / str(pid)
-        process.mkdir(parents=True, exist_ok=True)
+        for folder in ("fd", "net"):
+            (process / folder).mkdir(parents=True)
+        (process / "fd/3").symlink_to("socket:[9]")
+        (process / "net/tcp").write_text("heading\n0 1 2 3 4 5 6 7 8 9\n")
         (process / "cmdline").write_text("\0".join(words) + "\0")
 
     def pid(self, host: str, unit: str) -> int:
@@ -86,19 +97,31 @@ class Work:
     def on(self, host: str, path: str) -> Path:
         return self.roots / host / path.lstrip("/")
 
-    def problems(self, step: Step) -> list[str]:
-        return list(Check(OnFolders(TOPOLOGY, self.state, (step,))).problems())
+    def said(self, number: int) -> str:
+        """What the check prints. Probes that need a live daemon are left out."""
+        access = checked.Work(OnFolders(TOPOLOGY, self.state))
+        pages = [[mark for mark in marks.of(lab) if mark.text.split()[0] in ON_FOLDERS] for lab in LABS]
+        earlier = [mark for page in pages[:number] for mark in page]
+        walk = Walk(pages[number], partial(results.examine, access), partial(results.differences, access))
+        verdict = walk.by_results(earlier)
+        return "\n".join(verdict.lines()) if verdict else ""
+
+    def crash(self, host: str, unit: str) -> None:
+        self.stopped.add((host, unit))
+        log = self.state.log(host, unit)
+        log.parent.mkdir(parents=True, exist_ok=True)
+        log.write_text("starting\nno such key\n")
 
 
 @pytest.fixture
 def work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Work:
     made = Work(tmp_path)
-    monkeypatch.setattr("hardway.labs.check.states", lambda _, host: made.states(host))
+    monkeypatch.setattr("hardway.labs.check.daemons.states", lambda _, host: made.states(host))
     return made
 
 
 def test_nothing_is_wrong_with_what_the_bring_up_does(work: Work) -> None:
-    assert {step.name: work.problems(step) for step in STEPS} == {step.name: [] for step in STEPS}
+    assert work.said(12) == ""
 
 
 def edit(path: Path, old: str, new: str) -> None:
@@ -109,10 +132,6 @@ def edit(path: Path, old: str, new: str) -> None:
 
 def wrong_host_name(work: Work) -> None:
     edit(work.on("worker-1", "/etc/hosts"), "10.240.0.22 worker-2", "10.240.0.23 worker-2")
-
-
-def environment_absent(work: Work) -> None:
-    work.on("controller-0", "/etc/hardway/host.env").unlink()
 
 
 def certificate_of_another(work: Work) -> None:
@@ -156,7 +175,7 @@ def no_identity(work: Work) -> None:
 
 
 def not_started(work: Work) -> None:
-    work.stopped.add(("controller-1", "etcdlite"))
+    work.crash("controller-1", "etcdlite")
 
 
 def service_absent(work: Work) -> None:
@@ -172,11 +191,19 @@ def other_flag(work: Work) -> None:
     path.write_text(path.read_text().replace("hardway-lab", "hardway-other"))
 
 
-def flag_missing(work: Work) -> None:
-    pid = work.pid("controller-2", "apiserver")
-    words = (work.roots / "controller-2" / "proc" / str(pid) / "cmdline").read_text().rstrip("\0").split("\0")
-    without = tuple(word for word in words if not word.startswith("--encryption-provider-config"))
-    work.write_command_line("controller-2", pid, without)
+def crash_after_a_typo(work: Work) -> None:
+    edit(work.on("controller-0", f"{systemd.DIRECTORY}/etcdlite.service"), "peer-key.pem", "peer.key")
+    work.crash("controller-0", "etcdlite")
+
+
+def unknown_setting(work: Work) -> None:
+    edit(work.on("controller-0", f"{systemd.DIRECTORY}/etcdlite.service"), "ExecStart", "ExecStrat")
+
+
+def another_key(work: Work) -> None:
+    copy = work.on("controller-2", "/etc/kubernetes/encryption-config.yaml")
+    copy.unlink()
+    encryption.ensure(copy)
 
 
 def forgotten_line(work: Work) -> None:
@@ -186,82 +213,76 @@ def forgotten_line(work: Work) -> None:
 @pytest.mark.parametrize(
     ("step", "mistake", "sentence"),
     [
-        (
-            HOSTS,
-            wrong_host_name,
-            "worker-1: /etc/hosts line 7 is '10.240.0.23 worker-2', must be '10.240.0.22 worker-2'",
-        ),
-        (HOSTS, environment_absent, "controller-0: /etc/hardway/host.env is absent"),
-        (CERTIFICATES, certificate_of_another, "worker-0/kubelet.pem: belongs to another key"),
-        (CERTIFICATES, wrong_name_in_certificate, "scheduler.pem: subject is CN=scheduler"),
-        (CERTIFICATES, not_copied, "controller-2: /etc/etcd/peer-key.pem is absent"),
-        (CERTIFICATES, key_for_all_to_read, "kubelet-key.pem has mode 644 and holds a key: it must be 600"),
-        (KUBECONFIGS, wrong_server, "server is https://10.240.0.10:6443, must be https://10.240.0.30:6443"),
-        (
-            KUBECONFIGS,
-            another_users_certificate,
-            "scheduler.kubeconfig: its client certificate is not scheduler.pem",
-        ),
-        (ENCRYPTION, short_key, "has a key of 3 bytes, must be 32"),
-        (ENCRYPTION, no_identity, "does not end its providers with identity"),
-        (
-            ETCD,
-            not_started,
-            "controller-1: etcdlite.service does not run (exit code 1; see /var/log/etcdlite.log)",
-        ),
-        (ETCD, service_absent, "controller-1: etcdlite.service is not in /etc/systemd/system"),
-        (ETCD, not_enabled, "controller-1: etcdlite.service is not enabled"),
-        (
-            ETCD,
-            other_flag,
-            "controller-0: etcdlite runs with --initial-cluster-token=hardway-other, must be "
-            "--initial-cluster-token=hardway-lab",
-        ),
-        (CONTROL_PLANE, flag_missing, "controller-2: apiserver runs without --encryption-provider-config="),
-        (CONTROL_PLANE, forgotten_line, "balancer: /etc/haproxy/haproxy.cfg line 6 is 'timeout connect 3s'"),
+        ("Names", wrong_host_name, "gives worker-2 the address 10.240.0.23, must be 10.240.0.22"),
+        ("The daemons as servers", certificate_of_another, "worker-0/kubelet.pem: belongs to another key"),
+        ("The daemons as clients", wrong_name_in_certificate, "scheduler.pem: subject is CN=scheduler"),
+        ("Send them to the hosts", not_copied, "controller-2: /etc/etcd/peer-key.pem is absent"),
+        ("Send them to the hosts", key_for_all_to_read, "kubelet-key.pem: has the mode 644"),
+        ("Write those of the daemons", wrong_server, "10.240.0.10:6443, must be https://10.240.0.30:6443"),
+        ("Write those of the daemons", another_users_certificate, "certificate is not scheduler.pem"),
+        ("Make the key", short_key, "keys[0].secret"),
+        ("Make the key", no_identity, "lacks the provider identity"),
+        ("Make the key", another_key, "controller-2: its encryption-config.yaml lacks the key"),
+        ("Two are a majority", not_started, "etcdlite has exited (exit code 1). Its log says: no such key"),
+        ("Write the service", service_absent, "controller-1: /etc/systemd/system/etcdlite.service is absent"),
+        ("Write the service", crash_after_a_typo, "controller-0: etcdlite has exited"),
+        ("Write the service", unknown_setting, "ExecStrat"),
+        ("Two are a majority", not_enabled, "controller-1: etcdlite is not enabled"),
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )
-def test_a_mistake_is_named(work: Work, step: Step, mistake: Callable[[Work], None], sentence: str) -> None:
+def test_a_mistake_is_named(work: Work, step: str, mistake: Callable[[Work], None], sentence: str) -> None:
     mistake(work)
-    problems = work.problems(step)
-    assert problems and sentence in problems[0], problems
+    first = work.said(12).partition("\n")[0]
+    assert f'. Step "{step}": ' in first
+    assert sentence in first
 
 
-def test_no_sentence_shows_a_secret(work: Work) -> None:
-    secret = work.pki("service-account-key.pem").read_text().splitlines()[1]
-    for host in TOPOLOGY.by_role("controller"):
-        work.on(host.name, "/etc/kubernetes/pki/service-account-key.pem").write_text("something else\n")
-        work.on(host.name, "/etc/kubernetes/encryption-config.yaml").write_text("something else\n")
-    said = "\n".join(work.problems(CERTIFICATES) + work.problems(ENCRYPTION))
-    assert "service-account-key.pem is not the file" in said
-    assert secret not in said and "secret:" not in said
+def test_what_works_in_the_same_way_is_no_mistake(work: Work) -> None:
+    edit(work.on("worker-1", "/etc/hosts"), "worker-2\n", "worker-2\tw2  # mine\r\n::1 localhost\n")
+    edit(work.pki("scheduler.kubeconfig"), "system:kube-scheduler", "admin")  # the Question of lab 04
+    edit(work.pki("kube-proxy.kubeconfig"), "10.240.0.30", "balancer")
+    edit(work.on("controller-1", "/etc/kubernetes/encryption-config.yaml"), "kind:", "# mine\nkind:")
+    work.pki("apiserver.pem").unlink()  # it is issued again, and not sent
+    layout.generate(work.state.root, TOPOLOGY.cluster_names(), parts=[layout.Part.CERTIFICATES])
+    assert work.said(12) == ""
 
 
-def test_a_skipped_lab_is_named_before_its_effects(work: Work, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Check, "results", lambda check: [])
-    work.pki("encryption-config.yaml").unlink()
-    work.stopped.add(("controller-0", "apiserver"))
-    problems = earliest_problems(OnFolders(TOPOLOGY, work.state), 7)
-    assert problems[0].startswith("lab 05 is not complete: ")
-    assert "apiserver" not in "".join(problems)
-
-
-def test_a_corrected_file_needs_a_restart(work: Work) -> None:
+def test_a_difference_is_a_hint_once_something_fails(work: Work) -> None:
+    forgotten_line(work)
     other_flag(work)
-    restart = "systemctl daemon-reload; systemctl restart etcdlite'`"
-    [before] = work.problems(ETCD)
-    assert before.endswith(f"'cp /etc/hardway/given/etcdlite.service /etc/systemd/system/; {restart}")
-    shutil.copy(systemd.HERE / "etcdlite.service", work.on("controller-0", systemd.DIRECTORY))
-    [after] = work.problems(ETCD)
-    assert after.endswith(f"`on controller-0 '{restart}")
+    assert work.said(7) == ""
+    work.crash("balancer", "haproxy")
+    _, file, flag, _ = work.said(7).splitlines()
+    assert file.startswith("Hint: balancer: /etc/haproxy/haproxy.cfg lacks the line 'mode tcp'")
+    assert "etcdlite runs with --initial-cluster-token=hardway-other" in flag
+    assert flag.endswith("`on controller-0 'systemctl daemon-reload; systemctl restart etcdlite'`")
+
+
+@pytest.mark.parametrize("name", ["pki/ca-key.pem", "encryption-config.yaml", "scheduler.kubeconfig"])
+@pytest.mark.parametrize("damage", ["!{}", "{}: x", "[{}]", "\n{}"])
+def test_no_sentence_shows_a_secret(work: Work, name: str, damage: str) -> None:
+    copy = work.on("controller-0", f"/etc/kubernetes/{name}")
+    secret = re.findall(r"[A-Za-z0-9+/=]{44,}", copy.read_text())[-1]
+    edit(copy, secret, damage.format(secret) + "!")
+    said = work.said(5)
+    assert name in said
+    assert secret[:12] not in said and secret[-12:] not in said
+
+
+def test_a_skipped_lab_is_named_before_its_effects(work: Work) -> None:
+    work.pki("encryption-config.yaml").unlink()
+    work.crash("controller-0", "apiserver")
+    assert work.said(7).startswith('Lab 05 is not complete. Next step "Make the key"')
+    assert "apiserver" not in work.said(7)
 
 
 def test_differences_of_texts() -> None:
-    assert text_difference(b"a\nb\n", b"a\nc\n") == "line 2 is 'c', must be 'b'"
-    assert text_difference(b"a\nb\n", b"a\n") == "ends before line 2, which must be 'b'"
-    assert text_difference(b"a\n", b"a\nb\n") == "line 2 is too much: 'b'"
-    assert text_difference(b"a\n", b"a") == "differs in blanks or line ends"
+    assert text_difference("a\nb\n", "a\nc\n") == "has 'c' where the lab has 'b'"
+    assert text_difference("a\nb\n", "b\n") == "lacks the line 'a'"
+    assert text_difference("a\n", "a\nb\n") == "has the further line 'b'"
+    assert text_difference("a\n", " a\n") == "has another indentation or end in the line 'a'"
+    assert text_difference("a\n", "# mine\r\n\r\na") is None
 
 
 def test_differences_of_command_lines() -> None:

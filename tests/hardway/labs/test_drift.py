@@ -25,8 +25,10 @@ from deploy.plan.configs import Machine
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
 from hardway.labs import given, shell, text
+from hardway.labs.check import credentials
+from hardway.labs.check.work import Work
 from hardway.labs.prepare import PRESENT
-from pki import encryption, kubeconfig, layout
+from pki import kubeconfig, layout
 from pki.ca import in_traditional_form, load_certificate
 from pki.layout import Inventory
 from tests.support.needs import require
@@ -100,7 +102,7 @@ def test_the_bring_up_finds_nothing_to_make_or_renew(made: Made) -> None:
     )
     assert merged == replace(typed, key_pem=in_traditional_form(typed.key_pem or b""))
     assert after == before
-    assert encryption.flaw(inventory.path("encryption-config.yaml")) is None
+    assert not any(credentials.made(Work(Plan(TOPOLOGY, State("lab", made.state))), "*"))
 
 
 def describe(certificate: x509.Certificate) -> dict[str, object]:

@@ -65,12 +65,10 @@ def test_a_mistyped_token_of_etcd_is_cured(cluster: Cluster) -> None:
         "on controllers 'systemctl daemon-reload; systemctl enable --now etcdlite'\n"
         "retry on controller-1 curl -sS http://127.0.0.1:2381/health",
     )
-    cure(
-        cluster,
-        "07",
-        "lab 06 is not complete: controller-1: etcdlite runs with --initial-cluster-token=hardway-lap",
-    )
-    cure(cluster, "06", "controller-1: etcd member healthy: not so")
+    said = cluster.hardway("lab", "check", "07", timeout=200, code=1)
+    assert said.startswith('Lab 06 is not complete. Step "Write the service"')
+    assert "has '--initial-cluster-token=hardway-lap' where" in said
+    type_in(cluster, text.load()[6].commands[0].text + re.findall("`([^`]+)`", said)[0])
     assert "everything is as it must be" in cluster.hardway("lab", "check", "06", timeout=200)
     cluster.hardway("clean")
 
@@ -86,27 +84,10 @@ def test_labs_01_to_08_as_written(cluster: Cluster) -> None:
 @pytest.mark.parametrize(
     ("number", "host", "mistake", "sentence"),
     [
-        ("02", "worker-0", "sed -i '/balancer/d' /etc/hosts", "worker-0: /etc/hosts ends before line 8"),
-        (
-            "03",
-            "worker-1",
-            "rm /etc/kubernetes/pki/kubelet.pem",
-            "worker-1: /etc/kubernetes/pki/kubelet.pem is absent",
-        ),
-        ("06", "controller-1", "systemctl stop etcdlite", "controller-1: etcdlite.service does not run"),
-        (
-            "07",
-            "controller-2",
-            "sed -i s/--secure-port=10259/--secure-port=10260/ /etc/systemd/system/scheduler.service; "
-            "systemctl daemon-reload; systemctl restart scheduler",
-            "controller-2: scheduler runs with --secure-port=10260, must be --secure-port=10259",
-        ),
-        (
-            "08",
-            "worker-2",
-            "sed -i s/10.200/10.201/ /etc/cni/net.d/10-bridge.conflist",
-            "worker-2: /etc/cni/net.d/",
-        ),
+        ("03", "worker-1", "rm /etc/kubernetes/pki/kubelet.pem", "/etc/kubernetes/pki/kubelet.pem is absent"),
+        ("06", "controller-1", "systemctl stop etcdlite", "controller-1: etcdlite is stopped"),
+        ("08", "worker-2", "sed -i s/10.200/RANGE/ /etc/cni/net.d/*", "worker-2: 10-bridge.conflist"),
+        ("08", "worker-1", "ip address add 10.200.9.1/24 dev cni0", "worker-1: cni0 has the address"),
     ],
 )
 def test_a_mistake_is_said_in_a_sentence_and_mended(
@@ -134,12 +115,14 @@ def test_a_key_that_the_reader_has_added_stays(cluster: Cluster) -> None:
     assert key in cluster.on_host("controller-0", "cat", file)
 
 
-def test_up_does_not_start_a_second_cluster_on_hosts_made_by_hand(cluster: Cluster) -> None:
-    said = cluster.hardway("up", code=1)
-    assert "was started for the labs" in said
-
-
 def test_a_lab_is_prepared_from_nothing(cluster: Cluster) -> None:
     """The certificates do not exist when the hosts are planned."""
     cluster.hardway("clean")
     assert "Ready for lab 07" in cluster.hardway("lab", "07", timeout=400)
+
+
+def test_up_starts_a_half_built_cluster_and_does_no_lab(cluster: Cluster) -> None:
+    cluster.hardway("down")
+    assert "not complete yet" in cluster.hardway("up")
+    assert cluster.hardway("lab", "check", "12", code=1).startswith("Lab 07 is not begun")
+    cluster.hardway("lab", "hosts")

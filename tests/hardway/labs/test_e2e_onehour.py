@@ -52,7 +52,7 @@ def test_the_commands_that_the_check_prints_bring_a_reader_back_after_a_reboot(s
     assert "`hardway lab 00` starts it" in hardway(state, "lab", "check", "00", code=1)
     hardway(state, "lab", "00")
     type_blocks(state, on_the_host[:pause])
-    assert hardway(state, "lab", "check", "00", code=1).startswith("kube-proxy has never been started")
+    assert 'Next step "6. kube-proxy' in hardway(state, "lab", "check", "00", code=1)
 
     hardway(state, "down")
     hardway(state, "lab", "00")

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 
 from deploy import topology
 from deploy.bringup import clusters
+from deploy.plan.state import State
 from deploy.system import statedir
 from hardway.cli import app, commandline
 from hardway.labs import onehour, solo, text
+from hardway.labs.check.marks import Mark
+from hardway.labs.check.verdict import Observations, Problem
 
 LAB = text.load()[0]
 PAGE = LAB.path.read_text()
@@ -82,23 +86,37 @@ def test_the_folder_of_another_cluster_is_refused(tmp_path: Path, name: str) -> 
     assert file.read_bytes() == before
 
 
-@pytest.mark.parametrize(
-    ("started", "count", "kubelet_flags"),
-    [(0, 1, 2), (1, 2, 2), (3, 4, 2), (4, 4, 3), (5, 6, 3), (6, 6, 3)],
-)
-def test_the_check_asks_for_no_more_than_the_next_step(started: int, count: int, kubelet_flags: int) -> None:
-    due = onehour.due(STARTS, set(solo.DAEMONS[:started]))
-    assert tuple(start.daemon for start in due) == solo.DAEMONS[:count]
-    assert len(due[0].flags) == kubelet_flags
+def said(folder: Path, typed: int, dead: Sequence[str] = (), failing: str = "nothing") -> str:
+    """What the check prints after so many starts of the page. A mark fails if it has the word `failing`."""
+    state = State(solo.CLUSTER, folder)
+    state.log(solo.NAME, "any").parent.mkdir(parents=True)
+    for start in STARTS[:typed]:
+        state.log(solo.NAME, start.daemon).write_text("disk full\n")
+    running: onehour.Processes = {
+        start.daemon: (7, [*start.flags, "--v=4"]) for start in STARTS[:typed] if start.daemon not in dead
+    }
+
+    def examine(mark: Mark) -> Observations:
+        yield Problem(mark.sentence) if failing in mark.text else None
+
+    verdict = onehour.Check(state, LAB, lambda: running, examine).verdict()
+    return "\n".join(verdict.lines()) if verdict else ""
 
 
-def test_a_complaint_has_the_cause_and_the_cure() -> None:
-    start = onehour.DaemonStart(1, "etcd --data-dir=/a > /log 2>&1 &")
-    assert onehour.complaint(start, {"etcd": (7, ["--data-dir=/a", "--debug"])}, "") == ""
-    assert onehour.complaint(start, {}, None).startswith("etcd has never been started")
-    assert onehour.complaint(start, {}, "disk full") == (
-        f"etcd does not run. Its log ends with 'disk full'. On solo, type:\n    {start.command}"
-    )
-    assert onehour.complaint(start, {"etcd": (7, ["--data-dir=/b"])}, "") == (
-        f"etcd runs without --data-dir=/a. On solo, type `kill 7`, and then:\n    {start.command}"
-    )
+@pytest.mark.parametrize(("typed", "step"), list(enumerate([1, 2, 3, 4, 5, 5, 6])))
+def test_the_check_asks_for_no_more_than_the_next_step(tmp_path: Path, typed: int, step: int) -> None:
+    first, _ = said(tmp_path, typed).splitlines()
+    assert f'Next step "{step}. ' in first
+
+
+@pytest.mark.parametrize("dead", [solo.DAEMONS, ("etcd",)], ids=["the next morning", "after step 7's kill"])
+def test_dead_daemons_come_with_their_commands_before_any_check(tmp_path: Path, dead: Sequence[str]) -> None:
+    output = said(tmp_path, len(STARTS), dead, failing="etcdctl")
+    latest = {start.daemon: start.command for start in STARTS}
+    assert re.findall(r"(?m)^    (.*)", output) == [latest[name] for name in dead]
+    assert "etcd does not run. Its log says: disk full" in output
+
+
+def test_another_flag_is_only_a_hint(tmp_path: Path) -> None:
+    assert said(tmp_path / "works", len(STARTS)) == ""
+    assert "Hint: etcd runs with --v=4" in said(tmp_path / "fails", len(STARTS), failing="etcdctl")

@@ -80,6 +80,33 @@ def test_a_cluster_that_up_has_completed_is_still_the_readers(states: Path) -> N
         ownstate.refuse_change(root)
 
 
+def test_a_cluster_is_half_built_until_it_has_its_last_daemon(states: Path) -> None:
+    root = by_hand(states / "labs")
+    assert ownstate.is_half_built(root)
+    (root / "hosts" / HOST.name / "systemd/addonmanager.service").touch()
+    assert not ownstate.is_half_built(root)
+    (states / "failed early/hosts" / HOST.name).mkdir(parents=True)
+    assert not ownstate.is_half_built(states / "failed early")
+    assert not ownstate.is_half_built(by_up(by_hand(states / "completed")))
+
+
+@pytest.mark.needs("root", "containerd")
+@pytest.mark.parametrize("words", ["up --workers 5", "up --tracing", "worker add"])
+def test_a_half_built_cluster_keeps_its_topology(
+    states: Path, capsys: pytest.CaptureFixture[str], words: str
+) -> None:
+    before = contents(by_hand(states / "lab"))
+    assert app.main(words.split()) == 1
+    assert "half-built" in capsys.readouterr().err
+    assert contents(states / "lab") == before
+
+
+def test_the_functions_alone_leave_the_terminal_its_cluster(capsys: pytest.CaptureFixture[str]) -> None:
+    assert app.main(["lab", "env", "--functions"]) == 0
+    code = capsys.readouterr().out
+    assert "retry()" in code and "HARDWAY_STATE=" not in code and "KUBECONFIG=" not in code
+
+
 def test_a_new_terminal_is_led_back_to_the_labs(states: Path) -> None:
     assert ownstate.how_to_resume(states / "lab") is None
     by_hand(states / "labs")
@@ -125,6 +152,7 @@ def fake(tmp_path: Path) -> str:
 def test_on_goes_to_every_host_and_hides_no_failure(states: Path, fake: str) -> None:
     done = typed("on workers 'name=${PWD##*/}; [ $name != worker-1 ]; echo $name'", path=fake)
     assert (done.stdout.split(), done.returncode) == (["worker-0", "worker-2"], 1)
+    assert done.stderr == "on: that has failed on worker-1\n"
 
 
 def test_put_and_send(states: Path, fake: str) -> None:
@@ -140,8 +168,9 @@ def test_put_and_send(states: Path, fake: str) -> None:
 
 
 def test_retry_shows_the_last_attempt(states: Path, tmp_path: Path) -> None:
-    no_wait = "sleep() { SECONDS=$((SECONDS + 50)); }"
+    no_wait = "sleep() { SECONDS=$((SECONDS + 50)); }; lab_crashes() { echo it has exited; }"
     second = f"{no_wait}; retry sh -c 'echo >> {tmp_path}/n; wc -l < {tmp_path}/n | grep 2'"
     assert typed(second).stdout == "2\n"
     never = typed(f"{no_wait}; retry ls /nowhere")
     assert never.returncode == 1 and never.stderr.count("/nowhere") == 1
+    assert never.stderr.startswith("it has exited\nls:")

@@ -1,0 +1,87 @@
+"""Checks a lab on its cluster, and prints the verdict. Lab 00 has a host of its own (`onehour`)."""
+
+from __future__ import annotations
+
+import contextlib
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from deploy.access.readiness import refused
+from deploy.bringup import doctor
+from deploy.bringup.plan import Plan
+from deploy.plan.steps import STEPS
+from hardway.labs import course, executor, ownstate, text
+from hardway.labs.check import commands, daemons, marks, results
+from hardway.labs.check.marks import DONE, RESULT, Mark
+from hardway.labs.check.verdict import Observations, Verdict
+from hardway.labs.check.walk import Walk
+from hardway.labs.check.work import Work
+from hardway.labs.text import Lab
+
+
+def report(lab: Lab, lines: list[str]) -> int:
+    """Print what a check has found, and return the exit code."""
+    print("\n".join(lines) or f"Lab {lab.label}: everything is as it must be.")
+    return 1 if lines else 0
+
+
+def sentences(plan: Plan, lab: Lab, topology_file: Path) -> list[str]:
+    """Check a lab. Returns the lines for the reader, and none if the lab is complete."""
+    if lab.name == "01":
+        examined = doctor.examine(plan.topology, plan.state.root, cluster_up=True)
+        if lacking := [f"{one.name}: {one.detail}" for one in examined if not one.ok and one.fatal]:
+            return lacking
+    terminal, work = executor.Terminal(topology_file, plan.topology, plan.state), Work(plan)
+
+    def examine(mark: Mark) -> Observations:
+        return results.examine(work, mark) if mark.kind == RESULT else commands.examine(terminal, mark)
+
+    with contextlib.closing(terminal), contextlib.closing(work):
+        commands.enter(terminal, plan.state)
+        walk = Walk(marks.of(lab), examine, partial(results.differences, work))
+        if lab.part != course.BUILD:
+            return _of_a_later_lab(work, lab, walk)
+        verdict = _of_the_build(lab, walk)
+        return verdict.lines() if verdict else []
+
+
+def _of_the_build(lab: Lab, walk: Walk) -> Verdict | None:
+    earlier = [mark for each in text.load()[1 : lab.number] for mark in marks.of(each)]
+    verdict = walk.by_results(earlier)
+    if verdict is None and lab.number > STEPS[-1].lab:  # the last lab adds nothing to the cluster
+        return walk.by_progress()
+    return verdict
+
+
+def _of_a_later_lab(work: Work, lab: Lab, walk: Walk) -> list[str]:
+    last = [mark for mark in walk.page if mark.kind == DONE][-1:]
+    # Without the API, most marks fail, and the lab would seem not to be begun.
+    if (reasons := _why_no_api(work, lab)) and not all(map(walk.is_done, last)):
+        return [f"Lab {lab.name} cannot be checked: {reasons[0]}", *reasons[1:]]
+    verdict = walk.by_progress()
+    return replace(verdict, hints=list(daemons.out_of_service(work))).lines() if verdict else []
+
+
+def _why_no_api(work: Work, lab: Lab) -> list[str]:
+    plan = work.plan
+    if not any(plan.control(host).is_up() for host in plan.topology.hosts):
+        advice = ownstate.how_to_resume(plan.state.root) or "`hardway up` starts them"
+        return [f"no host is up: {advice}"]
+    if not plan.state.kubeconfig.exists():
+        return [f"the cluster is not built. `hardway lab {lab.name}` does the labs before"]
+    if refusal := refused(lambda: work.api.get("/api/v1/namespaces/default")):
+        return [f"the API fails: {refusal}", *daemons.out_of_service(work)]
+    return []
+
+
+def after_run(plan: Plan, lab: Lab, topology_file: Path) -> list[str]:
+    """Check a lab that `lab run` has typed. Here a file or flag that differs from `up`'s is a fault."""
+    # A page that runs the check itself may clean up afterwards.
+    checks_itself = any(f"hardway lab check {lab.name}" in block.text for block in lab.commands)
+    lines = [] if checks_itself or lab.changes_code else sentences(plan, lab, topology_file)
+    with contextlib.closing(Work(plan)) as work:
+        for mark in marks.of(lab):
+            if mark.kind == RESULT:
+                lines += results.differences(work, mark)
+    return lines

@@ -1,0 +1,56 @@
+"""Runs the commands of the marks `done` and `check`.
+
+A command is bash, and its exit code counts. It must change nothing, and must not wait. It has the functions
+of `hardway lab env`, those below, and a kubectl for the checked cluster. It has nothing of the page.
+"""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import replace
+
+from deploy.plan.state import State
+from hardway.labs import executor, shell
+from hardway.labs.check.marks import Mark
+from hardway.labs.check.verdict import Observations, Problem
+from hardway.labs.session import SessionLost
+from hardway.labs.text import WORKSTATION
+
+FUNCTIONS = r"""
+audited() {  # VERB RESOURCE[/SUBRESOURCE] NAME: succeeds if an API server has ever granted such a request
+    local subresource=
+    [[ $2 != */* ]] || subresource="\"subresource\":\"${2#*/}\""
+    grep -hs "\"name\":\"$3\"" "$HARDWAY_STATE"/hosts/*/var-log/audit*.log | grep "\"verb\":\"$1\"" |
+        grep "\"resource\":\"${2%/*}\".*$subresource" | grep -v '"username":"system:' | grep -q '"code":20'
+}
+"""
+SHOWN_WIDTH = 220
+
+
+def enter(terminal: executor.Terminal, state: State) -> None:
+    """Give the workstation's shell what the commands can use. Raises SessionLost."""
+    kubeconfig = f"export KUBECONFIG={shlex.quote(str(state.kubeconfig))}"
+    terminal.type(WORKSTATION, shell.functions() + FUNCTIONS + kubeconfig)
+
+
+def examine(terminal: executor.Terminal, mark: Mark, host: str = WORKSTATION) -> Observations:
+    """Run a mark's command once. A hidden one runs on `host`."""
+    if mark.block is None:
+        yield _hidden(terminal, mark, host)
+        return
+    for each in terminal.hosts(mark.block.where):
+        reason = executor.perform(terminal, replace(mark.block, within=0), each)
+        where = "" if each == host else f"{each}: "
+        may_pass = mark.block.within > 0
+        yield Problem(f"{where}{mark.sentence} ({reason})", may_pass=may_pass) if reason else None
+
+
+def _hidden(terminal: executor.Terminal, mark: Mark, host: str) -> Problem | None:
+    try:
+        outcome = terminal.type(host, f"( {mark.text} )")
+    except SessionLost as error:
+        raise ValueError(f"lab check: `{mark.text}`: {error}") from error
+    if not outcome.failed:
+        return None
+    last_line = outcome.output.strip().rpartition("\n")[2][:SHOWN_WIDTH]
+    return Problem(f"{mark.sentence} ({last_line})" if last_line else mark.sentence, may_pass=True)

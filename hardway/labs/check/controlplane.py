@@ -1,0 +1,197 @@
+"""Tries whether etcd, the API servers and their clients do their jobs."""
+
+from __future__ import annotations
+
+import datetime
+import http.client
+import ipaddress
+import json
+import ssl
+from collections.abc import Iterator, Mapping
+from typing import Any
+from urllib.parse import urlsplit
+
+from componentbase.wellknown import API_PORT, ETCD_PORT
+from deploy.access import probes
+from deploy.access.api import APIError, collection_path, tls_context
+from deploy.addons.table import ADDONS
+from deploy.topology import Host
+from hardway.labs.check import daemons
+from hardway.labs.check.crashes import last_words
+from hardway.labs.check.verdict import Observations, Problem
+from hardway.labs.check.work import Work
+from pki import kubeconfig
+
+TIMEOUT = 5.0
+BEGIN_ANEW = (
+    "A member keeps the --initial-* flags of its first start in its data. No API server has stored anything "
+    "yet, so once the files are right, let all begin anew: `on controllers systemctl stop etcdlite; "
+    "on controllers 'rm -rf /var/lib/etcd/member; systemctl daemon-reload; systemctl start etcdlite'`"
+)
+
+
+def members(work: Work, *names: str) -> Observations:
+    """See that these members of etcd have a leader, and serve only clients with a certificate."""
+    state, hosts = work.plan.state, work.hosts_of("etcdlite")
+    is_unused = not any(state.log(host.name, "apiserver").exists() for host in hosts)
+    for host in (host for host in hosts if host.name in names):
+        if problem := daemons.not_running(work, host, "etcdlite"):
+            yield problem
+        elif lacking := probes.etcd_lacking(work.network(host)):
+            cure = BEGIN_ANEW if is_unused else last_words(state, host.name, "etcdlite")
+            text = f"{host.name}: the etcd member is not healthy: {lacking}"
+            yield Problem(text, cure, may_pass=True, failing="etcdlite")
+        else:
+            yield _etcd_service(work, host)
+
+
+def _etcd_service(work: Work, host: Host) -> Problem | None:
+    """Call a member as its clients will, and then without a certificate."""
+    pki, network, name = work.plan.inventory.path, work.network(host), f"{host.name}: the etcd member"
+    client, stranger = (ssl.create_default_context(cafile=pki("etcd-ca.pem")) for _ in range(2))
+    client.load_cert_chain(pki("apiserver-etcd-client.pem"), pki("apiserver-etcd-client-key.pem"))
+    for address in (host.address, "127.0.0.1"):
+        if lacking := probes.lacking(network, address, ETCD_PORT, "/health", client):
+            return Problem(f"{name} does not serve clients: {lacking}", may_pass=True, failing="etcdlite")
+    if probes.lacking(network, host.address, ETCD_PORT, "/health", stranger) is None:
+        return Problem(f"{name} serves a client that has no certificate", failing="etcdlite")
+    if not work.file(host, "/var/lib/etcd/member").is_dir():
+        return Problem(f"{name} has no data in /var/lib/etcd, where backups look", failing="etcdlite")
+    served = {(address, str(ETCD_PORT)) for address in (host.address, host.name)}
+    for argument in daemons.arguments(work, host, "etcdlite"):
+        flag, _, urls = argument.partition("=")
+        if flag == "--advertise-client-urls" and tuple(urlsplit(urls).netloc.split(":")[:2]) not in served:
+            return Problem(f"{name} sends its clients to {urls}", failing="etcdlite")
+    return None
+
+
+def _ask(work: Work, host: Host, path: str, user: str = "admin-inside") -> tuple[int, str]:
+    """Send GET to the API server of one host, with a user's kubeconfig. The code is 0 without a response."""
+    context = tls_context(kubeconfig.load(work.plan.inventory.path(f"{user}.kubeconfig")))
+    try:
+        code, body = probes.fetch(work.network(host), host.address, API_PORT, path, context, TIMEOUT)
+    except (OSError, http.client.HTTPException) as error:
+        return 0, str(error) or type(error).__name__
+    return code, body.decode(errors="replace")
+
+
+def _not_serving(work: Work, host: Host) -> Problem | None:
+    if problem := daemons.not_running(work, host, "apiserver"):
+        return problem
+    for path in ("/readyz", "/api/v1/namespaces/default/services/kubernetes"):
+        code, body = _ask(work, host, path)
+        if code != 200:
+            said = next((line for line in body.splitlines() if not line.startswith("[+]")), "")
+            text = f"{host.name}: apiserver fails on {path}: {said[:200]}"
+            return Problem(text, last_words(work.plan.state, host.name, "apiserver"), may_pass=True)
+    found, network = json.loads(body)["spec"]["clusterIP"], work.plan.topology.network
+    if ipaddress.ip_address(found) != network.services[1]:
+        return Problem(
+            f"{host.name}: apiserver has given the Service kubernetes {found}, must be {network.services[1]}",
+            "etcd keeps the --service-cluster-ip-range of the first start. Correct the flag. Then type "
+            "`on controller-0 etcdctl del --prefix /registry/`, which deletes every object, and restart "
+            "each API server",
+        )
+    return None
+
+
+def first_apiserver(work: Work, only: str) -> Observations:
+    """See that the first API server serves you, unless the next step has replaced it."""
+    for host in work.hosts_of("apiserver", only):
+        yield None if daemons.is_enabled(work, host, "apiserver") else _not_serving(work, host)
+
+
+def apiservers(work: Work) -> Observations:
+    """See that each API server serves you, refuses Secrets to the scheduler, and has the encryption key."""
+    for host in work.hosts_of("apiserver"):
+        flags = [argument.partition("=")[0] for argument in daemons.arguments(work, host, "apiserver")]
+        if problem := _not_serving(work, host):
+            yield problem
+        elif _ask(work, host, "/api/v1/namespaces/default/secrets?limit=1", "scheduler")[0] == 200:
+            yield Problem(f"{host.name}: apiserver lets the scheduler read Secrets")
+        elif flags and "--encryption-provider-config" not in flags:
+            yield Problem(f"{host.name}: apiserver runs without --encryption-provider-config")
+        else:
+            yield None
+
+
+def balancer(work: Work) -> Observations:
+    """See that the balancer leads the workstation and the hosts to an API server."""
+    work.api.get("/readyz")
+    address = work.plan.topology.by_role("balancer")[0].address
+    lacking = probes.lacking(work.plan.state.router_netns, address, API_PORT, "/readyz", work.api.context)
+    yield Problem(f"hosts do not reach the API: {lacking}", may_pass=True) if lacking else None
+
+
+def leader(work: Work, unit: str, lease: str) -> Observations:
+    """See that one of a daemon's copies renews its Lease."""
+    leases = work.api.get("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases")["items"]
+    for spec in (each["spec"] for each in leases if each["metadata"]["name"] == lease):
+        renewed = datetime.datetime.fromisoformat(spec["renewTime"]).timestamp()
+        if spec.get("holderIdentity") and work.api.date <= renewed + spec["leaseDurationSeconds"]:
+            return
+    host = work.hosts_of(unit)[0].name
+    text = f"{host}: {unit} runs, but nobody holds the Lease {lease}"
+    yield Problem(text, last_words(work.plan.state, host, unit), may_pass=True)
+
+
+def _stored(work: Work, wanted: Mapping[str, Any]) -> Any:
+    """Read an add-on's object from the API. Returns None if it does not exist."""
+    metadata = wanted["metadata"]
+    try:
+        return work.api.get(
+            f"{collection_path(wanted['kind'], metadata.get('namespace'))}/{metadata['name']}"
+        )
+    except APIError as error:
+        if error.code != 404:
+            raise
+    return None
+
+
+def applied(work: Work, addon: str) -> Observations:
+    """See that the objects of a given manifest exist."""
+    hosts = work.hosts_of("addonmanager")
+    is_managed = any(daemons.is_enabled(work, host, "addonmanager") for host in hosts)
+    for wanted in work.plan.addon(addon):
+        name = f"{wanted['kind']}/{wanted['metadata']['name']}"
+        text = f"{name} of {addon}.yaml does not exist"
+        absent = Problem(text, "Finish the step", is_absent=True, may_pass=is_managed, away=name)
+        yield None if _stored(work, wanted) else absent
+
+
+def managed(work: Work) -> Observations:
+    """See that each add-on manager has all manifests. It would delete the objects of one that it lacks."""
+    for host in work.hosts_of("addonmanager"):
+        for path in (f"/etc/kubernetes/addons/{addon}.yaml" for addon in ADDONS):
+            absent = Problem(f"{host.name}: {path} is absent", "Paste its block again", is_absent=True)
+            yield None if work.file(host, path).is_file() else absent
+
+
+def metrics(work: Work) -> Observations:
+    """See that the API server passes a request on to the metrics server."""
+    try:
+        work.api.get("/apis/metrics.k8s.io/v1beta1/nodes")
+    except APIError as error:
+        cure = "`kubectl describe apiservice v1beta1.metrics.k8s.io` may say why"
+        yield Problem(f"the metrics API does not work: {error}", cure, may_pass=True)
+
+
+def differences(work: Work, addon: str) -> Iterator[str]:
+    """Say how the stored objects of a manifest differ from it."""
+    for wanted in work.plan.addon(addon):
+        found = _stored(work, wanted)
+        if found and (difference := lacks(wanted, found)):
+            yield f"{wanted['kind']} {wanted['metadata']['name']} of {addon}.yaml: {difference[:200]}"
+
+
+def lacks(wanted: object, found: object, path: str = "") -> str | None:
+    """Describe the first field of an applied object that differs in the stored object, or return None."""
+    if isinstance(wanted, Mapping) and isinstance(found, Mapping):
+        whys = (lacks(value, found.get(key), f"{path}.{key}") for key, value in wanted.items())
+        return next((why for why in whys if why), None)
+    if isinstance(wanted, list) and isinstance(found, list) and len(wanted) == len(found):
+        whys = (lacks(a, b, f"{path}[]") for a, b in zip(wanted, found, strict=True))
+        return next((why for why in whys if why), None)
+    if wanted == [] and found is None:  # the API omits an empty list
+        return None
+    return None if wanted == found else f"{path.lstrip('.')} is {found!r}, must be {wanted!r}"

@@ -1,0 +1,217 @@
+"""Examines the certificates, kubeconfigs and keys of labs 03 to 05.
+
+No daemon runs yet that could refuse them. So each is read as its daemon will read it, and judged by what it
+proves. No message shows a key.
+"""
+
+from __future__ import annotations
+
+import stat
+from collections.abc import Callable
+from fnmatch import fnmatchcase
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.hazmat.primitives import serialization
+from cryptography.x509.oid import NameOID
+
+from apiserver.storage.interface import Undecodable
+from apiserver.storage.transform import Transformer
+from hardway.labs.check.verdict import Observations, Problem
+from hardway.labs.check.work import Work
+from pki import certs, kubeconfig, layout
+from pki.ca import PKIError, load_certificate, load_key, utc_now
+from pki.layout import Inventory, Leaf
+
+ENCRYPTION = "encryption-config.yaml"
+PUBLIC_KEY = "service-account.pem"
+MASTERS = "system:masters"
+GROUPS_WITH_RIGHTS = {MASTERS, "system:nodes"}
+
+
+def _all_files(inventory: Inventory) -> list[str]:
+    """List the files that the reader makes, each key before its certificate."""
+    stems = [*layout.AUTHORITIES, *(leaf.stem for leaf in layout.leaves(inventory.names)), "service-account"]
+    pairs = [file for stem in stems for file in (f"{stem}-key.pem", f"{stem}.pem")]
+    return [*pairs, *(file for file, *_ in layout.kubeconfigs(inventory.names)), ENCRYPTION]
+
+
+def made(work: Work, *patterns: str) -> Observations:
+    """See that the workstation's files with these names are usable. A certificate includes its key."""
+    inventory = work.plan.inventory
+    for name in _all_files(inventory):
+        if not any(fnmatchcase(name.replace("-key.pem", ".pem"), pattern) for pattern in patterns):
+            continue
+        path = inventory.path(name)
+        if not path.is_file():
+            yield Problem(f"{path} is absent", "Paste its block again", is_absent=True)
+        elif flaw := _flaw(inventory, name, path):
+            yield Problem(f"{path}: {flaw}", _how_to_remake(name))
+        else:
+            yield None
+
+
+def _how_to_remake(name: str) -> str:
+    if name == ENCRYPTION:
+        return "Correct it in an editor, since its block overwrites nothing. Then send it again"
+    if name.endswith("-key.pem") or name.removesuffix(".pem") in layout.AUTHORITIES:
+        return "Its block overwrites no such file. So move it away, and repeat the lab from there"
+    return "Paste its block again, and send the file again if you have sent it"
+
+
+def sent(work: Work, pattern: str) -> Observations:
+    """See that the hosts have usable copies of the files with such names."""
+    inventory = work.plan.inventory
+    cure = "Send it again, and restart each daemon that has read a wrong one"
+    for host in work.plan.topology.hosts:
+        for path, source in inventory.host_files(host.name).items():
+            name, copy = str(source.relative_to(inventory.directory)), work.file(host, path)
+            if not fnmatchcase(name, pattern):
+                continue
+            if not copy.is_file():
+                yield Problem(f"{host.name}: {path} is absent", "Send it", is_absent=True)
+            elif flaw := _flaw(inventory, name, copy) or _mode_flaw(name, copy):
+                warning = ". First save any key of it that Secrets need" if name == ENCRYPTION else ""
+                yield Problem(f"{host.name}: {path}: {flaw}", cure + warning)
+            else:
+                yield None
+
+
+def same_key(work: Work) -> Observations:
+    """See that each API server could read a Secret that another has written."""
+    loaded = {
+        host.name: _encryption_of_secrets(work.file(host, f"/etc/kubernetes/{ENCRYPTION}"))
+        for host in work.hosts_of("apiserver")
+    }
+    for writer, writing in loaded.items():
+        stored = writing.to_storage("sample", b"{}")
+        for reader, reading in loaded.items():
+            try:
+                is_read = reading.from_storage("sample", stored) == b"{}"
+            except Undecodable:
+                is_read = False
+            text = f"{reader}: its {ENCRYPTION} lacks the key with which {writer} encrypts"
+            cure = "Send all the same file, with every key that Secrets need"
+            yield None if is_read else Problem(text, cure)
+
+
+def _mode_flaw(name: str, file: Path) -> str | None:
+    mode = stat.S_IMODE(file.stat().st_mode)
+    if name.endswith(("-key.pem", ".kubeconfig", ENCRYPTION)) and mode & 0o077:
+        return f"has the mode {mode:o}, so other users can get at its key. It must be 600"
+    return None
+
+
+def _flaw(inventory: Inventory, name: str, file: Path) -> str | None:
+    """Say why `file` cannot serve as the PKI's file `name`, or return None."""
+    judges: dict[str, Callable[[Inventory, str, Path], str | None]] = {
+        ENCRYPTION: _encryption_flaw,
+        PUBLIC_KEY: _public_key_flaw,
+        ".kubeconfig": _kubeconfig_flaw,
+        "-key.pem": _key_flaw,
+        ".pem": _certificate_flaw,
+    }
+    judge = next(judge for ending, judge in judges.items() if name.endswith(ending))
+    try:
+        return judge(inventory, name, file)
+    except OSError as error:
+        return f"{error.filename}: {error.strerror}"
+    except (PKIError, kubeconfig.KubeconfigError, ValueError) as error:
+        return str(error).removeprefix(str(file)).lstrip(":, ")
+
+
+def _key_flaw(inventory: Inventory, name: str, file: Path) -> str | None:
+    is_same = load_key(file).public_key() == load_key(inventory.path(name)).public_key()
+    return None if is_same else f"is not the key {name}"
+
+
+def _public_key_flaw(inventory: Inventory, name: str, file: Path) -> str | None:
+    private = load_key(inventory.path("service-account-key.pem"))
+    try:
+        public = serialization.load_pem_public_key(file.read_bytes())
+    except ValueError:
+        return "not a public key in PEM form"
+    return None if public == private.public_key() else "does not belong to service-account-key.pem"
+
+
+def _certificate_flaw(inventory: Inventory, name: str, file: Path) -> str | None:
+    stem = name.removesuffix(".pem")
+    judge = _authority_flaw if stem in layout.AUTHORITIES else _leaf_flaw
+    return judge(inventory, stem, load_certificate(file))
+
+
+def _authority_flaw(inventory: Inventory, stem: str, certificate: x509.Certificate) -> str | None:
+    if certificate.public_key() != load_key(inventory.path(f"{stem}-key.pem")).public_key():
+        return f"does not belong to {stem}-key.pem"
+    extensions = [extension.value for extension in certificate.extensions]
+    if not any(isinstance(each, x509.BasicConstraints) and each.ca for each in extensions):
+        return "may not sign certificates: it lacks CA:TRUE"
+    if any(isinstance(each, x509.KeyUsage) and not each.key_cert_sign for each in extensions):
+        return "may not sign certificates: it lacks keyCertSign"
+    return certs.time_flaw(certificate, utc_now())
+
+
+def _leaf_flaw(inventory: Inventory, stem: str, certificate: x509.Certificate) -> str | None:
+    leaf = next(leaf for leaf in layout.leaves(inventory.names) if leaf.stem == stem)
+    key = load_key(inventory.path(f"{stem}-key.pem")).public_key()
+    issuer = load_certificate(inventory.path(f"{leaf.authority}.pem"))
+    flaw = certs.flaw(certificate, key, leaf.profile, issuer, now=utc_now(), any_subject=True)
+    return flaw or _subject_flaw(leaf, certificate.subject)
+
+
+def _subject_flaw(leaf: Leaf, subject: x509.Name) -> str | None:
+    """Compare the parts of a subject on which permissions depend."""
+    profile = leaf.profile
+    if leaf.authority == layout.ETCD_CA or certs.Usage.CLIENT not in profile.usages:
+        return None  # etcd lets in all whom its authority has signed, and a server is known by its names
+    users = [each.value for each in subject.get_attributes_for_oid(NameOID.COMMON_NAME)]
+    groups = {each.value for each in subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)}
+    has_its_groups = groups & GROUPS_WITH_RIGHTS == set(profile.organizations) & GROUPS_WITH_RIGHTS
+    has_its_name = bool(users) if MASTERS in groups else users == [profile.common_name]
+    if has_its_groups and has_its_name:
+        return None
+    return f"subject is {subject.rfc4514_string()}, must be {profile.subject.rfc4514_string()}"
+
+
+def _kubeconfig_flaw(inventory: Inventory, name: str, file: Path) -> str | None:
+    _, stem, _, server = next(row for row in layout.kubeconfigs(inventory.names) if row[0] == name)
+    found = kubeconfig.load(file)
+    is_exported = name == layout.EXPORTED_KUBECONFIG
+    if is_exported and len(kubeconfig.read_all(file).get("contexts") or ()) > 1:
+        found = kubeconfig.load(file, inventory.names.name)  # the reader may have switched to another
+    by_name = f"https://{'localhost' if is_exported else 'balancer'}:{server.rpartition(':')[2]}"
+    if found.server.rstrip("/") not in (server, by_name):
+        return f"server is {found.server}, must be {server}"
+    if load_certificate(inventory.path("ca.pem")) not in _certificates(found.ca_pem):
+        return "its certificate authority is not ca.pem"
+    if not (chain := _certificates(found.cert_pem)):
+        return f"has no client certificate, must have {stem}.pem"
+    if flaw := _leaf_flaw(inventory, stem, chain[0]):
+        return f"its client certificate is not {stem}.pem ({flaw})"
+    try:
+        key = serialization.load_pem_private_key(found.key_pem or b"", password=None)
+    except (ValueError, TypeError):
+        return f"has no client key, must have {stem}-key.pem"
+    return None if key.public_key() == chain[0].public_key() else f"its client key is not {stem}-key.pem"
+
+
+def _certificates(pem: bytes | None) -> list[x509.Certificate]:
+    try:
+        return x509.load_pem_x509_certificates(pem or b"")
+    except ValueError:
+        return []
+
+
+def _encryption_of_secrets(file: Path) -> Transformer:
+    from apiserver import encryptionconfig  # it imports all kinds, which would slow down every command
+
+    return encryptionconfig.load(str(file)).of("secrets")
+
+
+def _encryption_flaw(inventory: Inventory, name: str, file: Path) -> str | None:
+    of_secrets = _encryption_of_secrets(file)
+    if of_secrets.writer is None:
+        return "leaves Secrets in plain: its resources must have `secrets`, and its first provider a key"
+    if not of_secrets.plain_readable:
+        return "lacks the provider identity, so the first Secret of lab 07 could not be read"
+    return None

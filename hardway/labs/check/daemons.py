@@ -1,0 +1,106 @@
+"""Examines the reader's daemons: whether each runs, and why not."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from pathlib import Path
+
+from deploy import systemd
+from deploy.access.control import HostDown
+from deploy.systemd import services
+from deploy.topology import Host
+from hardway.labs import commandlines, ownstate
+from hardway.labs.check.crashes import has_died, last_words
+from hardway.labs.check.verdict import Observations, Problem, on
+from hardway.labs.check.work import Work
+from hardway.labs.prepare import states
+
+
+def restart(host: Host, unit: str) -> str:
+    return on(host.name, f"systemctl daemon-reload; systemctl restart {unit}")
+
+
+def is_enabled(work: Work, host: Host, unit: str) -> bool:
+    return work.file(host, f"{systemd.WANTS}/{unit}.service").is_symlink()
+
+
+def daemon(work: Work, unit: str, only: str = "") -> Observations:
+    """See that a daemon runs on its hosts, and would come back after a reboot."""
+    for host in work.hosts_of(unit, only):
+        if problem := not_running(work, host, unit):
+            yield problem
+        elif not is_enabled(work, host, unit):
+            text = f"{host.name}: {unit} is not enabled, so it stays away when its host is started again"
+            yield Problem(text, f"Type {on(host.name, f'systemctl enable {unit}')}")
+        else:
+            yield None
+
+
+def not_running(work: Work, host: Host, unit: str) -> Problem | None:
+    """Say why a daemon is not at work on a host, or return None."""
+    state, name = states(work.plan, host).get(unit), f"{host.name}: {unit}"
+    if state and state["state"] == "running" and _has_a_socket(work.file(host, f"/proc/{state['pid']}")):
+        return None
+    if state and has_died(state):
+        text = f"{name} has exited ({state['last_exit']}). {last_words(work.plan.state, host.name, unit)}"
+        # Earlier exits prove nothing of a process that is starting: the reader may have removed their cause.
+        may_pass = state["state"] == "running"
+        cure = f"Remove the cause, then type {restart(host, unit)}"
+        return Problem(text, cure, may_pass=may_pass, failing=unit)
+    if state and state["state"] != "stopped":
+        text = f"{name} has not begun its work. {last_words(work.plan.state, host.name, unit)}"
+        return Problem(text, may_pass=True, failing=unit)
+    if work.plan.state.log(host.name, unit).exists():
+        return Problem(f"{name} is stopped", f"Type {restart(host, unit)}", away=unit)
+    return Problem(f"{name} has never been started", "Paste its block again", is_absent=True)
+
+
+def _has_a_socket(process: Path) -> bool:
+    """Tell whether a process uses TCP. A daemon that refuses its flags or files never gets so far."""
+    sockets: set[str] = set()
+    for table in ("tcp", "tcp6"):
+        with contextlib.suppress(OSError):
+            rows = (process / "net" / table).read_text().splitlines()[1:]
+            sockets.update(f"socket:[{row.split()[9]}]" for row in rows)  # the column has the inode
+    for descriptor in process.glob("fd/*"):
+        with contextlib.suppress(OSError):
+            if str(descriptor.readlink()) in sockets:
+                return True
+    return False
+
+
+def arguments(work: Work, host: Host, unit: str) -> tuple[str, ...]:
+    """Read the arguments of a daemon. There are none if it does not run, or if `up` has forked it."""
+    state = states(work.plan, host).get(unit)
+    if not state or not state["pid"] or ownstate.is_of_up(work.plan.state.root):
+        return ()
+    try:
+        return commandlines.running(work.plan.root(host), int(state["pid"]))
+    except OSError:
+        return ()
+
+
+def differences(work: Work, name: str, only: str = "") -> Iterator[str]:
+    """Name the daemons whose service file is the lab's, and that run with other flags."""
+    for host in work.hosts_of(name, only):
+        file = work.file(host, f"{systemd.DIRECTORY}/{name}.service")
+        running = arguments(work, host, name)
+        if not running or not file.exists() or file.read_text(errors="replace") != services.of_the_labs(name):
+            continue
+        unit = next(unit for unit in work.plan.units(host) if unit.name == name)
+        if difference := commandlines.difference(commandlines.wanted(unit), running):
+            cause = "Its file is right, but a daemon gets flags only at its start"
+            yield f"{host.name}: {name} {difference}. {cause}: {restart(host, name)}"
+
+
+def out_of_service(work: Work) -> Iterator[str]:
+    """Name the hosts that are down, and the daemons that have died or are stopped though enabled."""
+    for host in work.plan.topology.hosts:
+        try:
+            for unit, state in states(work.plan, host).items():
+                is_stopped = state["state"] == "stopped" and is_enabled(work, host, unit)
+                if (is_stopped or has_died(state)) and (problem := not_running(work, host, unit)):
+                    yield problem.text
+        except HostDown as error:
+            yield str(error)

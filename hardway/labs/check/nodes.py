@@ -1,0 +1,209 @@
+"""Tries whether the workers run pods, and whether those can be reached.
+
+The check starts one small web server on each node, and deletes it at its end.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from deploy.access import probes, readiness
+from deploy.access.api import APIError
+from deploy.bringup.imagegoals import Building, ImageImport
+from deploy.gateway.plan import router_host
+from deploy.images import standard
+from deploy.plan import configs
+from deploy.plan.state import IMAGES
+from deploy.system.background import Background
+from deploy.topology import Host
+from hardway.labs import given
+from hardway.labs.check.crashes import last_words
+from hardway.labs.check.verdict import Observations, Problem, on
+from hardway.labs.check.work import Work
+from hardway.probes import network
+from hardway.probes.facts import Finding, HostFacts
+from hardway.probes.hosts import NotInspected, inspect
+
+PODS = "/api/v1/namespaces/kube-system/pods"
+PORT = 8080
+POD_SECONDS = 900  # ends a pod whose check was killed
+UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
+STARTING = ("ContainerCreating", "PodInitializing")
+
+
+def images(work: Work, archive_name: str) -> Observations:
+    """See that each worker has the images of an archive: `basic` or `clusterdns`."""
+    is_basic = archive_name == "basic"
+    archive = standard.basic(work.plan.state.images) if is_basic else work.plan.daemons_image
+    building = Building(archive_name, Background("", lambda: None), archive)
+    command = (
+        f"for image in {IMAGES}/{archive_name}*.tar; do ctr --namespace k8s.io images import $image; done"
+    )
+    for host in work.plan.topology.nodes:
+        present = ImageImport(work.plan, host, building).present()
+        if isinstance(present, str):
+            yield Problem(f"{host.name}: {present}", may_pass=True)
+            continue
+        # The tag of our own image changes with the source, and the reader's may be older.
+        repositories = {name.rpartition(":")[0] for name in present}
+        missing = [name for name in archive.references if name.rpartition(":")[0] not in repositories]
+        if missing:
+            text = f"{host.name}: the image {missing[0]} is not imported"
+            yield Problem(text, f"Type {on(host.name, command)}", is_absent=True)
+        else:
+            yield None
+
+
+def _specs(work: Work) -> dict[str, Any]:
+    return {node["metadata"]["name"]: node["spec"] for node in work.api.get("/api/v1/nodes")["items"]}
+
+
+def registered(work: Work) -> Observations:
+    """See that each worker has a Node, with a range for its pods."""
+    specs = _specs(work)
+    for host in work.plan.topology.nodes:
+        if host.name not in specs:
+            log = last_words(work.plan.state, host.name, "kubelet")
+            yield Problem(f"{host.name}: its kubelet has made no Node", log, may_pass=True)
+        elif not specs[host.name].get("podCIDR"):
+            yield Problem(f"{host.name}: the controller manager has given it no podCIDR", may_pass=True)
+
+
+def _inspected(work: Work, host: Host, judge: Callable[[HostFacts], Finding | None]) -> Problem | None:
+    """Judge a setting of a host, as `hardway why` does."""
+    try:
+        finding = judge(inspect(work.plan.topology, work.plan.state, host))
+    except NotInspected:
+        return None  # an earlier version has started it. The check's pods still try its network
+    return Problem(str(finding), finding.cure) if finding else None
+
+
+def pod_ranges(work: Work) -> Observations:
+    """See that each worker gives its pods addresses of its own range.
+
+    This comes before any pod of the check, since the first pod fixes the address of the bridge.
+    """
+    specs = _specs(work)
+    for host in work.plan.topology.nodes:
+        cidr = specs[host.name]["podCIDR"]
+        fill = f"sed s,{given.POD_RANGE},{cidr}, {given.copy_of(configs.CNI_CONF)}"
+        cure = f"Type {on(host.name, f'{fill} | install -D -m 600 /dev/stdin {configs.CNI_CONF}')}"
+        file = min(work.file(host, configs.CNI_CONF).parent.glob("*.conflist"), default=None)
+        if file is None:
+            yield Problem(f"{host.name}: {configs.CNI_CONF} is absent", cure, is_absent=True)
+        elif network.bridge_config(file.read_text(errors="replace")) is None:
+            yield Problem(f"{host.name}: {file.name} is no JSON with a bridge and its range", cure)
+        else:
+            yield _inspected(work, host, partial(network.pod_range, cidr=cidr))
+
+
+def ready(work: Work) -> Observations:
+    """See that each node is Ready."""
+    for host in work.plan.topology.nodes:
+        if lacking := readiness.node_lacking(work.api, host.name, since=""):
+            yield Problem(f"{host.name} is not Ready: {lacking}", may_pass=True)
+
+
+def confirmed(work: Work) -> Observations:
+    """See that the cloud controller manager has taken its taint off each node."""
+    for name, spec in _specs(work).items():
+        if any(taint["key"] == UNINITIALIZED for taint in spec.get("taints") or ()):
+            yield Problem(f"{name} still has the taint {UNINITIALIZED}", may_pass=True)
+
+
+def _own_pod(work: Work, host: Host) -> Any:
+    """Read the check's pod on a node. The first call creates it."""
+    if host.name not in work.pods:
+        # As process 1, the server itself would ignore SIGTERM.
+        script = f"trap exit TERM; httpd -f -p {PORT} -h /etc & wait"
+        spec = {
+            "nodeName": host.name,
+            "tolerations": [{"operator": "Exists"}],
+            "automountServiceAccountToken": False,
+            "activeDeadlineSeconds": POD_SECONDS,
+            "containers": [{"name": "web", "image": "busybox:1.35", "command": ["sh", "-c", script]}],
+        }
+        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"generateName": "lab-check-"}, "spec": spec}
+        work.pods[host.name] = f"{PODS}/{work.api.request('POST', PODS, pod)['metadata']['name']}"
+    return work.api.get(work.pods[host.name])
+
+
+def pods_start(work: Work) -> Observations:
+    """Start a pod on each node."""
+    for host in work.plan.topology.nodes:
+        pod = _own_pod(work, host)
+        if pod["status"].get("phase") == "Running" and pod["status"].get("podIP"):
+            continue
+        selector = f"involvedObject.name={pod['metadata']['name']},type=Warning"
+        events = work.api.get(f"/api/v1/namespaces/kube-system/events?fieldSelector={selector}")["items"]
+        why = events[-1]["message"] if events else f"it is {pod['status'].get('phase')}"
+        yield Problem(f"{host.name}: a new pod does not start: {why}", may_pass=True)
+
+
+def logs(work: Work) -> Observations:
+    """Read the log of a pod on each node."""
+    for node, path in work.pods.items():
+        try:
+            work.api.text(f"{path}/log")
+        except APIError as error:
+            yield Problem(f"{node}: `kubectl logs` fails: {error}", may_pass=True)
+
+
+def routes(work: Work) -> Observations:
+    """Call the pod of each node from another node."""
+    hosts = work.plan.topology.nodes
+    for host in (*hosts, router_host(work.plan.topology)):
+        yield _inspected(work, host, network.forwarding)
+    for index, host in enumerate(hosts):
+        caller, address = hosts[index - 1], _own_pod(work, host)["status"].get("podIP", "")
+        if lacking := probes.lacking(work.network(caller), address, PORT, "/hostname"):
+            text = f"{caller.name} does not reach a pod on {host.name}: {lacking}"
+            yield Problem(text, "`on router ip route` shows the routes", may_pass=True)
+
+
+def services(work: Work) -> Observations:
+    """Call the Service `kubernetes` from each node."""
+    address = str(work.plan.topology.network.services[1])
+    for host in work.plan.topology.nodes:
+        yield _inspected(work, host, network.bridge_filter)
+        if lacking := probes.lacking(work.network(host), address, 443, "/livez", work.api.context):
+            text = f"{host.name}: kubeproxy does not lead to the Service kubernetes: {lacking}"
+            yield Problem(text, last_words(work.plan.state, host.name, "kubeproxy"), may_pass=True)
+
+
+def dns(work: Work) -> Observations:
+    """Look up the name of a Service from each node."""
+    settings = work.plan.topology.network
+    name = f"kubernetes.default.svc.{settings.cluster_domain}"
+    for host in work.plan.topology.nodes:
+        if lacking := probes.dns_lacking(work.network(host), settings.cluster_dns, name):
+            cure = "`kubectl get pods --namespace=kube-system` shows the server's pods"
+            yield Problem(f"{host.name}: cluster DNS does not respond: {lacking}", cure, may_pass=True)
+
+
+def pods(work: Work, *selectors: str) -> Observations:
+    """See that none of the reader's pods with these labels fails. They need not exist."""
+    nodes = _specs(work)
+    cure = "Delete what the step has made, and paste its block again"
+    for selector in selectors:
+        for pod in work.api.get(f"/api/v1/namespaces/default/pods?labelSelector={selector}")["items"]:
+            name, node = pod["metadata"]["name"], pod["spec"].get("nodeName")
+            if pod["metadata"].get("deletionTimestamp"):
+                continue
+            if node and node not in nodes:
+                yield Problem(f"the pod {name} waits for a node {node}, which does not exist", cure)
+            elif failure := _failure(pod):
+                yield Problem(f"the pod {name} fails: {failure}", cure)
+
+
+def _failure(pod: Any) -> str:
+    """Say why a container of a pod cannot start, or has exited again after a restart."""
+    for status in pod["status"].get("containerStatuses") or ():
+        waiting, ended = status["state"].get("waiting"), status["state"].get("terminated")
+        if waiting and waiting.get("reason") not in STARTING:
+            return f"{waiting.get('reason')}: {waiting.get('message', '')}"
+        if ended and status["restartCount"] and ended.get("reason") != "Unknown":  # as after a reboot
+            return f"{ended.get('reason')}: {ended.get('message') or 'see `kubectl logs`'}"
+    return ""

@@ -1,0 +1,66 @@
+"""Leads from the first word of a mark `result` to its probe. The other words are the probe's arguments."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable
+
+from deploy.access.api import APIError, Unreachable
+from deploy.access.control import HostDown
+from hardway.labs.check import controlplane, credentials, daemons, files, nodes
+from hardway.labs.check.marks import Mark
+from hardway.labs.check.verdict import Observations, Problem
+from hardway.labs.check.work import Work
+
+PROBES: dict[str, Callable[..., Observations]] = {
+    "hosts": files.hosts,
+    "names": files.names,
+    "file": files.file,
+    "made": credentials.made,
+    "sent": credentials.sent,
+    "same-key": credentials.same_key,
+    "daemon": daemons.daemon,
+    "members": controlplane.members,
+    "first-apiserver": controlplane.first_apiserver,
+    "apiservers": controlplane.apiservers,
+    "balancer": controlplane.balancer,
+    "leader": controlplane.leader,
+    "applied": controlplane.applied,
+    "managed": controlplane.managed,
+    "metrics": controlplane.metrics,
+    "images": nodes.images,
+    "registered": nodes.registered,
+    "pod-ranges": nodes.pod_ranges,
+    "ready": nodes.ready,
+    "confirmed": nodes.confirmed,
+    "pods-start": nodes.pods_start,
+    "logs": nodes.logs,
+    "routes": nodes.routes,
+    "services": nodes.services,
+    "dns": nodes.dns,
+    "pods": nodes.pods,
+}
+
+
+def examine(work: Work, mark: Mark) -> Observations:
+    """Run the probe of a mark once."""
+    name, *arguments = mark.text.split()
+    try:
+        yield from PROBES[name](work, *arguments)
+    except (Unreachable, APIError) as error:
+        yield Problem(f"the API at {work.plan.topology.outside_server} fails: {error}", may_pass=True)
+    except HostDown as error:
+        yield Problem(str(error), files.START_HOSTS, may_pass=True)
+
+
+def differences(work: Work, mark: Mark) -> list[str]:
+    """Say how the files, flags or objects of a mark differ from the lab's, as far as they can be read."""
+    name, *arguments = mark.text.split()
+    with contextlib.suppress(Unreachable, APIError, HostDown):
+        if name == "file":
+            return list(files.differences(work, mark.step.lab, *arguments))
+        if name == "daemon":
+            return list(daemons.differences(work, *arguments))
+        if name == "applied":
+            return list(controlplane.differences(work, *arguments))
+    return []

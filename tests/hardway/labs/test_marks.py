@@ -1,0 +1,109 @@
+"""The check goes by the marks of a page, and the pages have marks for all that they build."""
+
+from __future__ import annotations
+
+import inspect
+from pathlib import Path
+
+import pytest
+
+from deploy.addons.table import ADDONS
+from deploy.plan import configs, steps
+from deploy.plan.units import unit_names
+from deploy.topology import TOPOLOGIES, load
+from hardway.labs import text
+from hardway.labs.check import marks, results
+from hardway.labs.check.marks import Mark
+from hardway.labs.check.verdict import Observations, Problem
+from hardway.labs.check.walk import Walk
+
+LABS = text.load()
+START = "# Title\n## One\n```sh workstation\n## no heading\n```\n"
+USING = """\
+<!-- done: a -->
+<!-- check: x  # x is wrong -->
+## Two
+<!-- done: b -->
+## Three
+<!-- done: c  # c is missing -->
+## Verify
+<!-- check: y  # y is wrong -->
+"""
+BUILDING = """\
+<!-- result: a; b -->
+## Two
+<!-- done: x -->
+## Three
+<!-- interrupts: b -->
+<!-- result: c -->
+"""
+
+
+def walk(folder: Path, page: str, holding: str) -> Walk:
+    """A page on which only the marks with these letters hold."""
+    path = folder / "use-it.md"
+    path.write_text(START + page)
+
+    def examine(mark: Mark) -> Observations:
+        problem = Problem(mark.sentence or mark.text, "Cure", is_absent=True, away=mark.text)
+        yield None if mark.text in holding else problem
+
+    return Walk(marks.of(text.parse(path, START + page)), examine, lambda mark: [])
+
+
+@pytest.mark.parametrize(
+    ("holding", "said"),
+    [
+        ("", 'Lab it is not begun. Next step "One"'),
+        ("xy", 'Lab it is not begun. Next step "One"'),
+        ("a", 'Lab it is not complete. Step "One": x is wrong. Cure'),
+        ("ax", 'Lab it is not complete. Next step "Two"'),
+        ("bx", 'Lab it is not complete. Next step "Three": c is missing'),
+        ("cy", 'Lab it is not complete. Step "One": x is wrong. Cure'),
+        ("cx", 'Lab it is not complete. Step "Verify": y is wrong. Cure'),
+        ("cxy", None),
+    ],
+)
+def test_the_last_step_that_is_done_says_how_far_a_lab_is(tmp_path: Path, holding: str, said: str) -> None:
+    verdict = walk(tmp_path, USING, holding).by_progress()
+    assert (verdict and verdict.lines()[0]) == said
+
+
+@pytest.mark.parametrize(
+    ("holding", "said"),
+    [
+        ("", 'Lab it is not begun. Next step "One": a'),
+        ("a", 'Lab it is not complete. Step "One": b. Cure'),
+        ("ab", 'Lab it is not complete. Next step "Two"'),
+        ("abx", 'Lab it is not complete. Next step "Three": c'),
+        ("ax", 'Lab it is not complete. Step "Three": b. Cure'),
+        ("abc", None),
+    ],
+)
+def test_a_lab_that_builds_is_judged_by_its_results(tmp_path: Path, holding: str, said: str) -> None:
+    verdict = walk(tmp_path, BUILDING, holding).by_results([])
+    assert (verdict and verdict.lines()[0]) == said
+
+
+@pytest.mark.parametrize("mark", ["<!-- done: a\nb -->", "<!-- check: true -->"])
+def test_a_malformed_mark_is_refused(tmp_path: Path, mark: str) -> None:
+    with pytest.raises(text.LabError, match=r"use-it\.md:6"):
+        walk(tmp_path, mark, "")
+
+
+def test_each_part_of_the_bring_up_is_a_result_of_its_lab() -> None:
+    named = set()
+    for mark in (mark for lab in LABS for mark in marks.of(lab) if mark.kind == marks.RESULT):
+        probe, *arguments = mark.text.split()
+        inspect.signature(results.PROBES[probe]).bind("work", *arguments)
+        named.add((mark.step.lab.number, probe, *arguments[:1]))
+    topology = load(TOPOLOGIES / "lab.yaml")
+    wanted = {(addon.step.lab, "applied", name) for name, addon in ADDONS.items()}
+    for host in topology.hosts:
+        for unit in unit_names(topology, host):
+            number = steps.of_unit(unit).lab
+            wanted |= {(number, "daemon", unit), (number, "file", f"{unit}.service")}
+        for path in configs.files_for(topology, host, configs.Machine(restrict_oom=False)):
+            if steps.of_file(path) is not steps.HOSTS:
+                wanted.add((steps.of_file(path).lab, "file", Path(path).name))
+    assert {each for each in named if each[1] in ("applied", "daemon", "file")} == wanted
