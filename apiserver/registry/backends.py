@@ -8,6 +8,7 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Iterator
 
+from apimachinery.ipfamilies import choose_family, family_of, host_port
 from apimachinery.objects import Object
 from apimachinery.scheme import Scheme
 from apiserver.registry.reading import relative_key
@@ -46,22 +47,29 @@ class Backends:
 
     def addresses(self, namespace: str, name: str, port: int) -> list[Address]:
         """All ready endpoints behind a Service's port, at least one. Raises NoBackend."""
-        spec = self._service(namespace, name).get("spec") or {}
+        service = self._service(namespace, name)
+        spec = service.get("spec") or {}
         where = f'service/{name} in "{namespace}"'
         if spec.get("type") == "ExternalName":
             return [(spec.get("externalName", ""), port)]
         chosen = next((item for item in spec.get("ports") or () if item["port"] == port), None)
         if chosen is None:
             raise NoBackend("ServicePortError", f"{where} is not listening on port {port}", name, port)
+        return self.endpoints(service, chosen.get("name", ""))
+
+    def endpoints(self, service: Object, port_name: str) -> list[Address]:
+        """Return the ready endpoints of a port, all of one IP family. Raises NoBackend if there is none."""
+        namespace, name = service["metadata"]["namespace"], service["metadata"]["name"]
+        where = f'service/{name} in "{namespace}"'
         slices = list(self._slices(namespace, name))
         if not slices:
             raise NoBackend("EndpointsNotFound", f"cannot find endpointslices for {where}", name)
-        port_name = chosen.get("name", "")
         found = [address for item in slices for address in ready(item, port_name)]
         if not found:
             why = f'endpointslices for {where} have no addresses with port name "{port_name}"'
             raise NoBackend("MissingEndpoints", why, name)
-        return found
+        family = choose_family(service, {family_of(host) for host, _ in found})
+        return [(host, port) for host, port in found if family_of(host) == family]
 
     def _service(self, namespace: str, name: str) -> Object:
         kind = self._scheme.resource("", "v1", "services")
@@ -104,5 +112,4 @@ def routable(address: str) -> bool:
 
 def authority(address: Address) -> str:
     """`host:port` as it is written in a URL."""
-    host, port = address
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    return host_port(*address)

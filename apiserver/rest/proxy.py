@@ -27,7 +27,7 @@ class BackendProxy:
 
     def __init__(self, registry: Registry, scheme: Scheme) -> None:
         self._registry = registry
-        self._scheme = scheme
+        self._backends = backends.Backends(registry.cacher, scheme)
         self._context = unverified()
 
     def table(self) -> dict[tuple[str, str, str], Mapping[str, Endpoint]]:
@@ -54,7 +54,7 @@ class BackendProxy:
 
     def _endpoint(self, service: Object, wanted: str) -> tuple[str, int]:
         """A ready endpoint behind a Service's port. Raises 503 if there is none."""
-        name, namespace = service["metadata"]["name"], service["metadata"]["namespace"]
+        name = service["metadata"]["name"]
         ports = service["spec"].get("ports") or []
         if not wanted and len(ports) == 1:
             chosen = ports[0]
@@ -64,13 +64,10 @@ class BackendProxy:
             raise errors.service_unavailable(
                 f'no service port "{wanted}" found for service "{name}"', retry_after=0
             )
-        kind = self._scheme.resource("discovery.k8s.io", "v1", "endpointslices")
-        found = []
-        for entry in self._registry.cacher.of(kind).scan(f"{namespace}/") if kind else ():
-            if entry.labels.get(backends.SERVICE_NAME) == name:
-                found += backends.ready(entry.decoded(), chosen.get("name", ""))
-        if not found:
-            raise errors.service_unavailable(f'no endpoints available for service "{name}"', retry_after=0)
+        try:
+            found = self._backends.endpoints(service, chosen.get("name", ""))
+        except backends.NoBackend as error:
+            raise errors.service_unavailable(error.dial_error(), retry_after=0) from None
         return random.choice(found)
 
 

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import base64
+import ipaddress
 import re
 from collections.abc import Callable, Iterable
 
 from apimachinery import objects as o
+from apimachinery.ipfamilies import IPV4, choose_family, family_of, host_port
 from apimachinery.objects import Object
 from controllers.ingress.model import Broken, Ref, Upstream
 
@@ -14,8 +16,6 @@ SERVICE_LABEL = "kubernetes.io/service-name"
 WITH_HTTP2 = ("kubernetes.io/h2c", "h2c", "http2", "grpc", "grpcs")  # of appProtocol; charts use all of these
 WITH_TLS = ("https", "kubernetes.io/wss", "wss", "grpcs")
 PORTS = range(1, 65536)
-_OCTET = r"(?:25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])"
-_IPV4 = re.compile(rf"(?:{_OCTET}\.){{3}}{_OCTET}")
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 _KEY = re.compile(rb"-----BEGIN ((?:RSA |EC )?PRIVATE KEY)-----[^-]+-----END \1-----")
 
@@ -41,6 +41,15 @@ def _policy_targets(policy: Object) -> list[tuple[str, str]]:
             service = f"{o.namespace(policy)}/{reference.get('name')}"
             targets.append((service, reference.get("sectionName") or ""))
     return targets
+
+
+def _is_address(text: str) -> bool:
+    """False for a name, as in a slice of FQDNs. A zone after `%` could bring any text into the rules."""
+    try:
+        ipaddress.ip_address(text)
+    except ValueError:
+        return False
+    return "%" not in text
 
 
 class Cache:
@@ -102,13 +111,18 @@ class Cache:
                 continue
             for endpoint in each.get("endpoints") or ():
                 address, state = endpoint["addresses"][0], endpoint.get("conditions") or {}
-                if not _IPV4.fullmatch(address):
+                if not _is_address(address):
                     continue
                 if state.get("ready") is not False:
-                    ready.add(f"{address}:{number}")
+                    ready.add((address, number))
                 elif state.get("serving") is not False and state.get("terminating"):
-                    terminating.add(f"{address}:{number}")
-        return tuple(sorted(ready or terminating))
+                    terminating.add((address, number))
+        serving = ready or terminating
+        service = self._kinds.get("Service", {}).get(upstream.service, {})
+        family = choose_family(service, {family_of(address) for address, _ in serving}, preferred=IPV4)
+        return tuple(
+            sorted(host_port(address, port) for address, port in serving if family_of(address) == family)
+        )
 
     def secret_data(self, key: str) -> Object:
         """Raises Broken."""

@@ -118,7 +118,8 @@ class Config:
     def text(self) -> str:
         """The content of the configuration file."""
         return self.head + "".join(
-            each.text + "".join(f"    server {server} {server}{each.options}\n" for server in each.servers)
+            each.text
+            + "".join(f"    server {_name_of(server)} {server}{each.options}\n" for server in each.servers)
             for each in self.backends.values()
         )
 
@@ -135,13 +136,18 @@ class Config:
             before, now = set(old.backends.get(name, section).servers), set(section.servers)
             for server in sorted(now - before):
                 added += [
-                    f"add server {name}/{server} {server}{section.options}",
-                    f"enable server {name}/{server}",
+                    f"add server {name}/{_name_of(server)} {server}{section.options}",
+                    f"enable server {name}/{_name_of(server)}",
                 ]
             if section.has_cookies and now - before:  # this computes the cookies of the new servers
                 added.append(f"enable dynamic-cookie backend {name}")
-            gone += [f"disable server {name}/{server}" for server in sorted(before - now)]
+            gone += [f"disable server {name}/{_name_of(server)}" for server in sorted(before - now)]
         return [*added, *gone]
+
+
+def _name_of(server: str) -> str:
+    """Name a server by its address and port. HAProxy allows no brackets in a name."""
+    return server.replace("[", "").replace("]", "")
 
 
 def render(

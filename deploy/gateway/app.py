@@ -9,7 +9,7 @@ import os
 import socket
 from collections.abc import Sequence
 from functools import partial
-from ipaddress import IPv4Network
+from ipaddress import IPv4Network, ip_network
 from pathlib import Path
 
 from componentbase import accounts, filelock, flags, log, portguard, tasks, version
@@ -56,6 +56,7 @@ def declare_flags() -> flags.Flags:
         "hosts", "", "The addresses of the cluster's hosts, which may pull images from the gateway."
     )
     declared.integer("registry-port", 0, "The port of the local registry at localhost; 0 for none.")
+    declared.string("hosts-ipv6", "", "The hosts' subnet of IPv6, for Services that have only that family.")
     declared.string("registry-listen", "", "Where hosts pull from the local registry.")
     declared.string("stand-ins-listen", "", "Where hosts pull the substitutes for public images.")
     declared.strings(
@@ -170,7 +171,7 @@ async def _open_services(values: flags.Values, cluster: ClusterNetwork, client: 
     services = factory.informer(SERVICES)
     slices = factory.informer(ENDPOINTSLICES)
     nodes = factory.informer(NODES)
-    networks = [IPv4Network(each) for each in (values.hosts, values.load_balancers) if each]
+    networks = [ip_network(each) for each in (values.hosts, values.hosts_ipv6, values.load_balancers) if each]
     settings = Settings(values.node_address, networks, [HostPort.parse(each) for each in values.host_ports])
 
     def wanted() -> dict[Front, PortForward]:

@@ -15,11 +15,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from ipaddress import IPv4Address, IPv4Network, ip_address, ip_network
+from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_address, ip_network
 from typing import NamedTuple
 
 from apimachinery import objects as o
 from apimachinery.api import Endpoint, EndpointSlice, Node, Service, ServicePort
+from apimachinery.ipfamilies import IPV4, IPV6, choose_family, family_of
 from controllers.ingress.loadbalancers import LOCALHOST
 from deploy.topology import HostPort
 
@@ -72,7 +73,7 @@ class Settings(NamedTuple):
     """The topology's part in the port forwards."""
 
     node_address: str  # where node ports open on the machine
-    networks: Sequence[IPv4Network]  # those of the hosts and of routed load balancers
+    networks: Sequence[IPv4Network | IPv6Network]  # those of the hosts and of routed load balancers
     host_ports: Sequence[HostPort] = ()
 
     def is_inside(self, address: str) -> bool:
@@ -88,12 +89,13 @@ def machine_address(address: str) -> str:
     return f"127.{address.partition('.')[2]}"
 
 
-def _node_addresses(nodes: Iterable[Node], settings: Settings) -> dict[str, str]:
+def _node_addresses(nodes: Iterable[Node], settings: Settings, family: str) -> dict[str, str]:
     """The addresses of the Ready nodes by their names. If none is Ready, any may still have its rules."""
     everyone, ready = {}, {}
     for node in sorted(nodes, key=o.name):
         for each in node.get("status", {}).get("addresses") or ():
-            if each["type"] == "InternalIP" and settings.is_inside(each["address"]):
+            is_wanted = each["type"] == "InternalIP" and family_of(each["address"]) == family
+            if is_wanted and settings.is_inside(each["address"]):
                 everyone[o.name(node)] = each["address"]
                 if o.condition_status(node, "Ready") == "True":
                     ready[o.name(node)] = each["address"]
@@ -104,11 +106,11 @@ def _is_ready(endpoint: Endpoint) -> bool:
     return endpoint.get("conditions", {}).get("ready") is not False
 
 
-def _serving(slices: Iterable[EndpointSlice], port: ServicePort) -> Iterator[Endpoint]:
+def _serving(slices: Iterable[EndpointSlice], port: ServicePort, family: str) -> Iterator[Endpoint]:
     """The endpoints of a port that are ready, or that still serve while they terminate (KEP-1669)."""
     for each in slices:
         names = [offered.get("name") or "" for offered in each.get("ports") or ()]
-        if each.get("addressType") == "IPv4" and port.get("name", "") in names:
+        if each.get("addressType") == family and port.get("name", "") in names:
             for endpoint in each.get("endpoints") or ():
                 if _is_ready(endpoint) or endpoint.get("conditions", {}).get("serving"):
                     yield endpoint
@@ -123,7 +125,7 @@ def _through_nodes(
     def target(node: str) -> Target:
         if port.get("nodePort"):
             return Target(nodes[node], port["nodePort"])
-        # It has no node ports. The gateway reaches only the IPv4 address of a dual-stack Service.
+        # It has no node ports. So it is a LoadBalancer, and those have only IPv4.
         address = next(
             (each for each in spec.get("clusterIPs") or () if "." in each), spec.get("clusterIP", "")
         )
@@ -168,13 +170,13 @@ def _of_port(
 
 
 def forwards(
-    services: Iterable[Service], slices: Iterable[EndpointSlice], nodes: Iterable[Node], settings: Settings
+    services: Iterable[Service], slices: Iterable[EndpointSlice], nodes: Sequence[Node], settings: Settings
 ) -> dict[Front, PortForward]:
     """The wanted port forwards. SCTP has none. A port goes to the topology, or else to the oldest Service."""
-    addresses = _node_addresses(nodes, settings)
+    addresses = {family: _node_addresses(nodes, settings, family) for family in (IPV4, IPV6)}
     found: dict[Front, PortForward] = {}
     for mapping in settings.host_ports:
-        hosts = [mapping.host_address] if mapping.host_address else addresses.values()
+        hosts = [mapping.host_address] if mapping.host_address else addresses[IPV4].values()
         targets = tuple(Target(host, mapping.port) for host in hosts)
         front = Front(mapping.protocol, mapping.listen_address, mapping.listen_port)
         scheme = "https" if mapping.port == 443 else ""
@@ -184,10 +186,12 @@ def forwards(
         behind.setdefault(f"{o.namespace(each)}/{o.labels(each).get(SERVICE_LABEL)}", []).append(each)
     exposed = (each for each in services if each["spec"].get("type") in ("NodePort", "LoadBalancer"))
     for service in sorted(exposed, key=lambda each: each["metadata"].get("creationTimestamp") or ""):
+        family = choose_family(service, service["spec"].get("ipFamilies") or (), preferred=IPV4)
         for port in service["spec"].get("ports") or ():
-            if port.get("protocol") != "SCTP":
-                endpoints = list(_serving(behind.get(o.key(service), ()), port))
-                to_nodes = _through_nodes(service, port, endpoints, addresses)
+            is_reachable = family == IPV4 or port.get("nodePort")
+            if is_reachable and port.get("protocol") != "SCTP":
+                endpoints = list(_serving(behind.get(o.key(service), ()), port, family))
+                to_nodes = _through_nodes(service, port, endpoints, addresses[family])
                 for front, forward in _of_port(service, port, to_nodes, settings):
                     found.setdefault(front, forward)
     return found

@@ -37,10 +37,12 @@ class ClusterNetwork:
     ) -> None:
         self._thread.shutdown(wait=False)
 
-    async def make(self, kind: socket.SocketKind = socket.SOCK_STREAM) -> socket.socket:
+    async def make(
+        self, kind: socket.SocketKind = socket.SOCK_STREAM, family: socket.AddressFamily = socket.AF_INET
+    ) -> socket.socket:
         """A non-blocking socket in the cluster. Raises OSError."""
         loop = asyncio.get_running_loop()
-        made = await loop.run_in_executor(self._thread, socket.socket, socket.AF_INET, kind)
+        made = await loop.run_in_executor(self._thread, socket.socket, family, kind)
         made.setblocking(False)
         return made
 
@@ -63,7 +65,7 @@ class ClusterNetwork:
         kind: socket.SocketKind = socket.SOCK_STREAM,
     ) -> socket.socket:
         """A connection to an address of the cluster. `via` is its next hop. Raises OSError, TimeoutError."""
-        made = await self.make(kind)
+        made = await self.make(kind, socket.AF_INET6 if ":" in address else socket.AF_INET)
         try:
             if via:
                 made.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, await self._mark_for(via))

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from apimachinery.ipfamilies import host_port
 from kubelet.pods import envfile
 from kubelet.pods.expand import expand
 from kubelet.pods.resources import milli, of_pod, whole
@@ -100,13 +101,13 @@ def _service(name: str, address: str, ports: list[Mapping[str, Any]]) -> dict[st
     out = {f"{prefix}_SERVICE_HOST": address, f"{prefix}_SERVICE_PORT": str(ports[0]["port"])}
     first = ports[0]
     scheme = first.get("protocol", "TCP").lower()
-    out[f"{prefix}_PORT"] = f"{scheme}://{address}:{first['port']}"
+    out[f"{prefix}_PORT"] = f"{scheme}://{host_port(address, first['port'])}"
     for port in ports:
         if port.get("name"):
             out[f"{prefix}_SERVICE_PORT_{port['name'].upper().replace('-', '_')}"] = str(port["port"])
         protocol = port.get("protocol", "TCP")
         one = f"{prefix}_PORT_{port['port']}_{protocol}"
-        out[one] = f"{protocol.lower()}://{address}:{port['port']}"
+        out[one] = f"{protocol.lower()}://{host_port(address, port['port'])}"
         out[f"{one}_PROTO"] = protocol.lower()
         out[f"{one}_PORT"] = str(port["port"])
         out[f"{one}_ADDR"] = address

@@ -16,6 +16,7 @@ from urllib.parse import quote, urljoin, urlsplit
 
 import httpx
 
+from apimachinery.ipfamilies import host_port
 from componentbase import tlsutil, version
 
 USER_AGENT = "kube-probe/{}.{}".format(*version.GIT_VERSION.removeprefix("v").split(".")[:2])
@@ -32,11 +33,6 @@ _PLAIN = "/:@!$&'()*+,;=-._~[]"
 Header = tuple[str, str]
 
 
-def authority(host: str, port: int) -> str:
-    """Host and port in one word. An IPv6 address gets brackets."""
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-
-
 @dataclass(frozen=True, slots=True)
 class Request:
     secure: bool
@@ -49,7 +45,7 @@ class Request:
 
     @property
     def authority(self) -> str:
-        return authority(self.host, self.port)
+        return host_port(self.host, self.port)
 
     @property
     def url(self) -> str:

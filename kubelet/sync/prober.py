@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from apimachinery.ipfamilies import host_port
 from componentbase.flags import format_duration
 from kubelet.cri.interface import Runtime, RuntimeFailure, TimedOut
 from kubelet.sync import httpget
@@ -110,9 +111,9 @@ async def _tcp(
         async with asyncio.timeout(timeout):
             _, writer = await asyncio.open_connection(host, port)
     except TimeoutError:
-        return Outcome(False, f"dial tcp {httpget.authority(host, port)}: i/o timeout", timed_out=True)
+        return Outcome(False, f"dial tcp {host_port(host, port)}: i/o timeout", timed_out=True)
     except OSError as error:
-        return Outcome(False, _not_connected(error, httpget.authority(host, port)))
+        return Outcome(False, _not_connected(error, host_port(host, port)))
     writer.close()
     return Outcome(True)
 
@@ -161,7 +162,7 @@ async def _grpc(pod_ip: str, action: Mapping[str, Any], timeout: float) -> Outco
 
     service = str(action.get("service") or "").encode()
     request = BytesValue(value=service).SerializeToString()
-    address, within = httpget.authority(pod_ip, int(action["port"])), format_duration(timeout)
+    address, within = host_port(pod_ip, int(action["port"])), format_duration(timeout)
     async with grpc.aio.insecure_channel(address, [("grpc.enable_http_proxy", 0)]) as channel:
         deadline = asyncio.get_running_loop().time() + timeout
         try:

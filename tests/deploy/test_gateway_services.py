@@ -8,7 +8,7 @@ import json
 import socket
 from collections.abc import AsyncIterator, Mapping
 from contextlib import ExitStack, asynccontextmanager
-from ipaddress import IPv4Network
+from ipaddress import IPv4Network, IPv6Network
 from pathlib import Path
 from typing import Any
 
@@ -101,6 +101,19 @@ def test_the_nodes_that_two_connections_try(spec: Any, pods: Any, orders: list[s
         assert list(forward.order(turn)) == [Target(ADDRESSES[node], 30080) for node in nodes]
 
 
+@pytest.mark.parametrize(("families", "address"), [(["IPv6"], "fd00::20"), (["IPv6", "IPv4"], "10.240.0.20")])
+def test_a_node_port_is_called_in_a_family_of_its_service(families: list[str], address: str) -> None:
+    addresses = [
+        {"type": "InternalIP", "address": each} for each in ("10.240.0.20", "fd00::20", "2001:db8::1")
+    ]
+    node: Any = {"metadata": {"name": "a"}, "status": {"addresses": addresses}}
+    made: Any = service("NodePort", ipFamilies=families)
+    slices: Any = [slice_of(("a", {})) | {"addressType": family} for family in families]
+    settings = Settings(NODE, [*SETTINGS.networks, IPv6Network("fd00::/64")])
+    (forward,) = forwards([made], slices, [node], settings).values()
+    assert (forward.targets, forward.pods) == ((Target(address, 30080),), 1)
+
+
 def test_ports_are_matched_by_name() -> None:
     ports = ({"name": "x", "port": 80, "nodePort": 30080}, {"name": "y", "port": 81, "nodePort": 30081})
     found = planned(service("NodePort", *ports), slice_of(("a", {}), name="y"))
@@ -174,8 +187,10 @@ class Here(ClusterNetwork):
     def __init__(self) -> None:
         """Start no thread and no namespace."""
 
-    async def make(self, kind: socket.SocketKind = socket.SOCK_STREAM) -> socket.socket:
-        made = socket.socket(socket.AF_INET, kind)
+    async def make(
+        self, kind: socket.SocketKind = socket.SOCK_STREAM, family: socket.AddressFamily = socket.AF_INET
+    ) -> socket.socket:
+        made = socket.socket(family, kind)
         made.setblocking(False)
         return made
 

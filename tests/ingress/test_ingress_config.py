@@ -170,6 +170,9 @@ def test_pods_with_http2_get_their_option_in_both_ways() -> None:
         "enable server 10.0.0.2:80",
         "disable server 10.0.0.1:80",
     ]
+    of_ipv6 = rendered("fd00::2", "fd00::3%a b", "name.test")
+    assert re.findall(r"server (fd00.*|name.*)", of_ipv6.text) == ["fd00::2:80 [fd00::2]:80 proto h2"]
+    assert (new.commands_after(of_ipv6) or [""])[-1].endswith("/fd00::2:80")
 
 
 def sites(count: int) -> list[Object]:

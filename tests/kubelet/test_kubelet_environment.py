@@ -119,6 +119,7 @@ def test_service_variables_are_of_the_own_namespace_and_the_master() -> None:
     services = [
         service("kubernetes", "default", "10.32.0.1"),
         service("my-db", "ns", "10.32.0.7"),
+        service("six", "ns", "fd00::7"),
         service("far", "other", "10.32.0.8"),
         service("headless", "ns", "None"),
     ]
@@ -127,6 +128,8 @@ def test_service_variables_are_of_the_own_namespace_and_the_master() -> None:
     assert env["KUBERNETES_SERVICE_HOST"] == "10.32.0.1"
     assert env["MY_DB_SERVICE_PORT_HTTP"] == "80"
     assert env["MY_DB_PORT_80_TCP"] == "tcp://10.32.0.7:80"
+    assert env["SIX_PORT"] == env["SIX_PORT_80_TCP"] == "tcp://[fd00::7]:80"
+    assert env["SIX_SERVICE_HOST"] == "fd00::7"
     assert not any(name.startswith(("FAR", "HEADLESS")) for name in env)
     unlinked = environment(pod(made, enableServiceLinks=False), made, Sources(services=services))
     assert {name.split("_")[0] for name in unlinked} == {"KUBERNETES"}

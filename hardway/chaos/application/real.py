@@ -14,6 +14,7 @@ from http import HTTPStatus
 
 import h11
 
+from apimachinery.ipfamilies import IPV6, family_of
 from componentbase import interrupts, tasks
 from deploy.access.control import HostDown
 from deploy.system import namespaces
@@ -77,7 +78,9 @@ class RealSender:
     """A `traffic.Sender`. `open_socket` gives a socket in the network of a worker, or raises OSError."""
 
     def __init__(
-        self, open_socket: Callable[[str], Awaitable[socket.socket]], background: tasks.Background
+        self,
+        open_socket: Callable[[str, socket.AddressFamily], Awaitable[socket.socket]],
+        background: tasks.Background,
     ) -> None:
         self._open_socket = open_socket
         self._background = background
@@ -96,10 +99,12 @@ class RealSender:
         """`port` identifies the Service's port. That of a headless one has many destinations."""
         loop = asyncio.get_running_loop()
         is_connected = False
-        response = _Response(destination[0])
+        address = destination[0]
+        is_ipv6 = family_of(address) == IPV6
+        response = _Response(f"[{address}]" if is_ipv6 else address)
         with (
             contextlib.suppress(OSError, h11.RemoteProtocolError),
-            await self._open_socket(worker) as connection,
+            await self._open_socket(worker, socket.AF_INET6 if is_ipv6 else socket.AF_INET) as connection,
         ):
             connection.setblocking(False)
             async with asyncio.timeout(traffic.TIMEOUT):
@@ -130,12 +135,10 @@ class _WorkerNetworks:
                 self._paths.pop(worker, None)
             await asyncio.sleep(LOOKUP_INTERVAL)
 
-    async def open_socket(self, worker: str) -> socket.socket:
+    async def open_socket(self, worker: str, family: socket.AddressFamily) -> socket.socket:
         if worker not in self._paths:
             raise OSError(f"{worker} is down")
-        return await asyncio.to_thread(
-            namespaces.socket_in, self._paths[worker], socket.AF_INET, socket.SOCK_STREAM
-        )
+        return await asyncio.to_thread(namespaces.socket_in, self._paths[worker], family, socket.SOCK_STREAM)
 
 
 def run_scenario(cluster: Cluster, subject: Subject, scenario: Scenario, seed: int, say: Say) -> Run:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from apimachinery.api import Service
+from apimachinery.ipfamilies import choose_family, family_of
+from apimachinery.objects import AnyObject
 
 
 def is_headless(service: Service) -> bool:
@@ -22,3 +24,11 @@ def local_node_port(service: Service, port: int) -> int | None:
     return next(
         each.get("nodePort") for each in spec["ports"] if (each["port"], each["protocol"]) == (port, "TCP")
     )
+
+
+def address_for(service: AnyObject, pod: AnyObject, field: str) -> str:
+    """Return the pod's `podIP` or `hostIP` in the family that the Service's clients use, or ""."""
+    status = pod.get("status") or {}
+    addresses: list[str] = [each["ip"] for each in status.get(f"{field}s") or ()] or [status.get(field, "")]
+    by_family = {family_of(address): address for address in addresses}
+    return by_family[choose_family(service, by_family)]

@@ -14,7 +14,6 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple, Protocol
 
-from apimachinery import objects as o
 from hardway.chaos.application.objects import pods, services
 from hardway.chaos.catalogue import MAINTENANCE
 from hardway.chaos.checks.observed import (
@@ -124,7 +123,7 @@ class Traffic:
         """The client of a headless Service gets the addresses of the ready pods."""
         found = []
         for history in self._ready_pods(port, now - DNS_DELAY, now - DNS_DELAY):
-            address = o.status(history.pod).get("podIP")
+            address = services.address_for(port.service, history.pod, "podIP")
             number = pods.port_number(history.pod, port.target_port)
             if address and number:
                 found.append(Request(worker, address, number))
@@ -133,7 +132,10 @@ class Traffic:
     def _healthy_workers(self, port: Requests, node_port: int, now: float) -> list[Request]:
         """A load balancer learns by its health checks which workers have a ready pod."""
         ready = self._ready_pods(port, now - BALANCER_DELAY, now - HEALTH_CHECK_PERIOD)
-        return [Request(each.node, each.pod["status"]["hostIP"], node_port) for each in ready]
+        return [
+            Request(each.node, services.address_for(port.service, each.pod, "hostIP"), node_port)
+            for each in ready
+        ]
 
     # -- counting
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from apimachinery import objects as o
+from apimachinery.ipfamilies import IPV4, IPV6
 from apimachinery.objects import Object
 from apimachinery.userfiles.nodes import Node
 from controllers.volumes import model
@@ -55,6 +56,10 @@ class StandIns:
             obj.pop("allowedTopologies", None)
         elif workloads.is_a(obj, r.CUSTOMRESOURCEDEFINITIONS) and "conversion" in o.spec(obj):
             del obj["spec"]["conversion"]
+        elif workloads.is_a(obj, r.SERVICES) and _needs_ipv6(obj):
+            obj["spec"].update(ipFamilies=[IPV4], ipFamilyPolicy="SingleStack")
+            text = "It gets only IPv4, since the simulated network has no IPv6."
+            self._observed.notes.append(Remark(Ref.to(obj), text))
         elif workloads.is_a(obj, r.HORIZONTALPODAUTOSCALERS):
             text = "It has no metrics, so it only keeps its minimum and maximum."
             self._observed.notes.append(Remark(Ref.to(obj), text))
@@ -77,6 +82,11 @@ class StandIns:
             if name == DEFAULT_CLASS:
                 storage_class["metadata"]["annotations"] = {model.DEFAULT_CLASS: "true"}
             yield storage_class
+
+
+def _needs_ipv6(service: Object) -> bool:
+    spec = o.spec(service)
+    return IPV6 in (spec.get("ipFamilies") or ()) or spec.get("ipFamilyPolicy") == "RequireDualStack"
 
 
 def _let_scripts_succeed(containers: list[Object]) -> None:

@@ -8,11 +8,12 @@ import socket
 import pytest
 
 from componentbase import tasks
+from hardway.chaos.application.objects.services import address_for
 from hardway.chaos.application.real import RealSender
 
 
-async def open_socket(worker: str) -> socket.socket:
-    return socket.socket()
+async def open_socket(worker: str, family: socket.AddressFamily) -> socket.socket:
+    return socket.socket(family)
 
 
 @pytest.mark.parametrize(
@@ -29,7 +30,8 @@ async def open_socket(worker: str) -> socket.socket:
     ],
     ids=["HTTP", "another protocol", "always an error", "cut off"],
 )
-def test_a_port_must_go_on_as_it_began(exchanges: list[tuple[bytes, bool]]) -> None:
+@pytest.mark.parametrize("host", ["127.0.0.1", pytest.param("::1", marks=pytest.mark.needs("ipv6"))])
+def test_a_port_must_go_on_as_it_began(host: str, exchanges: list[tuple[bytes, bool]]) -> None:
     responses = (response for response, _ in exchanges)
 
     async def respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -39,10 +41,18 @@ def test_a_port_must_go_on_as_it_began(exchanges: list[tuple[bytes, bool]]) -> N
 
     async def scenario() -> None:
         sender = RealSender(open_socket, tasks.Background("requests"))
-        async with await asyncio.start_server(respond, "127.0.0.1", 0) as server:
-            address = server.sockets[0].getsockname()
+        async with await asyncio.start_server(respond, host, 0) as server:
+            address = server.sockets[0].getsockname()[:2]
             for _, is_served in exchanges:
                 assert await sender.is_served("worker-0", address) == is_served
         assert not await sender.is_served("worker-0", address)
 
     asyncio.run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("families", "address"), [(["IPv4", "IPv6"], "10.0.0.1"), (["IPv6", "IPv4"], "fd00::1")]
+)
+def test_a_pod_is_called_in_the_first_family_of_its_service(families: list[str], address: str) -> None:
+    pod = {"status": {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}, {"ip": "fd00::1"}]}}
+    assert address_for({"spec": {"ipFamilies": families}}, pod, "podIP") == address
