@@ -7,6 +7,8 @@ edit it there.
 from __future__ import annotations
 
 import contextlib
+import os
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -16,9 +18,9 @@ from apimachinery import atomicfile
 from apimachinery.userfiles.nodes import Node
 from deploy import topology
 from deploy.plan import folder, sizes
-from deploy.plan.state import State
-from deploy.system import kernel, rootless
+from deploy.system import kernel
 from deploy.topology import TOPOLOGIES, TopologyError
+from deploy.topology.origin import APPLIED
 
 DEFAULT = TOPOLOGIES / "lab.yaml"
 KEPT = "topology.yaml"
@@ -55,6 +57,29 @@ def write(root: Path, document: sizes.Document) -> Path:
     return path
 
 
+@dataclass(frozen=True)
+class Draft:
+    """The topology that a command's flags ask for. It is saved only when the command has accepted it.
+
+    Otherwise every later `up` would meet the same refusal, or apply what this one has refused.
+    """
+
+    root: Path
+    before: sizes.Document
+    wanted: sizes.Document
+
+    def load(self) -> topology.Topology:
+        """Read it as if it were saved. Raises TopologyError."""
+        found = topology.parse(self.wanted, self.root)
+        return topology.closed_by(found, os.environ.get(topology.OUTSIDE_VARIABLE, ""))
+
+    def save(self) -> Path:
+        """Write the cluster's file. The caller has the cluster's lock. Raises TopologyError, OSError."""
+        if read(find(None, None, self.root)) not in (self.before, self.wanted):
+            raise TopologyError(f"{self.root / KEPT} has changed meanwhile: run the command again")
+        return write(self.root, self.wanted)
+
+
 def find(named: Path | None, name: str | None, root: Path) -> Path:
     """The topology file of an existing cluster, or the default. Raises TopologyError."""
     if named is not None:
@@ -77,10 +102,10 @@ def settle_up(
     workers: int | None,
     tracing: bool | None = None,
     ip_family: str | None = None,
-) -> Path:
-    """The topology file for `up`, after changing the cluster's size, tracing and IP family if asked.
+) -> Path | Draft:
+    """Find the topology file for `up`, or make a draft if its flags change the topology.
 
-    Raises TopologyError, and Busy if another command changes the cluster.
+    It writes nothing. Raises TopologyError.
     """
     if named is not None:
         if controllers is not None or workers is not None:
@@ -99,22 +124,21 @@ def settle_up(
     if tracing is not None:
         wanted["tracing"] = tracing
     if ip_family is not None:
-        wanted = _with_ip_family(wanted, ip_family, exists=(root / "hosts").exists())
+        wanted = _with_ip_family(wanted, ip_family, root)
     if wanted == before:
         return kept if kept.exists() else DEFAULT
-    # Without root, the lock is inside the cluster, where the whole command runs again.
-    with contextlib.nullcontext() if rootless.wanted() else State(wanted["name"], root).lock():
-        if (root / "hosts").exists():
-            _refuse_fewer(read(kept if kept.exists() else DEFAULT), wanted)
-        return write(root, wanted)
+    if (root / "hosts").exists():
+        _refuse_fewer(before, wanted)
+    return Draft(root, before, wanted)
 
 
-def _with_ip_family(document: sizes.Document, ip_family: str, *, exists: bool) -> sizes.Document:
-    """A refusal must come before the file is written, or every later `up` would meet it too."""
-    was_dual = topology.parse(document).network.ipv6 is not None
+def _with_ip_family(document: sizes.Document, ip_family: str, root: Path) -> sizes.Document:
+    present = topology.parse(document)
+    with contextlib.suppress(OSError, ValueError):  # the file may ask for more than the cluster has got
+        present = topology.load(root / APPLIED)
     if ip_family == "dual" and not kernel.has_ipv6():
         raise TopologyError(f"--ip-family: {kernel.NO_IPV6}")
-    if ip_family != "dual" and was_dual and exists:
+    if ip_family != "dual" and present.network.ipv6 and (root / "hosts").exists():
         raise TopologyError(
             "--ip-family: nodes and Services have addresses of IPv6, so it cannot be taken away"
         )

@@ -379,9 +379,9 @@ def opened(path: Path) -> tuple[Topology, Node]:
         raise
 
 
-def parse(document: object) -> Topology:
-    """Parse the content of a topology file. Raises TopologyError."""
-    return _read(Node.of(document), Path())[0]
+def parse(document: object, base: Path = Path()) -> Topology:
+    """Parse the content of a topology file in the folder `base`. Raises TopologyError."""
+    return _read(Node.of(document), base)[0]
 
 
 def closed_by(topology: Topology, word: str) -> Topology:

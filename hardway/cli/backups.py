@@ -89,11 +89,10 @@ def run_restore(context: Context) -> int:
     arguments, state = context.arguments, context.state
     if arguments.replace and restore.has_cluster(state.root) and (arguments.controllers or arguments.workers):
         raise ValueError("restore: with --replace, the cluster keeps its size. --name makes one beside it")
-    snapshot = applied.Snapshot.of(arguments.topology)
+    record = context.recorder()
     stop_old = partial(_old_cluster_stopped, context) if arguments.replace else None
     try:
         with context.lock():
-            record = partial(snapshot.record, state.root)
             lines = restore.into_local_cluster(
                 arguments.file, context.topology, state, stop_old=stop_old, record=record
             )

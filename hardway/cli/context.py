@@ -13,13 +13,20 @@ from functools import partial
 from pathlib import Path
 
 from deploy.access.control import Control
-from deploy.bringup import applied, selection
+from deploy.bringup import applied, clusters, selection
 from deploy.gateway.plan import router_host
 from deploy.machines import lock
 from deploy.plan.state import State
 from deploy.topology import DEFAULT_NAME, ROUTER, TOPOLOGIES, Host, Topology
 
 _CALL = re.compile(r"(?<![\w/.-])hardway (?=[a-z])")
+
+
+def use_draft(arguments: argparse.Namespace, draft: clusters.Draft) -> Topology:
+    """Let a command work on a topology that is not saved yet. Raises TopologyError."""
+    arguments.topology = draft.root / clusters.KEPT
+    arguments.draft = draft
+    return draft.load()
 
 
 @dataclass(frozen=True)
@@ -38,9 +45,15 @@ class Context:
         selection.refuse_taken_address(self.topology, self.state)
         return self.state.kubeconfig
 
-    def recorder(self) -> Callable[[], None]:
-        """A function that records the topology file as applied, with the text that it has now."""
-        return partial(applied.Snapshot.of(self.arguments.topology).record, self.state.root)
+    def recorder(self) -> Callable[..., None]:
+        """A function that records the topology file as applied, with the text that it has now.
+
+        It saves a draft first. It takes the `into` of `Snapshot.record`.
+        """
+        draft: clusters.Draft | None = getattr(self.arguments, "draft", None)
+        if draft is None:
+            return partial(applied.Snapshot.of(self.arguments.topology).record, self.state.root)
+        return lambda into=None: applied.Snapshot.of(draft.save()).record(self.state.root, into)
 
     def control(self, host: Host | None = None) -> Control:
         """The control connection to a simulated host, or to the one that the arguments name."""

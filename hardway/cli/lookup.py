@@ -16,12 +16,15 @@ from deploy.plan.state import State
 from deploy.topology import Topology
 from hardway.cli import output
 from hardway.cli.command import Command
+from hardway.cli.context import use_draft
 from hardway.labs import ownstate
 
 NEED_THE_API = ("kubeconfig", "why", "story")
 
 
-def _wanted_file(command: Command, arguments: argparse.Namespace, chosen: Selection, root: Path) -> Path:
+def _wanted_file(
+    command: Command, arguments: argparse.Namespace, chosen: Selection, root: Path
+) -> Path | clusters.Draft:
     """The topology file for a command that applies one. Raises TopologyError, OSError."""
     given = chosen.wanted_file(root)
     name = None if given else arguments.name
@@ -50,8 +53,11 @@ def locate(command: Command, arguments: argparse.Namespace) -> tuple[Topology, S
         return _bare_hosts(command, State(name, root))
     _refuse_bare(root)
     if command.creates or command.applies(arguments):
-        arguments.topology = _wanted_file(command, arguments, chosen, root)
-        loaded = chosen.load(arguments.topology)
+        wanted = _wanted_file(command, arguments, chosen, root)
+        if isinstance(wanted, clusters.Draft):
+            loaded = use_draft(arguments, wanted)
+        else:
+            loaded, arguments.topology = chosen.load(wanted), wanted
         return loaded, State(loaded.name, folder)
     loaded, arguments.topology = chosen.current(root)
     state = State(loaded.name, folder)

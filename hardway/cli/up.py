@@ -46,7 +46,7 @@ from deploy.plan import folder, sizes
 from deploy.system import packages, searchpath, statedir, terminal
 from deploy.topology.fields import IP_FAMILIES
 from deploy.topology.origin import APPLIED
-from hardway.cli.context import Context
+from hardway.cli.context import Context, use_draft
 from hardway.develop import schema
 from hardway.labs import command as labs
 from hardway.labs import ownstate
@@ -244,7 +244,9 @@ def worker(context: Context) -> int:
     document = clusters.changeable(file, root)
     name, report = context.arguments.worker, Reporter()
     if context.arguments.action == "add":
-        return up(_resized(context, sizes.with_host(document, "worker", name)))
+        draft = clusters.Draft(root, document, sizes.with_host(document, "worker", name))
+        grown = settlement.settle(use_draft(context.arguments, draft), context.state).topology
+        return up(replace(context, topology=grown))
     # A former worker has left the file already, by an edit or by a command that was interrupted.
     if name not in former_workers(topology.load(file), context.state):
         document = sizes.without_worker(document, name)

@@ -13,10 +13,11 @@ import yaml
 
 from apimachinery import yamldoc
 from deploy.access import kubeconfig
-from deploy.bringup import clusters, doctor
+from deploy.bringup import applied, clusters, doctor
+from deploy.bringup.start import Start, UpError
 from deploy.gateway import claim
 from deploy.plan import sizes
-from deploy.plan.state import Busy, State
+from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, TopologyError, load, parse
 from hardway.cli.app import main
 from hardway.labs import text
@@ -94,38 +95,85 @@ def test_who_cannot_go(document: dict[str, Any], name: str, said: str) -> None:
         sizes.without_worker(document, name)
 
 
+def saved(*flags: Any) -> Path:
+    """The topology file after an `up` that has accepted its flags."""
+    found = clusters.settle_up(*flags)
+    return found.save() if isinstance(found, clusters.Draft) else found
+
+
 def test_a_size_is_kept_with_the_state(tmp_path: Path) -> None:
     root = tmp_path / "state"
-    assert clusters.settle_up(None, None, root, None, None) == clusters.DEFAULT
+    assert saved(None, None, root, None, None) == clusters.DEFAULT
     assert not root.exists()
-    kept = clusters.settle_up(None, None, root, 1, 2)
-    assert kept == clusters.find(None, None, root) == clusters.settle_up(None, None, root, None, None)
+    kept = saved(None, None, root, 1, 2)
+    assert kept == clusters.find(None, None, root) == saved(None, None, root, None, None)
     assert len(names(clusters.read(kept), "worker")) == 2
     (root / "hosts").mkdir()
-    clusters.settle_up(None, None, root, None, 3)
+    saved(None, None, root, None, 3)
     assert len(names(clusters.read(kept), "worker")) == 3
     with pytest.raises(TopologyError, match="--controllers: the cluster has 1 etcd members"):
-        clusters.settle_up(None, None, root, 3, None)
+        saved(None, None, root, 3, None)
     with pytest.raises(TopologyError, match="`hardway worker remove worker-1` moves its pods away"):
-        clusters.settle_up(None, None, root, None, 1)
+        saved(None, None, root, None, 1)
 
 
 @pytest.mark.needs("root")
-def test_the_size_stays_while_another_command_changes_the_cluster(tmp_path: Path) -> None:
-    kept = clusters.settle_up(None, None, tmp_path, 1, 2)
+def test_the_size_stays_while_another_command_changes_the_cluster(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    kept = saved(None, None, tmp_path, 1, 2)
     with State("lab", tmp_path).lock():
-        assert clusters.settle_up(None, None, tmp_path, None, None) == kept
-        with pytest.raises(Busy, match="is being changed by process"):
-            clusters.settle_up(None, None, tmp_path, 3, None)
+        assert main(["--state", str(tmp_path), "up", "--controllers=3"]) == 1
+    assert "is being changed by process" in capsys.readouterr().err
     assert len(names(clusters.read(kept), "controller")) == 1
 
 
+@pytest.mark.needs("root", "ipv6")
+@pytest.mark.parametrize(
+    "words", ["up --ip-family=dual", "up --tracing", "up --workers=3", "up --controllers=3", "worker add"]
+)
+def test_a_refused_up_saves_nothing(
+    words: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def refuse(*_: object) -> None:
+        raise UpError("not on this machine")
+
+    monkeypatch.setattr(Start, "preflight", refuse)
+    saved(None, None, tmp_path, 1, 2)
+    before = {file: file.read_bytes() for file in tmp_path.iterdir()}
+    assert main(["--state", str(tmp_path), *words.split()]) == 1
+    assert "not on this machine" in capsys.readouterr().err
+    assert {file: file.read_bytes() for file in tmp_path.iterdir()} == before
+
+
+def test_a_draft_does_not_overwrite_a_later_change(tmp_path: Path) -> None:
+    draft = clusters.settle_up(None, None, tmp_path, 1, 1)
+    saved(None, None, tmp_path, 1, 2)
+    assert isinstance(draft, clusters.Draft)
+    with pytest.raises(TopologyError, match="has changed meanwhile"):
+        draft.save()
+
+
+@pytest.mark.needs("ipv6")
+def test_ipv6_can_be_taken_back_until_it_is_applied(tmp_path: Path) -> None:
+    def ask_for(family: str) -> Path:
+        return saved(None, None, tmp_path, None, None, None, family)
+
+    applied.Snapshot.of(ask_for("ipv4")).record(tmp_path)
+    (tmp_path / "hosts").mkdir()
+    ask_for("dual")
+    assert load(ask_for("ipv4")).network.ipv6 is None
+    applied.Snapshot.of(ask_for("dual")).record(tmp_path)
+    with pytest.raises(TopologyError, match="cannot be taken away"):
+        ask_for("ipv4")
+
+
 def test_a_state_directory_is_one_clusters(tmp_path: Path) -> None:
-    clusters.settle_up(None, "one", tmp_path, None, None)
+    saved(None, "one", tmp_path, None, None)
     (tmp_path / "hosts").mkdir()
     said = "has the state of cluster 'one', not 'two'"
     with pytest.raises(TopologyError, match=said):
-        clusters.settle_up(None, "two", tmp_path, None, None)
+        saved(None, "two", tmp_path, None, None)
     with pytest.raises(TopologyError, match=said):
         clusters.find(None, "two", tmp_path)
 
@@ -134,7 +182,7 @@ def test_a_topology_of_ones_own_is_not_changed(tmp_path: Path) -> None:
     own = tmp_path / "own.yaml"
     own.write_text(yaml.safe_dump(TOPOLOGY))
     with pytest.raises(TopologyError, match="lists its hosts itself"):
-        clusters.settle_up(own, None, tmp_path, 1, None)
+        saved(own, None, tmp_path, 1, None)
     with pytest.raises(TopologyError, match="lists its hosts itself"):
         clusters.changeable(own, tmp_path)
     with pytest.raises(TopologyError, match="has a name of its own"):
@@ -242,7 +290,7 @@ def test_a_resized_topology_keeps_the_spelling_of_flags(tmp_path: Path) -> None:
     flags = "units: {apiserver: {flags: {emulated-version: 1.30, modes: [0644, 1e3]}}}\n"
     file = clusters.write(tmp_path, sizes.sized(clusters.read(clusters.DEFAULT), 1, 1))
     file.write_text(file.read_text().replace("units: {}\n", "") + flags)
-    grown = load(clusters.settle_up(None, None, tmp_path, None, 2))
+    grown = load(saved(None, None, tmp_path, None, 2))
     assert grown.units["apiserver"].flags == {"emulated-version": "1.30", "modes": "0644,1e3"}
 
 
@@ -305,6 +353,6 @@ def test_a_context_with_old_certificates_is_named(
 
 def test_tracing_stays_as_the_last_up_has_set_it(tmp_path: Path) -> None:
     def is_traced(switch: bool | None) -> bool:
-        return load(clusters.settle_up(None, None, tmp_path, None, None, switch)).tracing
+        return load(saved(None, None, tmp_path, None, None, switch)).tracing
 
     assert [is_traced(switch) for switch in (None, True, None, False)] == [False, True, True, False]
