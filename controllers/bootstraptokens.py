@@ -10,6 +10,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import hmac
+import logging
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -22,6 +23,8 @@ from apimachinery import objects as o
 from apimachinery.api import ConfigMap, Secret
 from controllers.runtime import Context, Controller, ignore_not_found, in_namespace
 from kubeclient.resources import CONFIGMAPS, SECRETS
+
+log = logging.getLogger(__name__)
 
 TYPE = "bootstrap.kubernetes.io/token"
 PREFIX = "bootstrap-token-"
@@ -151,6 +154,7 @@ class TokenCleaner(Controller):
         left = _expiration(_decoded(expiration)) - self.clock.now()
         if left > 0:
             return left
+        log.info("Deleting a bootstrap token that has expired", extra={"secret": key})
         options = {"preconditions": {"uid": o.uid(secret)}}
         await ignore_not_found(
             self.client.delete(SECRETS, o.name(secret), o.namespace(secret), options=options)

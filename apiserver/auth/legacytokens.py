@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import contextlib
 import datetime
 import logging
 from collections.abc import Callable
@@ -15,7 +16,7 @@ from typing import Any
 
 from apimachinery.objects import Object, is_terminating
 from apimachinery.scheme import Kind
-from apiserver.auth.tokens import Keyring, algorithm
+from apiserver.auth.tokens import OTHER_KEY, Keyring, algorithm, refusal_log
 from apiserver.registry.call import Call
 from apiserver.registry.registry import Registry
 from apiserver.request.user import LOOPBACK, User, service_account
@@ -62,6 +63,7 @@ class LegacyTokens:
         self._keys = keys
         self._find = find
         self._used = used
+        self._log_refusal = refusal_log()
 
     def user(self, token: str) -> User | None:
         claims = self._claims(token)
@@ -95,6 +97,9 @@ class LegacyTokens:
                 )
             except jwt.InvalidTokenError:
                 continue
+        with contextlib.suppress(jwt.InvalidTokenError):
+            if jwt.decode(token, options={"verify_signature": False}).get("iss") == ISSUER:
+                self._log_refusal(f"invalid signature: {OTHER_KEY}")
         return None
 
 

@@ -15,6 +15,7 @@ from pathlib import Path
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from apimachinery.userfiles.nodes import decoded
+from apiserver.auth.tokens import refusal_log
 from apiserver.request.user import User, authenticated
 
 Find = Callable[[str, str, str], Object | None]  # resource, namespace, name
@@ -37,23 +38,39 @@ class BootstrapTokens:
     def __init__(self, find: Find, now: Callable[[], float]) -> None:
         self._find = find
         self._now = now
+        self._log_refusal = refusal_log()
 
     def user(self, token: str) -> User | None:
         parts = BOOTSTRAP_TOKEN.fullmatch(token)
-        secret = self._find("secrets", "kube-system", f"bootstrap-token-{parts[1]}") if parts else None
-        if parts is None or secret is None or secret.get("type") != SECRET_TYPE or o.is_terminating(secret):
+        if parts is None:
             return None
+        token_id, password = parts.groups()
+        try:
+            extra = self._extra_groups(token_id, password)
+        except ValueError as cause:
+            self._log_refusal(f"bootstrap token {token_id} {cause}")  # the id is public
+            return None
+        return authenticated(User(f"system:bootstrap:{token_id}", (BOOTSTRAPPERS, *sorted(set(extra)))))
+
+    def _extra_groups(self, token_id: str, password: str) -> list[str]:
+        """Check a token, and return its further groups. Raises ValueError with the cause of a refusal."""
+        secret = self._find("secrets", "kube-system", f"bootstrap-token-{token_id}")
+        if secret is None or o.is_terminating(secret):
+            raise ValueError("has no Secret in kube-system: it has expired, was deleted, or never existed")
+        if secret.get("type") != SECRET_TYPE:
+            raise ValueError(f"has a Secret whose type is not {SECRET_TYPE}")
         data = {key: _text(value) for key, value in (secret.get("data") or {}).items()}
         held = data.get("token-secret", "")
-        if not hmac.compare_digest(held.encode(), parts[2].encode()) or data.get("token-id") != parts[1]:
-            return None
-        if data.get("usage-bootstrap-authentication") != "true" or self._expired(data):
-            return None
+        if not hmac.compare_digest(held.encode(), password.encode()) or data.get("token-id") != token_id:
+            raise ValueError("does not match the token-id and token-secret of its Secret")
+        if data.get("usage-bootstrap-authentication") != "true":
+            raise ValueError('lacks usage-bootstrap-authentication: "true"')
+        if self._expired(data):
+            raise ValueError(f"has expired: its expiration is {data['expiration']!r}")
         extra = [group for group in data.get("auth-extra-groups", "").split(",") if group]
         if not all(map(EXTRA_GROUP.fullmatch, extra)):
-            return None
-        groups = (BOOTSTRAPPERS, *sorted(set(extra)))
-        return authenticated(User(f"system:bootstrap:{parts[1]}", groups))
+            raise ValueError(f"has auth-extra-groups that do not match {EXTRA_GROUP.pattern}")
+        return extra
 
     def _expired(self, data: Mapping[str, str]) -> bool:
         text = data.get("expiration", "")

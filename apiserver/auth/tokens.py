@@ -38,6 +38,7 @@ EC_ALGORITHMS = {256: "ES256", 384: "ES384", 521: "ES512"}  # by the size of the
 ALGORITHMS = ("RS256", *EC_ALGORITHMS.values())
 CLAIM = "kubernetes.io"
 LEEWAY = 60.0
+OTHER_KEY = "--service-account-key-file lacks the key that has signed the token"
 CACHE_SECONDS, CACHE_SIZE = 10.0, 4096
 EXTRA_POD, EXTRA_POD_UID = "authentication.kubernetes.io/pod-name", "authentication.kubernetes.io/pod-uid"
 EXTRA_NODE, EXTRA_NODE_UID = "authentication.kubernetes.io/node-name", "authentication.kubernetes.io/node-uid"
@@ -48,6 +49,12 @@ def uid_of(found: Mapping[str, Any] | None, now: float) -> str:
     fields = found["metadata"] if found else {}
     deleted = fields.get("deletionTimestamp")
     return "" if deleted and o.parse_time(deleted) < now - LEEWAY else str(fields.get("uid", ""))
+
+
+def refusal_log(clock: Callable[[], float] = time.monotonic) -> Callable[[str], None]:
+    """Return a function that logs why a token is refused. Its client gets only a 401."""
+    log = Limited(logging.getLogger("apiserver.auth"), clock)
+    return lambda cause: log.warning(f"Unable to authenticate the request: [invalid bearer token, {cause}]")
 
 
 class UnusableKey(ValueError):
@@ -224,7 +231,7 @@ class Verifier:
         self.audiences = list(audiences)
         self._find_uid = find_uid
         self._clock = clock
-        self._refusals = Limited(logging.getLogger("apiserver.auth"), clock)
+        self._log_refusal = refusal_log(clock)
         self._checked: dict[tuple[str, tuple[str, ...]], _Checked] = {}
 
     def user(self, token: str, audiences: Sequence[str] | None = None) -> User | None:
@@ -294,7 +301,8 @@ class Verifier:
         except jwt.InvalidTokenError:
             return None
         if issuer not in self._issuers:
-            return None
+            return None  # another authenticator may know it
+        cause = f"invalid signature, no keys found: {OTHER_KEY}"
         for _, key, _ in self._keys.named(named) if named else self._keys.all():
             try:
                 return jwt.decode(
@@ -306,17 +314,20 @@ class Verifier:
                     leeway=LEEWAY,
                     options={"require": ["exp", "iss", "sub"]},
                 )
-            except jwt.ImmatureSignatureError:  # the clock of the server that has issued it is ahead of ours
-                self._log_refusal("service account token is not valid yet")
-            except jwt.ExpiredSignatureError:
-                self._log_refusal("service account token has expired")
-            except jwt.InvalidTokenError:
+            except (jwt.InvalidSignatureError, jwt.InvalidAlgorithmError):
+                cause = f"invalid signature: {OTHER_KEY}"
                 continue
+            except jwt.ImmatureSignatureError:  # the clock of the server that has issued it is ahead of ours
+                cause = "service account token is not valid yet"
+            except jwt.ExpiredSignatureError:
+                cause = "service account token has expired"
+            except jwt.InvalidAudienceError:
+                cause = f"token audiences are invalid for the target audiences {list(audiences)}"
+            except jwt.InvalidTokenError as error:
+                cause = str(error)
+            break
+        self._log_refusal(cause)
         return None
-
-    def _log_refusal(self, cause: str) -> None:
-        """The client gets only a 401, so the log is the one place that has the cause."""
-        self._refusals.warning(f"Unable to authenticate the request: [invalid bearer token, {cause}]")
 
 
 def _read(claims: dict[str, Any], until: float) -> _Checked:

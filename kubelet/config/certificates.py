@@ -233,7 +233,13 @@ async def obtain(client: RestClient, store: CertificateStore, node: str, clock: 
             store.drop_pending()
             raise
         except (StatusError, ConnectionFailed) as error:
-            log.warning("certificate request: %s", error, extra={"request": name})
+            is_unknown = isinstance(error, StatusError) and error.code == 401
+            hint = (
+                ": the token or certificate is wrong or has expired; see the API server's log"
+                if is_unknown
+                else ""
+            )
+            log.warning("certificate request: %s%s", error, hint, extra={"request": name})
             errors.inc()
             chain = None
         if chain is not None:

@@ -139,10 +139,12 @@ def secret(**changes: str) -> dict[str, Any]:
         ({"token-secret": "0123456789abcdeX"}, False),
     ],
 )
-def test_a_bootstrap_token(changes: dict[str, str], known: bool) -> None:
+def test_a_bootstrap_token(changes: dict[str, str], known: bool, caplog: pytest.LogCaptureFixture) -> None:
     tokens = BootstrapTokens(lambda *_: secret(**changes), lambda: NOW)
     user = tokens.user("abcdef.0123456789abcdef")
     assert (user is not None) is known
+    assert [key for key in changes if key in caplog.text] == ([] if known else list(changes))
+    assert "0123456789abcde" not in caplog.text
     if user is not None:
         assert user.name == "system:bootstrap:abcdef"
         assert user.groups == ("system:bootstrappers", "system:bootstrappers:a", "system:authenticated")

@@ -85,6 +85,20 @@ def test_the_log_names_the_time_as_the_cause(skew: int, cause: str, caplog: pyte
     assert f"service account token {cause}" in caplog.text
 
 
+def test_the_log_names_a_key_or_an_audience_as_the_cause(caplog: pytest.LogCaptureFixture) -> None:
+    world = World(KEYS[0])
+    foreign = World(ec.generate_private_key(ec.SECP256R1())).issue()
+    forged = f"{world.issue().rpartition('.')[0]}.{foreign.rpartition('.')[2]}"
+    causes = {
+        foreign: "invalid signature, no keys found",
+        forged: "invalid signature: --service-account-key-file",
+        world.issue(audiences=("vault",)): "token audiences are invalid",
+    }
+    for token, cause in causes.items():
+        assert world.verifier.user(token) is None
+        assert f"invalid bearer token, {cause}" in caplog.messages[-1]
+
+
 def test_expired_foreign_and_misdirected_tokens_are_no_identity() -> None:
     world, other = World(KEYS[0]), World(ec.generate_private_key(ec.SECP256R1()))
     assert world.verifier.user(other.issue()) is None
