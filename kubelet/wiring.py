@@ -142,6 +142,9 @@ class Parts(ABC):
         self.pod_informer, self.service_informer = self._make_informers()
         self._create_node_parts()
         self._create_pod_parts()
+        if problem := self.node_facts.host_dns_error:
+            log.warning("%s", problem)
+            self.record_node_event("Warning", "CheckLimitsForResolvConf", problem)
 
     def _create_node_parts(self) -> None:
         self.machine: Machine = self._inspect_machine()

@@ -58,12 +58,21 @@ def describe_for_pods(settings: Settings, machine: Machine) -> NodeFacts:
         swap_capacity=machine.swap if config.limited_swap else 0,
         pids=config.pod_pids if config.pod_pids > 0 else cgroups.UNLIMITED,
     )
+    try:
+        host_dns, host_dns_error = resolver(config.resolv_conf), ""
+    except OSError as error:
+        host_dns = (), (), ()
+        host_dns_error = (
+            f"The kubelet could not read its resolvConf {config.resolv_conf} at its start: {error.strerror}. "
+            "Pods get no name server or search domain from that file"
+        )
     return NodeFacts(
         name=settings.node_name,
         ips=settings.node_ips,
         cluster_dns=config.cluster_dns,
         cluster_domain=config.cluster_domain,
-        host_dns=resolver(config.resolv_conf),
+        host_dns=host_dns,
+        host_dns_error=host_dns_error,
         cgroup_root=config.cgroup_root,
         log_root=settings.log_root,
         rules=rules,

@@ -140,9 +140,9 @@ def free(root: Path, disks: Filesystems | None = None) -> Free:
 
 
 def resolver(path: str) -> tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]]:
-    """The servers, search domains and options in a resolv.conf; all empty if there is none."""
+    """Read the servers, search domains and options in a resolv.conf. The path "" has none. Raises OSError."""
     found: Mapping[str, list[str]] = {"nameserver": [], "search": [], "options": []}
-    for line in _read(path).splitlines() if path else ():
+    for line in Path(path).read_text(errors="replace").splitlines() if path else ():
         words = line.partition("#")[0].split()
         if len(words) > 1 and words[0] in found:
             if words[0] == "search":

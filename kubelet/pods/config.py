@@ -34,6 +34,7 @@ class NodeFacts:
     cluster_domain: str = wellknown.CLUSTER_DOMAIN
     host_dns: tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]] = ((), (), ())
     """The servers, search domains and options of the host's resolver."""
+    host_dns_error: str = ""  # why `resolvConf` could not be read
     cgroup_root: str = defaults.CGROUP_ROOT
     log_root: str = defaults.LOG_ROOT
     rules: resources.Rules = resources.USUAL
@@ -49,7 +50,7 @@ def dns(pod: Mapping[str, Any], node: NodeFacts) -> pb.DNSConfig:
 
 
 def dns_warnings(pod: Mapping[str, Any], node: NodeFacts) -> list[str]:
-    """A message for each part of the DNS configuration that `dns` has cut."""
+    """A message for each part of the DNS configuration that is missing, or that `dns` has cut."""
     whole, text = (
         _whole_dns(pod, node),
         "{0} limits were exceeded, some {1} have been omitted, the applied {2} line is: {3}",
@@ -58,7 +59,8 @@ def dns_warnings(pod: Mapping[str, Any], node: NodeFacts) -> list[str]:
         ("Nameserver", "nameservers", "nameserver", whole.servers, MOST_SERVERS),
         ("Search Line", "search paths", "search", whole.searches, MOST_SEARCHES),
     )
-    return [text.format(*words, " ".join(given[:most])) for *words, given, most in parts if len(given) > most]
+    cut = [text.format(*words, " ".join(given[:most])) for *words, given, most in parts if len(given) > most]
+    return [node.host_dns_error, *cut] if node.host_dns_error else cut
 
 
 def _whole_dns(pod: Mapping[str, Any], node: NodeFacts) -> pb.DNSConfig:

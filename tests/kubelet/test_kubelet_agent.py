@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -55,6 +56,20 @@ def test_a_label_counts_for_the_next_pod(play: Callable[..., None]) -> None:
         await world.until_ready("fits")
         await world.pod("stray", nodeSelector={"disk": "tape"})
         await world.api.until(lambda: world.status("stray").get("reason") == "NodeAffinity")
+
+    play(scenario)
+
+
+def test_a_missing_resolv_conf_is_an_event_of_the_node_and_the_pod(play: Callable[..., None]) -> None:
+    async def scenario(world: World) -> None:
+        world.config = replace(world.config, resolv_conf="/absent/resolv.conf")
+        await world.kill()
+        await world.start()
+        await world.pod("p")
+        await world.until_ready("p")
+        await world.api.until(lambda: world.api.events("DNSConfigForming"))
+        for reason in ("DNSConfigForming", "CheckLimitsForResolvConf"):
+            assert "resolvConf /absent/resolv.conf" in str(world.api.events(reason))
 
     play(scenario)
 
