@@ -30,7 +30,7 @@ from kubeclient.informer import InformerFactory
 from kubeclient.reload import replaced
 from kubeclient.resources import SERVICECIDRS
 from kubeclient.rest import NotInCluster, RestClient
-from kubeproxy import backends, conntrack, iptables, metrics
+from kubeproxy import backends, bridgefilter, conntrack, iptables, metrics
 from kubeproxy.backends import Mode
 from kubeproxy.compiler import Settings
 from kubeproxy.config import PRIMARY, Config, ConfigError
@@ -142,6 +142,7 @@ async def run_policies(config: Config, kubeconfig: str, node: str, metrics_port:
             # The other proxy may use IPVS, whatever our configuration says.
             agent = PolicyAgent(client, node, ipvs=True, sync_period=config.sync_period)
             group.create_task(agent.run(), name="policies")
+            group.create_task(bridgefilter.watch(config.families, config.sync_period), name="bridge")
             if metrics_port:
                 serving = server.serve(PolicyHealth(agent), host="127.0.0.1", port=metrics_port)
                 group.create_task(serving, name="metrics")
@@ -191,6 +192,7 @@ async def _serve(
             group.create_task(checks.run(), name="health-checks")
             if all(mode.policies for mode in modes.values()):
                 group.create_task(agent.run(), name="policies")
+                group.create_task(bridgefilter.watch(families, config.sync_period), name="bridge")
             if config.mode == "nftables":
                 group.create_task(_follow_service_cidrs(client, proxy), name="service-cidrs")
             group.create_task(_after_first_sync(proxy, config, families), name="after-first-sync")
