@@ -39,7 +39,7 @@ def test_no_daemon_gets_more_than_eight_flags() -> None:
 
 def test_each_daemon_logs_to_the_file_that_the_check_reads() -> None:
     for start in STARTS:
-        assert start.command.endswith(f" > /var/log/{start.daemon}.log 2>&1 &")
+        assert start.command.endswith(f" >> /var/log/{start.daemon}.log 2>&1 &")
 
 
 def test_each_daemon_comes_after_a_failure_and_its_job_by_hand() -> None:
