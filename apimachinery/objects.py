@@ -241,7 +241,7 @@ def set_condition(conditions: Sequence[ObjectT], new: ObjectT) -> list[ObjectT]:
 
 
 def set_condition_once(conditions: Sequence[ObjectT], new: ObjectT) -> list[ObjectT]:
-    """`conditions` with `new`.
+    """Return the conditions with `new` added, or in place of the one of its type.
 
     If one has the same type and status already, it stays and keeps its times.
     """

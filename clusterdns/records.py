@@ -73,7 +73,7 @@ class Record:
 
 
 class Status(Enum):
-    """NOT_OURS: the name is in no zone of this server."""
+    """The outcome of a lookup. NOT_OURS says that the name is in no zone of this server."""
 
     FOUND = "NOERROR"
     NO_SUCH_NAME = "NXDOMAIN"
@@ -174,7 +174,7 @@ class Records:
         return self._record(zone, "SOA", data)
 
     def _pod(self, name: str, dashed: str, namespace: str, kind: str) -> list[Record] | None:
-        """`10-200-0-5.<namespace>.pod`: the address is in the name itself."""
+        """The records for a name such as `10-200-0-5.<namespace>.pod`, which contains its own address."""
         ip = _undashed(dashed)
         if ip is None or self._pods == "disabled":
             return None

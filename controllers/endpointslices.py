@@ -73,7 +73,7 @@ def compute_plan(
 
 
 def compute_endpoint(service: Service, pod: Pod, family: str, zones: Mapping[str, str]) -> Endpoint:
-    """One endpoint.
+    """Describe one pod as an endpoint of the Service.
 
     `ready` means serving and not terminating. It is always True when the Service publishes unready addresses.
     """
@@ -116,7 +116,7 @@ def compute_hints(distribution: str | None, endpoint: Endpoint) -> EndpointHints
 def _group_by_ports(
     service: Service, members: Iterable[Pod], family: str, zones: Mapping[str, str]
 ) -> dict[Ports, dict[str, Endpoint]]:
-    """Ports -> (pod UID -> endpoint).
+    """Group the endpoints by their ports, and within a group by the UIDs of their pods.
 
     Pods with different numbers for a named port are in different groups.
     """
@@ -298,7 +298,10 @@ def _uid(endpoint: Endpoint) -> str:
 
 
 def _is_owned_by(existing: EndpointSlice, service: Service) -> bool:
-    """False for the slices of an earlier Service of that name, which the garbage collector will delete."""
+    """True if this very Service owns the slice.
+
+    The garbage collector deletes the slices of an earlier Service of that name.
+    """
     return any(each["uid"] == o.uid(service) for each in o.owner_references(existing))
 
 

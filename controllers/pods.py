@@ -207,7 +207,10 @@ def _progress_of(pod: AnyPod) -> tuple[bool, int, bool]:
 
 
 def _compare_histories(left: Pod, right: Pod, now: float) -> int:
-    """The less proven pod goes first: ready for a shorter time, or restarted more often, or younger."""
+    """Order two pods for deletion by their past.
+
+    The less proven pod goes first: ready for a shorter time, or restarted more often, or younger.
+    """
     if ready_since(left) != ready_since(right):
         return _compare_ages(left, right, ready_since, now)
     if restarts(left) != restarts(right):
@@ -218,7 +221,9 @@ def _compare_histories(left: Pod, right: Pod, now: float) -> int:
 
 
 def _compare_ages(left: Pod, right: Pod, time_of: Callable[[Pod], float], now: float) -> int:
-    """The younger pod goes first, but ages count only by powers of two (KEP-2185).
+    """Order two pods for deletion by their ages.
+
+    The younger pod goes first, but ages count only by powers of two (KEP-2185).
 
     Pods of 40 s and 60 s are equally old, and the random UID decides. Otherwise a zone that has recovered
     from an outage would always lose its pods first, since they are the youngest.
@@ -233,5 +238,8 @@ def _compare_ages(left: Pod, right: Pod, time_of: Callable[[Pod], float], now: f
 
 
 def _age_as_power_of_two(seconds: float) -> int:
-    """Kubernetes takes the logarithm of nanoseconds. With seconds, the steps would lie elsewhere."""
+    """The binary logarithm of an age, rounded down.
+
+    Kubernetes takes the logarithm of nanoseconds. With seconds, the steps would lie elsewhere.
+    """
     return int(math.log2(seconds * 1e9)) if seconds > 0 else -1

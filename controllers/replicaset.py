@@ -210,7 +210,10 @@ def _changes_readiness_or_labels(old: Pod, new: Pod) -> bool:
 
 
 class ReplicaSetController(Controller):
-    """Its keys name ReplicaSets. An event of a pod becomes the key of the set that owns it, or could."""
+    """Creates and deletes pods until each ReplicaSet has as many as it wants.
+
+    Its keys name ReplicaSets. An event of a pod becomes the key of the set that owns it, or could.
+    """
 
     name: ClassVar[str] = "replicaset-controller"
     queue_name: ClassVar[str] = "replicaset"
@@ -347,6 +350,6 @@ class ReplicationControllerController(ReplicaSetController):
     counts_terminating: ClassVar[bool] = False
 
     def selector_of(self, replica_set: ReplicaSet) -> selectors.LabelSelector:
-        """Here the selector is a plain map of labels, without `matchLabels` and `matchExpressions`."""
+        """Read the selector, here a plain map of labels without `matchLabels` and `matchExpressions`."""
         replication_controller = cast("ReplicationController", replica_set)
         return selectors.from_set(objects.spec(replication_controller).get("selector") or {})

@@ -210,7 +210,10 @@ class LeaderElector:
         log.error("lease lost", extra={"lease": self._name, "holder": self._observed.holder})
 
     async def _renew_once(self) -> None:
-        """All leaders of a machine renew at the same moment, so etcd can commit their writes together."""
+        """Try to renew the lease until that succeeds, or another has taken it.
+
+        All leaders of a machine renew at the same moment, so etcd can commit their writes together.
+        """
         tried_at = self._clock.monotonic()
         while not self._taken_by_other():
             now = self._clock.monotonic()
@@ -234,7 +237,10 @@ class LeaderElector:
         return self._stalls.seconds - stalled_before > _STALLED * self._renew_deadline
 
     def _taken_by_other(self) -> bool:
-        """A leader whose lease has run out and has no holder must assume that a successor came and went."""
+        """True if another candidate holds the lease, or may have held it.
+
+        A leader whose lease has run out and has no holder must assume that a successor came and went.
+        """
         holder = self._observed.holder
         return holder != self._identity and (bool(holder) or (self.is_leader and not self.fence.is_open))
 
@@ -353,7 +359,10 @@ class LeaderElector:
         }
 
         async def release() -> None:
-            """A renewal that was cancelled may have been written, or may still be. So this reads first."""
+            """Give up the lease, if this candidate still holds it.
+
+            A renewal that was cancelled may have been written, or may still be. So this reads first.
+            """
             self._see(await self._client.get(LEASES, self._name, self._namespace))
             if self._observed.holder == self._identity:
                 await self._client.update(LEASES, {**self._lease, "spec": spec})

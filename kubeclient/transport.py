@@ -119,7 +119,10 @@ def target_of(config: kubeconfig.Kubeconfig) -> Target:
 
 
 def token_source(config: kubeconfig.Kubeconfig) -> Callable[[], str] | None:
-    """As in client-go, a token file is read again. An embedded token is not."""
+    """A function that returns the kubeconfig's bearer token; None if it has none.
+
+    As in client-go, a token file is read again. An embedded token is not.
+    """
     token = config.token or ""
     if config.token_file:
         return TokenFile(config.token_file, time.monotonic, token)
@@ -127,7 +130,10 @@ def token_source(config: kubeconfig.Kubeconfig) -> Callable[[], str] | None:
 
 
 def following_files(config: kubeconfig.Kubeconfig, *, http2: bool = False) -> ssl.SSLContext:
-    """As in client-go, the files of the CA, the certificate and its key are read again when they change."""
+    """A TLS context that follows the files of a kubeconfig.
+
+    As in client-go, the files of the CA, the certificate and its key are read again when they change.
+    """
 
     def build() -> ssl.SSLContext:
         current = replace(

@@ -58,7 +58,10 @@ class _State(enum.Enum):
 
 
 class WorkQueue(Generic[Key]):
-    """The queue. It has no lock, so it must be used only on the event loop."""
+    """Hands keys to workers, and never one key to two of them at once.
+
+    It has no lock, so it must be used only on the event loop.
+    """
 
     def __init__(
         self, clock: TimerClock | None = None, *, name: str = "", limiter: FailureLimiter[Key] | None = None

@@ -149,7 +149,10 @@ def _add(out: Fragment, chain: str, matches: tuple[Match, ...], target: str, com
 
 
 def _refuse(out: Fragment, chain: str, matches: tuple[Match, ...], port: ServicePort) -> None:
-    """No endpoint at all: refused. No endpoint on this node, as the policy requires: dropped."""
+    """Add the rule for a port without a usable endpoint.
+
+    It refuses if there is none at all, and drops if there is none on this node, as the policy requires.
+    """
     reason = "no local endpoints" if port.cluster else "no endpoints"
     rule = Rule(matches, Drop() if port.cluster else Reject(), f"{port.display_name} has {reason}")
     out.rules.setdefault(chain, []).append(rule)
@@ -175,7 +178,9 @@ def _external(out: Fragment, port: ServicePort, settings: Settings, cluster: str
 
 
 def _firewall(out: Fragment, port: ServicePort, chain: str) -> str:
-    """With source ranges, only packets from them are translated.
+    """Apply loadBalancerSourceRanges, and return the chain at which packets enter.
+
+    With source ranges, only packets from them are translated.
 
     All others keep their address and are dropped.
     """

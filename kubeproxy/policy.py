@@ -123,7 +123,10 @@ class Role(enum.Enum):
 
 
 def role_of(pod: Pod, policies: Sequence[NetworkPolicy], namespaces: Mapping[str, Mapping[str, str]]) -> Role:
-    """`namespaces` are the labels of each namespace by its name."""
+    """Decide whether the policies isolate the pod, name it as a peer, or ignore it.
+
+    `namespaces` are the labels of each namespace by its name.
+    """
     if any(_selects(policy, pod.namespace, pod.labels) for policy in policies):
         return Role.ISOLATED
     state = _Compilation([pod], namespaces, pod.node)

@@ -305,7 +305,10 @@ class SchedulingLoop:
             self._retry_parked_pod(queued)
 
     def _retry_parked_pod(self, queued: QueuedPod) -> None:
-        """A write has failed, so the pod would wait for an event that does not come."""
+        """Give a parked pod another attempt after its back-off.
+
+        A write has failed, so the pod would wait for an event that does not come.
+        """
         if queued.place is Place.UNSCHEDULABLE:
             self._queue.retry_after_backoff(queued)
             self._queue_changed.set()

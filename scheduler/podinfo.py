@@ -273,7 +273,10 @@ def _reduce_spec(spec: PodSpec) -> PodSpec:
 
 
 def _reduce_container(container: Container) -> Container:
-    """The same for a container. Its mounts must stay out: that of the token has a random name in each pod."""
+    """Keep only those fields of a container that the pod's place depends on.
+
+    Its mounts must stay out: that of the token has a random name in each pod.
+    """
     resources = container.get("resources") or {}
     return {
         "image": container.get("image") or "",

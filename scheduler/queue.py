@@ -101,7 +101,7 @@ class _PodHeap(Generic[Rank]):
             self._entries = sorted(entry for entry in self._entries if self._pod_of(entry) is not None)
 
     def _pod_of(self, entry: tuple[Rank, int, str]) -> QueuedPod | None:
-        """None if the entry is outdated."""
+        """The pod of an entry of the heap; None if the entry is outdated."""
         _, ticket, key = entry
         queued = self._pods_in_place.get(key)
         return queued if queued is not None and queued.ticket == ticket else None
@@ -125,7 +125,7 @@ class SchedulingQueue:
         sort_key: SortKey | None = None,
         backoff: tuple[float, float] = (INITIAL_BACKOFF, MAXIMUM_BACKOFF),
     ) -> None:
-        """`gate` runs the PreEnqueue plugins, and `sort_key` the QueueSort plugin."""
+        """Make an empty queue. `gate` runs the PreEnqueue plugins, and `sort_key` the QueueSort plugin."""
         self.now = now
         self._gate = gate or SchedulingGates().pre_enqueue
         self._sort_key = sort_key or PrioritySort().sort_key

@@ -85,8 +85,10 @@ class Authenticates(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Authenticator:
-    """The configured methods. `client_ca_pem` is the CA of client certificates (None: none are accepted),
-    `tokens` verifies bearer tokens.
+    """Finds the user of a request, by the configured methods.
+
+    `client_ca_pem` is the CA of client certificates (None: none are accepted), `tokens` verifies bearer
+    tokens.
     """
 
     client_ca_pem: bytes | None = None
@@ -96,7 +98,10 @@ class Authenticator:
     anonymous_paths: frozenset[str] = frozenset()  # the only paths for anonymous requests, if there are any
 
     def authenticate(self, der: bytes | None, headers: Mapping[str, str], path: str = "") -> User:
-        """Raises 401 for an invalid token or certificate, and for anonymous requests that are not allowed."""
+        """Find the user of a request.
+
+        Raises 401 for an invalid token or certificate, and for anonymous requests that are not allowed.
+        """
         flaw = ""
         if der is not None:
             if self.front_proxy and (user := self.front_proxy.user(der, headers, self.client_ca_pem)):

@@ -75,7 +75,10 @@ def includes(listed: tuple[str, ...], wanted: str) -> bool:
 
 
 def resource_matches(rule: Rule, resource: str, subresource: str) -> bool:
-    """A subresource is a resource of its own: the right to `pods` gives none to `pods/exec`."""
+    """True if the rule covers this resource or subresource.
+
+    A subresource is a resource of its own: the right to `pods` gives none to `pods/exec`.
+    """
     if not subresource:
         return includes(rule.resources, resource)
     # `*/scale` is that subresource of every resource. There is no `pods/*`.
@@ -83,12 +86,18 @@ def resource_matches(rule: Rule, resource: str, subresource: str) -> bool:
 
 
 def name_matches(rule: Rule, name: str | None) -> bool:
-    """A rule without names is for all objects. One with names allows no request that lacks a name."""
+    """True if the rule covers the object with this name.
+
+    A rule without names is for all objects. One with names allows no request that lacks a name.
+    """
     return not rule.names or name in rule.names
 
 
 def path_matches(rule: Rule, path: str) -> bool:
-    """A pattern is a whole path, or the start of one before a `*`."""
+    """True if one of the rule's patterns covers this URL path.
+
+    A pattern is a whole path, or the start of one before a `*`.
+    """
     for pattern in rule.paths:
         if pattern == path:
             return True

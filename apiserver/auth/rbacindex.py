@@ -57,7 +57,7 @@ class Index:
         return self.grants.get((subject, namespace), ())
 
     def rules_of_grant(self, grant: Grant) -> list[Rule] | None:
-        """None if its role does not exist."""
+        """The rules of the role that a grant gives; None if that role does not exist."""
         return self.role(grant.role_kind, grant.namespace, grant.role_name)
 
     def role(self, kind: str, binding_namespace: str, name: str) -> list[Rule] | None:

@@ -102,7 +102,10 @@ class Registry:
             raise storageerrors.as_status(error, call.kind, call.name) from error
 
     async def _mutate(self, call: Call, obj: Object, old: Object | None) -> Object:
-        """Steps 2 to 4, of creations and updates. Returns the object as admission has left it."""
+        """Set an object's defaults and run the mutating admission (steps 2 to 4).
+
+        Returns the object as admission has left it.
+        """
         metadata.check_namespace(call.object_kind, obj, call.namespace)
         call.name = call.name or objects.name(obj)
         if call.verb in ("create", "update"):  # the result of a patch is cleaned only after admission
@@ -125,7 +128,7 @@ class Registry:
         return mutated
 
     async def _finish_creation(self, call: Call, obj: Object) -> Object:
-        """Steps 5 to 10 for a new object. Raises KeyExists."""
+        """Complete, validate and store a new object (steps 5 to 10). Raises KeyExists."""
         now = self.settings.now()
         # 5. Set system fields.
         metadata.fill_new(call.kind, obj, now=now, uid=self.settings.new_uid(), rng=self.settings.rng)
@@ -142,7 +145,7 @@ class Registry:
             return await self.storage.create(call, obj)
 
     async def _validate(self, call: Call, obj: Object, old: Object | None) -> None:
-        """Step 8, of creations and updates. Raises 422."""
+        """Check an object against the rules of its kind (step 8). Raises 422."""
         # The rules of a custom resource are the user's CEL expressions, which may run for long.
         causes = await with_timeout(lambda: kindrules.validate(call, obj, old))
         causes = kindrules.warn_of_tolerated(call, causes)
@@ -179,7 +182,10 @@ class Registry:
         return await self.storage.guaranteed_update(call, attempt)
 
     async def _update_stored(self, call: Call, compute: Compute, old: Object) -> Object:
-        """All steps of one attempt. Raises RevisionMismatch if `old` is no longer stored."""
+        """Make one attempt to update a stored object, through all steps.
+
+        Raises RevisionMismatch if `old` is no longer stored.
+        """
         kind = call.kind
         view = views.of(call.subresource)
         shown = view.for_update(kind, old)
@@ -214,7 +220,10 @@ class Registry:
         return view.show(kind, new)
 
     async def _create_on_update(self, call: Call, compute: Compute) -> Object:
-        """An apply creates a missing object, and for some kinds a PUT does. `compute` gets an empty one."""
+        """Create the object that an update has not found, or raise 404.
+
+        An apply creates a missing object, and for some kinds a PUT does. `compute` gets an empty one.
+        """
         put_creates = call.verb == "update" and call.kind.strategy.allow_create_on_update
         if call.subresource or not (put_creates or call.verb == "apply"):
             raise errors.not_found(call.kind.group, call.kind.resource, call.name)
@@ -246,7 +255,10 @@ class Registry:
         return await self.storage.guaranteed_update(call, attempt)
 
     async def _store_deletion(self, call: Call, plan: deletion.DeletePlan, old: Object) -> None:
-        """An object with finalizers or a grace period is only marked with a deletionTimestamp."""
+        """Carry out the plan of a deletion in the storage.
+
+        An object with finalizers or a grace period is only marked with a deletionTimestamp.
+        """
         if plan.action == "keep":  # it is marked already, unless the cache lags
             await self.storage.check_unchanged(call, old)
         elif plan.action == "mark":
@@ -285,20 +297,23 @@ class Registry:
     # Admission.
 
     async def admit_connection(self, call: Call, options: Object) -> Object:
-        """Steps 4 and 9 for exec, attach, portforward and proxy. Returns the options that are to be used."""
+        """Run admission (steps 4 and 9) for exec, attach, portforward and proxy.
+
+        Returns the options that are to be used.
+        """
         await self._run_mutating_admission(call, options, None)
         await self._run_validating_admission(call, call.obj, None)
         assert call.obj is not None
         return call.obj
 
     async def _run_mutating_admission(self, call: Call, obj: Object | None, old: Object | None) -> None:
-        """Step 4. Its result is `call.obj`."""
+        """Let the mutating admission change the object (step 4). Its result is `call.obj`."""
         call.obj, call.old = obj, old
         if self.admission is not None and not call.admitted:
             await self.admission.mutate(call)
 
     async def _run_validating_admission(self, call: Call, obj: Object | None, old: Object | None) -> None:
-        """Step 9."""
+        """Let the validating admission refuse the request (step 9)."""
         call.obj, call.old = obj, old
         if self.admission is not None and not call.admitted:
             await self.admission.validate(call)

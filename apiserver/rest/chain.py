@@ -377,7 +377,7 @@ class _WatchSeat:
     timetable: Timetable[_WatchSeat]
 
     def free(self) -> None:
-        """A second call does nothing."""
+        """Give the seat back. A second call does nothing."""
         self.timetable.remove(self)
         self.flow.finish(self.place, self.ticket)
 

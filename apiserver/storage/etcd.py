@@ -79,7 +79,10 @@ class EtcdStore:
         prefix: str = PREFIX,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`transformer_of` returns the encryption for a key: Secrets usually have one, and pods none."""
+        """Make a store on this client.
+
+        `transformer_of` returns the encryption for a key: Secrets usually have one, and pods none.
+        """
         self._client = client
         self._transformer_of = transformer_of
         # As upstream, "a", "/a" and "/a/" are the same prefix.
@@ -265,14 +268,17 @@ class EtcdStore:
     # Decryption.
 
     def _decrypt(self, pair: kv_pb2.KeyValue) -> Stored:
-        """Raises Undecodable if no configured key fits."""
+        """Decrypt a value that was read from etcd. Raises Undecodable if no configured key fits."""
         etcd_key = pair.key.decode(errors="replace")
         key = self._from_etcd_key(etcd_key)
         value = self._transformer_of(key).from_storage(etcd_key, pair.value)
         return Stored(key, value, int(pair.mod_revision))
 
     def _decrypt_or_note_fault(self, pair: kv_pb2.KeyValue) -> Stored:
-        """For lists: one Secret whose key was lost must not keep the server from reading all the rest."""
+        """Decrypt a value of a list, or note why that fails.
+
+        One Secret whose key was lost must not keep the server from reading all the rest.
+        """
         try:
             return self._decrypt(pair)
         except Undecodable as error:
@@ -304,7 +310,10 @@ def _current_pair(response: rpc_pb2.TxnResponse) -> kv_pb2.KeyValue | None:
 
 
 def _key_after_prefix(prefix: bytes) -> bytes:
-    """etcd knows only ranges, not prefixes: the keys below "pods/" are those from "pods/" up to "pods0"."""
+    """The first key after all those with this prefix.
+
+    etcd knows only ranges, not prefixes: the keys below "pods/" are those from "pods/" up to "pods0".
+    """
     return prefix[:-1] + bytes([prefix[-1] + 1])
 
 

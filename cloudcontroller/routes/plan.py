@@ -27,7 +27,10 @@ class Plan:
 
 
 def compute_plan(nodes: Sequence[Node], routes: Sequence[Route], cluster_cidr: str) -> Plan:
-    """One route per pod CIDR. Only routes inside the cluster CIDR are ever deleted."""
+    """Plan the changes after which each pod CIDR has one route.
+
+    Only routes inside the cluster CIDR are ever deleted.
+    """
     clusters = dualstack.parse_ranges(cluster_cidr, "--cluster-cidr")
     wanted: dict[str, tuple[Route, ...]] = {}
     for node in nodes:

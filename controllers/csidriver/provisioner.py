@@ -25,7 +25,10 @@ TIMEOUT = 60.0
 
 
 class ProvisionerController(Controller):
-    """One key per volume (`pvc-<uid of the claim>`). `driver` is the stub of the Controller service."""
+    """Has a CSI driver create and delete volumes.
+
+    Its keys name volumes (`pvc-<uid of the claim>`). `driver` is the stub of the Controller service.
+    """
 
     name: ClassVar[str] = "csi-provisioner"
 
@@ -98,7 +101,9 @@ class ProvisionerController(Controller):
         await self.client.update(PERSISTENTVOLUMECLAIMS, body)
 
     async def _abandon(self, key: str) -> None:
-        """The claim was deleted. Delete what was created for it, if it never became a PersistentVolume.
+        """Clean up after a deleted claim.
+
+        Delete what was created for it, if it never became a PersistentVolume.
 
         A missing PersistentVolume alone does not show that: the user may have deleted one whose data is kept.
         """

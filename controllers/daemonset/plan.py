@@ -107,7 +107,10 @@ def by_node(mine: Iterable[Pod]) -> dict[str, list[Pod]]:
 
 
 def _seniority(pod: Pod) -> tuple[bool, float, str, str]:
-    """Creation times are whole seconds, so the generation decides between pods of one second."""
+    """The sort key that puts bound pods first, and then the oldest.
+
+    Creation times are whole seconds, so the generation decides between pods of one second.
+    """
     generation = o.labels(pod).get(GENERATION_LABEL, "").zfill(20)
     return not pods.node_name(pod), o.created_at(pod), generation, o.name(pod)
 
@@ -124,7 +127,7 @@ class Fit:
 
 
 def fit(ds: DaemonSet, node: Node) -> Fit:
-    """Decides from node name, node selector, affinity and taints."""
+    """Decide whether a node gets and keeps a pod, by node name, node selector, affinity and taints."""
     spec = o.spec(ds)["template"]["spec"]
     pinned = spec.get("nodeName")
     if (pinned and pinned != o.name(node)) or not nodeaffinity.pod_matches_node(
@@ -238,7 +241,9 @@ def _node_state(name: str, here: Sequence[Pod], current: str, min_ready: int, no
 
 
 def _replace(states: Sequence[_NodeState], max_unavailable: int) -> Plan:
-    """Unavailable old pods always go. The others share what is left of the limit.
+    """Choose the old pods to delete, in an update without surge.
+
+    Unavailable old pods always go. The others share what is left of the limit.
 
     Example: with maxUnavailable 3 and one updated pod that is not available yet, 2 more old pods may go.
     """
@@ -249,7 +254,9 @@ def _replace(states: Sequence[_NodeState], max_unavailable: int) -> Plan:
 
 
 def _surge(states: Sequence[_NodeState], wanted: Collection[str], max_surge: int) -> Plan:
-    """Nodes with an unavailable old pod always get a new one. The others share what is left of the limit.
+    """Choose the nodes that get a new pod beside their old one.
+
+    Nodes with an unavailable old pod always get a new one. The others share what is left of the limit.
 
     An old pod on a node that may get no new one is deleted once the other nodes have enough available pods.
     """
@@ -271,7 +278,10 @@ def _is_current(pod: Pod, current_hash: str) -> bool:
 def compute_status(
     ds: DaemonSet, nodes: Sequence[Node], placed: NodePods, current_hash: str, now: float
 ) -> Object:
-    """Only the oldest pod of a node counts. So a surge has updated a node once its old pod is gone."""
+    """Count the nodes and their pods for the DaemonSet's status.
+
+    Only the oldest pod of a node counts. So a surge has updated a node once its old pod is gone.
+    """
     count = dict.fromkeys(("desired", "current", "misscheduled", "ready", "updated", "available"), 0)
     min_ready = int(o.spec(ds).get("minReadySeconds") or 0)
     for node in nodes:

@@ -33,7 +33,7 @@ from kubeclient.resources import DEPLOYMENTS, PODS, REPLICASETS
 
 
 class DeploymentController(Controller):
-    """Its keys name Deployments."""
+    """Rolls out Deployments by scaling their ReplicaSets. Its keys name Deployments."""
 
     name: ClassVar[str] = "deployment-controller"
     queue_name: ClassVar[str] = "deployment"
@@ -90,7 +90,10 @@ class DeploymentController(Controller):
                 self.enqueue(deployment)
 
     def _enqueue_if_recreating(self, pod: Pod) -> None:
-        """The strategy Recreate waits for the end of the last old pod. Nothing else looks at single pods."""
+        """Enqueue the pod's Deployment if its strategy is Recreate.
+
+        The strategy Recreate waits for the end of the last old pod. Nothing else looks at single pods.
+        """
         replica_set = _find_cached_owner(pod, self.replica_sets)
         if replica_set is None:
             return

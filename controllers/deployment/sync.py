@@ -151,7 +151,9 @@ class DeploymentSync:
     # -- the new ReplicaSet ----------------------------------------------------------------------------------
 
     async def _give_new_set_highest_revision(self) -> None:
-        """After a rollback, an old set is the new one again. Its revision must then say that it is the last.
+        """Give the new ReplicaSet a higher revision than all old ones.
+
+        After a rollback, an old set is the new one again. Its revision must then say that it is the last.
 
         The set also takes the Deployment's annotations and minReadySeconds, which change without a rollout.
         """
@@ -225,7 +227,10 @@ class DeploymentSync:
         raise HashCollision(f"found a hash collision for the replica set {objects.name(wanted)}")
 
     async def _report_failed_create(self, name: str, error: errors.StatusError) -> None:
-        """The sync is about to fail before it writes the status. So the reason is written here."""
+        """Report a ReplicaSet that could not be created, in an event and in the status.
+
+        The sync is about to fail before it writes the status. So the reason is written here.
+        """
         message = f'Failed to create new replica set "{name}": {error}'
         self._controller.warn(self.deployment, DEPLOYMENTS, "ReplicaSetCreateError", message)
         status_before = objects.status(self.deployment)
@@ -234,7 +239,10 @@ class DeploymentSync:
             await ignore_not_found(self._client.update(DEPLOYMENTS, self.deployment, subresource="status"))
 
     async def _copy_revision_to_deployment(self, new_set: ReplicaSet) -> None:
-        """`kubectl rollout` reads the current revision from an annotation of the Deployment."""
+        """Write the new set's revision into the Deployment.
+
+        `kubectl rollout` reads the current revision from an annotation of the Deployment.
+        """
         revision = revisions.revision(new_set)
         if revisions.revision(self.deployment) == revision:
             return
@@ -280,7 +288,10 @@ class DeploymentSync:
         self._log_decision(what, replicaSet=set_key, oldReplicas=scaling.before, replicas=scaling.size)
 
     async def _delete_obsolete_sets(self) -> None:
-        """Empty old sets are the history for rollbacks. Delete those beyond `revisionHistoryLimit`."""
+        """Delete the empty old sets beyond `revisionHistoryLimit`.
+
+        The others are the history for rollbacks.
+        """
         for old_set in revisions.obsolete(self.deployment, self.old_sets):
             self._log_decision("Trying to cleanup replica set for deployment", replicaSet=kobj(old_set))
             options: DeleteOptions = {
@@ -298,7 +309,10 @@ class DeploymentSync:
     # -- the status: `_note_*` changes only our copy ---------------------------------------------------------
 
     def _note_pause_or_resume(self) -> None:
-        """The time of a pause must not count towards the progress deadline."""
+        """Note in the conditions that the Deployment was paused or resumed.
+
+        The time of a pause must not count towards the progress deadline.
+        """
         conditions = status.paused_condition(self.deployment, self._clock.now())
         if conditions is not None and not objects.is_terminating(self.deployment):
             self._note_conditions(conditions)

@@ -107,7 +107,7 @@ class Section:
 
 @dataclass(frozen=True)
 class Config:
-    """`files` are those that the text names, such as certificates."""
+    """A whole configuration of HAProxy. `files` are those that the text names, such as certificates."""
 
     head: str
     backends: Mapping[str, Section]
@@ -241,7 +241,10 @@ def _spellings(match: Match) -> list[list[str]]:
 
 
 def _rule(number: int, rule: Rule, names: Mapping[Backend, str]) -> Iterator[str]:
-    """A line has at most 64 words, so the tests of headers and parameters have lines of their own."""
+    """Write one rule as lines of the configuration.
+
+    A line has at most 64 words, so the tests of headers and parameters have lines of their own.
+    """
     match = rule.match
     words = [f"{{ {_host(rule.host)} }}"] if rule.host.name else []
     words += _path(match)

@@ -46,7 +46,7 @@ NO_PATH = "no path"
 
 
 class Hosts:
-    """All Ingresses of ours. They come oldest first."""
+    """Merges all our Ingresses, which come oldest first, into the rules of their hosts."""
 
     def __init__(self, cache: Cache, oldest_first: Iterable[Object]) -> None:
         self._ingresses = [Ingress(cache, obj) for obj in oldest_first]
@@ -121,7 +121,10 @@ class Hosts:
     # -- from paths to rules ---------------------------------------------------------------------------------
 
     def _rules_of_host(self, paths: Sequence[Path], scheme: str, spellings: Spellings) -> Iterator[Rule]:
-        """`spellings` collects each restriction that we pass, and applies it to the rules that follow."""
+        """The rules for the paths of one host, in their order.
+
+        `spellings` collects each restriction that we pass, and applies it to the rules that follow.
+        """
         yield from _app_root_redirect(paths)
         for path in paths:
             if not path.guard:
@@ -234,7 +237,7 @@ def _served_with(scheme: str, paths: Iterable[Path]) -> list[Path]:
 
 
 def _resolve_conflicts(oldest_first: Iterable[Path]) -> list[Path]:
-    """One path for each key. The oldest wins, so that a new Ingress cannot take another's requests."""
+    """Choose one path for each key. The oldest wins, so that a new Ingress cannot take another's requests."""
     winners: dict[PathKey, Path] = {}
     for path in oldest_first:
         older = winners.get(path.key)
@@ -273,7 +276,10 @@ def _app_root_redirect(paths: Sequence[Path]) -> list[Rule]:
 
 
 def _redirects_to_https(path: Path) -> Iterator[Rule]:
-    """If the machine has opened http on a higher port, it has done the same for https."""
+    """The rules that redirect a path from http to https.
+
+    If the machine has opened http on a higher port, it has done the same for https.
+    """
     on_any_port = path.rule.match
     on_shifted_port = on_any_port._replace(header_patterns=(("host", f":{80 + SHIFT}$"),))
     for match, port in ((on_shifted_port, 443 + SHIFT), (on_any_port, 443)):

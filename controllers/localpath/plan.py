@@ -140,7 +140,7 @@ def _by_phase(pod: Pod | None, absent: Step, succeeded: Step) -> Step:
 
 
 def check(claim: PersistentVolumeClaim, storage_class: StorageClass | None) -> str:
-    """The node for the volume. Raises Unprovisionable."""
+    """Check that a volume can be made for the claim, and return its node. Raises Unprovisionable."""
     if storage_class is None:
         raise Unprovisionable(f'storageclass.storage.k8s.io "{m.class_of(claim)}" not found')
     node = o.annotations_of(claim).get(m.SELECTED_NODE, "")

@@ -38,7 +38,10 @@ RENEWAL_TIMEOUT = 30.0
 
 
 def default_timeout(topology: Topology) -> float:
-    """Seconds to wait. Static pods need a larger image, and an interpreter for each daemon."""
+    """The seconds that `up` waits for the cluster.
+
+    Static pods need a larger image, and an interpreter for each daemon.
+    """
     return STATIC_PODS_TIMEOUT if topology.has_static_pods else DEFAULT_TIMEOUT
 
 

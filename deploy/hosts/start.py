@@ -96,7 +96,9 @@ def prepare(state: State, plan: HostPlan) -> None:
 
 
 def _drop_damaged_cni_results(base: Path) -> None:
-    """libcni does not sync its cache, so a power loss leaves empty files there.
+    """Delete the cached results of CNI that are no valid JSON.
+
+    libcni does not sync its cache, so a power loss leaves empty files there.
 
     With such a file, containerd can never stop the pod's sandbox. Without it, it can.
     """

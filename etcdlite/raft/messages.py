@@ -88,7 +88,7 @@ class AppendReply(Message):
 
 @dataclass(slots=True)
 class HeartbeatRequest(Message):
-    """The leader is alive.
+    """Tells a follower that its leader is alive.
 
     `commit` never exceeds the entries that the receiver is known to hold. `read_round` is
     the newest round of reads. `lease` is the leader's time if it asks for a promise (`lease`), and 0 if not.
@@ -115,7 +115,10 @@ class HeartbeatReply(Message):
 
 @dataclass(slots=True)
 class InstallSnapshot(Message):
-    """A snapshot. The driver passes it to Raft once the state itself has arrived."""
+    """Tells a follower to catch up from a snapshot.
+
+    The driver passes it to Raft once the state itself has arrived.
+    """
 
     snapshot: SnapshotMeta
 

@@ -236,7 +236,7 @@ class RawNode:
     # -- inputs: what the transport knows. Safety depends on none of it --------------------------------------
 
     def report_leader_lost(self) -> None:
-        """The connection to the leader has closed, so the leader may be dead."""
+        """Campaign soon, since the connection to the leader has closed, and the leader may be dead."""
         if self.raft.role is Role.FOLLOWER and self.raft.leader != NOBODY:
             self.campaign_soon()
 
@@ -246,7 +246,10 @@ class RawNode:
             self.raft.heartbeat_wanted = True
 
     def report_unreachable(self, follower: NodeId) -> None:
-        """Messages to `follower` are being lost. It gets one append at a time until it replies."""
+        """Record that messages to `follower` are being lost.
+
+        It gets one append at a time until it replies.
+        """
         progress = self.raft.progress.get(follower)
         if progress is None or follower == self.raft.id:
             return
@@ -256,13 +259,16 @@ class RawNode:
             progress.snapshot_index = NO_INDEX  # it may be gone for good, so the log does not wait for it
 
     def report_snapshot_index(self, follower: NodeId, index: Index) -> None:
-        """The sending of a snapshot begins. It has the state up to `index`."""
+        """Record that the sending of a snapshot begins. It has the state up to `index`."""
         progress = self.raft.progress.get(follower)
         if progress is not None:
             progress.snapshot_index = index
 
     def report_snapshot(self, follower: NodeId, *, ok: bool) -> None:
-        """The sending of a snapshot has ended. After a failure, the next probe leads to another one."""
+        """Record that the sending of a snapshot has ended.
+
+        After a failure, the next probe leads to another one.
+        """
         progress = self.raft.progress.get(follower)
         if progress is not None and progress.state is ProgressState.SNAPSHOT:
             progress.become_probe()

@@ -316,7 +316,9 @@ def maybe_commit(raft: Raft) -> bool:
 
 
 def handle_heartbeat_reply(raft: Raft, reply: m.HeartbeatReply) -> None:
-    """Leader: the follower is alive and follows. Count it for reads, and repair the loss of appends.
+    """Leader: record that the follower is alive and follows.
+
+    Count it for reads, and repair the loss of appends.
 
     Appends have no timer of their own. If one is lost, this is where the leader notices.
     """

@@ -122,7 +122,7 @@ class Cluster:
 
 
 def _checked(urls: Sequence[str]) -> tuple[str, ...]:
-    """The URLs, sorted. Raises MemberBadURLs if one cannot be dialled."""
+    """Check peer URLs, and return them sorted. Raises MemberBadURLs if one cannot be dialled."""
     if not urls or not all(map(_is_peer_url, urls)):
         raise errors.MemberBadURLs
     return tuple(sorted(urls))

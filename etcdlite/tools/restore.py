@@ -94,7 +94,10 @@ def _write_for_etcdlite(wanted: Restore, folder: Path) -> tuple[Metadata, Meta]:
 
 
 def _write_for_etcd(wanted: Restore, folder: Path) -> tuple[Metadata, Meta]:
-    """The data passes through a database of ours. That checks every row, and reads old snapshots too."""
+    """Write the data directory in the format of the real etcd.
+
+    The data passes through a database of ours. That checks every row, and reads old snapshots too.
+    """
     owner, members = etcdmember.identify(wanted.name, wanted.initial_cluster, wanted.initial_cluster_token)
     with tempfile.TemporaryDirectory(dir=folder) as scratch, _loaded(wanted, Path(scratch) / "db") as backend:
         meta = _new_revisions(wanted, backend.meta())

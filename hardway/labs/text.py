@@ -92,7 +92,10 @@ class Lab:
 
     @property
     def changes_code(self) -> bool:
-        """Such a lab has its own copy of the source and its own cluster, so it needs no other lab."""
+        """True if the reader works on the source.
+
+        Such a lab has its own copy of the source and its own cluster, so it needs no other lab.
+        """
         return any(command.where in (COPY, EXERCISES) for command in self.commands)
 
 

@@ -70,7 +70,10 @@ class KillContainer:
 
 @dataclass(frozen=True, slots=True)
 class PodActions:
-    """A plan. It is executed in this order: `kill_pod`, `kill`, `create_sandbox`, `start`."""
+    """The plan of what to kill and start for one pod.
+
+    It is executed in this order: `kill_pod`, `kill`, `create_sandbox`, `start`.
+    """
 
     kill_pod: bool = False
     """Stop all containers and sandboxes."""
@@ -142,7 +145,10 @@ def _next_sandbox_attempt(view: PodView) -> int:
 
 
 def _plan_restart_of_all(outdated: list[ContainerView]) -> PodActions:
-    """Only kill. The init containers must not run again before all old containers have exited."""
+    """Plan the first half of a restart of all containers, which only kills.
+
+    The init containers must not run again before all old containers have exited.
+    """
     kills = []
     for container in outdated:
         message = f"Container {container.name} is stopped, because all containers restart"
@@ -253,7 +259,10 @@ class _Planner:
         return True
 
     def _plan_ephemeral_containers(self) -> None:
-        """Start each once. They wait for nothing, so `kubectl debug` can examine a stuck init container."""
+        """Plan to start each ephemeral container once.
+
+        They wait for nothing, so `kubectl debug` can examine a stuck init container.
+        """
         for container in self._ephemeral_containers:
             if self._view.latest(container["name"]) is None:
                 self._starts.append(StartContainer(container["name"], attempt=0))

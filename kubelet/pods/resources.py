@@ -149,7 +149,10 @@ def linux_resources(
 
 
 def _swap_limit(pod: Mapping[str, Any], container: Mapping[str, Any], rules: Rules) -> int:
-    """A container that may burst gets the same fraction of the swap as it requests of the memory."""
+    """The bytes of swap that a container may use.
+
+    A container that may burst gets the same fraction of the swap as it requests of the memory.
+    """
     request = _request(container, "memory") // 1000
     limit = whole(((container.get("resources") or {}).get("limits") or {}).get("memory") or 0)
     if not rules.swap_capacity or critical(pod) or request == limit or request > rules.memory_capacity:

@@ -163,7 +163,10 @@ class Executor:
             raise self._record_failure(start, "CreateContainerError", error) from error
 
     async def _create_container(self, start: ContainerStart) -> str:
-        """Steps 1 to 3. Returns the id of a container that has its files, but no process yet."""
+        """Get the image, build the configuration and create the container (steps 1 to 3).
+
+        Returns the id of a container that has its files, but no process yet.
+        """
         pod = start.pod
         sandbox = start.view.sandbox
         if sandbox is None:
@@ -185,7 +188,10 @@ class Executor:
         return container_id
 
     async def _start_process(self, start: ContainerStart, container_id: str) -> None:
-        """Step 4. Only now does the runtime notice a command that does not exist."""
+        """Start the process of a created container (step 4).
+
+        Only now does the runtime notice a command that does not exist.
+        """
         call = partial(self.runtime.start_container, container_id)
         try:
             await self._call_uninterrupted(start.pod, Priority.CONTAINER, call)
@@ -201,7 +207,10 @@ class Executor:
         await self.logs.link(start.pod, start.name, container_id, start.attempt)
 
     async def _run_post_start_hook(self, start: ContainerStart, container_id: str) -> None:
-        """Step 5. The next container waits for the hook. If it fails, its container is killed."""
+        """Run the container's postStart hook, if it has one (step 5).
+
+        The next container waits for the hook. If it fails, its container is killed.
+        """
         lifecycle = start.container.get("lifecycle") or {}
         hook = lifecycle.get("postStart")
         if not hook:
@@ -322,7 +331,10 @@ class Executor:
 
 
 async def _with_missing_capabilities(error: RuntimeFailure, container: Container) -> RuntimeFailure:
-    """runc says only "unable to apply caps". A node in a container or on a bare host lacks some of them."""
+    """The error, with the names of the container's capabilities that this node lacks.
+
+    runc says only "unable to apply caps". A node in a container or on a bare host lacks some of them.
+    """
     context = container.get("securityContext") or {}
     added = (context.get("capabilities") or {}).get("add")
     if not added:

@@ -57,7 +57,10 @@ class Manifests:
         terminating: Callable[[Pod], bool] = lambda pod: False,
         url: ManifestUrl | None = None,
     ) -> None:
-        """`terminating` is true while an earlier pod with the same name has not left the node yet."""
+        """Prepare to follow the manifests of `directory`.
+
+        `terminating` is true while an earlier pod with the same name has not left the node yet.
+        """
         self._directory, self._node, self._client = directory, node, client
         self._node_object = node_object
         self.url = url

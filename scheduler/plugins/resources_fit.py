@@ -113,7 +113,9 @@ class _Comparison:
         return False
 
     def kinds_of_failure(self, positions: Rows) -> Ints:
-        """A number for each node. Nodes with equal numbers get the same results from the two methods above.
+        """Number the nodes by the way in which they fail.
+
+        Nodes with equal numbers get the same results from the two methods above.
 
         A resource has one of three states: it has room (0), is taken (1), or is too small anyway (2). These
         are the digits of the number, in base 3. With pods 0, cpu 2 and memory 1, it is 0 * 9 + 2 * 3 + 1.
@@ -142,7 +144,10 @@ class ResourcesFit:
         ignored: frozenset[str] = frozenset(),
         ignored_groups: frozenset[str] = frozenset(),
     ) -> None:
-        """`resources` are scored, each with its weight. The filter skips the ignored ones."""
+        """Configure the plugin.
+
+        `resources` are scored, each with its weight. The filter skips the ignored ones.
+        """
         self._strategy = strategy
         self._scored_resources = resources
         self._ignored = ignored

@@ -64,7 +64,10 @@ def default_template(template: PodTemplateSpec) -> None:
 
 
 def drop_removed_annotations(metadata: ObjectMeta) -> None:
-    """Very old kubelets ran the containers in these. Upstream: `dropInitContainerAnnotations`."""
+    """Remove the annotations that once held init containers.
+
+    Very old kubelets ran the containers in these. Upstream: `dropInitContainerAnnotations`.
+    """
     annotations = metadata.get("annotations")
     if not annotations:
         return
@@ -82,7 +85,7 @@ def containers_of(spec: PodSpec) -> Iterator[Container]:
 
 
 def default_pod_spec(spec: PodSpec) -> None:
-    """Upstream: `SetDefaults_PodSpec`."""
+    """Set the defaults of a pod's spec. Upstream: `SetDefaults_PodSpec`."""
     spec.setdefault("restartPolicy", "Always")
     spec.setdefault("dnsPolicy", "ClusterFirst")
     spec.setdefault("schedulerName", "default-scheduler")
@@ -110,7 +113,7 @@ def _default_affinity(affinity: AnyObject) -> None:
 
 
 def default_container(container: Container) -> None:
-    """Upstream: `SetDefaults_Container`."""
+    """Set the defaults of one container. Upstream: `SetDefaults_Container`."""
     container.setdefault("resources", {})
     container.setdefault("terminationMessagePath", "/dev/termination-log")
     container.setdefault("terminationMessagePolicy", "File")
@@ -185,7 +188,7 @@ def _default_source(source: EnvVarSource | DownwardAPIVolumeFile) -> None:
 
 
 def _default_requests(container: Container) -> None:
-    """The default request of a resource is its limit."""
+    """Give each resource that has only a limit a request of the same amount."""
     resources = container.get("resources") or {}
     if limits := resources.get("limits"):
         requests = resources.setdefault("requests", {})

@@ -57,7 +57,7 @@ def validate_pod(pod: Pod) -> Iterator[Cause]:
 
 
 def _no_tokens(spec: PodSpec) -> Iterator[Cause]:
-    """A pod without a service account cannot have volumes with its token."""
+    """Refuse the volumes with a token, for a pod that has no service account."""
     for at, volume in enumerate(spec.get("volumes") or ()):
         for index, source in enumerate((volume.get("projected") or {}).get("sources") or ()):
             if source.get("serviceAccountToken") is not None:
@@ -132,7 +132,8 @@ def _references(spec: PodSpec, path: str) -> Iterator[Cause]:
 
 
 def _host_network_ports(spec: PodSpec, path: str, *, is_pod: bool) -> Iterator[Cause]:
-    """With `hostNetwork`, a container port and its host port must be equal.
+    """Refuse a host port that differs from its container port, in a pod with `hostNetwork`.
+
     A template may leave out the host port.
 
     Upstream: `validatePodHostNetworkDeps`.

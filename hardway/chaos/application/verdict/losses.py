@@ -96,7 +96,7 @@ class Losses:
         return None
 
     def cause_in_worker_fault(self, strike: Strike) -> Cause | None:
-        """None if no manifest could have prevented the loss."""
+        """The flaw by which a worker's fault lost requests; None if no manifest could have prevented that."""
         present = [pod for pod in self._pods if pod.scheduled <= strike.asked < pod.deleted]
         nodes = {pod.node for pod in present}
         if not nodes or not nodes <= strike.hosts or strike.hosts.issuperset(self._run.workers):
@@ -116,13 +116,16 @@ class Losses:
     # -- all else
 
     def cause(self, at: float) -> Cause | None:
-        """None if the pods show no cause. A busy kube-proxy is assumed only if nothing else explains it."""
+        """The cause of a request that was lost at this time; None if the pods show none.
+
+        A busy kube-proxy is assumed only if nothing else explains it.
+        """
         usual = (PROXY_DELAY, BUSY_PROXY_DELAY)
         delays = (SIMULATED_PROXY_DELAY, *usual) if self._run.simulated else usual
         return next(filter(None, (self._cause_within(at, delay) for delay in delays)), None)
 
     def _cause_within(self, at: float, delay: float) -> Cause | None:
-        """`delay` is the time that kube-proxy may take to follow a change."""
+        """The first cause that fits, if kube-proxy takes at most `delay` to follow a change."""
         return (
             self._mismatch(at)
             or self._no_ready_pod(at, delay)
@@ -215,7 +218,10 @@ class Losses:
         return self._single_pods[key]
 
     def _mismatch(self, at: float) -> Cause | None:
-        """A Service changes at once, and its pods one by one."""
+        """The cause of a loss while a changed Service did not fit its pods, or None.
+
+        A Service changes at once, and its pods one by one.
+        """
         if not self._port.earlier or at < self._port.earlier[0].until - WATCH_DELAY:
             return None
         owners = {pod.workload for pod in self._pods}
@@ -347,7 +353,10 @@ class Losses:
         return None
 
     def _unless_cured(self, cause: Cause, history: PodHistory) -> Cause:
-        """No change of the new version can repair the pods of the old one."""
+        """The cause, with other advice if the new version has the cure already.
+
+        No change of the new version can repair the pods of the old one.
+        """
         path = {"no-prestop": ("lifecycle", "preStop"), "no-readiness-probe": ("readinessProbe",)}.get(
             cause.reason
         )

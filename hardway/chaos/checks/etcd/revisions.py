@@ -73,7 +73,7 @@ def _check_response(call: Call, response: Response, replay: Replay, findings: Fi
 
 
 def _record_writer(call: Call, revision: int, findings: Findings) -> None:
-    """Rule 2: a revision has one writer."""
+    """Record the call that made a revision, and report a second one (rule 2)."""
     first_writer = findings.writers.setdefault(revision, call)
     if first_writer is not call:
         what = f"revision {revision} was given to two"
@@ -87,7 +87,10 @@ def _lost_write(call: Call, revision: int, replay: Replay) -> Violation:
 
 
 def _wrong_response(call: Call, revision: int, expected: Effect) -> Violation:
-    """The right response is shown as a second call, so that a reader can compare two lines."""
+    """Describe a response that differs from what the log gives.
+
+    The right response is shown as a second call, so that a reader can compare two lines.
+    """
     response = Response(revision, expected.results, expected.succeeded)
     right_call = Call(client="the log", request=call.request, invoked=0.0, returned=0.0, response=response)
     return Violation("response", f"not what the state of revision {revision} gives", (call, right_call))
@@ -107,7 +110,10 @@ def _check_order(call: Call, response: Response, seen: Seen, *, wrote: bool) -> 
 
 
 def _check_no_gaps(history: History, replay: Replay) -> Violation | None:
-    """etcd makes a revision only for a change, so a log of all keys skips no number."""
+    """Report the revisions that the log lacks.
+
+    etcd makes a revision only for a change, so a log of all keys skips no number.
+    """
     expected = set(range(history.base + 1, replay.last + 1))
     missing = sorted(expected.difference(replay.revisions))
     if not missing:
