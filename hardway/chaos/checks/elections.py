@@ -9,15 +9,20 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from html import escape
 
+MAX_ELECTIONS = 10  # that are won, and as many that fail
+SHOWN_ATTEMPTS = 2  # of a candidate that fails again and again
 SHOWN_ENTRIES = 5
+TERM_COLOURS = 5
 STYLE = """
+.term0 { --term: #2a63bd; } .term1 { --term: #7f45bd; } .term2 { --term: #0b7477; }
+.term3 { --term: #9c5410; } .term4 { --term: #b03574; }
 .simulated { border-left: 3px solid var(--etcd); padding-left: .7rem; } summary { cursor: pointer; }
 h3 { font-size: 1rem; margin: 1rem 0 0; } .steps { max-height: 85vh; overflow: auto; margin-bottom: .6rem; }
 .steps table { font-size: 12.5px; line-height: 1.4; margin: 0; }
 .steps th { position: sticky; top: 0; z-index: 1; background: var(--card); }
 .steps td, .steps th { padding: .25rem .4rem; } .steps .n, .member { white-space: nowrap; }
-.member { opacity: .6; } .member.acts { opacity: 1; background: var(--bg); }
-.member mark { background: #d9921a55; color: inherit; border-radius: 3px; }
+.member { color: var(--dim); } .member.acts { color: var(--fg); background: var(--bg); }
+.member mark { background: #d9921a55; color: var(--fg); border-radius: 3px; }
 .entry { display: inline-block; min-width: 2.9em; margin: 2px 2px 0 0; padding: 0 1px; text-align: center;
   font-size: 11px; border: 1px dashed var(--term); border-radius: 3px; } .entry sub { line-height: 0; }
 .entry.committed { background: var(--term); border-style: solid; color: #fff; }
@@ -46,23 +51,30 @@ class RaftStep:
     members: Mapping[str, Member]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Election:
-    """The steps before and after `leader` won `term`, which it did at the time `at`."""
+    """The steps of a candidate for a term. `at` is when it won, or else when it began to campaign."""
 
     at: float
-    leader: str
+    candidate: str
     term: int
     steps: list[RaftStep]
+    is_won: bool = True
+    attempts: int = 0  # those that have failed
+    ending: str = "the run ends first"  # what came after them
+
+    def __str__(self) -> str:
+        if self.is_won:
+            return f"{self.candidate} wins the election for term {self.term}"
+        times = "once" if self.attempts == 1 else f"{self.attempts} times"
+        return f"{self.candidate} campaigns for term {self.term}, and fails {times}; {self.ending}"
 
 
 def _log(member: Member) -> str:
     boxes = []
     for index, term in member.log:
         kind = "entry committed" if index <= member.commit else "entry"
-        boxes.append(
-            f'<span class="{kind}" style="--term: var(--h{term % 5})">{index}<sub>{term}</sub></span>'
-        )
+        boxes.append(f'<span class="{kind} term{term % TERM_COLOURS}">{index}<sub>{term}</sub></span>')
     return "".join(boxes)
 
 
@@ -74,7 +86,7 @@ def _cell(host: str, step: RaftStep, previous: RaftStep) -> str:
     kind = "member acts" if host == step.host else "member"
     member = step.members.get(host)
     if member is None:
-        return f'<td class="{kind} violated">down</td>'
+        return f'<td class="{kind}"><span class="violated">down</span></td>'
     before = _facts(previous.members.get(host, member))
     facts = [fact if fact in before else f"<mark>{fact}</mark>" for fact in _facts(member)]
     return f'<td class="{kind}">{", ".join(facts)}<br>{_log(member)}</td>'
@@ -103,14 +115,18 @@ def _table(election: Election, hosts: Sequence[str], start: float) -> str:
 def draw(elections: Sequence[Election], hosts: Sequence[str], start: float) -> str:
     """A table for each election, of which the first is open. Times are counted from `start`."""
     if not elections:
-        return '<h3>Raft, step by step</h3><p class="dim">The faults caused no election.</p>'
+        return '<h3>Raft, step by step</h3><p class="dim">No member has campaigned.</p>'
     parts = [
         '<h3>Raft, step by step</h3><p class="dim">Each row shows all members after one step, and marks what '
         "has changed. The boxes are the last entries of a member's log, as index<sub>term</sub>. "
-        "Those up to its commit index are filled. Heartbeats that change nothing are left out.</p>"
+        "Those up to its commit index are filled. Heartbeats that change nothing are left out, "
+        f"and so are lost messages. Of a candidate that keeps failing, you see {SHOWN_ATTEMPTS} attempts.</p>"
     ]
     for number, election in enumerate(elections):
-        title = f"{election.at - start:.1f} s: {election.leader} wins the election for term {election.term}"
+        title = f"{election.at - start:.1f} s: {election}"
         parts.append(f'<details class="election"{" open" if number == 0 else ""}>')
         parts.append(f"<summary>{escape(title)}</summary>{_table(election, hosts, start)}</details>")
+    won = sum(election.is_won for election in elections)
+    if MAX_ELECTIONS in (won, len(elections) - won):
+        parts.append(f'<p class="dim">Only the first {MAX_ELECTIONS} wins and failures are recorded.</p>')
     return "".join(parts)

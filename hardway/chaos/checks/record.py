@@ -201,6 +201,11 @@ class Run:
             return shlex.join([*words, *seed])
         return shlex.join([*words, "--simulate", *seed, *self.simulated.options])
 
+    def lasted(self, strike: Strike) -> Interval:
+        """Give the time from the beginning of a fault's injection until it was undone."""
+        is_left = strike.error.startswith(NOT_UNDONE)
+        return Interval(strike.asked, max(strike.over, self.end) if is_left else strike.over)
+
     def describe(self, strike: Strike) -> str:
         """A fault with its parameters and its planned duration, as on the command line."""
         return " ".join([str(strike), *self.scenario.steps[strike.step].duration_option])

@@ -14,12 +14,13 @@ from hardway.chaos.checks import elections
 from hardway.chaos.checks.etcd.violation import Violation
 from hardway.chaos.checks.expectations import Evaluation
 from hardway.chaos.checks.journal import Journal
-from hardway.chaos.checks.record import CheckResult, Run
+from hardway.chaos.checks.record import CheckResult, Run, Strike
 from hardway.chaos.reports import timeline
 from hardway.chaos.reports.failure import page as failure_page
 from hardway.chaos.reports.failure.rows import explain
 
 SHOWN = 30
+UNFOLDED_FAULTS = 8
 STYLE = """
 :root { color-scheme: light dark; --bg: #fff; --fg: #1c2126; --dim: #667; --rule: #d9dde3; --card: #f6f7f9;
   --good: #2e9e63; --warn: #d9921a; --bad: #cf3b3b; --etcd: #2d6fd2; --api: #8a4fc9; --band: #cf3b3b14;
@@ -42,7 +43,8 @@ svg { width: 100%; height: auto; margin: .6rem 0; }
 svg text { fill: var(--fg); font: 12px system-ui, sans-serif; } svg .name { fill: var(--dim); }
 svg .small { fill: var(--dim); font-size: 10.5px; } svg .on { fill: #fff; }
 svg .grid { stroke: var(--rule); stroke-width: .6; } svg .band { fill: var(--band); }
-svg .fault { fill: var(--fault); } svg .action { fill: var(--etcd); } svg .failed { fill: var(--bad); }
+svg .fault { fill: var(--fault); } svg .action { fill: var(--etcd); }
+svg .failed { fill: none; stroke: var(--bad); stroke-dasharray: 3 2; }
 svg .good { fill: var(--good); opacity: .55; } svg .warn { fill: var(--warn); } svg .bad { fill: var(--bad); }
 svg .unknown { fill: var(--rule); } svg .reign0 { fill: var(--leader); }
 svg .reign1 { fill: var(--next-leader); }
@@ -116,7 +118,9 @@ def _overview(pairs: Sequence[tuple[Run, Evaluation]]) -> str:
         link = f'<a href="#{name}">{escape(run.scenario.title)}</a>'
         rows.append(f"<tr><td>{link}</td>{cells}<td>{_mark(evaluation)}</td></tr>")
     head = "".join(f'<th class="n">{name}</th>' for name in COLUMNS)
-    meanings = " ".join(f"<em>{name.capitalize()}:</em> {meaning}." for name, meaning in COLUMNS.items())
+    meanings = " ".join(
+        f"<em>{name[0].upper()}{name[1:]}:</em> {meaning}." for name, meaning in COLUMNS.items()
+    )
     return (
         f"<table><tr><th>scenario</th>{head}<th>result</th></tr>{''.join(rows)}</table>"
         f'<p class="small">{meanings}</p>'
@@ -131,7 +135,9 @@ def _check_row(check: CheckResult) -> str:
     mark = '<span class="held">&#10003;</span>' if check.holds else '<span class="violated">&#10007;</span>'
     if _is_idle(check):
         mark = '<span class="dim">&ndash;</span>'
-    counts = "" if check.judged is None else f"{check.judged} judged, {check.excused} excused"
+    counts = "" if check.judged is None else f"{check.judged} judged"
+    if check.excused:
+        counts += f", {check.excused} excused"
     broken = ""
     if check.why_not_judged:
         counts, broken = (
@@ -144,7 +150,8 @@ def _check_row(check: CheckResult) -> str:
         tail = f"\nand {more} more" if more > 0 else ""
         broken = f"<pre>{escape(shown + tail)}</pre>"
     return (
-        f"<tr><td>{mark}</td><td>{escape(check.check)}</td><td>{escape(check.meaning)}{broken}</td>"
+        f'<tr><td>{mark}</td><td class="item">{escape(check.check)}</td>'
+        f"<td>{escape(check.meaning)}{broken}</td>"
         f'<td class="n item dim">{counts}</td></tr>'
     )
 
@@ -169,18 +176,33 @@ def _check_table(checks: Sequence[CheckResult]) -> str:
     return f"<table>{''.join(map(_check_row, checks))}</table>"
 
 
-def _strikes(run: Run) -> str:
-    if not run.strikes:
-        return ""
-    rows = "".join(
-        f'<tr><td class="n">{one.asked - run.start:.1f} s</td><td>{escape(str(one))}</td>'
-        f'<td class="n">{max(0.0, one.ended - one.began):.1f} s</td><td>{escape(one.error)}</td></tr>'
-        for one in run.strikes
+def _strike_row(run: Run, strike: Strike) -> str:
+    """A fault is in force for certain only between its injection and its undoing, which both take time."""
+    lasted = run.lasted(strike)
+    parts = (
+        strike.began - strike.asked,
+        strike.ended - strike.began,
+        lasted.end - strike.ended,
+        lasted.seconds,
     )
+    cells = "".join(f'<td class="n item">{max(0.0, seconds):.1f} s</td>' for seconds in parts)
+    error = f'<br><span class="violated">{escape(strike.error)}</span>' if strike.error else ""
+    at = f'<td class="n item">{strike.asked - run.start:.1f} s</td>'
+    return f"<tr>{at}<td>{escape(run.describe(strike))}{error}</td>{cells}</tr>"
+
+
+def _strikes(run: Run) -> str:
+    prepared = "".join(f"<p>In force all the time: {escape(str(strike))}</p>" for strike in run.prepared)
+    if not run.strikes:
+        return prepared
+    times = "".join(
+        f'<th class="n item">{name}</th>' for name in ("to inject", "in force", "to undo", "in all")
+    )
+    rows = "".join(_strike_row(run, strike) for strike in run.strikes)
     return (
-        "<details><summary>Faults as they were injected</summary>"
-        '<table><tr><th class="n">at</th><th>fault</th><th class="n">for</th><th></th></tr>'
-        f"{rows}</table></details>"
+        f"<details{' open' if len(run.strikes) <= UNFOLDED_FAULTS else ''}>"
+        f"<summary>Faults as they were injected</summary>{prepared}"
+        f'<table><tr><th class="n">at</th><th>fault</th>{times}</tr>{rows}</table></details>'
     )
 
 

@@ -5,18 +5,22 @@ The result is inline SVG. Its colours come from the page's style sheet, for ligh
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Sequence
 from html import escape
 from itertools import pairwise
 
 from hardway.chaos.checks.record import Run, Strike, leaders
 
-WIDTH, LEFT, RIGHT = 1000, 108, 12
+WIDTH, LEFT, RIGHT = 1000, 150, 16
 LANE, GAP, BAR = 64, 12, 18
 BIN = 0.5  # seconds
 AXIS = 26
 STEPS = (1, 2, 5, 10, 20, 30, 60, 120, 300, 900, 3600, 7200)  # seconds between two marks of the axis
 MARKS = 12
+HOST_ROW = 14.0
+LONGEST_LABEL = 90  # letters
+LONGEST_HOST = 13
 LETTER = 7  # its usual width
 
 
@@ -30,12 +34,12 @@ def _text(x: float, y: float, words: str, kind: str = "", anchor: str = "start")
     return f'<text class="{kind}" x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}">{escape(words)}</text>'
 
 
-def histogram(times: Iterable[float], start: float, end: float) -> list[int]:
+def histogram(times: Iterable[float], start: float, end: float, width: float = BIN) -> list[int]:
     """The number of `times` in each bin between start and end."""
-    counts = [0] * max(1, int((end - start) / BIN) + 1)
+    counts = [0] * max(1, int((end - start) / width) + 1)
     for at in times:
         if start <= at <= end:
-            counts[int((at - start) / BIN)] += 1
+            counts[int((at - start) / width)] += 1
     return counts
 
 
@@ -61,6 +65,8 @@ class Picture:
         self.start = run.start
         self.violations = run.simulated.violations[:1] if run.simulated else []
         self.end = max(run.end, run.start + 1.0, *(violation.at for violation in self.violations))
+        # In narrow bins, the pauses of a light load would look like outages.
+        self.bin = BIN if run.scenario.work.pause < BIN / 2 else math.ceil(2 * run.scenario.work.pause)
         self.parts: list[str] = []
         self.y = 8.0
 
@@ -70,9 +76,19 @@ class Picture:
 
     def lane(self, name: str, height: float, draw: Callable[[float, float], None]) -> None:
         """Add a labelled lane."""
-        self.parts.append(_text(LEFT - 10, self.y + min(height / 2 + 4, 14), name, "name", "end"))
+        self.parts.append(_text(0, self.y + min(height / 2 + 4, 14), name, "name"))
         draw(self.y, height)
         self.y += height + GAP
+
+    def host_lane(self, name: str, hosts: Sequence[str], draw: Callable[[float, float], None]) -> None:
+        """Add a lane that has a labelled row for each host."""
+        self.parts.append(_text(0, self.y + 11, name, "name"))
+        for row, host in enumerate(hosts):
+            # The names of hosts differ at their ends.
+            label = host if len(host) <= LONGEST_HOST else f"…{host[1 - LONGEST_HOST :]}"
+            self.parts.append(_text(LEFT - 10, self.y + row * HOST_ROW + 11, label, "small", "end"))
+        draw(self.y, HOST_ROW * len(hosts))
+        self.y += HOST_ROW * len(hosts) + GAP
 
     def bar(self, times: tuple[float, float], top: float, height: float, kind: str, title: str) -> None:
         """Add a bar from one time to another. Even the shortest can be seen."""
@@ -89,23 +105,28 @@ class Picture:
 
     def bands(self) -> str:
         """The background of all lanes: the times at which faults were in force."""
-        strikes = self.run.strikes
-        return "".join(
-            _rect(self.x(one.asked), 0, max(2.0, self.x(one.ended) - self.x(one.asked)), self.y, "band")
-            for one in strikes
-        )
+        edges = [self.edges(strike) for strike in self.run.strikes if strike.has_happened]
+        return "".join(_rect(left, 0, right - left, self.y, "band") for left, right in edges)
 
-    def is_late(self, strike: Strike) -> bool:
-        """True if its label must stand on its left."""
-        return self.x(strike.asked) + LETTER * len(str(strike)) > WIDTH
+    def edges(self, strike: Strike) -> tuple[float, float]:
+        """Place the bar of a fault. Even the shortest can be seen."""
+        left, right = map(self.x, self.run.lasted(strike))
+        return left, max(right, left + 3.0)
+
+    def label(self, strike: Strike) -> tuple[float, str]:
+        """Give the left edge and the text of a fault's label. A late one moves left, to fit the picture."""
+        text = str(strike)
+        if len(text) > LONGEST_LABEL:
+            text = text.replace(", ".join(strike.targets), f"{len(strike.targets)} targets")
+        text += f" ({self.run.lasted(strike).seconds:.1f} s)" if strike.has_happened else " (failed)"
+        return max(LEFT, min(self.x(strike.asked) + 5, WIDTH - LETTER * len(text))), text
 
     def fault_rows(self) -> list[int]:
         """A row for each fault, so that neither bars nor labels overlap."""
         spans = []
         for strike in self.run.strikes:
-            begin, end = self.x(strike.asked), self.x(strike.ended)
-            label = LETTER * len(str(strike)) + 8
-            spans.append((begin - label, end) if self.is_late(strike) else (begin, max(end, begin + label)))
+            (left, right), (x, text) = self.edges(strike), self.label(strike)
+            spans.append((min(left, x), max(right, x + LETTER * len(text))))
         return rows_of(spans)
 
     def fault_lane(self) -> None:
@@ -113,14 +134,15 @@ class Picture:
 
     def faults(self, top: float, height: float) -> None:
         for one, row in zip(self.run.strikes, self.fault_rows(), strict=True):
-            x, y = self.x(one.asked), top + row * (BAR + 2)
-            seconds = f"{one.asked - self.start:.1f} s to {one.ended - self.start:.1f} s"
-            width = max(3.0, self.x(one.ended) - x)
+            y = top + row * (BAR + 2)
+            lasted = self.run.lasted(one)
+            title = f"{one}: {lasted.start - self.start:.1f} s to {lasted.end - self.start:.1f} s"
+            left, right = self.edges(one)
             self.parts.append(
-                _rect(x, y, width, BAR, "fault failed" if one.error else "fault", f"{one}: {seconds}")
+                _rect(left, y, right - left, BAR, "fault" if one.has_happened else "failed", title)
             )
-            where, anchor = (x - 4, "end") if self.is_late(one) else (x + 5, "start")
-            self.parts.append(_text(where, y + 13, str(one), "label", anchor))
+            x, text = self.label(one)
+            self.parts.append(_text(x, y + 13, text, "label"))
 
     def actions(self, top: float, height: float) -> None:
         assert self.run.simulated is not None
@@ -145,8 +167,8 @@ class Picture:
             width = max(2.0, self.x(reign.end) - x - 1)
             words = f"{reign.host} leads in term {reign.term}"
             self.parts.append(_rect(x, top, width, height, f"leader reign{number % 2}", words))
-            label = f"{reign.host} ({reign.term})"
-            if width > LETTER * len(label):
+            labels = (f"{reign.host}, term {reign.term}", reign.host, f"…{reign.host[-2:]}")
+            if label := next((each for each in labels if LETTER * len(each) + 5 < width), ""):
                 self.parts.append(_text(x + 5, top + 13, label, "on"))
 
     def members(self, top: float, height: float) -> None:
@@ -164,17 +186,17 @@ class Picture:
 
     def throughput(self, top: float, height: float) -> None:
         series = [
-            ("etcd", histogram(self.run.etcd_acknowledged(), self.start, self.run.end)),
-            ("api", histogram(self.run.api_acknowledged(), self.start, self.run.end)),
+            ("etcd", histogram(self.run.etcd_acknowledged(), self.start, self.run.end, self.bin)),
+            ("api", histogram(self.run.api_acknowledged(), self.start, self.run.end, self.bin)),
         ]
         most = max(1, *(max(counts) for _, counts in series))
         for kind, counts in series:
             self.curve(counts[:-1] or counts, top, height, most, kind)
-        self.parts.append(_text(LEFT - 10, top + 28, f"to {most / BIN:.0f}/s", "small", "end"))
+        self.parts.append(_text(LEFT - 10, top + 14, f"to {most / self.bin:.0f}/s", "small", "end"))
 
     def curve(self, counts: Sequence[int], top: float, height: float, most: int, kind: str) -> None:
         points = [
-            (self.x(self.start + (index + 0.5) * BIN), top + height * (1 - count / most))
+            (self.x(self.start + (index + 0.5) * self.bin), top + height * (1 - count / most))
             for index, count in enumerate(counts)
         ]
         line = " ".join(f"{x:.1f},{y:.1f}" for x, y in points)
@@ -194,7 +216,7 @@ class Picture:
                 at, tall = self.start + index * BIN, height * count / most
                 words = f"{count} failed requests at {index * BIN:.1f} s"
                 self.parts.append(_rect(self.x(at), top + height - tall, width - 0.5, tall, "bad", words))
-        self.parts.append(_text(LEFT - 10, top + 28, f"{sum(counts)} in all", "small", "end"))
+        self.parts.append(_text(LEFT - 10, top + 14, f"{sum(counts)} in all", "small", "end"))
 
     def service(self, top: float, height: float) -> None:
         """Show for each worker whether the Service responded."""
@@ -202,7 +224,7 @@ class Picture:
         for row, worker in enumerate(self.run.workers):
             own = [(at, good) for at, host, good in self.run.service.responses if host == worker]
             y = top + row * step
-            for (at, good), (following, _) in pairwise(own):
+            for (at, _), (following, good) in pairwise(own):  # a request is recorded at its end
                 if following >= self.start:
                     width = self.x(following) - self.x(at)
                     words = f"{worker}: {'responded' if good else 'no response'}"
@@ -216,7 +238,7 @@ class Picture:
             if following.at < self.start:
                 continue
             x, width = self.x(one.at), self.x(following.at) - self.x(one.at)
-            if one.nodes is None:
+            if one.nodes is None or following.nodes is None:  # a timeout is recorded at its end
                 self.parts.append(_rect(x, top, width, height, "unknown", "the API did not respond"))
                 continue
             tall = height * min(1.0, len(one.nodes) / wanted)
@@ -229,7 +251,7 @@ class Picture:
         step = next((step for step in STEPS if length / step <= MARKS), STEPS[-1])
         for second in range(0, int(length) + 1, step):
             x = self.x(self.start + second)
-            self.parts.append(f'<line class="grid" x1="{x:.1f}" x2="{x:.1f}" y1="0" y2="{self.y:.1f}"/>')
+            self.parts.insert(0, f'<line class="grid" x1="{x:.1f}" x2="{x:.1f}" y1="0" y2="{self.y:.1f}"/>')
             self.parts.append(_text(x, self.y + 14, f"{second} s", "small", "middle"))
 
 
@@ -242,11 +264,11 @@ def draw(run: Run) -> str:
     if run.simulated and run.simulated.actions:
         picture.lane("actions", BAR, picture.actions)
     picture.lane("leader", BAR, picture.leader)
-    picture.lane("members", 10.0 * len(run.members), picture.members)
+    picture.host_lane("members", run.members, picture.members)
     picture.lane("writes", LANE, picture.throughput)
     picture.lane("errors", LANE / 2, picture.errors)
     picture.lane("Deployment", LANE / 2, picture.deployment)
-    picture.lane("Service", 10.0 * len(run.workers), picture.service)
+    picture.host_lane("Service", run.workers, picture.service)
     if picture.violations:
         picture.lane("violation", BAR, picture.violation)
     return picture.svg("faults, leaders, members, writes, errors, Deployment, Service")

@@ -5,13 +5,20 @@ from __future__ import annotations
 import time
 from collections import deque
 
+from etcdlite.raft import election
 from etcdlite.raft import messages as m
 from etcdlite.raft.node import RawNode
-from etcdlite.raft.types import Index, NodeId, Role
-from hardway.chaos.checks.elections import SHOWN_ENTRIES, Election, Member, RaftStep
+from etcdlite.raft.types import NOBODY, Index, NodeId, Role
+from hardway.chaos.checks.elections import (
+    MAX_ELECTIONS,
+    SHOWN_ATTEMPTS,
+    SHOWN_ENTRIES,
+    Election,
+    Member,
+    RaftStep,
+)
 from hardway.chaos.simulation.cluster import SimulatedCluster
 
-MAX_ELECTIONS = 10
 MAX_STEPS_BEFORE_WIN = 60
 STEPS_BEFORE_CAMPAIGN = 6
 STEPS_AFTER_WIN = 12
@@ -29,15 +36,28 @@ _CAMPAIGNING = (Role.PRE_CANDIDATE.value, Role.CANDIDATE.value)
 
 
 class RaftTrace:
-    """Keeps the latest steps. When a member becomes the leader, they become the record of an election."""
+    """Keeps the latest steps. When a member becomes the leader, they become the record of an election.
+
+    A member may also campaign in vain, for long and beside a working leader. That gets a record of its own,
+    with only the steps that concern this member.
+    """
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
-        self.elections: list[Election] = []
+        self.is_recording = False  # the elections of the set-up and of the last checks teach nothing
+        self._won: list[Election] = []
+        self._won_at = 0.0
+        self._failed: list[Election] = []
+        self._campaigns: dict[str, Election] = {}  # those of `_failed` that go on, by their hosts
         self._hosts: dict[NodeId, str] = {}
         self._members: dict[str, Member] = {}
         self._recent: deque[RaftStep] = deque(maxlen=MAX_STEPS_BEFORE_WIN)
-        self._steps_to_add = 0  # to the last election
+        self._last_fault: RaftStep | None = None
+        self._steps_to_add = 0  # to the last election that was won
+
+    @property
+    def elections(self) -> list[Election]:
+        return sorted([*self._failed, *self._won], key=lambda each: each.at)
 
     def note_input(self, node: RawNode, method: str, argument: object) -> None:
         """The current process has made a call of one of INPUTS."""
@@ -49,39 +69,92 @@ class RaftTrace:
         before = self._members.get(host)
         after = before if before is not None and _is_current(before, node) else _state_of(node)
         self._members[host] = after
+        if not self.is_recording:
+            return
         if isinstance(argument, m.Message):
             if after is not before or not isinstance(argument, _ROUTINE):
                 sender = self._hosts.get(argument.sender, "another member")
-                self._add(host, type(argument).__name__, _describe(argument), sender)
+                self._add(
+                    host, type(argument).__name__, _describe(argument) + _reaction(node, argument), sender
+                )
+        elif method in ("tick", "campaign") and after.role in _CAMPAIGNING and not node.raft.election_elapsed:
+            self._note_attempt(host, after)
+            self._add(host, INPUTS[method], "it hears no leader, and asks the others")
         elif before is None:
             self._add(host, "Running", "with the term and the log from its disk")
         elif after is not before:
-            self._add(host, INPUTS[method], "")
+            has_stepped_down = method == "tick" and before.role == Role.LEADER.value != after.role
+            self._add(
+                host, INPUTS[method], "it hears no majority, and steps down" if has_stepped_down else ""
+            )
         if before is not None and before.role != after.role == Role.LEADER.value:
-            self._begin_election(host, after.term)
+            self._note_win(host, after.term)
+        elif host in self._campaigns and node.raft.leader != NOBODY:
+            self._end_campaign(host, f"it follows {self._hosts.get(node.raft.leader, 'the leader')}")
 
-    def note_fault(self, text: str) -> None:
-        self._add("", "Fault", text)
+    def note_fault(self, name: str, fault: str) -> None:
+        """Record the beginning or the end of a fault."""
+        if self.is_recording:
+            self._add("", name, fault)
+            self._last_fault = self._recent[-1]
 
     def _add(self, host: str, name: str, detail: str, sender: str = "") -> None:
-        for member in list(self._members):
-            if not self._cluster.is_running(member, "etcdlite"):
-                del self._members[member]
+        down = [member for member in self._members if not self._cluster.is_running(member, "etcdlite")]
+        for member in down:
+            del self._members[member]
         step = RaftStep(time.monotonic(), host, sender, name, detail, dict(self._members))
         self._recent.append(step)
         if self._steps_to_add:
             self._steps_to_add -= 1
-            self.elections[-1].steps.append(step)
+            self._won[-1].steps.append(step)
+        for candidate, campaign in list(self._campaigns.items()):
+            is_shown = candidate in (host, sender) and campaign.attempts <= SHOWN_ATTEMPTS
+            if (is_shown or not host) and len(campaign.steps) < MAX_STEPS_BEFORE_WIN:
+                campaign.steps.append(step)
+            if candidate in down:
+                self._end_campaign(candidate, "it goes down")
 
-    def _begin_election(self, leader: str, term: int) -> None:
-        if len(self.elections) == MAX_ELECTIONS:
+    def _note_attempt(self, host: str, member: Member) -> None:
+        if host not in self._campaigns:
+            if len(self._failed) == MAX_ELECTIONS:
+                return
+            term = member.term + (member.role == Role.PRE_CANDIDATE.value)
+            cause = [self._last_fault] if self._last_fault else []
+            self._campaigns[host] = Election(time.monotonic(), host, term, cause, is_won=False)
+            self._failed.append(self._campaigns[host])
+        self._campaigns[host].attempts += 1
+
+    def _end_campaign(self, host: str, ending: str) -> None:
+        campaign = self._campaigns.pop(host)
+        if self._won_at >= campaign.at and campaign.attempts == 1:
+            self._failed.remove(campaign)  # the record of the winner shows this attempt
             return
+        campaign.ending = f"after {time.monotonic() - campaign.at:.1f} s, {ending}"
+        if self._recent and campaign.steps[-1] is not self._recent[-1]:
+            campaign.steps.append(self._recent[-1])
+
+    def _note_win(self, leader: str, term: int) -> None:
         steps = list(self._recent)
         self._recent.clear()
         campaign = next((index for index, step in enumerate(steps) if _is_campaigning(step)), 0)
-        first = max(0, campaign - STEPS_BEFORE_CAMPAIGN)
-        self.elections.append(Election(time.monotonic(), leader, term, steps[first:]))
-        self._steps_to_add = STEPS_AFTER_WIN
+        steps = steps[max(0, campaign - STEPS_BEFORE_CAMPAIGN) :]
+        if self._last_fault and self._last_fault.at < steps[0].at:
+            steps.insert(0, self._last_fault)
+        self._won_at = time.monotonic()
+        if len(self._won) < MAX_ELECTIONS:
+            self._won.append(Election(self._won_at, leader, term, steps))
+            self._steps_to_add = STEPS_AFTER_WIN
+        if own := self._campaigns.get(leader):
+            self._end_campaign(leader, "it wins")
+            own.attempts -= 1  # the last one has not failed
+
+
+def _reaction(node: RawNode, message: m.Message) -> str:
+    """Say why a request for a vote gets no reply. Empty for any other message."""
+    is_request = isinstance(message, m.PreVoteRequest | m.VoteRequest) and message.term > node.raft.term
+    if is_request and election.heard_leader_recently(node.raft):
+        return "; ignored, since the receiver leads or still hears its leader"
+    return ""
 
 
 def _is_campaigning(step: RaftStep) -> bool:

@@ -122,7 +122,7 @@ class _Simulation:
     async def _work(self) -> None:
         async with self._client, self._judges.watching():
             run = await self._execution.execute()
-            self._simulated.cut_short = False
+            self._simulated.cut_short = self._trace.is_recording = False
             if run.broken or run.lacking:
                 return
             await self._execution.tidy()
@@ -135,11 +135,11 @@ class _Simulation:
                 # Every run has the elections that follow, so they show nothing about its reach.
                 self._simulated.situations = self._coverage.reached.copy()
                 self._announce("restarting all daemons")
-                self._trace.note_fault("all daemons are restarted")
                 await self._judges.check_restart()
 
     async def _act(self) -> None:
         """Perform the user's actions. A slow one does not hold up the next."""
+        self._trace.is_recording = True
         if self._stop:  # a timer of our own loop would change the history
             self._cluster.machine.timeline.call_later(self._stop.at, self._freeze)
         async with asyncio.TaskGroup() as group:

@@ -12,7 +12,7 @@ from hardway.chaos.checks.record import Backup, Run, Sample
 from hardway.chaos.faults.fault import FaultError
 from hardway.chaos.load import backups, etcd, service
 from hardway.chaos.running.testbed import Undo
-from hardway.chaos.scenarios.schema import Step
+from hardway.chaos.scenarios.schema import Step, as_options
 from hardway.chaos.simulation import etcdadmin
 from hardway.chaos.simulation.cluster import SimulatedCluster
 from hardway.chaos.simulation.faults import SIMULATED, Faults
@@ -49,7 +49,10 @@ class SimulatedTestbed:
             if step.fault not in HARMLESS:
                 in_force.enter_context(self._judges.during_fault())
             await in_force.enter_async_context(SIMULATED[step.fault](self._faults, targets, step.values))
-            self._trace.note_fault(f"{step.fault} {', '.join(map(str, targets))}")
+            fault = " ".join([step.fault, ", ".join(map(str, targets)), *as_options(step.parameters)])
+            self._trace.note_fault("Fault", fault)
+            if step.duration is not None:
+                in_force.callback(self._trace.note_fault, "End of fault", fault)
             return in_force.pop_all().aclose
 
     async def member_lacking(self, host: str) -> str | None:

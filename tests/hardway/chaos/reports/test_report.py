@@ -74,11 +74,30 @@ def test_the_picture_is_xml_with_every_lane() -> None:
     picture = timeline.draw(run)
     root = ElementTree.fromstring(picture)
     texts = [element.text for element in root.iter() if element.tag.endswith("text")]
-    lanes = ("faults", "leader", "members", "writes", "errors", "Deployment", "Service", "partition c0")
-    assert set(lanes) <= set(texts)
+    lanes = (
+        "faults",
+        "leader",
+        "members",
+        "writes",
+        "errors",
+        "Deployment",
+        "Service",
+        "partition c0 (5.1 s)",
+    )
+    assert {*lanes, *runs.MEMBERS, *runs.WORKERS} <= set(texts)
     titles = [element.text or "" for element in root.iter() if element.tag.endswith("title")]
     assert "c1 leads in term 3" in titles
     assert "partition c0: 4.4 s to 9.5 s" in titles
+
+
+def test_a_fault_has_its_parameters_and_lasts_until_it_is_undone() -> None:
+    run = runs.good()
+    run.strikes[0].parameters = {"from": "c1", "percent": 1.0}
+    run.strikes[0].undone = 24.9
+    page = report.page("lab", [(run, decide(run))])
+    assert ">partition c0 --from c1 --percent 1 (20.0 s)<" in page
+    row = page.partition("--percent 1 --for 5s")[2].partition("</tr>")[0]
+    assert re.findall(r"[\d.]+ s", row) == ["0.1 s", "5.0 s", "14.9 s", "20.0 s"]
 
 
 def test_no_run_no_picture() -> None:
