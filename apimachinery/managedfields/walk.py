@@ -385,18 +385,18 @@ def _merged_order(live: list[str], config: list[str]) -> list[str]:
 
 
 def remove(kind: Type, value: Any, gone: FieldSet) -> Any:
-    """The value without these paths. A map or list that loses all its content stays, empty."""
+    """The value without these paths. A map or list that loses all its content becomes null."""
     match kind:
         case Lazy():
             return remove(resolve(kind), value, gone)
         case Deduced():
             return remove(of_value(value), value, gone)
         case Map() if isinstance(value, dict):
-            return _remove_fields(kind, value, gone)
+            return _remove_fields(kind, value, gone) or None
         case Keyed() | Values() if isinstance(value, list):
-            return _remove_items(kind, value, gone)
+            return _remove_items(kind, value, gone) or None
         case Leaf() if isinstance(value, (list, dict)):
-            return type(value)()  # an atomic value cannot lose only a part
+            return None  # an atomic value cannot lose only a part
         case _:
             return value
 

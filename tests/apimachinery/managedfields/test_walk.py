@@ -285,7 +285,7 @@ def test_the_order_of_merged_items_is_the_configurations(live: str, config: str,
     [
         ({"size": 1, "plain": ["a"]}, {"f:size": {}}, {"plain": ["a"]}),
         ({"counts": {"a": 1, "b": 1}}, {"f:counts": {"f:a": {}}}, {"counts": {"b": 1}}),
-        ({"counts": {"a": 1}}, {"f:counts": {"f:a": {}}}, {"counts": {}}),
+        ({"counts": {"a": 1}}, {"f:counts": {"f:a": {}}}, {"counts": None}),
         ({"tags": ["a", "b"]}, {"f:tags": {'v:"a"': {}}}, {"tags": ["b"]}),
         (
             {"parts": [{"name": "a", "n": 1}, {"name": "b"}]},

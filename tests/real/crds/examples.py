@@ -179,10 +179,12 @@ EXAMPLES = {
         200, {f"fields of update example.com/{LOOSE} status": None}),
     "apply keeps what another version owns": example(
         PAIR, [write("create", AB, LOOSE), *apply(AB, A1)], 200, {"spec": AB}),
-    "apply keeps an emptied map": example(PAIR, apply(A1, {}), 200, {"spec": {}}),
-    "apply keeps an emptied map of another owner": example(
+    "apply makes an emptied map null": example(PAIR, apply(A1, {}), 422, 'must be of type object: "null"'),
+    "apply makes an emptied map of another owner null": example(
         fields(a=map_of(INT), b=INT), [write("create", {"a": {}}), *apply({"a": A1}, {"b": 1})],
-        200, {"spec": {"a": {}, "b": 1}}),
+        422, 'must be of type object: "null"'),
+    "apply clears a nullable object": example(
+        fields(a=PAIR | NULLABLE | {"required": ["a"]}), apply({"a": A1}, NULL_A), 200, {"spec": NULL_A}),
     "apply keeps a null": example(PAIR, apply(NULL_A), 422, 'must be of type integer: "null"'),
     "apply names each wrong type": example(
         PAIR, apply({"a": "", "b": True}), 500, "(int or float), got bool"),

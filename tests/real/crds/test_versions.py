@@ -7,40 +7,6 @@ import pytest
 from apimachinery.objects import Object
 from tests.real.crds import versions
 
-EMPTIES_THE_TAGS = [
-    {"verb": "apply", "body": {"spec": {"tags": {"a": "b"}, "size": 1}}},
-    {"verb": "apply", "body": {"spec": {"tags": {}, "size": 2}}},
-]
-
-
-def stored(**spec: object) -> Object:
-    return {"code": 200, "spec": spec}
-
-
-def refused(*fields: str) -> Object:
-    return {
-        "code": 422,
-        "causes": [f'FieldValueTypeInvalid {field}: Invalid value: "null"' for field in fields],
-    }
-
-
-@pytest.mark.parametrize(
-    ("ours", "real", "is_explained"),
-    [
-        (stored(tags={}, size=2), stored(size=2), True),
-        (stored(tags={}, size=2), stored(tags=None, size=2), True),
-        (stored(tags={}, size=2), refused("spec.tags"), True),
-        (stored(tags={}, size=999), stored(size=2), False),
-        (stored(tags={"a": "b"}, size=2), stored(size=2), False),
-        (stored(tags={}, size=2, other=None), stored(size=2), False),
-        (stored(tags={}, size=2), refused("spec.tags", "spec.size"), False),
-        (refused("spec.size"), stored(size=2), False),
-    ],
-)
-def test_an_emptied_map(ours: Object, real: Object, is_explained: bool) -> None:
-    assert bool(versions.explanation(EMPTIES_THE_TAGS, ours, real)) == is_explained
-
-
 OTHER, SAME = "fields of create example.com/v1alpha1 ", "fields of create example.com/v1 "
 
 

@@ -6,10 +6,7 @@ examples of the tests, `known.yaml` has our exact responses.
 
 from __future__ import annotations
 
-import itertools
 import re
-from collections.abc import Iterator
-from typing import Any
 
 from apimachinery.objects import Object
 from tests.real.crds.cases import STRICT
@@ -26,11 +23,7 @@ _VALUE_OF_TYPE = {
 }
 _FAILED_RULE = re.compile(r'(.*(?:Invalid|Duplicate) value): "(\w*)"(|: no|: so|: failed rule: .*)')
 _DEFAULT = re.compile(r"FieldValueInvalid \S+\.default(?=:)")
-_RULES_SKIPPED = "some validation rules were not checked"
 _PANIC = "hash of unhashable type"
-
-# The keys that lead to a value. Lists add nothing to it, since an apply may move their items.
-FieldPath = tuple[str, ...]
 
 
 def with_values_of_rules(real: list[str], ours: list[str]) -> list[str]:
@@ -56,8 +49,6 @@ def explanation(steps: list[Object], ours: Object, real: Object) -> str:
     """The change that explains why the responses to the last step differ; "" if none does."""
     if _enforces_number_format(ours, real):
         return "1.36 enforces the formats of numbers"
-    if _keeps_emptied_value(steps, ours, real):
-        return "1.36 keeps a map or list that an apply has emptied"
     if _leaves_spec_to_other_version(steps[-1], ours, real):
         return "1.36 lets a status write take no field of the spec from another version's manager"
     if ours["code"] in (200, 201, 422) and any(_PANIC in cause for cause in real.get("causes", ())):
@@ -78,72 +69,6 @@ def _leaves_spec_to_other_version(step: Object, ours: Object, real: Object) -> b
         if our_fields.pop("f:spec", None) is None or our_fields != real.get(name, {}):
             return False
     return True
-
-
-def _keeps_emptied_value(steps: list[Object], ours: Object, real: Object) -> bool:
-    """`typed/remove.go` of structured-merge-diff 6.3.2 leaves `{}` or `[]` where 6.3.0 left a null."""
-    *earlier, last = steps
-    if not last["verb"].startswith("apply") or not {ours["code"], real["code"]} <= {200, 409, 422}:
-        return False
-    part = "status" if last["verb"].endswith("status") else "spec"
-    applied_before = [step for step in earlier if step["verb"] == last["verb"] and "name" not in step]
-    emptied = {
-        path
-        for step in applied_before
-        for path in _emptied_paths(step["body"].get(part), last["body"].get(part), (part,))
-    }
-    if "causes" in ours or "causes" in real:
-        return _causes_differ_only_at(emptied, ours, real)
-    # One server may count the emptying as a change where the other does not.
-    generations_apart = abs(ours.get("generation", 0) - real.get("generation", 0))
-    if generations_apart > 1 or ours.get(part) == real.get(part):
-        return False
-    return _differs_only_at(emptied, {**ours, "generation": None}, {**real, "generation": None}, ())
-
-
-def _emptied_paths(before: Any, after: Any, path: FieldPath) -> Iterator[FieldPath]:
-    """The maps and lists in which a configuration has nothing, and an earlier one had something."""
-    if not isinstance(before, (dict, list)) or not before:
-        return
-    if after in (None, {}, []):
-        yield path
-    if isinstance(before, dict):
-        for name, old in before.items():
-            new = after.get(name) if isinstance(after, dict) else None
-            yield from _emptied_paths(old, new, (*path, name))
-    elif isinstance(after, list):
-        for old, new in itertools.product(before, after):
-            yield from _emptied_paths(old, new, path)
-
-
-def _differs_only_at(emptied: set[FieldPath], ours: Any, real: Any, path: FieldPath) -> bool:
-    """True if two values are equal, but for our empty maps and lists where the real one has nothing."""
-    if path in emptied and real is None and ours in ({}, []):
-        return True
-    if isinstance(ours, dict) and isinstance(real, dict):
-        if any((*path, name) not in emptied for name in ours.keys() ^ real.keys()):
-            return False
-        return all(
-            _differs_only_at(emptied, ours.get(name), real.get(name), (*path, name)) for name in ours | real
-        )
-    if isinstance(ours, list) and isinstance(real, list) and len(ours) == len(real):
-        return all(_differs_only_at(emptied, *items, path) for items in zip(ours, real, strict=True))
-    return ours == real
-
-
-def _causes_differ_only_at(emptied: set[FieldPath], ours: Object, real: Object) -> bool:
-    """True if each cause that only one server gives is about an emptied value, or a field that it lacks."""
-    differing = set(ours.get("causes", ())) ^ set(real.get("causes", ()))
-    fields = [_field_of(cause) for cause in differing if _RULES_SKIPPED not in cause]
-    prefixes = tuple(".".join(path) + "." for path in emptied)
-    return bool(fields) and all(f"{field}.".startswith(prefixes) for field in fields)
-
-
-def _field_of(cause: str) -> str:
-    """`spec.a.k` for the cause `FieldValueInvalid spec.a[0][k]: ...`."""
-    field = cause.partition(": ")[0].partition(" ")[2]
-    without_indexes = re.sub(r"\[\d+\]", "", field)
-    return re.sub(r"\[(.*?)\]", r".\1", without_indexes).lstrip(".")
 
 
 def _enforces_number_format(ours: Object, real: Object) -> bool:
