@@ -12,11 +12,13 @@ import asyncio
 import itertools
 import logging
 import random
+import uuid
 from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, Protocol, TypeVar
 
+from apimachinery import meta
 from apimachinery import objects as o
 from apimachinery.errors import StatusError, is_not_found
 from apimachinery.objects import AnyObject, Object
@@ -185,10 +187,12 @@ class Outbox:
     def _metadata(self, about: Object, now: float) -> Object:
         """The name and namespace of a new event about the object with the reference `about`."""
         unique = int(now * 1e9) + next(self._sequence)
-        return {
-            "name": f"{about.get('name', '')}.{unique:x}",
-            "namespace": about.get("namespace") or "default",
-        }
+        name = f"{about.get('name', '')}.{unique:x}"
+        if meta.dns1123_subdomain(
+            name
+        ):  # the object's name is too long for a suffix, or has characters such as `:`
+            name = str(uuid.uuid5(uuid.NAMESPACE_OID, name))
+        return {"name": name, "namespace": about.get("namespace") or "default"}
 
     def _put(self, event: Object) -> None:
         try:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
+from apimachinery import meta
 from kubeclient import events
 from kubeclient.events import Correlator, EventRecorder, Outcome
 from tests.kubeclient.fakeapi import running
@@ -148,3 +150,11 @@ def test_recording_never_waits_nor_grows(monkeypatch: pytest.MonkeyPatch) -> Non
         assert recorder._queue.qsize() == 3
 
     on_loop(test)
+
+
+@pytest.mark.parametrize("name", ["a" * 250, "system:role"])
+def test_events_have_valid_names_whatever_their_object_is_called(name: str) -> None:
+    recorder = EventRecorder(Mock(), "scheduler")
+    first, second = (recorder._metadata({"name": name}, 1.8e9)["name"] for _ in range(2))
+    assert first != second
+    assert not meta.dns1123_subdomain(first)
