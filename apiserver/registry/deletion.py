@@ -100,7 +100,12 @@ def _mark(fields: Object, now: float, grace: int) -> None:
         start = o.parse_time(fields["deletionTimestamp"]) - fields.get("deletionGracePeriodSeconds", 0)
     elif fields.get("generation"):
         fields["generation"] += 1
-    fields["deletionTimestamp"] = o.format_time(start + grace)
+    end = start + grace
+    if end < now:
+        # The shorter period is over already. One second keeps the deletion graceful, so the kubelet ends it.
+        end = now
+        grace = min(grace, 1)
+    fields["deletionTimestamp"] = o.format_time(end)
     fields["deletionGracePeriodSeconds"] = grace
 
 

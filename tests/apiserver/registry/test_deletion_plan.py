@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from apimachinery.objects import format_time
 from apiserver.kinds import SCHEME
 from apiserver.registry import deletion
 from apiserver.request.options import DeleteOptions
@@ -38,3 +39,12 @@ def test_what_is_stored_stays_as_it_is(group: str, kind: str, more: dict[str, An
     assert plan.action == "mark" and plan.obj["metadata"]["deletionTimestamp"]
     deletion.plan(known, plan.obj, DeleteOptions(grace_seconds=0), NOW + 1)
     assert before == kept, "nor by the second deletion"
+
+
+@pytest.mark.parametrize(("asked", "ends_after", "grace"), [(20, 20, 20), (2, 8, 1), (0, 8, 0)])
+def test_a_shorter_grace_period_does_not_end_in_the_past(asked: int, ends_after: int, grace: int) -> None:
+    pods = SCHEME.resource("", "v1", "pods")
+    first = deletion.plan(pods, stored(), DeleteOptions(grace_seconds=300), NOW)
+    metadata = deletion.plan(pods, first.obj, DeleteOptions(grace_seconds=asked), NOW + 8).obj["metadata"]
+    assert metadata["deletionTimestamp"] == format_time(NOW + ends_after)
+    assert metadata["deletionGracePeriodSeconds"] == grace
