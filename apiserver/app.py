@@ -95,7 +95,7 @@ class Server:
         served = served_kinds(options.turned_off(values.runtime_config))
         self.scheme = Scheme(served)  # a copy, because custom resources are added and removed
         self.cacher = Cacher(store, self.scheme)
-        self.watches = Watches()
+        self.watches = Watches(values.min_request_timeout)
         self.hooks = readonly.NoWebhooks() if values.read_only else WebhookConnections()
         self.settings = Settings(event_ttl=int(values.event_ttl), trace_objects=values.trace_objects)
         self.registry = self._registry()

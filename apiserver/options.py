@@ -120,7 +120,7 @@ def _not_implemented(out: Flags) -> None:
         enable-priority-and-fairness=true
         etcd-healthcheck-timeout=2s etcd-readycheck-timeout=2s etcd-servers-overrides= goaway-chance=0.0
         kubelet-port=10250 livez-grace-period=0s
-        max-connection-bytes-per-sec=0 min-request-timeout=1800 peer-advertise-ip= peer-advertise-port=
+        max-connection-bytes-per-sec=0 peer-advertise-ip= peer-advertise-port=
         peer-ca-file= runtime-config-emulation-forward-compatible=false shutdown-send-retry-after=false
         shutdown-watch-termination-grace-period=0s storage-backend=|etcd3
         service-account-lookup=true"""
@@ -130,9 +130,9 @@ def _not_implemented(out: Flags) -> None:
 def _audit(out: Flags) -> None:
     out.string("audit-policy-file", "", "Audit policy (default: metadata of all requests).")
     out.string("audit-log-path", "", "File of the audit log, one event a line; '-': standard output.")
-    out.integer("audit-log-maxsize", 0, "Size in megabytes at which the file is rotated; 0: 100.")
-    out.integer("audit-log-maxbackup", 0, "Number of rotated files to keep; 0: all.")
-    out.integer("audit-log-maxage", 0, "Days to keep rotated files; 0: for ever.")
+    out.integer("audit-log-maxsize", 100, "Size in megabytes at which the file is rotated; 0: never.")
+    out.integer("audit-log-maxbackup", 100, "Number of rotated files to keep; 0: all.")
+    out.integer("audit-log-maxage", 366, "Days to keep rotated files; 0: for ever.")
     out.boolean("audit-log-compress", False, "Pack rotated files with gzip.")
     out.string("audit-log-format", "json", "Format of the audit log.", choices=("json", "legacy"))
     _audit_backend(out, "log", "blocking", most=1, wait=0.0, throttled=False)
@@ -203,6 +203,11 @@ def _apis(out: Flags) -> None:
     out.strings("emulated-version", [], "The version whose APIs and default gates are served: 1.34 to 1.36.")
     out.duration(
         "request-timeout", REQUEST_SECONDS, "Time limit for requests, except watches and other streams."
+    )
+    out.integer(
+        "min-request-timeout",
+        1800,
+        "A watch without a timeout ends after one to two times as many seconds; 0: never.",
     )
 
 

@@ -16,12 +16,13 @@ from itertools import islice
 from apimachinery import errors, selectors
 from apimachinery.scheme import Kind
 from apiserver.registry import storageerrors
+from apiserver.registry.storageerrors import until_deadline
 from apiserver.request.options import ListOptions, parse_version
 from apiserver.storage import continuation
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.continuation import Continuation
 from apiserver.storage.entries import decode_converted, make_entry
-from apiserver.storage.interface import PREFIX, Compacted, StorageError, Store, Stored
+from apiserver.storage.interface import PREFIX, Compacted, FutureRevision, StorageError, Store, Stored
 from apiserver.storage.watchcache import NODE, Entry, ResourceCache
 from componentbase.pacing import paced
 
@@ -102,7 +103,7 @@ class Reader:
     async def _get_from_store(self, kind: Kind, namespace: str, name: str) -> Entry:
         """Convert only this object. The cache may wait for another one, which the webhook refuses."""
         try:
-            stored, _ = await self._store.get(storage_key(kind, namespace, name))
+            stored, _ = await until_deadline(self._store.get, storage_key(kind, namespace, name))
         except StorageError as error:
             raise storageerrors.as_status(error, kind) from error
         if stored is None:
@@ -114,7 +115,7 @@ class Reader:
         """Wait until the cache has reached `version`. "" is the most recent revision of etcd."""
         if version == "":
             try:
-                wanted = await self._cacher.fetch_current_revision()
+                wanted = await until_deadline(self._cacher.fetch_current_revision)
             except StorageError as error:
                 raise storageerrors.as_status(error) from error
         else:
@@ -203,9 +204,11 @@ class Reader:
         the cache could still serve it.
         """
         try:
-            await self._store.list(storage_prefix(kind, ""), limit=1, revision=token.revision)
+            await until_deadline(self._store.list, storage_prefix(kind, ""), limit=1, revision=token.revision)
         except Compacted:
             raise self._expired(kind, token.start, continued=True) from None
+        except FutureRevision:
+            raise storageerrors.too_large_version(token.revision, self._cacher.revision) from None
         except StorageError as error:
             raise storageerrors.as_status(error, kind) from error
 
@@ -237,7 +240,9 @@ class Reader:
         position, entries, remaining = prefix + start, [], None
         try:
             while True:
-                page = await self._store.list(prefix, start=position, limit=options.limit, revision=revision)
+                page = await until_deadline(
+                    self._store.list, prefix, start=position, limit=options.limit, revision=revision
+                )
                 decoded = await self._decode(kind, page.readable())
                 entries += [entry for entry in decoded if accepts is None or accepts(entry)]
                 if not page.more or (options.limit and len(entries) >= options.limit):
@@ -245,6 +250,8 @@ class Reader:
                 position = page.items[-1].key + "\0"
         except Compacted:
             raise self._expired(kind, position[len(prefix) :], bool(start)) from None
+        except FutureRevision:
+            raise storageerrors.too_large_version(revision, self._cacher.revision) from None
         except StorageError as error:
             raise storageerrors.as_status(error, kind) from error
         token = ""

@@ -1,28 +1,43 @@
-"""Translates storage errors into API errors."""
+"""Handles storage errors: a read that has timed out is repeated, and the others become API errors."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from typing import ParamSpec, TypeVar
 
 from apimachinery import errors
 from apimachinery.errors import StatusError
 from apimachinery.scheme import Kind
+from apiserver.request import deadline
 from apiserver.storage.interface import (
     Compacted,
-    FutureRevision,
     KeyExists,
     Refused,
     RevisionMismatch,
     StorageError,
+    TimedOut,
     Unavailable,
     Undecodable,
     WriteOutcomeUnknown,
 )
 
+P = ParamSpec("P")
+T = TypeVar("T")
+
 MODIFIED = "the object has been modified; please apply your changes to the latest version and try again"
 # kube-apiserver meets the same limit of gRPC before it sends. Users search for its words.
 _TOO_LARGE_TO_RECEIVE = "grpc: received message larger than max"
 _TOO_LARGE_TO_SEND = "rpc error: code = ResourceExhausted desc = trying to send message larger than max"
+
+
+async def until_deadline(read: Callable[P, Awaitable[T]], *arguments: P.args, **options: P.kwargs) -> T:
+    """Repeat a read of a slow etcd until the request's deadline. Each attempt waits for some seconds."""
+    while True:
+        try:
+            return await read(*arguments, **options)
+        except TimedOut:
+            if not deadline.is_ahead():
+                raise
 
 
 def as_status(error: StorageError, kind: Kind | None = None, name: str = "") -> StatusError:
@@ -38,8 +53,6 @@ def as_status(error: StorageError, kind: Kind | None = None, name: str = "") -> 
         return errors.conflict(group, resource, name, MODIFIED)
     if isinstance(error, Compacted):
         return errors.gone("The resourceVersion for the provided list is too old.")
-    if isinstance(error, FutureRevision):
-        return too_large_version(0, 0)
     if isinstance(error, WriteOutcomeUnknown):
         return errors.timeout(f"the write was sent but its outcome is unknown: {error}")
     if isinstance(error, Unavailable):

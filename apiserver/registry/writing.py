@@ -32,6 +32,7 @@ from apimachinery.scheme import Kind
 from apiserver.registry import metadata, storageerrors, traceannotations
 from apiserver.registry.call import Call
 from apiserver.registry.reading import relative_key, storage_key
+from apiserver.registry.storageerrors import until_deadline
 from apiserver.storage import codec
 from apiserver.storage.cacher import Cacher
 from apiserver.storage.entries import decode_converted, encode_converted, with_spec_of
@@ -161,7 +162,7 @@ class Storage:
 
     async def _is_stored_in_current_form(self, call: Call, old: Object) -> bool:
         """Users migrate custom resources to a new storage version by writing them back unchanged."""
-        value = await self._store.value_if_current(_key_of(call), _revision_of(old))
+        value = await until_deadline(self._store.value_if_current, _key_of(call), _revision_of(old))
         if value is None:
             return False
         return not call.kind.is_custom or codec.decode(value).get("apiVersion") == call.kind.stored_version
@@ -234,7 +235,7 @@ class Storage:
         return entry.decoded()
 
     async def _read_from_etcd(self, call: Call) -> Stored | None:
-        stored, _ = await self._store.get(_key_of(call))
+        stored, _ = await until_deadline(self._store.get, _key_of(call))
         return stored
 
 

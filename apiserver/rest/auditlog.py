@@ -5,6 +5,7 @@ from __future__ import annotations
 import datetime
 import gzip
 import logging
+import math
 import os
 import shutil
 import sys
@@ -18,7 +19,6 @@ from apimachinery import atomicfile
 logger = logging.getLogger("apiserver.audit")
 
 MEGABYTE = 1 << 20
-DEFAULT_MEGABYTES = 100
 STAMP = "%Y-%m-%dT%H-%M-%S.%f"
 DAY = 86400.0
 PACKED = ".gz"
@@ -42,7 +42,7 @@ class AuditLog:
     ) -> None:
         """Raises OSError if the file cannot be written."""
         self._path = None if path == "-" else Path(path)
-        self._most = (megabytes or DEFAULT_MEGABYTES) * MEGABYTE
+        self._most = megabytes * MEGABYTE or math.inf
         self._backups, self._days, self._now = backups, days, now
         self._packer = ThreadPoolExecutor(1, "audit-log") if compress else None  # packing takes seconds
         self._size, self._file, self._failing = 0, -1, False

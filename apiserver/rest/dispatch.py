@@ -21,6 +21,7 @@ Upstream: `dispatchEvent` and `indexedWatchers` in `storage/cacher/cacher.go`.
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Container, Iterable, Iterator
 from typing import Any, NamedTuple, Protocol
 
@@ -201,7 +202,9 @@ def _push_to_group(group: Iterable[Sleeper], events: list[Event]) -> list[Sleepe
 class Watches:
     """All watches of the server, and the dispatchers of the resources that have some."""
 
-    def __init__(self) -> None:
+    def __init__(self, min_timeout: float = 0) -> None:
+        """A watch without a timeout lasts between `min_timeout` and twice that. With 0 it has no end."""
+        self.min_timeout = min_timeout or math.inf
         self.stopping = False
         self._watchers: OrderedSet[Sleeper] = OrderedSet()
         self._dispatchers: dict[ResourceCache, Dispatcher] = {}

@@ -38,7 +38,6 @@ from componentbase.http.server import Push
 from componentbase.pacing import SLICE, paced
 
 BOOKMARK_SECONDS = 60.0
-MIN_TIMEOUT = 1800.0  # a watch without a timeout lasts between this and twice this
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
 RESTORED = "too old resource version: etcd was restored, and has lost the history of this watch"
 
@@ -169,7 +168,7 @@ class Watcher:
         self._free_seat()
         now = self._loop.time
         # After a restart all clients connect at once. Random times keep them from acting in step for ever.
-        end_time = now() + (self._options.timeout_seconds or MIN_TIMEOUT * random.uniform(1, 2))
+        end_time = now() + (self._options.timeout_seconds or self._watches.min_timeout * random.uniform(1, 2))
         bookmark_time = now() + BOOKMARK_SECONDS * random.uniform(0.8, 1.2)
         dispatcher = self._watches.add(self._cache, self)
         try:

@@ -37,6 +37,7 @@ from apiserver.storage.interface import (
     RevisionMismatch,
     StorageError,
     Stored,
+    TimedOut,
     Unavailable,
     Undecodable,
     WriteOutcomeUnknown,
@@ -335,4 +336,6 @@ def _to_storage_error(error: etcd.EtcdError) -> StorageError:
         return WriteOutcomeUnknown(str(error))
     if isinstance(error, etcd.RequestFailed):
         return Refused(error.text)
+    if isinstance(error, etcd.TimedOut):
+        return TimedOut(str(error))
     return Unavailable(str(error))

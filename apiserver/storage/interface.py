@@ -47,6 +47,10 @@ class Unavailable(StorageError):
     """The error if no member responded in time. Nothing was changed."""
 
 
+class TimedOut(Unavailable):
+    """The error if etcd was silent. It may only be slow, so a read is worth another attempt."""
+
+
 class Refused(StorageError):
     """The error for a request that etcd has refused, as when it is over its quota. The text is etcd's."""
 

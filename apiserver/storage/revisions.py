@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import asyncio
 
-from apiserver.storage.interface import StorageError, Store, Unavailable
+from apiserver.storage.interface import StorageError, Store, TimedOut, Unavailable
 
 
 class RevisionQueries:
@@ -70,6 +70,7 @@ class RevisionQueries:
         try:
             return await self._store.current_revision()
         except StorageError as error:
-            raise Unavailable(f"etcd did not confirm its revision: {error}") from error
+            failure = TimedOut if isinstance(error, TimedOut) else Unavailable
+            raise failure(f"etcd did not confirm its revision: {error}") from error
         finally:
             self._in_flight = False

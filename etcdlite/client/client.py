@@ -15,7 +15,7 @@ from typing import Any, Protocol, Self, TypeVar
 from componentbase.backoff import Backoff
 from componentbase.grpcwire.status import Code, RpcError
 from etcdlite.client.endpoints import Endpoint, EndpointSet, read_credentials
-from etcdlite.client.errors import NOT_STARTED, OutcomeUnknown, Unavailable, refused
+from etcdlite.client.errors import NOT_STARTED, OutcomeUnknown, TimedOut, Unavailable, refused
 from etcdlite.client.watch import Watch
 from etcdlite.pb import rpc_pb2 as rpc
 
@@ -26,6 +26,7 @@ class _Message(Protocol):
 
 ResponseT = TypeVar("ResponseT")
 
+_SILENCE_SECONDS = 1.0  # an attempt that fails sooner was refused
 _MOD = rpc.Compare.MOD
 _TRY_ELSEWHERE = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED})
 
@@ -331,6 +332,7 @@ class EtcdClient:
         deadline = loop.time() + (self._timeout if timeout is None else timeout)
         backoff: Backoff | None = None
         failures, reason = 0, "no attempt was made"
+        met_silence = False
         while (remaining := deadline - loop.time()) > 0:
             endpoint = members.current()
             try:
@@ -341,13 +343,16 @@ class EtcdClient:
             except TimeoutError:
                 sent, reason, timed_out = True, "no response in time", True
             members.failed(endpoint, timed_out=timed_out)
+            began = deadline - remaining
+            met_silence |= loop.time() - began >= _SILENCE_SECONDS
             if sent and not repeatable:
                 raise OutcomeUnknown(f"{endpoint.url}: {reason}")
             failures += 1
             if failures % len(members) == 0:
                 backoff = backoff or Backoff(0.02, 0.5)
                 await asyncio.sleep(min(backoff.next(), max(0.0, deadline - loop.time())))
-        raise Unavailable(f"no member of {', '.join(self._urls)} responded: {reason}")
+        failure = TimedOut if met_silence and not members.lack_a_leader() else Unavailable
+        raise failure(f"no member of {', '.join(self._urls)} responded: {reason}")
 
     def _members(self) -> EndpointSet:
         if self._endpoints is None:

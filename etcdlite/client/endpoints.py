@@ -175,6 +175,11 @@ class EndpointSet:
             if len(self._endpoints) > 1:
                 log.info("etcd endpoint %s failed, now using %s", endpoint.url, self.current().url)
 
+    def lack_a_leader(self) -> bool:
+        """True if a connected member knew no leader at its last probe."""
+        responses = [each.status for each in self._endpoints if each.open and each.status.HasField("header")]
+        return any(not status.leader for status in responses)
+
     async def watch_over(self) -> None:
         """Probe every member with an open connection, until cancelled."""
         while True:

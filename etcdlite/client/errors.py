@@ -23,6 +23,10 @@ class Unavailable(EtcdError):
     """No member responded before the deadline. Nothing was changed."""
 
 
+class TimedOut(Unavailable):
+    """A member was silent, and none has reported a missing leader. So etcd may only be slow."""
+
+
 class OutcomeUnknown(EtcdError):
     """A write was sent and no response came back. Read before you repeat it."""
 

@@ -14,12 +14,15 @@ import grpc
 import grpc.aio
 import pytest
 
+from componentbase import virtualtime
+from componentbase.grpcwire.client import Channel
 from componentbase.grpcwire.status import Code
 from etcdlite.client import (
     Compacted,
     EtcdClient,
     OutcomeUnknown,
     RequestFailed,
+    TimedOut,
     Unavailable,
     WatchBroken,
     compare_mod,
@@ -232,3 +235,24 @@ def test_endpoints_that_cannot_be() -> None:
 )
 def test_prefix_end(prefix: bytes, end: bytes) -> None:
     assert prefix_end(prefix) == end
+
+
+@pytest.mark.parametrize(("leader", "failure"), [(7, TimedOut), (0, Unavailable)])
+def test_silence_counts_as_slowness_unless_the_leader_is_missing(
+    monkeypatch: pytest.MonkeyPatch, leader: int, failure: type[Unavailable]
+) -> None:
+    async def unary(_channel: Channel, path: str, _request: bytes, timeout: float) -> bytes:
+        if path.endswith("Status"):
+            return rpc.StatusResponse(header={"member_id": 1}, leader=leader).SerializeToString()
+        await asyncio.sleep(timeout)
+        raise TimeoutError
+
+    async def main() -> None:
+        async with EtcdClient([CLOSED]) as client:
+            with pytest.raises(Unavailable) as raised:
+                await client.range(b"k")
+        assert raised.type is failure
+
+    monkeypatch.setattr(Channel, "unary", unary)
+    monkeypatch.setattr(Channel, "connected", True)
+    virtualtime.run(main())
