@@ -74,6 +74,15 @@ def failed_status(pod: AnyObject, reason: str, message: str, now: float) -> Obje
     return {**o.status(pod), "phase": "Failed", "conditions": conditions}
 
 
+async def delete_disrupted(client: RestClient, pod: Pod, reason: str, text: str, now: float) -> None:
+    """Delete a pod with the condition DisruptionTarget, which tells a Job that the pod is not to blame."""
+    marked = {**failed_status(pod, reason, text, now), "phase": pods.phase(pod)}
+    if await patch_status(client, pod, marked) is None:
+        return
+    options = {"preconditions": {"uid": o.uid(pod)}}
+    await ignore_not_found(client.delete(PODS, o.name(pod), o.namespace(pod), options=options))
+
+
 async def patch_status(client: RestClient, pod: AnyObject, status: Object) -> Pod | None:
     """Write phase and conditions of exactly this version of the pod; None when it is gone.
 

@@ -31,6 +31,7 @@ from controllers.podgc import PodGarbageCollector
 from controllers.quota import ResourceQuotaController
 from controllers.replicaset import ReplicaSetController, ReplicationControllerController
 from controllers.resourceclaims import ResourceClaimController
+from controllers.resourceclaims.taints import DeviceTaintEvictionController
 from controllers.selinuxwarning import SELinuxWarningController
 from controllers.serviceaccount import RootCAPublisher, ServiceAccountController
 from controllers.servicecidrs import ServiceCIDRController
@@ -107,6 +108,7 @@ CONTROLLERS: Sequence[Entry[Options]] = (
     Entry(PodGarbageCollector, "podgc", PodGarbageCollector),
     Entry(ClusterRoleAggregationController, "clusterrole-aggregation", ClusterRoleAggregationController),
     Entry(ResourceClaimController, "resource-claim-controller", ResourceClaimController),
+    Entry(DeviceTaintEvictionController, "device-taint-eviction", DeviceTaintEvictionController),
     Entry(ServiceCIDRController, "service-cidr", ServiceCIDRController),
     Entry(GarbageCollector, "garbagecollector", GarbageCollector),
 )
@@ -120,7 +122,6 @@ REFUSED: Sequence[tuple[str, str, str]] = (
         "storage-version-migrator",
         "StorageVersionMigrations are not served",
     ),
-    ("device-taint-eviction-controller", "device-taint-eviction", "device taints are not supported"),
     (
         "validatingadmissionpolicy-status-controller",
         "validatingadmissionpolicy-status",

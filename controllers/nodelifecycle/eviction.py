@@ -26,8 +26,8 @@ from apimachinery.tolerations import tolerates
 from componentbase.log import V2
 from controllers import pods
 from controllers.nodelifecycle.nodetaints import is_tainted_for_eviction
-from controllers.podgc import failed_status, patch_status
-from controllers.runtime import Context, Controller, ignore_not_found, on_node
+from controllers.podgc import delete_disrupted
+from controllers.runtime import Context, Controller, on_node
 from controllers.taints import NO_EXECUTE
 from controllers.taints import taints as taints_of
 from kubeclient.resources import NODES, PODS
@@ -134,19 +134,11 @@ class TaintEvictionController(Controller):
 
     async def _evict_pod(self, key: str, pod: Pod) -> None:
         self.event(pod, PODS, "TaintManagerEviction", f"Marking for deletion Pod {key}")
-        # The condition DisruptionTarget tells a Job that the pod is not to blame. The phase stays.
-        reason = "DeletionByTaintManager"
-        text = "Taint manager: deleting due to NoExecute taint"
-        marked = {**failed_status(pod, reason, text, self.clock.now()), "phase": pods.phase(pod)}
-        if await patch_status(self.client, pod, marked) is None:
-            return
         self.log.info(
             "Deleting pod", extra={"controller": self.name, "pod": key, "node": pods.node_name(pod)}
         )
-        options = {"preconditions": {"uid": objects.uid(pod)}}
-        await ignore_not_found(
-            self.client.delete(PODS, objects.name(pod), objects.namespace(pod), options=options)
-        )
+        text = "Taint manager: deleting due to NoExecute taint"
+        await delete_disrupted(self.client, pod, "DeletionByTaintManager", text, self.clock.now())
 
     def _on_node(self, node: Node) -> None:
         for pod in on_node(self.pods, objects.name(node)):

@@ -20,6 +20,7 @@ from collections.abc import Container, Iterator, Sequence
 from typing import NamedTuple
 
 from apimachinery.api import DeviceAttribute
+from apimachinery.tolerations import untolerated
 from componentbase.cel import devices as cel
 from componentbase.cel.runtime import Failed, Overspent, Unusable
 from scheduler.devices.inventory import Device, DeviceId, PoolState, Slice
@@ -207,7 +208,7 @@ class Search:
                 yield self._choose_all(option, agreed)
 
     def _free_devices(self, option: Option, earlier: Sequence[Choice]) -> list[Device]:
-        free = [device for device in self._selected[option] if not device.unsupported]
+        free = [device for device in self._selected[option] if _is_usable(option, device)]
         if option.admin_access:
             earlier = [choice for choice in earlier if choice.option.claim == option.claim]
         else:
@@ -246,6 +247,12 @@ class Search:
         for device in devices:
             if (option, device) in self._errors:
                 raise AllocationError(self._errors[option, device])
+
+
+def _is_usable(option: Option, device: Device) -> bool:
+    """True if the device is supported, and its taints are tolerated. The effect `None` only informs."""
+    taints = device.source.get("taints") or ()
+    return not device.unsupported and not untolerated(taints, option.tolerations, ("NoSchedule", "NoExecute"))
 
 
 def _error_of(option: Option, problem: str) -> AllocationError:

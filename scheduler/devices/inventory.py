@@ -19,7 +19,6 @@ from apimachinery.api import AllocationResult, DeviceClass, ResourceClaim, Resou
 
 # A device with such a field needs a beta feature. To ignore the field could hand out what must not be used.
 _BETA_FIELDS = {
-    "taints": "DRADeviceTaints",
     "consumesCounters": "DRAPartitionableDevices",
     "allowMultipleAllocations": "DRAConsumableCapacity",
     "bindingConditions": "DRADeviceBindingConditions",

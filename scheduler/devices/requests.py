@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from apimachinery import objects, resourceclaims
-from apimachinery.api import DeviceClass, DeviceRequest, DeviceSelector, ResourceClaim
+from apimachinery.api import DeviceClass, DeviceRequest, DeviceSelector, DeviceToleration, ResourceClaim
 from apimachinery.objects import AnyObject
 from apimachinery.resourceclaims import UnusableClaim
 from scheduler.devices.inventory import Inventory, allocation_of
@@ -20,7 +20,6 @@ from scheduler.podinfo import PodInfo
 _BETA_FIELDS = {
     "capacity": "DRAConsumableCapacity",
     "distinctAttribute": "DRAConsumableCapacity",
-    "tolerations": "DRADeviceTaints",
 }
 
 
@@ -41,6 +40,7 @@ class Option:
     admin_access: bool  # it may have devices that other claims use
     # The attributes in which its devices must agree with others, by the position of the claim's constraint.
     matched_attributes: Mapping[int, str]
+    tolerations: Sequence[DeviceToleration]
 
 
 Request = Sequence[Option]
@@ -108,9 +108,9 @@ def _compile_option(claim: ResourceClaim, name: str, wanted: AnyObject, inventor
     selectors = _compile_selectors(f"class {class_name}", objects.spec(device_class).get("selectors"))
     selectors += _compile_selectors(f"claim {key}", wanted.get("selectors"))
     count = None if wanted.get("allocationMode") == "All" else wanted.get("count", 1)
-    return Option(
-        key, name, device_class, selectors, count, bool(wanted.get("adminAccess")), matched_attributes
-    )
+    admin_access = bool(wanted.get("adminAccess"))
+    tolerations = wanted.get("tolerations") or ()
+    return Option(key, name, device_class, selectors, count, admin_access, matched_attributes, tolerations)
 
 
 def _compile_selectors(owner: str, selectors: Sequence[DeviceSelector] | None) -> tuple[Selector, ...]:

@@ -46,6 +46,8 @@ def _build_result(option: Option, device: Device) -> DeviceRequestAllocationResu
     }
     if option.admin_access:
         result["adminAccess"] = True
+    if option.tolerations:  # the controller that evicts for taints reads them here
+        result["tolerations"] = list(option.tolerations)
     return result
 
 

@@ -31,7 +31,7 @@ ALL = [entry.name for entry in registry.CONTROLLERS]
         (["deployment", "namespace-controller"], ["namespace-controller", "deployment-controller"]),
         (["-namespace"], []),
         (["*", "bootstrapsigner", "tokencleaner", "selinux-warning"], ALL),
-        (["*", "-storage-version-gc", "-device-taint-eviction-controller"], EVERY),
+        (["*", "-storage-version-gc", "-storage-version-migrator-controller"], EVERY),
     ],
 )
 def test_selection(wanted: list[str], names: list[str]) -> None:
@@ -42,8 +42,8 @@ def test_names_are_unique_and_unknown_ones_refused(capsys: pytest.CaptureFixture
     names = ALL + [entry.alias for entry in registry.CONTROLLERS]
     names += [name for full, alias, _ in registry.REFUSED for name in (full, alias)]
     assert len(set(names)) == len(names)
-    assert app.main(["--kubeconfig=/nowhere", "--controllers=*,device-taint-eviction"]) == 2
-    assert "'device-taint-eviction' is not part of this manager: device taints" in capsys.readouterr().err
+    assert app.main(["--kubeconfig=/nowhere", "--controllers=*,storage-version-gc"]) == 2
+    assert "'storage-version-gc' is not part of this manager: StorageVersions" in capsys.readouterr().err
     assert app.main(["--kubeconfig=/nowhere", "--controllers=*,-no-such-controller"]) == 2
     assert "'no-such-controller' is not in the list of known controllers" in capsys.readouterr().err
 

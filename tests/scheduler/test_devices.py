@@ -14,7 +14,9 @@ from scheduler.cluster import Cluster
 from scheduler.columns import Columns
 from scheduler.config import default_profile
 from scheduler.core import decide
-from scheduler.devices.allocator import AllocationError, Budget
+from scheduler.devices.allocator import AllocationError, Budget, Choice
+from scheduler.devices.requests import open_requests
+from scheduler.devices.results import allocation_after
 from scheduler.framework import Decision, Outcome, PluginError
 from scheduler.plugins.dynamic_resources import DynamicResources
 from scheduler.podinfo import PodInfo, compile_pod
@@ -140,18 +142,41 @@ def test_a_pool_must_be_complete_and_have_distinct_names() -> None:
 @pytest.mark.parametrize(
     ("device", "asked", "claim", "named"),
     [
-        ({"taints": [{"key": "hot", "effect": "NoSchedule"}]}, {}, {}, "taints (DRADeviceTaints)"),
         ({"consumesCounters": [{"counterSet": "s"}]}, {}, {}, "consumesCounters (DRAPartitionableDevices)"),
         ({"allowMultipleAllocations": True}, {}, {}, "allowMultipleAllocations"),
         ({"bindingConditions": ["Attached"]}, {}, {}, "bindingConditions"),
         ({}, {"capacity": {"requests": {"memory": "1"}}}, {}, "capacity (DRAConsumableCapacity)"),
-        ({}, {"tolerations": [{"operator": "Exists"}]}, {}, "tolerations"),
         ({}, {}, {"constraints": [{"distinctAttribute": "gpu.example/index"}]}, "distinctAttribute"),
     ],
 )
 def test_beta_fields_are_refused_by_name(device: Object, asked: Object, claim: Object, named: str) -> None:
     nodes = cluster(a=gpus(1, **device))
     assert named in place(nodes, claiming(nodes, "p", wanted(**asked), **claim)).message
+
+
+@pytest.mark.parametrize(
+    ("effect", "tolerations", "placed"),
+    [
+        ("NoSchedule", [], None),
+        ("NoExecute", [{"key": "hot", "effect": "NoSchedule"}], None),
+        ("NoExecute", [{"operator": "Exists"}], "a"),
+        ("None", [], "a"),
+    ],
+)
+def test_a_tainted_device_needs_a_toleration(
+    effect: str, tolerations: list[Object], placed: str | None
+) -> None:
+    nodes = cluster(a=gpus(1, taints=[{"key": "hot", "effect": effect}]))
+    assert place(nodes, claiming(nodes, "p", wanted(tolerations=tolerations))).node == placed
+
+
+def test_an_allocation_keeps_the_tolerations() -> None:
+    nodes = cluster(a=gpus(1))
+    claiming(nodes, "p", wanted(tolerations=[{"operator": "Exists"}]))
+    claim = nodes.devices.claims["default/p"]
+    ((option,),) = open_requests([claim], nodes.devices)
+    allocation = allocation_after(claim, [Choice(option, nodes.devices.slices_of_node("a")[0].devices)])
+    assert allocation["devices"]["results"][0]["tolerations"] == [{"operator": "Exists"}]
 
 
 def test_a_hopeless_search_ends() -> None:
