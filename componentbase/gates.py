@@ -19,6 +19,7 @@ _SWITCHABLE = """
     ServiceAccountNodeAudienceRestriction StorageVersionHash StrictIPCIDRValidation
     StructuredAuthenticationConfigurationJWKSMetrics TokenRequestServiceAccountUIDValidation
     TranslateStreamCloseWebsocketRequests WatchList
+    APIServerIdentity DRAResourceClaimGranularStatusAuthorization
 """
 SWITCHABLE = tuple(_SWITCHABLE.split())
 """These are on, and can be turned off (features.py). Most take effect in the API server alone."""
@@ -62,7 +63,7 @@ _WORKING = {
     """,
     "Devices": """
         DRAAdminAccess DRAPrioritizedList DRAResourceClaimDeviceStatus DRASchedulerFilterTimeout
-        DynamicResourceAllocation KubeletPodResourcesDynamicResources
+        DRADeviceTaints DynamicResourceAllocation KubeletPodResourcesDynamicResources
     """,
     "Kubelet": """
         CustomCPUCFSQuotaPeriod DisableNodeKubeProxyVersion ExecProbeTimeout ExtendWebSocketsToKubelet
@@ -99,17 +100,15 @@ INNER = tuple(_INNER.split())
 """Gates that choose between two ways of Kubernetes' own code, or concern Windows. Both values hold."""
 
 _ABSENT = {
-    "APIServerIdentity UnknownVersionInteroperabilityProxy": "an API server has no Lease, and "
-    "`--peer-ca-file` is refused",
+    "UnknownVersionInteroperabilityProxy": "`--peer-ca-file` is refused",
     "ContainerCheckpoint": "`/checkpoint` returns 501",
     "CPUManager CPUManagerPolicyBetaOptions CPUManagerPolicyOptions DisableCPUQuotaWithExclusiveCPUs": (
         "`cpuManagerPolicy` other than `none` is refused"
     ),
-    "DRAConsumableCapacity DRADeviceBindingConditions DRADeviceTaints DRAPartitionableDevices": (
+    "DRAConsumableCapacity DRADeviceBindingConditions DRAPartitionableDevices": (
         "the scheduler refuses claims and devices with their fields"
     ),
     "DRAExtendedResource": "the scheduler refuses a pod that needs a class's `extendedResourceName`",
-    "DRAResourceClaimGranularStatusAuthorization": "`resourceclaims/status` allows every change",
     "ResourceHealthStatus ResourceHealthStatusMessage": "a pod's status lacks the health of its devices",
     "KubeletEnsureSecretPulledImages": "`imagePullCredentialsVerificationPolicy` can only be `NeverVerify`",
     "KubeletServiceAccountTokenForCredentialProviders": "the flags for credential providers are refused",
@@ -155,6 +154,7 @@ _ON_SINCE = {
         MutableSchedulingDirectivesForSuspendedJobs MutatingAdmissionPolicy NodeDeclaredFeatures
         RelaxedServiceNameValidation ReloadKubeletClientCAFile RestartAllContainersOnContainerExits
         ServiceCIDRStatusFieldWiping StrictIPCIDRValidation
+        DRADeviceTaints DRAResourceClaimGranularStatusAuthorization
     """,
 }
 
@@ -162,10 +162,10 @@ VALUES = {
     **{name: True for names in (*WORKING.values(), SWITCHABLE, INNER) for name in names},
     **{name: False for names in (*ABSENT, OPTIONAL, OFF) for name in names},
 }
-_MISSING = {name: effect for names, effect in ABSENT.items() for name in names}
+MISSING = {name: effect for names, effect in ABSENT.items() for name in names}
 _ONCE_OFF = """
     DRAAdminAccess DRAPrioritizedList DRAResourceClaimDeviceStatus DRASchedulerFilterTimeout
-    DynamicResourceAllocation KubeletPodResourcesDynamicResources
+    DRADeviceTaints DynamicResourceAllocation KubeletPodResourcesDynamicResources
     AggregatedDiscoveryRemoveBetaType APIServerTracing ClientsAllowCARotation CRDObservedGenerationTracking
     KubeletCgroupDriverFromCRI KubeletSeparateDiskGC KubeletTracing LoggingBetaOptions
     MutableCSINodeAllocatableCount PodLogsQuerySplitStreams ReloadKubeletClientCAFile SystemdWatchdog
@@ -217,13 +217,13 @@ def accepts(name: str, value: object, *, in_apiserver: bool = False) -> bool:
         return True
     if name in OPTIONAL:
         return not value or in_apiserver or not OPTIONAL[name]
-    return value is VALUES[name] or name in INNER or name in _MISSING or name in ONCE_OFF
+    return value is VALUES[name] or name in INNER or name in MISSING or name in ONCE_OFF
 
 
 def notes(given: Mapping[str, object]) -> list[str]:
     """A line for the log about each accepted value that lacks its full effect."""
     lines = [f"feature gate {name} cannot be turned off" for name in ONCE_OFF if given.get(name) is False]
-    for name, effect in _MISSING.items():
+    for name, effect in MISSING.items():
         if given.get(name) is True:
             lines.append(f"feature gate {name} is not implemented: {effect}")
     for name, lack in OPTIONAL.items():

@@ -1,4 +1,8 @@
-"""Admin access to devices in use (KEP-5018) is allowed only in namespaces with a certain label."""
+"""Plugins for the kinds of dynamic resource allocation.
+
+Admin access to devices in use (KEP-5018) is allowed only in namespaces with a certain label. A field whose
+feature is missing here gets a warning.
+"""
 
 from __future__ import annotations
 
@@ -10,11 +14,46 @@ from apimachinery.errors import Cause
 from apimachinery.objects import Object
 from apiserver.admission.base import Context, Plugin, is_create
 from apiserver.registry.call import Call
+from apiserver.registry.gated import find_fields
+from componentbase import gates
 
 GROUP, LABEL = "resource.k8s.io", "resource.kubernetes.io/admin-access"
 NEEDS_LABEL = f"admin access to devices requires the `{LABEL}: true` label on the containing namespace"
 # The path of the devices in each kind.
 PATHS = {"resourceclaims": "spec.devices", "resourceclaimtemplates": "spec.spec.devices"}
+_IN_CLAIM = (
+    "requests.*.exactly.capacity",
+    "requests.*.firstAvailable.*.capacity",
+    "constraints.*.distinctAttribute",
+)
+# For each resource, the fields of missing features, and their gates.
+MISSING_FIELDS = {
+    **{
+        resource: {f"{devices}.{path}": "DRAConsumableCapacity" for path in _IN_CLAIM}
+        for resource, devices in PATHS.items()
+    },
+    "deviceclasses": {"spec.extendedResourceName": "DRAExtendedResource"},
+    "resourceslices": {
+        "spec.sharedCounters|perDeviceNodeSelection": "DRAPartitionableDevices",
+        "spec.devices.*.consumesCounters": "DRAPartitionableDevices",
+        "spec.devices.*.allowMultipleAllocations": "DRAConsumableCapacity",
+        "spec.devices.*.bindingConditions|bindsToNode": "DRADeviceBindingConditions",
+    },
+}
+
+
+class MissingFeatures(Plugin):
+    """The plugin that warns of fields which are stored, but which the scheduler does not support."""
+
+    resources = tuple(MISSING_FIELDS)
+
+    def handles(self, call: Call) -> bool:
+        return call.kind.group == GROUP and call.kind.resource in MISSING_FIELDS and not call.subresource
+
+    async def validate(self, call: Call) -> None:
+        for path, gate in MISSING_FIELDS[call.kind.resource].items():
+            used = [name for parent, name in find_fields(call.obj, path.split(".")) if parent[name]]
+            call.warn([f"{name}: Hardway does not implement {gate}: {gates.MISSING[gate]}" for name in used])
 
 
 class AdminAccess(Plugin):

@@ -17,8 +17,9 @@ from apiserver.admission.certificates import (
     CertificateSubjectRestriction,
 )
 from apiserver.admission.chain import AdmissionChain
+from apiserver.admission.claimstatus import ClaimStatusAuthorization
 from apiserver.admission.configuration import load_sections
-from apiserver.admission.devices import AdminAccess, AdminAccessStatus
+from apiserver.admission.devices import AdminAccess, AdminAccessStatus, MissingFeatures
 from apiserver.admission.escalation import EscalationCheck
 from apiserver.admission.eventratelimit import EventRateLimit
 from apiserver.admission.imagepolicy import ImagePolicyWebhook
@@ -134,6 +135,8 @@ ALWAYS_LAST: tuple[type[Plugin], ...] = (
     CertificateRequestor,
     AdminAccess,
     AdminAccessStatus,
+    ClaimStatusAuthorization,
+    MissingFeatures,
     EscalationCheck,
 )
 

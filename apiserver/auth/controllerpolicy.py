@@ -241,6 +241,7 @@ _CLUSTER: dict[str, list[Rule]] = {
         rule("patch update", "resource.k8s.io", "resourceclaims resourceclaims/status"),
         rule("patch update", "", "pods/status"),
         EVENTS,
+        rule("patch update", "resource.k8s.io", "resourceclaims/binding"),
     ],
     "resourcequota-controller": [
         rule("list watch", "*", "*"),

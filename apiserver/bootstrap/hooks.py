@@ -17,6 +17,7 @@ import copy
 import datetime
 import logging
 import math
+import socket
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import cached_property, partial
 from typing import NamedTuple
@@ -31,17 +32,18 @@ from apiserver.allocation.addresses import Owner
 from apiserver.allocation.services import ServiceAllocator, addresses_of
 from apiserver.auth import legacytokens, policy
 from apiserver.auth.policyhelpers import RBAC_GROUP
-from apiserver.bootstrap import authenticationinfo
+from apiserver.bootstrap import authenticationinfo, identity
 from apiserver.bootstrap.kubernetes_service import RENEW_SECONDS, KubernetesService
 from apiserver.flowcontrol import defaults as flow_defaults
 from apiserver.kinds.serviceaddresses import ADDRESSES, cidr_object
 from apiserver.options import service_ranges
 from apiserver.registry.call import Call
 from apiserver.registry.registry import Registry
-from apiserver.request.options import ListOptions
+from apiserver.request.options import DeleteOptions, ListOptions
 from apiserver.request.user import LOOPBACK
 from apiserver.storage.interface import Store
 from apiserver.storage.watchcache import Derived
+from componentbase import features
 from componentbase.backoff import Backoff
 from componentbase.failures import Contained
 from componentbase.flags import Values
@@ -70,6 +72,8 @@ PRIORITY_TEXT = {
 
 NAMESPACE_HOOK = "start-system-namespaces-controller"
 SERVICE_HOOK = "bootstrap-controller"
+IDENTITY_HOOKS = "start-kube-apiserver-identity-lease"
+LEASES = ("coordination.k8s.io", "v1", "leases")
 
 
 class NotWritten(Exception):
@@ -105,6 +109,10 @@ class Bootstrap:
             SERVICE_HOOK: Hook(self._service.reconcile, RENEW_SECONDS),
             "priority-and-fairness-config-producer": Hook(self._flow_control, CHECK_SECONDS),
         }
+        self._run_id = registry.settings.new_uid()
+        if features.enabled("APIServerIdentity") and scheme.resource(*LEASES):
+            self._hooks[f"{IDENTITY_HOOKS}-controller"] = Hook(self._renew_identity, identity.RENEW_SECONDS)
+            self._hooks[f"{IDENTITY_HOOKS}-garbage-collector"] = Hook(self._collect_identities, CHECK_SECONDS)
         self.names = tuple(self._hooks)
         # Set when a hook has succeeded, or when nothing waits for it any longer.
         self._passed = {name: asyncio.Event() for name in self.names}
@@ -266,6 +274,34 @@ class Bootstrap:
         group = "flowcontrol.apiserver.k8s.io"
         made = (("prioritylevelconfigurations", flow_defaults.LEVELS), ("flowschemas", flow_defaults.SCHEMAS))
         await self._write_all(partial(self._ensure, group, "v1"), copy.deepcopy(made))
+
+    async def _renew_identity(self) -> None:
+        """Create or renew the Lease of this server."""
+        lease = identity.lease_of(socket.gethostname(), self._run_id, self._registry.settings.now())
+        if await self._ensure(*LEASES, lease):
+            return
+
+        async def renew(stored: Object) -> Object:
+            return {**(stored or lease), "spec": dict(lease["spec"])}
+
+        call = self._call(self._kind(*LEASES), "update", identity.NAMESPACE, o.name(lease))
+        await self._registry.update(call, renew)
+
+    async def _collect_identities(self) -> None:
+        """Delete the Leases of servers that are gone."""
+        kind = self._kind(*LEASES)
+        for entry in self._registry.reader.selected(kind, identity.NAMESPACE, ListOptions()):
+            lease = entry.decoded()
+            if not identity.is_expired(lease, self._registry.settings.now()):
+                continue
+            call = self._call(kind, "delete", identity.NAMESPACE, o.name(lease))
+            call.options = DeleteOptions(resource_version=lease["metadata"]["resourceVersion"])
+            try:
+                await self._registry.delete(call, call.options)
+            except StatusError as error:
+                # Another server was faster, or the Lease's own is back.
+                if not errors.is_not_found(error) and not errors.is_conflict(error):
+                    raise
 
     async def publish_authentication_info(self) -> None:
         """Publish CAs that have changed. If that fails, the hook tries again."""

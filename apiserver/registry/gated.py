@@ -100,33 +100,33 @@ def drop_disabled_fields(kind: Kind, new: Object, old: Object | None = None, sub
         for parent, name in places:
             del parent[name]
         if gate == "ContainerStopSignals":  # an emptied lifecycle goes too
-            for container, name in _find(new, steps[:-1]):
+            for container, name in find_fields(new, steps[:-1]):
                 if not container[name]:
                     del container[name]
         elif gate == "ImageVolume":
-            ((pod_spec, _),) = _find(new, steps[:-2])
+            ((pod_spec, _),) = find_fields(new, steps[:-2])
             _drop_volumes(pod_spec, {volume.get("name") for volume, _ in places})
 
 
 def _uses(gate: str, root: Object | None, steps: Sequence[str]) -> list[tuple[Object, str]]:
     """The fields that need the gate. The restart policy of a sidecar is older than those of the others."""
-    places = list(_find(root, steps))
+    places = list(find_fields(root, steps))
     if gate != "ContainerRestartRules":
         return places
-    policies = _find(root, [*steps[:-3], "initContainers", "*", "restartPolicy"])
+    policies = find_fields(root, [*steps[:-3], "initContainers", "*", "restartPolicy"])
     of_sidecars = {(id(container), name) for container, name in policies if container[name] == "Always"}
     return [(container, name) for container, name in places if (id(container), name) not in of_sidecars]
 
 
 def _drop_volumes(pod_spec: Object, names: Collection[str | None]) -> None:
-    mounts = _find(pod_spec, ["containers|initContainers", "*", "volumeMounts"])
+    mounts = find_fields(pod_spec, ["containers|initContainers", "*", "volumeMounts"])
     for parent, key in [(pod_spec, "volumes"), *mounts]:
         parent[key] = [each for each in parent[key] if each.get("name") not in names]
         if not parent[key]:
             del parent[key]
 
 
-def _find(root: Object | None, steps: Sequence[str]) -> Iterator[tuple[Object, str]]:
+def find_fields(root: Object | None, steps: Sequence[str]) -> Iterator[tuple[Object, str]]:
     """Each field that is set at the path, as its parent and its name."""
     parents: list[Any] = [root] if root else []
     for step in steps[:-1]:
