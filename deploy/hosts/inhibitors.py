@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import fcntl
-import time
 from pathlib import Path
 
-# The files of systemd that the kubelet reads on real machines as well (kubelet.shutdown).
+# A host has no logind, so its kubelet uses these files (kubelet/node/logind.py).
 SCHEDULED = Path("/run/systemd/shutdown/scheduled")
 INHIBITORS = Path("/run/systemd/inhibit")
 
 
 def announce_shutdown() -> None:
-    """Raises OSError."""
+    """Tell the kubelet that the shutdown begins now. Raises OSError."""
     SCHEDULED.parent.mkdir(parents=True, exist_ok=True)
-    SCHEDULED.write_text(f"USEC={int(time.time() * 1e6)}\nWARN_WALL=1\nMODE=poweroff\n")
+    SCHEDULED.write_text("MODE=poweroff\n")
 
 
 def any_is_held() -> bool:

@@ -1,31 +1,23 @@
-"""Graceful node shutdown: delays the shutdown of the machine until the pods have terminated.
-
-The interface is systemd's, and pid 1 of a cluster's host provides it as well. The file
-`/run/systemd/shutdown/scheduled` exists while a shutdown is planned. A lock on a file below
-`/run/systemd/inhibit` delays it (a delay inhibitor).
-"""
+"""Graceful node shutdown: delays the shutdown of the machine until the pods have terminated."""
 
 from __future__ import annotations
 
-import contextlib
-import fcntl
+import asyncio
 import logging
-import os
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from pathlib import Path
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Protocol
 
 from apimachinery.api import Pod
 from componentbase.clock import Clock
 from kubelet.config.graceperiods import GracePeriod
+from kubelet.node.logind import HostInit, Logind
+from kubelet.node.reserved import SYSTEMD_RUNS
 from kubelet.node.shutdown import MESSAGE, Step, compute_steps
 from kubelet.pods.lifecycle import NODE_SHUTDOWN
 
 log = logging.getLogger(__name__)
 
-SCHEDULED = Path("/run/systemd/shutdown/scheduled")
-INHIBITORS = Path("/run/systemd/inhibit")
-INTERVAL = 0.5  # seconds between two checks
+INTERVAL = 0.1  # seconds between two checks of the pods that stop
 
 
 class Pods(Protocol):
@@ -47,37 +39,34 @@ class ShutdownManager:
         alive: Callable[[str], bool],
         report: Callable[[], Awaitable[None]],
         clock: Clock,
-        *,
-        scheduled: Path = SCHEDULED,
-        inhibitors: Path = INHIBITORS,
     ) -> None:
         """`alive` returns true while a container of the pod with this uid runs.
 
         `report` writes the node's status.
         """
         self._periods, self._pods, self._alive, self._report = periods, pods, alive, report
-        self._clock, self._scheduled, self._inhibitors = clock, scheduled, inhibitors
+        self._clock = clock
         self.shutting_down = False
 
     async def run(self) -> None:
         """Handle shutdowns until cancelled. Does nothing if no grace period is configured."""
-        while self._periods:
-            with self._inhibitor():
-                await self._until(lambda: self._scheduled.exists())
+        if not self._periods:
+            return
+        has_systemd = await asyncio.to_thread(SYSTEMD_RUNS.is_dir)
+        machine = Logind(self._clock) if has_systemd else HostInit(self._clock)
+        while True:
+            async with machine.delaying(sum(period.seconds for period in self._periods)):
+                await machine.until(shutting_down=True)
                 log.warning("the machine is shutting down", extra={"pods": len(self._pods.active_pods())})
                 self.shutting_down = True
                 await self._publish()
                 for step in compute_steps(self._pods.active_pods(), self._periods):
                     await self._take(step)
                 log.info("pods have terminated: the shutdown may continue")
-            await self._until(lambda: not self._scheduled.exists())
+            await machine.until(shutting_down=False)
             log.info("the shutdown was called off")
             self.shutting_down = False
             await self._publish()
-
-    async def _until(self, condition: Callable[[], bool]) -> None:
-        while not condition():
-            await self._clock.sleep(INTERVAL)
 
     async def _publish(self) -> None:
         """Write the node's status now, so that Ready changes at once.
@@ -95,23 +84,4 @@ class ShutdownManager:
             self._pods.evict_pod(pod, MESSAGE, step.seconds, NODE_SHUTDOWN)
         uids = {pod["metadata"]["uid"] for pod in step.pods}
         while any(self._alive(uid) for uid in uids) and self._clock.monotonic() < deadline:
-            await self._clock.sleep(INTERVAL / 5)
-
-    @contextlib.contextmanager
-    def _inhibitor(self) -> Iterator[None]:
-        """Hold the lock that delays the shutdown.
-
-        Without it, pods have only the time that the machine gives.
-        """
-        descriptor = -1
-        try:
-            self._inhibitors.mkdir(parents=True, exist_ok=True)
-            descriptor = os.open(self._inhibitors / "kubelet", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError as error:
-            log.warning("shutdown cannot be held up: %s", error)
-        try:
-            yield
-        finally:
-            if descriptor >= 0:
-                os.close(descriptor)
+            await self._clock.sleep(INTERVAL)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import fcntl
+import time
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -11,9 +12,12 @@ from typing import Any
 
 import pytest
 
+from componentbase import virtualtime
+from componentbase.clock import RealClock
 from kubelet.config.file import ConfigurationError, parse
 from kubelet.config.graceperiods import CRITICAL, GracePeriod, grace_periods
 from kubelet.node import inhibitor as shell
+from kubelet.node import logind
 from kubelet.node.shutdown import Step, compute_steps
 from tests.kubelet.world import NODE, World
 
@@ -99,10 +103,9 @@ def test_a_node_that_goes_terminates_its_pods_refuses_others_and_comes_back(
     play: Callable[..., None], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     scheduled, inhibitors = tmp_path / "scheduled", tmp_path / "inhibit"
-    monkeypatch.setattr(shell.ShutdownManager.__init__, "__kwdefaults__", {
-        "scheduled": scheduled,
-        "inhibitors": inhibitors,
-    })  # fmt: skip
+    monkeypatch.setattr(shell, "SYSTEMD_RUNS", tmp_path / "absent")
+    monkeypatch.setattr(logind, "SCHEDULED", scheduled)
+    monkeypatch.setattr(logind, "INHIBITORS", inhibitors)
 
     async def scenario(world: World) -> None:
         await world.kill()
@@ -133,3 +136,15 @@ def test_a_node_that_goes_terminates_its_pods_refuses_others_and_comes_back(
         await world.until_ready("later")
 
     play(scenario)
+
+
+def test_a_planned_shutdown_begins_at_its_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(logind, "SCHEDULED", tmp_path / "scheduled")
+
+    async def scenario() -> None:
+        due = int(time.time()) + 60
+        logind.SCHEDULED.write_text(f"USEC={due * 10**6}\nMODE=poweroff\n")
+        await logind.HostInit(RealClock()).until(shutting_down=True)
+        assert due <= time.time() <= due + 1
+
+    virtualtime.run(scenario())
