@@ -62,6 +62,7 @@ def write(
         if changed:
             _replace(root, files, -1 if group is None else group)
         _link(root, {_first(path) for path in files}, {_first(path) for path in mount_points})
+        _give_links(root, files)
         for path in mount_points:
             if not _leads(root, _first(path)):
                 os.close(resolve(root, path, make="directory", mode=0o755))
@@ -166,6 +167,14 @@ def _link(root: int, wanted: set[str], kept: set[str]) -> None:
     for name in wanted:
         with contextlib.suppress(FileExistsError):
             os.symlink(f"{DATA}/{name}", name, dir_fd=root)
+
+
+def _give_links(root: int, files: Mapping[str, File]) -> None:
+    """Give a file's link its owner. In a sticky directory, the kernel may let only that user follow it."""
+    for path, file in files.items():
+        if file.owner >= 0:
+            with opened(_first(path), os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, root) as link:
+                give(link, file.owner, -1)
 
 
 def _leads(root: int, name: str) -> str:

@@ -65,7 +65,7 @@ def compute_conditions(pod: Pod, view: PodView, status: PodStatus, facts: Facts)
     for condition in conditions:
         condition["lastTransitionTime"] = _transition_time(condition, old.get(condition["type"]), facts.now)
         if generation:
-            condition["observedGeneration"] = generation
+            condition.setdefault("observedGeneration", generation)
 
     # The conditions of a resize never turn false. They disappear, so the old ones must not be copied.
     replaced = {condition["type"] for condition in conditions}.union(RESIZE_CONDITIONS)
@@ -195,6 +195,8 @@ def _resize_conditions(resize: ResizeProgress) -> list[PodCondition]:
         )
     if resize.in_progress:
         in_progress: PodCondition = {"type": IN_PROGRESS, "status": "True"}
+        if resize.generation:
+            in_progress["observedGeneration"] = resize.generation
         if resize.error:
             in_progress["reason"] = "Error"
             in_progress["message"] = resize.error

@@ -45,6 +45,8 @@ class ResizeProgress:
     in_progress: bool = False
     """True from the allocation until every container has the new size."""
     error: str = ""
+    generation: int = 0
+    """The pod's generation when the size in progress was allocated; 0 if an earlier kubelet did that."""
 
 
 def amounts(resources: Resources) -> dict[tuple[str, str], int]:

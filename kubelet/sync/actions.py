@@ -115,9 +115,9 @@ class ActionRunner:
                 return
             # The containers need the id and the address of the new sandbox.
             view = self.reporter.complete_view(work, await self.cache.refresh(work.uid))
-            if not work.pod["spec"].get("hostNetwork"):
-                # NetworkPolicies need the address now. A pull or a hook can delay the next status for long.
-                self.reporter.report_status(work, view)
+            # A pull or a hook can delay the next status for long. NetworkPolicies need the address now,
+            # and users the condition PodReadyToStartContainers.
+            self.reporter.report_status(work, view)
         for start in plan.start:
             await self._try_start_container(work, view, start, volume_paths)
 

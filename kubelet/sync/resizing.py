@@ -76,7 +76,7 @@ class Resizer:
             work.pod = with_sizes(wanted, allocated)
         else:
             work.pod = wanted
-            work.resize = ResizeProgress(in_progress=True)
+            work.resize = ResizeProgress(in_progress=True, generation=wanted["metadata"].get("generation", 0))
             self._record_event(wanted, "Normal", "Started")
             self.wake_refused_pods()  # the pod may have shrunk
         self._set_refusal(work, refusal)

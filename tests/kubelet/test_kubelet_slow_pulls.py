@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import SimpleNamespace
@@ -23,6 +23,7 @@ from kubelet.sync.images import ImagePuller
 from ociimage import layers
 from tests.deploy.archives import oci, tar
 from tests.kubelet.registry import serving
+from tests.kubelet.world import World
 
 WAIT = 30.0
 HOURS = 3 * 3600
@@ -135,3 +136,17 @@ def test_slow_pulls_hold_up_others_only_at_a_limit(parallel: int | None, waits: 
             assert pulls[-1].done() is not waits
 
     virtualtime.run(scenario())
+
+
+@pytest.mark.parametrize("host_network", [False, True])
+def test_a_pod_reports_its_sandbox_before_the_pull_ends(
+    play: Callable[..., None], host_network: bool
+) -> None:
+    async def scenario(world: World) -> None:
+        world.runtime.pull_image = lambda *_: asyncio.Event().wait()
+        await world.pod("p", hostNetwork=host_network, containers=[{"name": "c", "image": "large:1"}])
+        path = "/api/v1/namespaces/default/pods/p"
+        await world.api.until(lambda: world.condition(path, "PodReadyToStartContainers") == "True")
+        assert world.status("p")["phase"] == "Pending"
+
+    play(scenario)

@@ -230,6 +230,15 @@ def test_the_conditions_of_a_resize_disappear(resize: ResizeProgress, current: A
     assert {each["type"]: each.get("reason") for each in conditions if "Resize" in each["type"]} == expected
 
 
+def test_a_resize_in_progress_keeps_its_generation() -> None:
+    made = pod(**NEVER)
+    made["metadata"]["generation"] = 3
+    resize = ResizeProgress(Refusal("Deferred", "no room"), in_progress=True, generation=2)
+    status = status_of(made, [seen("c")], resize=resize)
+    assert condition(status, "PodResizeInProgress")["observedGeneration"] == 2
+    assert condition(status, "PodResizePending")["observedGeneration"] == 3
+
+
 def test_a_rejected_pod_keeps_its_start_time_and_the_conditions_of_others() -> None:
     gate, earlier = {"type": "example.com/gate", "status": "True"}, o.format_time(NOW - 60)
     old = {"startTime": earlier, "conditions": [{"type": "PodScheduled", "status": "True"}, gate]}

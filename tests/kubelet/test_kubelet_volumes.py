@@ -285,3 +285,9 @@ def test_remove_tree_is_idempotent(tmp_path: Path) -> None:
     host.remove_tree(tmp_path / "pod")
     host.remove_tree(tmp_path / "pod")
     assert not (tmp_path / "pod").exists()
+
+
+@pytest.mark.needs("root")
+def test_the_link_of_a_token_belongs_to_its_owner(tmp_path: Path) -> None:
+    atomicwriter.write(tmp_path, {"token": File(b"secret", 0o600, owner=1000), "ca.crt": File(b"public")})
+    assert [(tmp_path / name).lstat().st_uid for name in ("token", "ca.crt")] == [1000, 0]
