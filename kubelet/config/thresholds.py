@@ -7,8 +7,10 @@ from collections.abc import Mapping
 from kubelet.pods.resources import whole
 
 MEMORY, DISK, PIDS = "MemoryPressure", "DiskPressure", "PIDPressure"
+ALLOCATABLE_MEMORY = "allocatableMemory.available"  # what the cgroup of all pods has left
 SIGNALS = {
     "memory.available": (MEMORY, "memory"),
+    ALLOCATABLE_MEMORY: (MEMORY, "memory"),
     "nodefs.available": (DISK, "ephemeral-storage"),
     "nodefs.inodesFree": (DISK, "inodes"),
     "imagefs.available": (DISK, "ephemeral-storage"),

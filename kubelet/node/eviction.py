@@ -17,9 +17,10 @@ from typing import NamedTuple
 
 from apimachinery import quantity
 from apimachinery.api import Pod
+from apimachinery.podresources import is_sidecar
 from apimachinery.qos import BEST_EFFORT, qos_class
 from apimachinery.tolerations import tolerates
-from kubelet.config.thresholds import DISK, MEMORY, SIGNALS, amount
+from kubelet.config.thresholds import ALLOCATABLE_MEMORY, DISK, MEMORY, SIGNALS, amount
 from kubelet.node.machine import Free, Machine
 from kubelet.pods.resources import (
     binary,
@@ -55,7 +56,7 @@ class Crossed:
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """A pod's usage of the scarce resource in bytes: in total, and the share of each container."""
+    """A pod's usage of the scarce resource: in total, and the share of each container."""
 
     total: int = 0
     containers: Mapping[str, int] = field(default_factory=dict)
@@ -67,6 +68,7 @@ def crossed(
     """The thresholds that are crossed at present, memory first. `margins` must be free beyond them."""
     stats = {
         "memory.available": (free.memory, machine.memory),
+        ALLOCATABLE_MEMORY: (free.pods_memory, free.pods_memory_limit),
         "nodefs.available": (free.disk, machine.disk),
         "nodefs.inodesFree": (free.inodes, machine.inodes),
         "imagefs.available": (free.image_disk, free.image_capacity),
@@ -135,15 +137,13 @@ class Pressures:
 def rank(pods: Iterable[Pod], usage: Mapping[str, Usage], resource: str) -> list[Pod]:
     """The candidates for eviction, in order. `usage` is by uid."""
 
-    def over(pod: Pod) -> int:
-        if resource == "pids":
-            return 0
-        requested = "memory" if resource == "memory" else "ephemeral-storage"
-        used = usage.get(pod["metadata"]["uid"], Usage())
-        return used.total - pod_request(pod["spec"], requested) // 1000
-
     def order(pod: Pod) -> tuple[bool, int, int]:
-        return over(pod) <= 0, int(pod["spec"].get("priority") or 0), -over(pod)
+        used = usage.get(pod["metadata"]["uid"], Usage()).total
+        priority = int(pod["spec"].get("priority") or 0)
+        if resource not in MEASURED:  # no pod can request inodes or processes
+            return False, priority, -used
+        excess = used - pod_request(pod["spec"], resource) // 1000
+        return excess <= 0, priority, -excess
 
     return sorted((pod for pod in pods if not critical(pod)), key=order)
 
@@ -156,6 +156,12 @@ def reclaims_images(threshold: Crossed, dedicated: bool) -> bool:
     return threshold.condition == DISK and (threshold.signal.startswith("imagefs") or not dedicated)
 
 
+def reclaims_containers(threshold: Crossed, free: Free) -> bool:
+    """True if the file system that is short holds the writable layers of containers."""
+    is_of_images = threshold.signal.startswith("imagefs")
+    return threshold.condition == DISK and (not free.dedicated or is_of_images != free.split)
+
+
 def disk_usage(
     threshold: Crossed,
     free: Free,
@@ -163,7 +169,7 @@ def disk_usage(
     logs: Mapping[str, int],
     volumes: Mapping[str, int],
 ) -> Usage:
-    """A pod's usage of the file system that is short. All arguments are bytes by name.
+    """A pod's usage of the file system that is short. The tables have bytes or inodes, by name.
 
     Logs and volumes are on the node's file system. Writable layers are with the images, unless split.
     """
@@ -232,13 +238,14 @@ def storage_excess(pod: Pod, volumes: Mapping[str, int], containers: Mapping[str
         if limit is not None and whole(limit) > 0 and volumes.get(volume["name"], 0) > whole(limit):
             message = f'Usage of EmptyDir volume "{volume["name"]}" exceeds the limit "{limit}". '
             return Excess("emptydirfs.limit", message)
-    for container in spec.get("containers", []):
-        limit = storage_limit(container)
-        if containers.get(container["name"], 0) > whole(limit) > 0:
-            message = f'Container {container["name"]} exceeded its local ephemeral storage limit "{limit}". '
-            return Excess("ephemeralcontainerfs.limit", message)
     total = pod_storage_limit(spec)
     if total and sum(volumes.values()) + sum(containers.values()) > total:
         message = f"Pod ephemeral local storage usage exceeds the total limit of containers {binary(total)}. "
         return Excess("ephemeralpodfs.limit", message)
+    sidecars = filter(is_sidecar, spec.get("initContainers") or ())
+    for container in [*spec.get("containers", []), *sidecars]:
+        limit = storage_limit(container)
+        if containers.get(container["name"], 0) > whole(limit) > 0:
+            message = f'Container {container["name"]} exceeded its local ephemeral storage limit "{limit}". '
+            return Excess("ephemeralcontainerfs.limit", message)
     return None

@@ -1,7 +1,8 @@
 """Keeps resources of the node free: removes unused images and evicts pods.
 
 Every `PERIOD` seconds it measures, decides (`node.eviction`, `node.imagegc`) and acts. Pods that exceed their
-own storage limits are evicted. Under pressure, images go first and then one pod in each pass.
+own storage limits are evicted. Under pressure, the containers of finished pods and unused images go first,
+and then one pod in each pass.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import logging
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Protocol
 
@@ -18,11 +20,12 @@ from apimachinery.api import Pod
 from componentbase.clock import Clock
 from componentbase.flags import parse_duration
 from kubelet.base import metrics
-from kubelet.base.directories import tree_size
+from kubelet.base.directories import count_inodes, tree_size
 from kubelet.config.file import KubeletConfig
-from kubelet.config.thresholds import DISK, in_effect
+from kubelet.config.thresholds import ALLOCATABLE_MEMORY, DISK, PIDS, in_effect
 from kubelet.cri.interface import Filesystems, Runtime, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
+from kubelet.linux import accounting
 from kubelet.node.eviction import (
     Crossed,
     Pressures,
@@ -32,6 +35,7 @@ from kubelet.node.eviction import (
     eviction_message,
     most_urgent,
     rank,
+    reclaims_containers,
     reclaims_images,
     storage_excess,
     together,
@@ -58,13 +62,19 @@ class Pods(Protocol):
 
     def evict_pod(self, pod: Pod, message: str, grace: float, *, over_limit: bool = ...) -> None: ...
 
+    def reclaim_finished_pods(self) -> bool: ...
+
 
 def configured_thresholds(config: KubeletConfig) -> list[Thresholds]:
     """The hard thresholds, and the soft ones."""
-    reclaim = config.eviction_minimum_reclaim
+    hard, reclaim = dict(config.eviction_hard), dict(config.eviction_minimum_reclaim)
+    for table in (hard, reclaim):
+        # Pods can fill their share of the memory while the machine still has plenty.
+        if "pods" in config.enforced and "memory.available" in table:
+            table.setdefault(ALLOCATABLE_MEMORY, table["memory.available"])
     periods = {signal: parse_duration(text) for signal, text in config.eviction_soft_grace.items()}
     return [
-        Thresholds(config.eviction_hard, reclaim),
+        Thresholds(hard, reclaim),
         Thresholds(in_effect(config.eviction_soft), reclaim, periods, max(0, config.eviction_max_pod_grace)),
     ]
 
@@ -86,7 +96,10 @@ class EvictionManager:
         images: Policy,
         record_event: RecordEvent,
         measure: Callable[[Path, Filesystems], Free] = free,
+        find_cgroup: Callable[[Pod | None], str] | None = None,
     ) -> None:
+        """`find_cgroup` gives the cgroup of a pod, and for None that of all pods, if they have cgroups."""
+        self._find_cgroup = find_cgroup
         self._runtime, self._cache, self._clock, self._machine = runtime, cache, clock, machine
         self._root, self._pods, self._thresholds, self._policy = root, pods, thresholds, images
         self._measure, self._record_event = measure, record_event
@@ -95,6 +108,7 @@ class EvictionManager:
         self._disks: Filesystems | None = None
         self._terminating: set[str] = set()
         self._short_of_images = False
+        self._has_waited = False  # in the last pass, for the removal of containers
         self.conditions: frozenset[str] = frozenset()
 
     async def once(self) -> None:
@@ -107,6 +121,7 @@ class EvictionManager:
         found = self._find_due_thresholds(left)
         met = [threshold for kind in self._thresholds for threshold in kind.met]
         self.conditions = self._pressures.observe(met, self._clock.monotonic())
+        settled &= not self._reclaim_containers(left, found)
         try:
             await self._collect_images(left, found)
         except RuntimeFailure as error:  # evicting pods can still free space
@@ -120,6 +135,17 @@ class EvictionManager:
             if found:
                 await self._relieve(most_urgent(found), pods, stats, left)
 
+    def _reclaim_containers(self, left: Free, found: Sequence[Crossed]) -> bool:
+        """Begin to remove the containers of finished pods, if that helps. True if evictions should wait.
+
+        They wait for one pass at a time, because on a busy node some pod has always just finished.
+        """
+        has_begun = (
+            any(reclaims_containers(each, left) for each in found) and self._pods.reclaim_finished_pods()
+        )
+        self._has_waited = has_begun and most_urgent(found).condition == DISK and not self._has_waited
+        return self._has_waited
+
     def _find_due_thresholds(self, left: Free) -> list[Crossed]:
         for kind in self._thresholds:
             kind.observe(self._machine, left, self._clock.monotonic())
@@ -129,7 +155,17 @@ class EvictionManager:
         if self._disks is None:
             named = await self._runtime.filesystems()
             self._disks = named if named.images else Filesystems(str(self._root))
-        return await asyncio.to_thread(self._measure, self._root, self._disks)
+        left = await asyncio.to_thread(self._measure, self._root, self._disks)
+        account = await self._read_cgroup(None)
+        if "limit" not in account or "working_set" not in account:
+            return left
+        limit = int(account["limit"])
+        return replace(left, pods_memory=limit - int(account["working_set"]), pods_memory_limit=limit)
+
+    async def _read_cgroup(self, pod: Pod | None) -> accounting.Account:
+        if self._find_cgroup is None:
+            return {}
+        return await asyncio.to_thread(accounting.of_group, self._find_cgroup(pod))
 
     async def _stats(self) -> dict[str, list[pb.ContainerStats]]:
         out: dict[str, list[pb.ContainerStats]] = defaultdict(list)
@@ -193,12 +229,12 @@ class EvictionManager:
         """The bytes in the writable layer and logs of each container."""
         return together(_layers(stats), await self._logs(uid))
 
-    async def _logs(self, uid: str) -> dict[str, int]:
+    async def _logs(self, uid: str, measure: Callable[[Path], int] = tree_size) -> dict[str, int]:
         out: dict[str, int] = {}
         for container in self._cache.view(uid).containers:
             if container.log_path:
                 path = Path(container.log_path).parent
-                out[container.name] = await asyncio.to_thread(tree_size, path)
+                out[container.name] = await asyncio.to_thread(measure, path)
         return out
 
     async def _relieve(
@@ -209,8 +245,7 @@ class EvictionManager:
         left: Free,
     ) -> None:
         """Evict the one pod that ranks first for this resource."""
-        measure = self._disk_usage if threshold.condition == DISK else _memory_usage
-        usage = {pod["metadata"]["uid"]: await measure(pod, stats, threshold, left) for pod in pods}
+        usage = {pod["metadata"]["uid"]: await self._usage(pod, stats, threshold, left) for pod in pods}
         log.warning(
             "Eviction manager: must evict pod(s) to reclaim",
             extra={
@@ -226,25 +261,28 @@ class EvictionManager:
             metrics.EVICTIONS.labels(threshold.signal).inc()
             self._terminating.add(pod["metadata"]["uid"])
 
-    async def _disk_usage(
+    async def _usage(
         self,
         pod: Pod,
         stats: Mapping[str, list[pb.ContainerStats]],
         threshold: Crossed,
         left: Free,
     ) -> Usage:
+        """What a pod uses of the resource that is short."""
         uid = pod["metadata"]["uid"]
-        volumes = await asyncio.to_thread(empty_dirs, self._root / "pods" / uid, pod)
-        layers, logs = _layers(stats.get(uid, [])), await self._logs(uid)
-        return disk_usage(threshold, left, layers, logs, volumes)
-
-
-async def _memory_usage(
-    pod: Pod, stats: Mapping[str, list[pb.ContainerStats]], threshold: Crossed, left: Free
-) -> Usage:
-    found = stats.get(pod["metadata"]["uid"], [])
-    memory = {c.attributes.metadata.name: int(c.memory.working_set_bytes.value) for c in found}
-    return Usage(sum(memory.values()), memory)
+        containers = {each.attributes.metadata.name: each for each in stats.get(uid, [])}
+        if threshold.condition == PIDS:
+            return Usage(int((await self._read_cgroup(pod)).get("threads", 0)))
+        if threshold.condition != DISK:
+            memory = {name: int(each.memory.working_set_bytes.value) for name, each in containers.items()}
+            # The pod's cgroup also counts what exited containers have left in volumes in memory.
+            return Usage(int((await self._read_cgroup(pod)).get("working_set", sum(memory.values()))), memory)
+        measure, layers = tree_size, _layers(containers.values())
+        if threshold.resource == "inodes":
+            measure = count_inodes
+            layers = {name: int(each.writable_layer.inodes_used.value) for name, each in containers.items()}
+        volumes = await asyncio.to_thread(empty_dirs, self._root / "pods" / uid, pod, measure)
+        return disk_usage(threshold, left, layers, await self._logs(uid, measure), volumes)
 
 
 def _layers(stats: Iterable[pb.ContainerStats]) -> dict[str, int]:
@@ -265,11 +303,11 @@ def _limited(pod: Pod) -> bool:
     return not critical(pod) and (volumes or bool(pod_storage_limit(spec)))
 
 
-def empty_dirs(pod_dir: Path, pod: Pod) -> dict[str, int]:
-    """The bytes in each emptyDir that is on disk. Blocking."""
+def empty_dirs(pod_dir: Path, pod: Pod, measure: Callable[[Path], int] = tree_size) -> dict[str, int]:
+    """The size of each emptyDir that is on disk, by default in bytes. Blocking."""
     path = pod_dir / "volumes" / "kubernetes.io~empty-dir"
     return {
-        volume["name"]: tree_size(path / volume["name"])
+        volume["name"]: measure(path / volume["name"])
         for volume in pod["spec"].get("volumes", [])
         if "emptyDir" in volume and (volume["emptyDir"] or {}).get("medium", "") != "Memory"
     }

@@ -51,6 +51,9 @@ class Free:
     """True if images and pods are on different file systems."""
     split: bool = False
     """True if the writable layers of containers are not on the file system of images (KEP-4191)."""
+    pods_memory: int = 0
+    pods_memory_limit: int = 0
+    """The cgroup of all pods. Its limit is 0 if it is unknown."""
 
 
 def _meminfo() -> dict[str, int]:

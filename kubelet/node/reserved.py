@@ -28,8 +28,16 @@ def of_all_pods(config: KubeletConfig, machine: Machine, allocatable: Mapping[st
     """What the cgroup of all pods may use. It has a `pid` only if some are reserved."""
     if "pods" not in config.enforced:
         return {"cpu": str(machine.cpus), "memory": str(machine.memory)}
-    pids = sum(whole(share.get("pid", 0)) for share in (config.system_reserved, config.kube_reserved))
-    return {**allocatable, "pid": str(max(0, max_pids() - pids))} if pids else dict(allocatable)
+
+    def reserved(resource: str) -> int:
+        return sum(whole(share.get(resource, 0)) for share in (config.system_reserved, config.kube_reserved))
+
+    # This is more than the allocatable memory, by the eviction threshold. So the kubelet can evict a pod
+    # before the kernel has to kill one.
+    limits = {**allocatable, "memory": str(max(0, machine.memory - reserved("memory")))}
+    if reserved("pid"):
+        limits["pid"] = str(max(0, max_pids() - reserved("pid")))
+    return limits
 
 
 def of_daemons(config: KubeletConfig) -> dict[str, dict[str, str]]:

@@ -312,7 +312,7 @@ class PodSyncer:
         # Unlike `remove`, this keeps the rest of the pod's directory, with the termination messages.
         await self.volumes.tear_down(work.uid)
         was_evicted = work.failure is not None and work.failure.reason == EVICTED
-        if was_evicted and not self.cache.view(work.uid).empty:
+        if (was_evicted or work.is_reclaimed) and not self.cache.view(work.uid).empty:
             # The node needs the space of containers and logs. Afterwards, only the API knows the exit codes.
             await self.statuses.wait_until_written(work.uid)
             await self._remove_from_runtime(work)

@@ -124,6 +124,8 @@ class Work:
     failure: Failure | None = None
     max_grace: float = math.inf
     """The most seconds that the node can give the pod to stop, whatever the pod asks for."""
+    is_reclaimed: bool = False
+    """True if the pod has finished, and the node needs the space of its containers."""
     restored: Pod | None = None
     """The pod as the API has it again, after a restore of etcd has undone its deletion."""
 

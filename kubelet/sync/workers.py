@@ -135,6 +135,15 @@ class PodWorkers:
         work.become_failed(Failure(reason, message, is_disruption=not over_limit), max_grace=grace)
         work.interrupt_sync()
 
+    def reclaim_finished_pods(self) -> bool:
+        """Have the containers and logs of finished pods removed. True if that begins for any."""
+        finished = [work for work in self._work.values() if work.state is WorkerState.TERMINATED]
+        remaining = [work for work in finished if not work.is_reclaimed]
+        for work in remaining:
+            work.is_reclaimed = True
+            work.wake.set()
+        return bool(remaining)
+
     def wake_pod(self, uid: str) -> None:
         """Have a pod synced, because one of its containers or probes has changed."""
         work = self._work.get(uid)

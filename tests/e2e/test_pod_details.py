@@ -163,7 +163,7 @@ def test_who_writes_more_than_was_agreed_must_go(here: Space) -> None:
     said = failed(here, "full-volume", "Evicted")
     assert said == 'Usage of EmptyDir volume "small" exceeds the limit "1Mi". '
     said = failed(here, "full-layer", "Evicted")
-    assert said == 'Container main exceeded its local ephemeral storage limit "2Mi". '
+    assert said == "Pod ephemeral local storage usage exceeds the total limit of containers 2Mi. "
     assert event(here, "full-layer", "Evicted") == said
 
 

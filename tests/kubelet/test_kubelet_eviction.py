@@ -185,6 +185,8 @@ TOTAL = "Pod ephemeral local storage usage exceeds the total limit of containers
         (pod(limited("c", "0"), limited("d", "10")), 0, {"c": 1}, ""),
         (WITH_SIDECAR, 0, {"c": 11}, 'Container c exceeded its local ephemeral storage limit "10". '),
         (WITH_SIDECAR, 0, {"c": 10, "side": 90}, ""),
+        (WITH_SIDECAR, 0, {"side": 91}, 'Container side exceeded its local ephemeral storage limit "90". '),
+        (WITH_SIDECAR, 0, {"c": 101}, TOTAL.format(100)),
         (WITH_SIDECAR, 1, {"c": 10, "side": 90}, TOTAL.format(100)),
         (pod(limited("c", "10"), init=(limited("unpack", "50"),)), 50, {}, ""),
     ],

@@ -15,6 +15,7 @@ from prometheus_client import REGISTRY
 from kubelet.config.file import GROUP_VERSION, ConfigurationError, parse
 from kubelet.cri.interface import Filesystems, RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
+from kubelet.linux import accounting
 from kubelet.node.evictionmanager import EvictionManager, configured_thresholds, empty_dirs
 from kubelet.node.imagegc import Policy
 from kubelet.node.machine import Free, Machine
@@ -54,6 +55,7 @@ class Node:
             ),
             thresholds=configured_thresholds(parse({**HEAD, **fields})),
             hold=0,
+            find_cgroup=lambda pod: f"/absent/{pod['metadata']['uid'] if pod else 'all'}",
             images=Policy(),
             record_event=lambda reason, message: self.events.append(reason),
             measure=lambda root, disks: self.left.pop(0) if disks.images == str(root) else PLENTY,
@@ -74,6 +76,9 @@ class Node:
     def evict_pod(self, pod: Any, message: str, grace: float, *, over_limit: bool = False) -> None:
         self.graces.append(grace)
         self.evicted.append(pod["metadata"]["uid"])
+
+    def reclaim_finished_pods(self) -> bool:
+        return False
 
     def once(self, left: Free, then: Free | None = None) -> list[str]:
         self.left = [left, then or left]
@@ -97,6 +102,34 @@ def test_a_pass_evicts_at_most_one_pod(
     node = Node(tmp_path)
     assert (node.once(left, then), node.runtime.remove_image.call_count) == (evicted, images)
     assert node.runtime.container_stats.called == (left != PLENTY)
+
+
+@pytest.mark.parametrize(
+    ("fields", "left", "cgroups", "evicted"),
+    [
+        ({}, PLENTY, {"all": {"limit": 500 << 20, "working_set": 399 << 20}}, []),
+        ({}, PLENTY, {"all": {"limit": 500 << 20, "working_set": 401 << 20}}, ["memory"]),
+        ({"enforceNodeAllocatable": []}, PLENTY, {"all": {"limit": 1, "working_set": 1}}, []),
+        ({}, NO_MEMORY, {"third": {"working_set": 100}}, ["third"]),
+        ({"evictionHard": {"pid.available": "30k"}}, PLENTY, {"third": {"threads": 700}}, ["third"]),
+        ({}, replace(PLENTY, inodes=0), {}, ["third"]),
+    ],
+)
+def test_each_signal_evicts_the_pod_that_uses_its_resource(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, fields: Any, left: Free, cgroups: Any, evicted: list[str]
+) -> None:
+    monkeypatch.setattr(accounting, "of_group", lambda path: cgroups.get(Path(path).name, {}))
+    node = Node(tmp_path, **fields)
+    node.add("third", pod(volumes=[{"name": "v", "emptyDir": {}}]))
+    (tmp_path / "pods/third/volumes/kubernetes.io~empty-dir/v/a/b").mkdir(parents=True)
+    assert node.once(left) == evicted
+
+
+def test_an_eviction_waits_one_pass_for_the_containers_of_finished_pods(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    node.reclaim_finished_pods = lambda: True
+    assert node.once(NO_DISK) == []
+    assert node.once(NO_DISK) == ["disk"]
 
 
 SOFT = {

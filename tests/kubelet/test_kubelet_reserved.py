@@ -83,11 +83,12 @@ def test_systemd_sets_the_limits_of_a_slice(tmp_path: Path, monkeypatch: pytest.
 @pytest.mark.parametrize(
     ("fields", "expected"),
     [
-        ({}, cgroups.Limits(3072, memory=7 << 30)),
+        ({}, cgroups.Limits(3072, memory=8 << 30)),
+        ({"systemReserved": {"memory": "512Mi"}}, cgroups.Limits(3072, memory=7680 << 20)),
         ({"enforceNodeAllocatable": []}, cgroups.Limits(4096, memory=8 << 30)),
         (
             {"kubeReserved": {"pid": 100}, "systemReserved": {"pid": "1k"}},
-            cgroups.Limits(3072, memory=7 << 30, pids=900),
+            cgroups.Limits(3072, memory=8 << 30, pids=900),
         ),
     ],
 )
