@@ -19,7 +19,7 @@ _SWITCHABLE = """
     ServiceAccountNodeAudienceRestriction StorageVersionHash StrictIPCIDRValidation
     StructuredAuthenticationConfigurationJWKSMetrics TokenRequestServiceAccountUIDValidation
     TranslateStreamCloseWebsocketRequests WatchList
-    APIServerIdentity DRAResourceClaimGranularStatusAuthorization
+    APIServerIdentity DRAResourceClaimGranularStatusAuthorization KubeletEnsureSecretPulledImages
 """
 SWITCHABLE = tuple(_SWITCHABLE.split())
 """These are on, and can be turned off (features.py). Most take effect in the API server alone."""
@@ -110,7 +110,6 @@ _ABSENT = {
     ),
     "DRAExtendedResource": "the scheduler refuses a pod that needs a class's `extendedResourceName`",
     "ResourceHealthStatus ResourceHealthStatusMessage": "a pod's status lacks the health of its devices",
-    "KubeletEnsureSecretPulledImages": "`imagePullCredentialsVerificationPolicy` can only be `NeverVerify`",
     "KubeletServiceAccountTokenForCredentialProviders": "the flags for credential providers are refused",
     "MemoryManager": "`memoryManagerPolicy` other than `None` is refused",
     "StructuredAuthenticationConfigurationEgressSelector": "`egressSelectorType` is refused",
@@ -145,7 +144,7 @@ _ON_SINCE = {
         ContainerRestartRules CSIServiceAccountTokenSecrets DeploymentReplicaSetTerminatingReplicas EnvFiles
         HostnameOverride HPAConfigurableTolerance ImageVolume KubeletCrashLoopBackOffMax
         MutableCSINodeAllocatableCount NominatedNodeNameForExpectation PodTopologyLabelsAdmission
-        StructuredAuthenticationConfigurationJWKSMetrics
+        KubeletEnsureSecretPulledImages StructuredAuthenticationConfigurationJWKSMetrics
     """,
     36: """
         ComponentFlagz ComponentStatusz ConstrainedImpersonation CRDObservedGenerationTracking

@@ -21,6 +21,7 @@ from apimachinery import objects as o
 from apimachinery.api import Node, Pod, Service
 from apimachinery.objects import AnyObject
 from apimachinery.qos import qos_class
+from componentbase import features
 from componentbase.clock import TimerClock
 from componentbase.log import V2
 from componentbase.tasks import Background
@@ -57,6 +58,7 @@ from kubelet.pods.static import is_static
 from kubelet.runtime.cache import RuntimeCache
 from kubelet.runtime.logfiles import LogFiles
 from kubelet.runtime.rates import Rates
+from kubelet.sync import pullrecords
 from kubelet.sync.actions import ActionRunner
 from kubelet.sync.admitting import Admitter
 from kubelet.sync.configuring import ConfigBuilder, termination_message_file
@@ -167,9 +169,7 @@ class Parts(ABC):
         self.plugin_manager = self._make_plugin_manager(self.csi) if self.csi else None
         self.volume_reconciler = self._make_volume_reconciler(self.csi) if self.csi else None
         self.volumes = self._make_volumes()
-        self.images = ImagePuller(
-            self.runtime, self.clock, config.parallel_pulls, config.pull_qps, config.pull_burst
-        )
+        self.images = self._make_image_puller(self.settings.root / pullrecords.FILE)
         self.probes = self.probes_type(
             self.runtime,
             self.clock,
@@ -256,7 +256,23 @@ class Parts(ABC):
             thresholds=configured_thresholds(config),
             hold=config.eviction_hold,
             images=images,
+            find_cgroup=self._find_cgroup if config.cgroups_per_qos else None,
             record_event=lambda reason, message: self.record_node_event("Warning", reason, message),
+        )
+
+    def _find_cgroup(self, pod: Pod | None) -> str:
+        """The path of a pod's cgroup; for None, that of all pods."""
+        root = self.node_facts.cgroup_root.rstrip("/")
+        name = f"{root}/kubepods" if pod is None else cgroup_parent(root, o.uid(pod), qos_class(pod))
+        return self.cgroup_driver.path(name)
+
+    def _make_image_puller(self, records_file: Path | None) -> ImagePuller:
+        config = self.settings.config
+        records = None
+        if config.pull_verification != "NeverVerify" and features.enabled("KubeletEnsureSecretPulledImages"):
+            records = pullrecords.PullRecords(records_file)
+        return ImagePuller(
+            self.runtime, self.clock, config.parallel_pulls, config.pull_qps, config.pull_burst, records
         )
 
     def _make_shutdown_manager(self) -> ShutdownManager:

@@ -122,7 +122,7 @@ def by_signal(check: Reader) -> Reader:
 def one_of(*choices: str) -> Reader:
     def read(value: Any) -> str:
         if value not in choices:
-            raise ValueError(f"{value!r} is not supported, only {' and '.join(choices)}")
+            raise ValueError(f"{value!r} is not supported, only {' and '.join(filter(None, choices))}")
         return str(value)
 
     return read
@@ -168,6 +168,9 @@ USED: Mapping[str, Field] = {
     "nodeStatusUpdateFrequency": Field("node_status_update", seconds()),
     "nodeStatusReportFrequency": Field("node_status_report", seconds()),
     "nodeLeaseDurationSeconds": Field("node_lease_seconds", number(0)),
+    "imagePullCredentialsVerificationPolicy": Field(
+        "pull_verification", one_of("", "NeverVerifyPreloadedImages", "NeverVerify")
+    ),
     "imageMinimumGCAge": Field("image_minimum_age", seconds()),
     "imageMaximumGCAge": Field("image_maximum_age", seconds()),
     "imageGCHighThresholdPercent": Field("image_gc_high", number(0, 100), True),
@@ -232,7 +235,6 @@ NONE = Only(("", None))
 EMPTY = Only(({}, [], None))
 FIXED: Mapping[str, Only] = {
     "tlsCurvePreferences": EMPTY,
-    "imagePullCredentialsVerificationPolicy": Only(("", "NeverVerify")),
     "preloadedImagesVerificationAllowlist": EMPTY,
     "enableContentionProfiling": Only((False,)),
     "enableProfilingHandler": Only((False,)),

@@ -118,6 +118,7 @@ class KubeletConfig:
     eviction_hold: float = 300.0
     image_gc_high: int = defaults.IMAGE_GC_HIGH
     image_gc_low: int = defaults.IMAGE_GC_LOW
+    pull_verification: str = "NeverVerifyPreloadedImages"
     image_minimum_age: float = defaults.IMAGE_MINIMUM_AGE
     image_maximum_age: float = 0.0
     allowed_sysctls: tuple[str, ...] = ()

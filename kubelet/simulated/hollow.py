@@ -35,6 +35,7 @@ from kubelet.pods.spec import known_containers
 from kubelet.runtime.logfiles import LogFiles
 from kubelet.sync.admitting import Admitter
 from kubelet.sync.configuring import ConfigBuilder, ContainerStart
+from kubelet.sync.images import ImagePuller
 from kubelet.sync.prober import Outcome, RunAction
 from kubelet.sync.resizing import Resizer
 from kubelet.sync.statuses import StatusManager
@@ -250,6 +251,9 @@ class HollowKubelet(Kubelet):
 
     def _make_resizer(self, admitter: Admitter, pod_dir: Callable[[str], Path] | None) -> Resizer:
         return super()._make_resizer(admitter, None)
+
+    def _make_image_puller(self, records_file: Path | None) -> ImagePuller:
+        return super()._make_image_puller(None)
 
     def _make_informers(self) -> tuple[PodSource, Informer[Service]]:
         return self._shared.slice_of(self.settings.node_name), self._shared.services

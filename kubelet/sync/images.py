@@ -17,6 +17,7 @@ from kubelet.objects.source import Objects
 from kubelet.pods.environment import ConfigError
 from kubelet.pods.facts import Waiting
 from kubelet.sync.keyring import credentials_for
+from kubelet.sync.pullrecords import ANYONE, PullRecords, proofs_of
 from ociimage.errors import BadImage
 from ociimage.reference import full_name, parse
 
@@ -80,15 +81,23 @@ class ImagePuller:
     """Pulls images to the node. Back-off is separate for each pod and image."""
 
     def __init__(
-        self, runtime: Runtime, clock: Clock, parallel: int | None = None, qps: int = 0, burst: int = 1
+        self,
+        runtime: Runtime,
+        clock: Clock,
+        parallel: int | None = None,
+        qps: int = 0,
+        burst: int = 1,
+        records: PullRecords | None = None,
     ) -> None:
         """At most `parallel` pulls run at once, and at most `qps` start in each second (0: no limit).
 
-        Without `parallel`, each pod can pull, so slow pulls hold up no other.
+        Without `parallel`, each pod can pull, so slow pulls hold up no other. Without `records`, each pod
+        can use each image that the node has.
         """
         self._bucket = TokenBucket(qps, max(1, burst), clock.monotonic()) if qps > 0 else None
         self._runtime = runtime
         self._clock = clock
+        self._records = records
         self._failures: dict[tuple[str, str], _Failure] = {}
         self._slots = asyncio.Semaphore(parallel) if parallel else contextlib.nullcontext()
 
@@ -110,14 +119,14 @@ class ImagePuller:
         """
         reference, policy = container["image"], pull_policy(container)
         try:
-            name = parse(reference)
+            parse(reference)
         except BadImage as why:
             text = f'Failed to apply default image tag "{reference}": '
             text += f'couldn\'t parse image name "{reference}": {why}'
             raise ImageError(Waiting("InvalidImageName", text), ("InspectFailed", text), RECHECK) from why
         try:
-            present = await self._runtime.image_status(reference)
-        except RuntimeFailure as error:
+            present = await self._find_usable(reference, secrets)
+        except (RuntimeFailure, OSError) as error:
             text = f'Failed to inspect image "{reference}": {error}'
             raise ImageError(Waiting("ImageInspectError", text), ("InspectFailed", text), 2.0) from error
         if present is not None and policy in ("IfNotPresent", "Never"):
@@ -128,7 +137,15 @@ class ImagePuller:
             raise ImageError(Waiting("ErrImageNeverPull", text), ("ErrImageNeverPull", text), INITIAL_BACKOFF)
         self._check_backoff((uid, reference))
         on_pull()
-        return await self._pull((uid, reference), credentials_for(name, secrets), sandbox)
+        return await self._pull((uid, reference), secrets, sandbox)
+
+    async def _find_usable(self, reference: str, secrets: Sequence[Secret]) -> pb.Image | None:
+        """The image, if the node has it and a pod with these secrets may use it."""
+        image = await self._runtime.image_status(reference)
+        if self._records is None:
+            return image
+        await self._records.load()
+        return image if image is not None and self._records.allows(image, reference, secrets) else None
 
     def _check_backoff(self, key: tuple[str, str]) -> None:
         """Raise `ImageError` if the last pull of this image failed a short time ago."""
@@ -139,7 +156,7 @@ class ImagePuller:
             raise ImageError(waiting, ("BackOff", text), min(RECHECK, failure.until - now))
 
     async def _pull(
-        self, key: tuple[str, str], credentials: Sequence[pb.AuthConfig], sandbox: pb.PodSandboxConfig
+        self, key: tuple[str, str], secrets: Sequence[Secret], sandbox: pb.PodSandboxConfig
     ) -> tuple[pb.Image, str]:
         reference, failure = key[1], self._failures.get(key)
         queued_at = self._clock.monotonic()
@@ -148,12 +165,9 @@ class ImagePuller:
                 if self._bucket is not None:
                     await self._clock.sleep(self._bucket.reserve(self._clock.monotonic()))
                 began = self._clock.monotonic()
-                await self._with_any(reference, credentials, sandbox)
+                image = await self._pull_and_record(reference, secrets, sandbox)
                 took = _format_seconds(self._clock.monotonic() - began)
-            image = await self._runtime.image_status(reference)
-            if image is None:
-                raise RuntimeFailure(f'image "{reference}" is missing right after its pull')
-        except RuntimeFailure as error:
+        except (RuntimeFailure, OSError) as error:
             delay = min(MAX_BACKOFF, failure.delay * 2 if failure else INITIAL_BACKOFF)
             self._failures[key] = _Failure(delay, self._clock.monotonic() + delay, str(error))
             text = f'Failed to pull image "{reference}": {error}'
@@ -163,17 +177,41 @@ class ImagePuller:
         text = f'Successfully pulled image "{reference}" in {times}. Image size: {image.size} bytes.'
         return image, text
 
+    async def _pull_and_record(
+        self, reference: str, secrets: Sequence[Secret], sandbox: pb.PodSandboxConfig
+    ) -> pb.Image:
+        """Pull an image, and record who may use it. Raises `RuntimeFailure`, OSError."""
+        records = self._records
+        credentials = credentials_for(parse(reference), secrets)
+        if records is None or not credentials:
+            image, _ = await self._with_any(reference, credentials, sandbox)
+            if records is not None and not records.allows(image, reference):
+                await records.record(image, reference, [ANYONE])
+            return image
+        public = await self._find_usable(reference, ())
+        gone = records.ids() - {image.id for image in await self._runtime.list_images()}
+        records.forget(gone)
+        async with records.intent(reference):
+            image, credential = await self._with_any(reference, credentials, sandbox)
+            if public is None or public.id != image.id:
+                await records.record(image, reference, proofs_of(reference, credential, secrets))
+        return image
+
     async def _with_any(
         self, reference: str, credentials: Sequence[pb.AuthConfig], sandbox: pb.PodSandboxConfig
-    ) -> None:
-        """Pull with each credential until one works. Raises `RuntimeFailure` with all their errors."""
+    ) -> tuple[pb.Image, pb.AuthConfig | None]:
+        """Pull with each credential until one works, and return that too. Raises `RuntimeFailure`."""
         message = []
         for credential in credentials or (None,):
             try:
                 await self._runtime.pull_image(reference, credential, sandbox)
-                return
             except RuntimeFailure as error:
                 message.append(str(error))
+                continue
+            image = await self._runtime.image_status(reference)
+            if image is None:
+                raise RuntimeFailure(f'image "{reference}" is missing right after its pull')
+            return image, credential
         different = list(dict.fromkeys(message))
         raise RuntimeFailure(different[0] if len(different) == 1 else f"[{', '.join(different)}]")
 

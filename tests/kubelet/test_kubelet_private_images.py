@@ -1,0 +1,99 @@
+"""A pod can use a private image on its node only with credentials that could pull it."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from componentbase.clock import RealClock
+from kubelet.cri.fake import FakeRuntime
+from kubelet.cri.interface import RuntimeFailure
+from kubelet.cri.pb import api_pb2 as pb
+from kubelet.sync.images import ImageError, ImagePuller
+from kubelet.sync.pullrecords import PullRecords
+
+IMAGE = "registry.test/shop:1"
+
+
+def secret(uid: str, password: str) -> dict[str, Any]:
+    config = json.dumps({"registry.test": {"username": "u", "password": password}})
+    data = {".dockercfg": base64.b64encode(config.encode()).decode()}
+    return {"metadata": {"uid": uid}, "type": "kubernetes.io/dockercfg", "data": data}
+
+
+OWNER = secret("first", "right")
+
+
+class Node(FakeRuntime):
+    """A runtime whose registry knows some passwords. Each `use` is made by a new kubelet."""
+
+    def __init__(self, folder: Path) -> None:
+        super().__init__(RealClock().now, pullable={IMAGE})
+        self.file = folder / "records.json"
+        self.passwords = {"right", "also right"}
+        self.stops_after_pull = False
+
+    async def pull_image(
+        self, reference: str, auth: pb.AuthConfig | None, sandbox: pb.PodSandboxConfig
+    ) -> str:
+        if (auth.password if auth else "") not in self.passwords:
+            raise RuntimeFailure("401 Unauthorized")
+        pulled = await super().pull_image(reference, auth, sandbox)
+        if self.stops_after_pull:
+            raise asyncio.CancelledError
+        return pulled
+
+    def use(self, *secrets: dict[str, Any], policy: str = "IfNotPresent", image: str = IMAGE) -> str:
+        puller = ImagePuller(self, RealClock(), records=PullRecords(self.file))
+        container = {"image": image, "imagePullPolicy": policy}
+        try:
+            _, text = asyncio.run(puller.ensure("pod", container, secrets, pb.PodSandboxConfig()))
+        except ImageError as error:
+            return error.waiting.reason
+        return "present" if "already present" in text else "pulled"
+
+
+@pytest.mark.parametrize(
+    ("secrets", "policy", "outcome"),
+    [
+        ([], "IfNotPresent", "ErrImagePull"),
+        ([], "Never", "ErrImageNeverPull"),
+        ([secret("second", "wrong")], "IfNotPresent", "ErrImagePull"),
+        ([secret("second", "right")], "Never", "present"),
+        ([secret("first", "rotated")], "IfNotPresent", "present"),
+        ([secret("second", "also right")], "IfNotPresent", "pulled"),
+    ],
+)
+def test_the_next_pod(tmp_path: Path, secrets: list[dict[str, Any]], policy: str, outcome: str) -> None:
+    node = Node(tmp_path)
+    assert node.use(secret("other", "wrong"), OWNER) == "pulled"
+    assert node.use(*secrets, policy=policy) == outcome
+    assert node.use(image=node.images[IMAGE].id) != "present"
+    assert "right" not in node.file.read_text()
+
+
+def test_a_loaded_image_stays_free(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    assert node.use(secret("second", "wrong")) == "ErrImagePull"
+    node.add_images([IMAGE])
+    assert [node.use(), node.use(OWNER, policy="Always"), node.use()] == ["present", "pulled", "present"]
+
+
+def test_one_anonymous_pull_frees_an_image(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    node.passwords.add("")
+    assert [node.use(OWNER), node.use(), node.use()] == ["pulled", "pulled", "present"]
+
+
+def test_a_kubelet_that_stops_before_its_record_frees_nothing(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    node.stops_after_pull = True
+    with pytest.raises(asyncio.CancelledError):
+        node.use(OWNER)
+    node.stops_after_pull = False
+    assert [node.use(), node.use(OWNER), node.use(OWNER)] == ["ErrImagePull", "pulled", "present"]
