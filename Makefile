@@ -69,8 +69,7 @@ THREE  := --forks 3
 FOUR   := --forks 4
 # Tests on a cluster mostly wait, so several clusters run at once. With CLUSTERS=0, pytest starts no workers.
 CLUSTERS ?= 2
-test-e2e test-bare: SPREAD := --forks $(CLUSTERS)
-test-drills test-released: SPREAD := -n $(CLUSTERS) --no-loadscope-reorder --dist loadgroup
+test-e2e test-bare test-drills test-released: SPREAD := --forks $(CLUSTERS)
 # The tests that need no cluster and run in CI.
 IN_CI  := --part quick --part medium
 

@@ -175,7 +175,7 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, obje
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     """List what was skipped, by reason. `make` collects the reasons of all its runs in a file."""
-    if forks.is_worker(terminalreporter.config):
+    if forks.worker_name():
         return  # the main process has the reports of all workers
     if warning := egress.warning():
         terminalreporter.write_line(warning, yellow=True)
@@ -268,7 +268,7 @@ def _no_egress(_refused_addresses: list[str]) -> Iterator[None]:
 
 def pytest_unconfigure(config: pytest.Config) -> None:
     """After `sudo make test`, the user can still run tests and remove the checkout."""
-    if SUDOER is None or forks.is_worker(config):
+    if SUDOER is None or forks.worker_name():
         return
     for cache in (config.rootpath / ".pytest_cache", config.rootpath / ".hypothesis"):
         invoker.give([cache, *cache.rglob("*")], SUDOER)

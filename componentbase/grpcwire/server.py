@@ -439,11 +439,6 @@ class Server:
         self._listeners.append(listener)
         return int(listener.sockets[0].getsockname()[1])
 
-    async def listen_on(self, sock: socket.socket) -> None:
-        """Accept connections on a Unix socket that listens. It is closed at shutdown."""
-        loop = asyncio.get_running_loop()
-        self._listeners.append(await loop.create_unix_server(lambda: _ServerProtocol(self), sock=sock))
-
     def spawn(self, work: Any) -> asyncio.Task[None]:
         """Start a task for a call."""
         return self._tasks.create_task(work)

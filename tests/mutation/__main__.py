@@ -20,6 +20,7 @@ PYTEST = ("-qq", "--part=quick", "--part=medium", "--assert=plain", "-p", "no:ca
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.mutation", description=__doc__)
     parser.add_argument("paths", nargs="*", help="only the files of scope.py whose paths start like this")
+    parser.add_argument("--since", metavar="COMMIT", help="only the lines that were added since this commit")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=200, help="the size of the sample; 0 for all mutants")
     parser.add_argument("--budget", type=float, default=30, help="seconds of tests for one mutant")
@@ -34,7 +35,10 @@ def main() -> int:
         os.execvpe(command[0], command, {**os.environ, "TMPDIR": "/tmp", "PYTHONHASHSEED": "0"})
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # process 1 has no default actions
     paths = scope.sources(options.paths)
+    added = scope.added_lines(options.since) if options.since else None
+    paths = [path for path in paths if added is None or path in added]
     found = [mutant for path in paths for mutant in mutants.find(path, Path(path).read_text())]
+    found = [mutant for mutant in found if added is None or mutant.line in added[mutant.path]]
     sample = mutants.draw(found, options.seed, options.count)
     print(f"seed {options.seed}: {len(sample)} of {len(found)} mutants in {len(paths)} files", flush=True)
     campaign = Campaign(sample, scope.sources(), STATE, options.budget)

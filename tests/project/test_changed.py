@@ -26,7 +26,8 @@ IMPORTS = (
         ("deploy/system/debs.py", "tests/released/test_*.py"),
         ("deploy/images/wget.sh", "tests/deploy/test_stock.py"),
         ("pki/DESIGN.md", "tests/project/test_*.py"),
-        ("Makefile", "tests/project/test_*.py"),
+        ("Makefile", "tests/**/test_*.py"),
+        ("hardway/drills/shipped/pod-crashes.yaml", "tests/**/test_*.py"),
     ],
 )
 def test_a_change_reaches(changed: str, reached: str) -> None:

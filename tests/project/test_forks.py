@@ -38,18 +38,41 @@ def test_fails():
 }
 
 
+def run_in_forks(folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, "-m", "pytest", "-q", "-p", "tests.support.forks", "--forks=2", *options]
+    environment = {**os.environ, "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
+
+
 def test_each_outcome_reaches_the_summary(tmp_path: Path) -> None:
     for name, text in FILES.items():
         (tmp_path / name).write_text(text)
-    command = [sys.executable, "-m", "pytest", "-q", "-p", "tests.support.forks", "--forks=2"]
-    environment = {**os.environ, "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-    done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
+    done = run_in_forks(tmp_path)
     assert (done.returncode, done.stderr) == (1, "")
     assert "2 failed, 6 passed, 1 skipped" in done.stdout
     assert done.stdout.count("Captured stdout call") == done.stdout.count("\nits own output\n") == 1
     assert "FAILED test_d.py::test_dies" in done.stdout
     processes = (tmp_path / "sessions").read_text().split()
     assert len(processes) == len(set(processes)) <= 2
+
+
+GROUPED = """
+import os, warnings, pytest
+
+@pytest.mark.parametrize("group", [pytest.param(name, marks=pytest.mark.fork_group(name)) for name in "xyz"])
+def test_notes_its_process(tmp_path, group):
+    (tmp_path / f"{group}-{os.getpid()}").touch()
+    warnings.warn("it is getting late", DeprecationWarning)
+"""
+
+
+def test_groups_stay_together_and_files_and_warnings_are_kept(tmp_path: Path) -> None:
+    for name in ("test_a.py", "test_b.py"):
+        (tmp_path / name).write_text(GROUPED)
+    done = run_in_forks(tmp_path, "--basetemp=base")
+    assert "6 passed, 6 warnings" in done.stdout and "it is getting late" in done.stdout
+    notes = {file.resolve() for file in tmp_path.glob("base/f?/*/?-*")}
+    assert (len(notes), len({file.name for file in notes})) == (6, 3)
 
 
 def test_a_forked_child_does_not_collect_the_garbage_of_its_parent() -> None:

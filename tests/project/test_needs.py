@@ -154,7 +154,7 @@ def test_up_names_at_once_what_a_plain_container_lacks() -> None:
 @pytest.mark.needs("root", "setpriv")
 def test_a_skip_in_a_worker_counts_once(tmp_path: Path) -> None:
     collected = tmp_path / "skips"
-    run = [sys.executable, "-m", "pytest", "-n", "1", f"--skips={collected}", f"--basetemp={tmp_path}/tmp"]
+    run = [sys.executable, "-m", "pytest", "--forks=1", f"--skips={collected}", f"--basetemp={tmp_path}/tmp"]
     one_test = ["tests/cloudcontroller/test_cloudcontroller_lab.py", "-k", "routes_are_made"]
     outside = {name: value for name, value in os.environ.items() if name != "CI"}
     subprocess.run([*IN_A_PLAIN_CONTAINER, *run, *one_test], cwd=needs.ROOT, env=outside, check=True)

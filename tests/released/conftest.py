@@ -38,7 +38,7 @@ def _point_to_busybox(tree: Path, busybox: Path) -> None:
 def pytest_itemcollected(item: pytest.Item) -> None:
     """The tests of one release run in one worker, so that it is built only once."""
     if hasattr(item, "callspec") and "release" in item.callspec.params:
-        item.add_marker(pytest.mark.xdist_group(item.callspec.params["release"]))
+        item.add_marker(pytest.mark.fork_group(item.callspec.params["release"]))
 
 
 @pytest.fixture(scope="session", params=RELEASES)

@@ -2,6 +2,7 @@
 
 The change is all that differs from the revision (HEAD), new files included. A test is reached if it imports
 a changed module, directly or not. Imports do not show which daemons a test starts as processes.
+A file that belongs to no module, such as a drill or a lock file, reaches all tests.
 """
 
 from __future__ import annotations
@@ -16,7 +17,8 @@ import grimp
 from tests.mutation.scope import PACKAGES
 from tests.support.needs import ROOT
 
-TESTS_OF_THE_PROJECT = Path("tests/project")  # they read the pages, the Makefile and the like
+TESTS_OF_THE_PROJECT = Path("tests/project")  # they read the pages
+LABS = Path("docs/labs")  # the product reads these pages
 
 
 def changed_files(revision: str) -> list[Path]:
@@ -40,9 +42,12 @@ def _tests_below(folder: Path) -> set[Path]:
 def reached_tests(files: Iterable[Path], graph: grimp.ImportGraph) -> list[Path]:
     modules, tests = set(), set()
     for file in files:
-        known = set() if file.suffix == ".md" else graph.modules.intersection(_modules_of(file))
-        if not known:
+        if file.suffix == ".md" and not file.is_relative_to(LABS):
             tests |= _tests_below(TESTS_OF_THE_PROJECT)
+            continue
+        known = graph.modules.intersection(_modules_of(file))
+        if not known:
+            return sorted(_tests_below(Path("tests")))
         modules = modules.union(known, *map(graph.find_downstream_modules, known))
     for module in modules:
         path = Path(*module.split(".")).with_suffix(".py")

@@ -1,7 +1,8 @@
 """`pytest --forks N`: collects the tests once, and then runs them in N forks.
 
 Each worker of pytest-xdist would collect all tests again, which costs more than half a minute of CPU time.
-A fork takes one file after another from a queue, and sends its reports to the main process.
+A fork takes one file after another from a queue, and sends its reports to the main process. Tests with
+the same mark `fork_group` are taken together instead, whatever their files are.
 
 The forks share what an import has computed. So a helper must not choose a port or a unique name then.
 """
@@ -12,16 +13,32 @@ import itertools
 import multiprocessing.connection
 import os
 import sys
+import warnings
 from collections.abc import Iterator, Sequence
 from multiprocessing.connection import Connection
 from pathlib import Path
+from typing import NamedTuple
 
 import pytest
 
 NUMBER_BYTES = 4
-IS_FORK = pytest.StashKey[bool]()
 FINISHED = "finished"  # the last message of a fork
 _worker_pid = os.getpid()
+_worker_name = ""
+
+
+class _Warning(NamedTuple):
+    """A warning of a test, as text. Its class may not exist in the main process."""
+
+    test: str
+    text: str
+    file: str
+    line: int
+
+
+def worker_name() -> str:
+    """The name of this fork, such as `f0`; "" outside of forks."""
+    return _worker_name
 
 
 def worker_pid() -> int:
@@ -29,9 +46,8 @@ def worker_pid() -> int:
     return _worker_pid
 
 
-def is_worker(config: pytest.Config) -> bool:
-    """True in a fork, and in a worker of pytest-xdist."""
-    return IS_FORK in config.stash or hasattr(config, "workerinput")
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "fork_group(name): one fork runs all tests with this name")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -46,16 +62,18 @@ def pytest_runtestloop(session: pytest.Session) -> bool | None:
         return None  # pytest's own loop
     files: dict[object, list[pytest.Item]] = {}
     for item in session.items:
-        files.setdefault(item.path, []).append(item)
+        group = item.get_closest_marker("fork_group")
+        files.setdefault(group.args[0] if group else item.path, []).append(item)
     queue = _queue_of_numbers(len(files))
     children: dict[Connection, int] = {}
     sys.stdout.flush()
-    for _ in range(forks):
+    temporary = session.config._tmp_path_factory.getbasetemp()  # the first call empties it
+    for number in range(forks):
         receiving, sending = multiprocessing.Pipe(duplex=False)
         if (pid := os.fork()) == 0:
             for connection in (receiving, *children):
                 connection.close()
-            _work(session, _taken(queue, list(files.values())), sending)
+            _work(session, _taken(queue, list(files.values())), sending, temporary / f"f{number}")
             return True  # the fork ends as any run of pytest does
         sending.close()
         children[receiving] = pid
@@ -96,12 +114,23 @@ class _Sender:
         config = self._config
         self._connection.send(config.hook.pytest_report_to_serializable(config=config, report=report))
 
+    def pytest_warning_recorded(
+        self, warning_message: warnings.WarningMessage, when: str, nodeid: str
+    ) -> None:
+        if when == "runtest":  # the main process has seen those of the collection
+            text = f"{warning_message.category.__name__}: {warning_message.message}"
+            self._connection.send(_Warning(nodeid, text, warning_message.filename, warning_message.lineno))
 
-def _work(session: pytest.Session, items: Iterator[pytest.Item], connection: Connection) -> None:
-    global _worker_pid
-    _worker_pid = os.getpid()
+
+def _work(
+    session: pytest.Session, items: Iterator[pytest.Item], connection: Connection, temporary: Path
+) -> None:
+    """Run tests in a fork, whose `tmp_path`s are below `temporary`."""
+    global _worker_pid, _worker_name
+    _worker_pid, _worker_name = os.getpid(), temporary.name
     config = session.config
-    config.stash[IS_FORK] = True
+    temporary.mkdir(mode=0o700)
+    config._tmp_path_factory._basetemp = temporary
     _leave_the_terminal(config)
     config.pluginmanager.register(_Sender(config, connection))
     with connection:
@@ -135,6 +164,15 @@ def _report(session: pytest.Session, connections: list[Connection], queue: int) 
                 del running[connection]
             elif isinstance(message, str):
                 running[connection] = message
+            elif isinstance(message, _Warning):
+                warning = warnings.WarningMessage(message.text, Warning, message.file, message.line)
+                about = {
+                    "warning_message": warning,
+                    "when": "runtest",
+                    "nodeid": message.test,
+                    "location": None,
+                }
+                config.hook.pytest_warning_recorded.call_historic(kwargs=about)
             else:
                 report = config.hook.pytest_report_from_serializable(config=config, data=message)
                 config.hook.pytest_runtest_logreport(report=report)

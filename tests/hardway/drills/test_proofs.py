@@ -22,6 +22,7 @@ from hardway.drills import catalogue, engine
 from hardway.drills.schema import Drill, load
 from tests.e2e.cluster import Cluster, run
 from tests.hardway.drills.examples import EXAMPLE
+from tests.support import forks
 
 pytestmark = [
     pytest.mark.drills,
@@ -41,7 +42,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """The default cluster, with objects of a user."""
     given = os.environ.get("HARDWAY_DRILL_STATE")
     state = Path(given).absolute() if given else tmp_path_factory.mktemp("drills") / "state"
-    name = f"drilled{os.environ.get('PYTEST_XDIST_WORKER', '')}"  # it decides the address
+    name = f"drilled{forks.worker_name()}"  # it decides the address
     made = Cluster(state / "topology.yaml", state)
     try:
         if not given:
@@ -130,13 +131,13 @@ def contained(
         pool.shutdown(cancel_futures=True)
 
 
-@pytest.mark.xdist_group("contained")  # their fixture proves all of them
+@pytest.mark.fork_group("contained")  # their fixture proves all of them
 @pytest.mark.parametrize("name", [name for name in DRILLS if name not in ALONE])
 def test_a_drill_in_its_namespace(contained: dict[str, Future[None]], name: str) -> None:
     contained[name].result()
 
 
-@pytest.mark.parametrize("name", ALONE)
+@pytest.mark.parametrize("name", [pytest.param(name, marks=pytest.mark.fork_group(name)) for name in ALONE])
 def test_a_drill_that_needs_the_whole_cluster(cluster: Cluster, name: str, tmp_path: Path) -> None:
     prove(cluster, DRILLS[name], tmp_path)
 

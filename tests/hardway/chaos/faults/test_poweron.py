@@ -29,7 +29,8 @@ def started(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, list[s
     def note(start: Start, group: list) -> None:
         units.update({host.name: [unit.name for unit in start.plan.units(host)] for host in group})
 
-    monkeypatch.setattr("deploy.plan.state.RUN", tmp_path)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("deploy.plan.state.RUN", Path("/proc/self/cwd"))  # a socket needs a short path
     monkeypatch.setattr(Start, "_group", note)
     monkeypatch.setattr(Plan, "make_certificates", Mock())
     topology = load(FILE)
