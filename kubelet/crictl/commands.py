@@ -16,14 +16,14 @@ from typing import NoReturn, TypeVar
 
 from google.protobuf.message import Message
 
-from componentbase import wellknown
+from componentbase import gotemplate, wellknown
 from componentbase.flags import parse_duration
 from componentbase.version import GIT_VERSION
 from kubelet.base import defaults
 from kubelet.cri.client import CriRuntime
 from kubelet.cri.interface import RuntimeFailure, Unavailable
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.crictl import create, settings, tables, templates, terminal
+from kubelet.crictl import create, settings, tables, terminal
 from kubelet.runtime import logs
 from kubelet.server import cri
 from ociimage.reference import full_name
@@ -202,7 +202,7 @@ def _statuses(found: Sequence[tuple[Message, Mapping[str, str]]], args: Argument
         print(tables.document(documents[0] if len(documents) == 1 else documents, args.output))
         return 0
     for document in documents:
-        print(templates.render(args.template, document))
+        print(gotemplate.render(args.template, document))
     return 0
 
 

@@ -13,10 +13,11 @@ from unittest.mock import AsyncMock, Mock, create_autospec
 
 import pytest
 
+from componentbase import gotemplate
 from kubelet.cri.client import CriRuntime
 from kubelet.cri.interface import RuntimeFailure
 from kubelet.cri.pb import api_pb2 as pb
-from kubelet.crictl import commands, tables, templates, terminal
+from kubelet.crictl import commands, tables, terminal
 from kubelet.embedded.runtime import EmbeddedRuntime
 from kubelet.server import cri
 from tests.kubelet import embedded
@@ -111,7 +112,7 @@ DOCUMENT = {"info": {"pid": 7, "env": ["A=1", "B=2"], "labels": {"a.b": "x"}, "n
     ],
 )
 def test_templates(template: str, expected: str) -> None:
-    assert templates.render(template, DOCUMENT) == expected
+    assert gotemplate.render(template, DOCUMENT) == expected
 
 
 @pytest.mark.parametrize(
@@ -125,12 +126,12 @@ def test_templates(template: str, expected: str) -> None:
 )
 def test_the_fault_of_a_template_is_named(template: str, words: str) -> None:
     with pytest.raises(ValueError, match=words):
-        templates.render(template, DOCUMENT)
+        gotemplate.render(template, DOCUMENT)
 
 
 def test_any_template_gives_text_or_a_value_error() -> None:
     words = [
-        *templates.FUNCTIONS,
+        *gotemplate.FUNCTIONS,
         *["range", "if", "with", "else", "end", "|", ".", ".info", ".info.env", "5", '"a"', '"', "$x", "-"],
     ]
     rng = random.Random(1)
@@ -138,7 +139,7 @@ def test_any_template_gives_text_or_a_value_error() -> None:
         actions = (" ".join(rng.choices(words, k=rng.randint(0, 3))) for _ in range(rng.randint(1, 3)))
         with contextlib.suppress(ValueError):
             assert isinstance(
-                templates.render("".join("{{" + text + "}}" for text in actions), DOCUMENT), str
+                gotemplate.render("".join("{{" + text + "}}" for text in actions), DOCUMENT), str
             )
 
 

@@ -1,4 +1,4 @@
-"""The part of Go's text/template that people give to `crictl --template`. Pure.
+"""The part of Go's text/template that people give to `crictl --template`, or write in a Corefile. Pure.
 
 It has fields, literals, pipes, `range`, `if`, `with` and `else`, and the functions of `FUNCTIONS`.
 Variables and parentheses are refused by name. Every error is a ValueError.
@@ -24,6 +24,13 @@ def _index(value: Any, *keys: Any) -> Any:
     return value
 
 
+def _parse_int(text: str, base: int, bits: int) -> int:
+    number = int(text, base)
+    if number < 0 or number.bit_length() > (bits or 64):
+        raise ValueError(f"template: error calling parseInt: {text} is out of range")
+    return number
+
+
 def _format(value: Any) -> str:
     """A value as Go prints it."""
     if value is None:
@@ -46,6 +53,7 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "lower": str.lower,
     "ne": lambda first, second: first != second,
     "not": lambda value: not value,
+    "parseInt": _parse_int,
     "println": lambda *values: " ".join(map(_format, values)) + "\n",
     "title": str.title,
     "upper": str.upper,
@@ -63,6 +71,26 @@ class _Action:
 
 
 def render(template: str, document: Any) -> str:
+    return "".join(_execute(_nodes_of(template), document))
+
+
+def names_in(template: str) -> set[str]:
+    """Check the syntax of a template, and return the fields and functions that it uses."""
+    words: set[str] = set()
+    nodes = _nodes_of(template)
+    while nodes:
+        node = nodes.pop()
+        if isinstance(node, _Action):
+            words.update(node.words)
+            nodes += [*node.body, *node.otherwise]
+    return {word for word in words if word != "|" and not _is_literal(word)}
+
+
+def _is_literal(word: str) -> bool:
+    return word.startswith('"') or word.isdecimal() or word in ("true", "false")
+
+
+def _nodes_of(template: str) -> list[str | _Action]:
     if len(template) > MAX_LENGTH:
         raise ValueError(f"template: longer than {MAX_LENGTH} characters")
     # The pieces are text and actions in turns.
@@ -70,7 +98,7 @@ def render(template: str, document: Any) -> str:
     nodes, closing = _parse(pieces)
     if closing:
         raise ValueError(f"template: unexpected {closing!r}")
-    return "".join(_execute(nodes, document))
+    return nodes
 
 
 def _parse(pieces: Iterator[tuple[int, str]]) -> tuple[list[str | _Action], str]:
@@ -149,7 +177,7 @@ def _evaluate_command(words: list[str], piped: list[Any], dot: Any) -> Any:
 
 
 def _evaluate_operand(word: str, dot: Any) -> Any:
-    if word.startswith('"') or word.isdecimal() or word in ("true", "false"):
+    if _is_literal(word):
         return json.loads(word)
     if not word.startswith("."):
         raise ValueError(f"template: not supported here: {word}")
