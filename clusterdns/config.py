@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from typing import Any
 
 from clusterdns.cache import CAPACITY
 from clusterdns.querylog import LogRule
 from clusterdns.records import DEFAULT_TTL
-from clusterdns.rewrite import NameRule
+from clusterdns.rewrite import Rule
 
 REVERSE = ("in-addr.arpa.", "ip6.arpa.")
 Zones = tuple[str, ...]
@@ -38,6 +39,7 @@ class Kubernetes:
     fallthrough: Zones = ()
     pods: str = "disabled"
     ttl: int = DEFAULT_TTL
+    endpoint_pod_names: bool = False
 
     @property
     def domains(self) -> list[str]:
@@ -56,6 +58,30 @@ class Hosts:
     ttl: int = 3600
     reload: float = 5.0
     reverse: bool = True
+
+
+@dataclass
+class Template:
+    """`patterns` are compiled expressions. The three sections have a Go template for each record."""
+
+    type: str
+    zones: Zones
+    patterns: list[Any] = field(default_factory=list)
+    answer: list[str] = field(default_factory=list)
+    authority: list[str] = field(default_factory=list)
+    additional: list[str] = field(default_factory=list)
+    rcode: str = "NOERROR"
+    fallthrough: Zones = ()
+
+
+@dataclass
+class ZoneFile:
+    """A file of the plugin `file`, which is read again every `reload` seconds."""
+
+    path: str
+    text: str
+    reload: float = 60.0
+    fallthrough: Zones = ()
 
 
 @dataclass
@@ -97,11 +123,13 @@ class Block:
     bind: tuple[str, ...] = ("0.0.0.0",)
     plugins: list[str] = field(default_factory=list)  # their names
     log: list[tuple[Zones, LogRule]] = field(default_factory=list)
-    rewrite: list[NameRule] = field(default_factory=list)
+    rewrite: list[Rule] = field(default_factory=list)
     cache_zones: Zones = ()
     cache: dict[str, Caching] = field(default_factory=dict)
+    templates: list[Template] = field(default_factory=list)
     hosts: Hosts | None = None
     kubernetes: Kubernetes | None = None
+    files: dict[str, ZoneFile] = field(default_factory=dict)  # by their zone
     on_loop: str = ""
     forward: list[Forward] = field(default_factory=list)
 

@@ -7,14 +7,17 @@ import ipaddress
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
 
 import re2
+from dnslib import QTYPE
 
-from clusterdns import caddyfile, querylog
+from clusterdns import caddyfile, querylog, template
 from clusterdns.caddyfile import CorefileError, Directive
-from clusterdns.config import Block, Caching, Forward, Hosts, Kubernetes, Zones, absolute
+from clusterdns.config import Block, Caching, Forward, Hosts, Kubernetes, Template, ZoneFile, Zones, absolute
 from clusterdns.forward import parse_upstream
-from clusterdns.rewrite import NameRule, Replacement
+from clusterdns.rewrite import NameRule, Replacement, Rule, TypeRule
 from componentbase.flags import parse_duration
 
 # The flag of each page, and its address if the plugin has no argument.
@@ -24,11 +27,43 @@ PAGES = {
     "prometheus": ("metrics-listen", "localhost:9153"),
 }
 ONCE = ("cache", "hosts", "kubernetes", "loop")
+MAX_ZONE_FILE = 256 * 1024  # characters
+RCODES = ("NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED", "NOTAUTH", "NOTZONE")
 _OTHER_PLUGINS = """
-    acl any auto autopath azure bufsize cancel chaos clouddns debug dns64 dnssec dnstap erratic etcd file
-    geoip grpc header k8s_external local metadata minimal multisocket nsid on pprof root route53 secondary
-    sign template timeouts tls trace transfer tsig view whoami
+    acl any auto azure chaos clouddns dns64 dnssec dnstap erratic etcd geoip grpc header k8s_external local
+    metadata nsid on pprof root route53 secondary sign tls trace transfer tsig view whoami
 """
+# Plugins and options that change no name's records. They are accepted, and a note says what holds instead.
+_TUNING_PLUGINS = {
+    "autopath": "clients try their search domains themselves",
+    "bufsize": "a response over UDP has at most 1232 bytes",
+    "cancel": "a forwarded query has a deadline anyway",
+    "debug": "the plugins `log` and `errors` show all there is",
+    "minimal": "additional records are left out only if they do not fit",
+    "multisocket": "each address has one socket",
+    "timeouts": "the timeouts are fixed",
+}
+_TUNING_OPTIONS = {
+    ("cache", "keepttl"): "the TTLs of a cached response count down",
+    ("cache", "prefetch"): "a response is fetched again when it has expired",
+    ("cache", "serve_stale"): "an expired response is never served",
+    ("cache", "servfail"): "failures are not cached",
+    ("errors", "consolidate"): "a repeated error is logged once in 10 seconds",
+    ("errors", "stacktrace"): "an error is logged in one line",
+    ("file", "reload_by_mtime"): "each change of the file counts",
+    ("file", "upstream"): "the target of a CNAME is always resolved",
+    ("forward", "expire"): "each query has a connection of its own",
+    ("forward", "max_connect_attempts"): "the attempts are fixed",
+    ("forward", "max_idle_conns"): "each query has a connection of its own",
+    ("forward", "read_timeout"): "the timeouts are fixed",
+    ("kubernetes", "apiserver_burst"): "the server only lists and watches",
+    ("kubernetes", "apiserver_max_inflight"): "the server only lists and watches",
+    ("kubernetes", "apiserver_qps"): "the server only lists and watches",
+    ("kubernetes", "startup_timeout"): "the server listens at once",
+    ("ready", "monitor"): "each request checks anew",
+    ("template", "ederror"): "a response has no extended error",
+    ("template", "upstream"): "the target of a CNAME is always resolved",
+}
 
 
 @dataclass
@@ -41,6 +76,7 @@ class Settings:
     source: list[Directive]
     flags: dict[str, str]
     blocks: list[Block] = field(default_factory=list, compare=False)
+    zone_files: list[ZoneFile] = field(default_factory=list)
     reload: float = 0.0
     notes: list[str] = field(default_factory=list)
     text: str = field(default="", compare=False)
@@ -101,12 +137,17 @@ class _BlockReader:
             **dict.fromkeys(("bind", "errors", "loadbalance", "loop", "reload"), self._without_options),
             **dict.fromkeys(PAGES, self._page),
             "cache": self._cache,
+            "file": self._file,
             "forward": self._forward,
             "hosts": self._hosts,
             "kubernetes": self._kubernetes,
             "log": self._log,
             "rewrite": self._rewrite,
+            "template": self._template,
         }
+        if self._name in _TUNING_PLUGINS:
+            self._note(_TUNING_PLUGINS[self._name])
+            return
         if self._name in _OTHER_PLUGINS.split():
             raise self._plugin.refused()
         if self._name not in readers:
@@ -124,16 +165,19 @@ class _BlockReader:
     def _options(self) -> Iterator[list[str]]:
         for option in self._plugin.block:
             self._line = option
-            yield option.words
+            if reason := _TUNING_OPTIONS.get((self._name, option.words[0])):
+                self._note(reason)
+            else:
+                yield option.words
         self._line = self._plugin
 
-    def _note(self, reason: str) -> None:
-        option = "" if self._line is self._plugin else f": {self._line.words[0]}"
+    def _note(self, reason: str, part: str = "") -> None:
+        option = "" if self._line is self._plugin else f": {part or self._line.words[0]}"
         self._result.notes.append(f"plugin/{self._name}{option} has no effect: {reason}")
 
     def _without_options(self) -> None:
-        if self._plugin.block:
-            raise self._plugin.block[0].refused()
+        if any(self._options()):
+            raise self._line.refused()
         match self._plugin.words:
             case ["errors"] | ["errors", "stdout"] | ["loadbalance"] | ["loadbalance", "round_robin"]:
                 pass  # its name in the list of plugins switches it on
@@ -181,6 +225,8 @@ class _BlockReader:
                     options.ttl = _number(seconds, 0, 3600)
                 case ["fallthrough", *zones]:
                     options.fallthrough = _zones(zones or ["."])
+                case ["endpoint_pod_names"]:
+                    options.endpoint_pod_names = True
                 case ["kubeconfig", file]:
                     self._set_flag("kubeconfig", file)
                 case _:
@@ -204,6 +250,47 @@ class _BlockReader:
                     raise ValueError(f"unknown property '{words[0]}': entries must precede fallthrough")
                 case _:
                     options.lines.append(" ".join(words))
+
+    def _template(self) -> None:
+        if len(self._arguments) < 2:
+            raise ValueError("Wrong argument count: it needs a class and a type")
+        query_class, kind, *zones = self._arguments
+        if query_class not in ("IN", "ANY"):
+            raise self._line.refused()
+        options = Template(_record_type(kind), _zones(zones) or self._block.zones)
+        for words in self._options():
+            match words:
+                case ["match", *patterns] if patterns:
+                    options.patterns += map(_expression, patterns)
+                case ["answer" | "authority" | "additional" as section, *records] if records:
+                    for record in records:
+                        template.check(record)
+                    getattr(options, section).extend(records)
+                case ["rcode", rcode] if rcode in RCODES:
+                    options.rcode = rcode
+                case ["fallthrough", *zones]:
+                    options.fallthrough = _zones(zones or ["."])
+                case _:
+                    raise self._line.refused()
+        options.patterns = options.patterns or [_expression(".*")]
+        self._block.templates.append(options)
+
+    def _file(self) -> None:
+        """The text becomes a part of the settings, so a change of it is a reload."""
+        if not self._arguments:
+            raise ValueError("Wrong argument count: it needs a file")
+        path, *origins = self._arguments
+        options = ZoneFile(path, _read_zone_file(path))
+        for words in self._options():
+            match words:
+                case ["reload", interval]:
+                    options.reload = parse_duration(interval)
+                case ["fallthrough", *zones]:
+                    options.fallthrough = _zones(zones or ["."])
+                case _:
+                    raise self._line.refused()
+        self._block.files |= dict.fromkeys(_zones(origins) or self._block.zones, options)
+        self._result.zone_files.append(options)
 
     def _forward(self) -> None:
         if len(self._arguments) < 2:
@@ -235,8 +322,9 @@ class _BlockReader:
                 options.max_fails = _number(count)
             case ["health_check", interval]:
                 options.health_check = max(0.01, parse_duration(interval))
-            case ["expire", _]:
-                self._note("each query has a connection of its own")
+            case ["health_check", interval, "no_rec" | "domain" as part, *_]:
+                self._forward_option(options, ["health_check", interval])
+                self._note("any response counts as healthy", part)
             case _:
                 raise self._line.refused()
 
@@ -252,34 +340,37 @@ class _BlockReader:
                     kinds[kind].disabled = _zones(zones or ["."])
                 case ["success" | "denial" as kind, capacity]:
                     kinds[kind].capacity = _number(capacity)
-                case ["success" | "denial" as kind, capacity, seconds]:
+                case ["success" | "denial" as kind, capacity, seconds, *least] if len(least) <= 1:
                     kinds[kind].capacity = _number(capacity)
                     kinds[kind].max_ttl = _number(seconds)
-                case ["prefetch", _, *_]:
-                    self._note("a response is fetched again when it has expired")
+                    if least and _number(least[0]):
+                        self._note("no response is kept longer than its own TTL", "the least TTL")
                 case _:
                     raise self._line.refused()
 
     def _log(self) -> None:
-        template = querylog.COMMON
+        line_format = querylog.COMMON
         if len(self._arguments) > 1 and "{" in self._arguments[-1]:
-            template = self._arguments.pop().replace("{common}", querylog.COMMON)
-            template = template.replace("{combined}", querylog.COMBINED)
-        if "{local}" in template:
+            line_format = self._arguments.pop().replace("{common}", querylog.COMMON)
+            line_format = line_format.replace("{combined}", querylog.COMBINED)
+        if "{local}" in line_format:
             raise ValueError("{local} is not supported by clusterdns")
         classes: list[str] = []
         for name, *values in self._options():
             if name != "class" or not values or not set(values) <= set(querylog.CLASSES):
                 raise self._line.refused()
             classes += values
-        rule = querylog.LogRule(template, tuple(classes or ["all"]))
+        rule = querylog.LogRule(line_format, tuple(classes or ["all"]))
         self._block.log.append((_zones(self._arguments or ["."]), rule))
 
     def _rewrite(self) -> None:
         """A rule may be spread over the lines of a block."""
         words = [*self._arguments, *(word for option in self._options() for word in option)]
         mode = words.pop(0) if words[:1] in (["stop"], ["continue"]) else "stop"
+        rule: Rule
         match words:
+            case ["type", old, new]:
+                rule = TypeRule(_record_type(old), _record_type(new))
             case ["name", old, new]:
                 rule = NameRule(_replacement("exact", old, new))
             case ["name", "exact" | "prefix" | "suffix" | "substring" | "regex" as kind, old, new, *answers]:
@@ -306,22 +397,41 @@ def _read_answers(rule: NameRule, words: list[str]) -> None:
 
 
 def _replacement(kind: str, old: str, new: str) -> Replacement:
-    """CoreDNS ends both texts with a dot, even a prefix.
-
-    Expressions are those of Go, which never backtrack.
-    """
+    """CoreDNS ends both texts with a dot, even a prefix."""
     new = new.lower().removesuffix(".") + "."
     if kind != "regex":
         return Replacement(kind, old.lower().removesuffix(".") + ".", new)
-    quiet = re2.Options()
-    quiet.log_errors = False
-    try:
-        compiled = re2.compile(old, quiet)
-    except re2.error:
-        raise ValueError(f"invalid regex matching pattern: {old}") from None
+    compiled = _expression(old)
     if len(set(re.findall(r"\{[0-9]+\}", new))) > compiled.groups:
         raise ValueError(f"{new} uses more subexpressions than {old} has")
     return Replacement(kind, old, new, compiled.search)
+
+
+def _expression(text: str) -> Any:
+    """Compile a regular expression. They are those of Go, which never backtrack."""
+    quiet = re2.Options()
+    quiet.log_errors = False
+    try:
+        return re2.compile(text, quiet)
+    except re2.error:
+        raise ValueError(f"invalid regex matching pattern: {text}") from None
+
+
+def _record_type(word: str) -> str:
+    if word.upper() not in QTYPE.reverse:
+        raise ValueError(f"invalid type {word[:200]!r}")
+    return word.upper()
+
+
+def _read_zone_file(path: str) -> str:
+    try:
+        with Path(path).open(encoding="utf-8-sig", errors="replace") as file:
+            text = file.read(MAX_ZONE_FILE + 1)
+    except OSError as error:
+        raise ValueError(f"cannot read {path}: {error.strerror}") from None
+    if len(text) > MAX_ZONE_FILE:
+        raise ValueError(f"{path} has more than {MAX_ZONE_FILE} characters")
+    return text
 
 
 def _zones(words: Sequence[str]) -> Zones:

@@ -19,6 +19,7 @@ from clusterdns.pages import MetricsPage, Page, ReadyPage
 from clusterdns.plugins import Chain
 from clusterdns.resolver import Resolver
 from clusterdns.server import serve
+from clusterdns.status import CorefileStatus
 from clusterdns.view import InformerView
 from componentbase import flags, listening, tasks, version
 from componentbase.http import server as http
@@ -43,11 +44,11 @@ class _Cluster(NamedTuple):
 
 
 @contextlib.asynccontextmanager
-async def running() -> AsyncIterator[Daemon]:
+async def running(corefile: CorefileStatus | None = None) -> AsyncIterator[Daemon]:
     """A daemon that serves nothing until it is configured. Errors are raised as a group."""
     metrics.build_info.labels(version.GIT_VERSION, "", "").set(1)
     async with asyncio.TaskGroup() as group:
-        daemon = Daemon(group)
+        daemon = Daemon(group, corefile)
         try:
             yield daemon
         except asyncio.CancelledError:
@@ -58,7 +59,8 @@ async def running() -> AsyncIterator[Daemon]:
 class Daemon:
     """Owns the tasks, each under a key that says what it serves."""
 
-    def __init__(self, group: asyncio.TaskGroup) -> None:
+    def __init__(self, group: asyncio.TaskGroup, corefile: CorefileStatus | None) -> None:
+        self._corefile = corefile
         self._group = group
         self._tasks: dict[object, asyncio.Task[None]] = {}
         self._views: dict[_Cluster, InformerView] = {}
@@ -70,8 +72,8 @@ class Daemon:
     async def configure(self, values: flags.Values, blocks: Sequence[config.Block]) -> None:
         """Serve these settings.
 
-        Raises OSError if a file, an address or the API server cannot be used. They may then be applied in
-        part, until the next call.
+        Raises OSError or ValueError if a file, an address or the API server cannot be used. They may then be
+        applied in part, until the next call.
         """
         cluster = _cluster_of(values, blocks)
         view = await self._view_of(cluster) if cluster else None
@@ -113,7 +115,7 @@ class Daemon:
         """By their plugin and address."""
         pages = {
             ("health", values.health_listen): Page("/health", lambda: not self._stopping),
-            ("ready", values.ready_listen): ReadyPage(self._wait_synced, self._is_ready),
+            ("ready", values.ready_listen): ReadyPage(self._wait_synced, self._is_ready, self._corefile),
             ("prometheus", values.metrics_listen): MetricsPage(),
         }
         return {(plugin, address): page for (plugin, address), page in pages.items() if address}
@@ -141,7 +143,7 @@ class Daemon:
         self._resolvers[address] = resolver
 
     async def _start(self, key: object, work: Callable[..., Awaitable[None]]) -> Any:
-        """Start a task unless it runs, and return what it reports. Raises the OSError that prevents it."""
+        """Start a task unless it runs, and return what it reports. Raises the error that prevents it."""
         if key in self._tasks:
             return None
         started: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
@@ -153,7 +155,7 @@ class Daemon:
         async def run() -> None:
             try:
                 await work(on_listening=report)
-            except OSError as error:
+            except (OSError, ValueError) as error:
                 if started.done():
                     raise
                 del self._tasks[key]

@@ -1,4 +1,4 @@
-"""The server's pages over HTTP: `/health`, `/ready` and `/metrics`."""
+"""The server's pages over HTTP: `/health`, `/ready`, `/corefile` and `/metrics`."""
 
 from __future__ import annotations
 
@@ -6,6 +6,9 @@ import contextlib
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+import orjson
+
+from clusterdns.status import CorefileStatus
 from componentbase import metrics
 from componentbase.health import respond
 
@@ -27,15 +30,28 @@ class Page:
 
 
 class ReadyPage(Page):
-    """`/ready`. It waits for the first lists, because a probe that fails returns a period later."""
+    """`/ready`. It waits for the first lists, because a probe that fails returns a period later.
+
+    Its port also has `/corefile`.
+    """
 
     SYNC_TIMEOUT = 4.5  # seconds; less than the timeout of the add-on's probe
 
-    def __init__(self, wait_synced: Callable[[float], Awaitable[None]], good: Callable[[], bool]) -> None:
+    def __init__(
+        self,
+        wait_synced: Callable[[float], Awaitable[None]],
+        good: Callable[[], bool],
+        corefile: CorefileStatus | None = None,
+    ) -> None:
         super().__init__("/ready", good)
+        self._corefile = corefile
         self._wait_synced = wait_synced
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
+        if scope["path"] == "/corefile" and self._corefile is not None:
+            body = {"error": self._corefile.error, "inForce": self._corefile.in_force}
+            await respond(send, 200, orjson.dumps(body), "application/json")
+            return
         with contextlib.suppress(TimeoutError):
             await self._wait_synced(self.SYNC_TIMEOUT)
         await super().__call__(scope, receive, send)

@@ -1,6 +1,6 @@
 """The plugins of one server block. Their order is that of CoreDNS, whatever the Corefile's order is:
 
-    rewrite -> cache -> hosts -> kubernetes -> loop -> forward
+    rewrite -> cache -> template -> hosts -> kubernetes -> file -> loop -> forward
 
 Each responds, or leaves the query to the next. Most queries need no waiting, and a task would cost more than
 they do. So a plugin returns a reply, or a function that fetches one.
@@ -16,11 +16,13 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from clusterdns import cache, config, metrics, rewrite, wire
+from clusterdns import cache, config, metrics, rewrite, template, wire
 from clusterdns.config import zone_of
 from clusterdns.forward import Forwarder, NoUpstream, TooManyQueries, upstreams_of
 from clusterdns.hosts import HostsTable
 from clusterdns.records import Records, Result, Status, View
+from clusterdns.zone import Zone
+from clusterdns.zonefile import ZoneError
 from componentbase.log import Limited
 
 log = logging.getLogger(__name__)
@@ -61,7 +63,10 @@ def then(outcome: Outcome, change: Callable[[Reply], Reply]) -> Outcome:
 
 
 class Chain:
-    """One server block at work. Making it reads resolv.conf. `version` grows when its hosts file changes."""
+    """One server block at work. `version` grows when its hosts file changes.
+
+    Making it reads resolv.conf, and raises OSError for a wrong zone file.
+    """
 
     def __init__(self, block: config.Block, view: View | None, ready: Callable[[], bool]) -> None:
         self.block = block
@@ -77,34 +82,61 @@ class Chain:
         self._records: dict[str, Records] = {}
         if view is not None and (options := block.kubernetes):
             self._records = {
-                zone: Records(view, zone, ttl=options.ttl, pods=options.pods) for zone in options.domains
+                zone: Records(
+                    view,
+                    zone,
+                    ttl=options.ttl,
+                    pods=options.pods,
+                    endpoint_pod_names=options.endpoint_pod_names,
+                )
+                for zone in options.domains
             }
+        self._zones = {origin: _zone_in(file, origin) for origin, file in block.files.items()}
         self._hosts: HostsTable | None = None
         self._hosts_text: str | None = None
         self.read_hosts()
 
     def resolve(self, query: wire.Query, lookup: Lookup) -> Outcome:
         """Raises BadQuery if a rewrite gives no valid name, or if a response cannot be parsed."""
-        rewritten = rewrite.rewrite(query.name.lower(), self.block.rewrite)
+        rewritten = rewrite.rewrite(query.name.lower(), query.type, self.block.rewrite)
         if rewritten is None:
             return self._after_rewrite(query, lookup)
-        name, answers = rewritten
+        name, kind, answers = rewritten
 
         def change_back(reply: Reply) -> Reply:
             names = partial(rewrite.apply_all, answers.names)
             values = partial(rewrite.apply_all, answers.values)
             return reply._replace(data=wire.with_names(query, reply.data, names, values))
 
-        return then(self._after_rewrite(wire.renamed(query, name), lookup), change_back)
+        return then(self._after_rewrite(wire.renamed(query, name, kind), lookup), change_back)
 
     def _after_rewrite(self, query: wire.Query, lookup: Lookup) -> Outcome:
         name = query.name.lower()
         outcome = (
-            self._from_hosts(query, name)
+            self._from_templates(query, lookup)
+            or self._from_hosts(query, name)
             or self._from_cluster(query, name, lookup)
+            or self._from_zones(query, name, lookup)
             or self._from_upstream(query, name)
         )
         return then(outcome, partial(self._with_capped_ttls, name))
+
+    # -- template and file -----------------------------------------------------------------------------------
+
+    def _from_templates(self, query: wire.Query, lookup: Lookup) -> Outcome | None:
+        try:
+            response = template.respond(self.block.templates, query)
+        except ValueError as error:
+            return self._error(query, "SERVFAIL", f"plugin/template: {error}")
+        return None if response is None else _completed(query, response, lookup, "template")
+
+    def _from_zones(self, query: wire.Query, name: str, lookup: Lookup) -> Outcome | None:
+        if not (origin := zone_of(name, self._zones)):
+            return None
+        response = self._zones[origin].resolve(name, query.type)
+        if response.rcode == "NXDOMAIN" and zone_of(name, self.block.files[origin].fallthrough):
+            return None
+        return _completed(query, response, lookup, "file")
 
     # -- hosts -----------------------------------------------------------------------------------------------
 
@@ -214,6 +246,27 @@ class Chain:
         if reply.plugin != "cache" and (kind := self._cached_kind(name, reply.data)):
             return reply._replace(data=cache.capped(reply.data, self.block.cache[kind].max_ttl))
         return reply
+
+
+def _zone_in(file: config.ZoneFile, origin: str) -> Zone:
+    try:
+        return Zone(origin, file.text)
+    except ZoneError as error:
+        raise OSError(f"{file.path}:{error.line} - Error during parsing: plugin/file: {error}") from None
+
+
+def _completed(query: wire.Query, response: wire.Response, lookup: Lookup, plugin: str) -> Outcome:
+    """Make the reply of `template` or `file`, with the records that its CNAME leads to."""
+    if not response.target:
+        return Reply(wire.pack(wire.message_of(query, response), query.limit), plugin, lasting=True)
+
+    def with_target(of_target: Reply) -> Reply:
+        rcode = wire.rcode_of(of_target.data)
+        fails_too = plugin == "file" and rcode in ("NXDOMAIN", "SERVFAIL")  # a template has its own rcode
+        whole = response._replace(rcode=rcode) if fails_too else response
+        return Reply(wire.pack(wire.message_of(query, whole, of_target.data), query.limit), plugin)
+
+    return then(lookup(wire.renamed(query, response.target)), with_target)
 
 
 def _with_target(query: wire.Query, alias: Result, of_target: Reply) -> Reply:

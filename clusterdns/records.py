@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple, Protocol
 
-from apimachinery.api import EndpointSlice, Service, ServiceSpec
+from apimachinery.api import Endpoint, EndpointSlice, Service, ServiceSpec
 from componentbase import wellknown
 
 Name = tuple[str, ...]
@@ -100,6 +100,7 @@ class Records:
     """Resolves the names of one cluster domain, such as `cluster.local`.
 
     `pods` decides which names of pods exist: none if "disabled", all if "insecure", or the "verified" ones.
+    With `endpoint_pod_names`, an endpoint without a hostname has the name of its pod.
     """
 
     def __init__(
@@ -109,7 +110,9 @@ class Records:
         *,
         ttl: int = DEFAULT_TTL,
         pods: str = "insecure",
+        endpoint_pod_names: bool = False,
     ) -> None:
+        self._endpoint_pod_names = endpoint_pod_names
         self._pods = pods
         self._view = view
         self._domain: Name = tuple(domain.strip(".").lower().split("."))
@@ -261,11 +264,15 @@ class Records:
                 if port.get("port")
             )
             yield from (
-                _Endpoint(address, (endpoint.get("hostname") or "").lower(), ports)
+                _Endpoint(address, self._hostname(endpoint), ports)
                 for endpoint in each.get("endpoints") or []
                 if (endpoint.get("conditions") or {}).get("ready", True) is not False
                 for address in endpoint.get("addresses") or []
             )
+
+    def _hostname(self, endpoint: Endpoint) -> str:
+        of_pod = (endpoint.get("targetRef") or {}).get("name") if self._endpoint_pod_names else ""
+        return (endpoint.get("hostname") or of_pod or "").lower()
 
     def _names_of(self, ip: str) -> list[str]:
         """The names of an address: its Service, or its endpoint."""
@@ -313,8 +320,7 @@ def _dashed(ip: str) -> str:
 
 
 def _undashed(label: str) -> str | None:
-    separators = (".",) if label.count("-") == 3 else (":",)
-    for separator in separators:
+    for separator in (".", ":"):
         try:
             return str(ipaddress.ip_address(label.replace("-", separator)))
         except ValueError:

@@ -1,4 +1,4 @@
-"""CoreDNS' `rewrite name`: another name is resolved, and names in the response may be changed back. Pure."""
+"""CoreDNS' `rewrite`: another name or type is resolved. Names in the response may be changed back. Pure."""
 
 from __future__ import annotations
 
@@ -64,26 +64,44 @@ class NameRule:
     answers: Answers = field(default_factory=Answers)
 
 
-def rewrite(name: str, rules: Iterable[NameRule]) -> tuple[str, Answers] | None:
-    """The name to resolve, and the changes for its response. None if no rule matches."""
+@dataclass
+class TypeRule:
+    old: str
+    new: str
+    stop: bool = True
+
+
+Rule = NameRule | TypeRule
+
+
+def rewrite(name: str, kind: str, rules: Iterable[Rule]) -> tuple[str, str, Answers] | None:
+    """The name and type to resolve, and the changes for the response. None if no rule matches."""
     answers = None
     for rule in rules:
-        question = rule.question
-        if (new := question.apply(name)) is None:
+        if isinstance(rule, TypeRule) and rule.old == kind:
+            answers = answers or Answers()
+            kind = rule.new
+        elif isinstance(rule, NameRule) and (new := rule.question.apply(name)) is not None:
+            answers = answers or Answers()
+            # The last change of the question is the first to be undone.
+            back = _way_back(rule, name, new)
+            answers.names[:0] = back + rule.answers.names
+            answers.values[:0] = back + rule.answers.values
+            name = new
+        else:
             continue
-        back = []
-        if rule.auto and question.kind == "suffix":
-            back.append(Replacement("suffix", question.new, question.old))
-        elif rule.auto or question.kind == "exact":
-            back.append(Replacement("zone", new, name))
-        # The last change of the question is the first to be undone.
-        answers = answers or Answers()
-        answers.names[:0] = back + rule.answers.names
-        answers.values[:0] = back + rule.answers.values
-        name = new
         if rule.stop:
             break
-    return None if answers is None else (name, answers)
+    return None if answers is None else (name, kind, answers)
+
+
+def _way_back(rule: NameRule, name: str, new: str) -> list[Replacement]:
+    question = rule.question
+    if rule.auto and question.kind == "suffix":
+        return [Replacement("suffix", question.new, question.old)]
+    if rule.auto or question.kind == "exact":
+        return [Replacement("zone", new, name)]
+    return []
 
 
 def apply_all(replacements: Iterable[Replacement], name: str) -> str:

@@ -35,8 +35,11 @@ def _owner(each: EndpointSlice) -> Iterable[str]:
 
 def _pod_address(pod: Pod) -> list[str]:
     metadata = pod["metadata"]
-    ip = (pod.get("status") or {}).get("podIP")
-    return [f"{metadata['namespace']}/{ip}"] if ip and not metadata.get("deletionTimestamp") else []
+    if metadata.get("deletionTimestamp"):
+        return []
+    status = pod.get("status") or {}
+    addresses = {status.get("podIP"), *(each["ip"] for each in status.get("podIPs") or ())}
+    return [f"{metadata['namespace']}/{ip}" for ip in addresses if ip]
 
 
 class InformerView:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 import dnslib
 from dnslib import QTYPE, RCODE, RR, DNSHeader, DNSRecord
@@ -44,6 +45,17 @@ class Query:
     @property
     def wants_dnssec(self) -> bool:
         return any(record.rtype == QTYPE.OPT and record.edns_do for record in self.message.ar)
+
+
+class Response(NamedTuple):
+    """The records of a template or a zone file. `target` is that of a CNAME which is still to be resolved."""
+
+    rcode: str = "NOERROR"
+    answers: Sequence[RR] = ()
+    authority: Sequence[RR] = ()
+    additional: Sequence[RR] = ()
+    target: str = ""
+    authoritative: bool = True
 
 
 def parse(data: bytes, *, tcp: bool = False) -> Query:
@@ -100,6 +112,19 @@ def respond(query: Query, result: Result) -> DNSRecord:
     return message
 
 
+def message_of(query: Query, response: Response, of_target: bytes = b"") -> DNSRecord:
+    """Make the message of a response, with the answers for its target. Raises BadQuery."""
+    message = _reply(query, getattr(RCODE, response.rcode), authoritative=response.authoritative)
+    message.add_answer(*response.answers)
+    message.add_auth(*response.authority)
+    message.add_ar(*response.additional)
+    if of_target:
+        rest = _parse_response(of_target)
+        message.header.tc = rest.header.tc
+        message.add_answer(*rest.rr)
+    return message
+
+
 def failure(query: Query, rcode: str) -> DNSRecord:
     """An empty response with this rcode, such as SERVFAIL or REFUSED."""
     return _reply(query, getattr(RCODE, rcode), authoritative=False)
@@ -131,9 +156,11 @@ def _parse_response(data: bytes) -> DNSRecord:
         raise BadQuery(None) from error
 
 
-def renamed(query: Query, name: str) -> Query:
-    """The same query for another name. Raises BadQuery if that is no valid name."""
+def renamed(query: Query, name: str, kind: str = "") -> Query:
+    """The same query for another name, and perhaps another type. Raises BadQuery if that is no valid name."""
     message = DNSRecord.parse(query.data)
+    if kind and kind != query.type:
+        message.q.qtype = getattr(QTYPE, kind)
     try:
         message.q.qname = name
         return parse(bytes(message.pack()), tcp=query.tcp)

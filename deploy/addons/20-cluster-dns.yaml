@@ -35,6 +35,39 @@ subjects:
     name: clusterdns
     namespace: kube-system
 ---
+# A refused Corefile is an event of its ConfigMap.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: system:clusterdns
+  namespace: kube-system
+  labels:
+    addonmanager.kubernetes.io/mode: Reconcile
+rules:
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [coredns]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [create, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: system:clusterdns
+  namespace: kube-system
+  labels:
+    addonmanager.kubernetes.io/mode: Reconcile
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: system:clusterdns
+subjects:
+  - kind: ServiceAccount
+    name: clusterdns
+    namespace: kube-system
+---
 # The name and the plugins are those of kubeadm. The mode EnsureExists keeps a user's edits.
 apiVersion: v1
 kind: ConfigMap
@@ -127,6 +160,8 @@ spec:
             - -conf=/etc/coredns/Corefile
             - -last-good=/var/lib/coredns/Corefile
             - -exit-on-loop=false
+            - -configmap=kube-system/coredns
+            - -default-domain=${CLUSTER_DOMAIN}
           volumeMounts:
             - {name: config-volume, mountPath: /etc/coredns, readOnly: true}
             - {name: last-good, mountPath: /var/lib/coredns}

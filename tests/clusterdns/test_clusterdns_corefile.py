@@ -40,15 +40,26 @@ def test_plugins_become_flags(plugins: str, expected: dict[str, object]) -> None
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        (server("rewrite type ANY HINFO"), "^2 - .*'rewrite type ANY HINFO' is not supported"),
+        (server("rewrite class CH IN"), "^2 - .*'rewrite class CH IN' is not supported"),
+        (server("rewrite type ANY NONE"), "invalid type 'NONE'"),
+        (server("template IN"), "Wrong argument count"),
+        (server("template CH TXT"), "'template CH TXT' is not supported"),
+        (server("template IN A { rcode FINE }"), "'rcode FINE'"),
+        (server('template IN A {\nanswer "{{ .Name }} A 192.0.2"\n}'), "^3 - .*4 octets"),
+        (server('template IN A { answer "{{ .Name } A 192.0.2.1" }'), "unclosed action"),
+        (server('template IN A { answer "a A {{ .Remote }}" }'), "'.Remote' is not supported"),
+        (server("file"), "Wrong argument count"),
+        (server("file /absent"), "^2 - .*cannot read /absent"),
+        (server("file /dev/zero"), "has more than"),
+        (server("k8s_external a.test"), "is not supported"),
         (server("rewrite name regex ( b"), "invalid regex"),
         (server("forward . tls://192.0.2.1"), "'forward . tls://192.0.2.1' is not supported"),
         (server("forward . nowhere"), "plugin/forward: 'nowhere'"),
-        (server("cache {\nserve_stale\n}"), "^3 - .*'serve_stale'"),
+        (server("cache {\nserve_old\n}"), "^3 - .*'serve_old'"),
         (server("cache {\nsuccess many\n}"), "^3 - .*plugin/cache: 'many' is not a number"),
         (server("reload 10s 5s 1s"), "'reload 10s 5s 1s'"),
         (server("bind"), "'bind'"),
-        (server("errors { stacktrace }"), "'stacktrace'"),
+        (server("errors { other }"), "'other'"),
         (server("forward ."), "Wrong argument count"),
         (server("forward . 192.0.2.1 { except }"), "'except'"),
         (server("health 8080"), "'health 8080'"),
@@ -83,6 +94,24 @@ def test_all_else_is_refused_with_its_line(text: str, message: str) -> None:
         corefile.settings(text)
 
 
+@pytest.mark.parametrize(
+    ("tuned", "plain", "note"),
+    [
+        ("autopath @kubernetes", "", "autopath"),
+        ("bufsize 512", "", "bufsize"),
+        ("debug", "", "debug"),
+        ("cache { serve_stale 1h }", "cache", "cache: serve_stale"),
+        ("cache { success 9 30 5 }", "cache { success 9 30 }", "cache: the least TTL"),
+        ('errors { consolidate 5m ".*" }', "errors", "errors: consolidate"),
+        ("forward . ::1 { health_check 1s no_rec }", "forward . ::1 { health_check 1s }", "forward: no_rec"),
+    ],
+)
+def test_tuning_is_accepted_with_a_note(tuned: str, plain: str, note: str) -> None:
+    found = corefile.settings(server(tuned))
+    assert found.blocks == corefile.settings(server(plain)).blocks
+    assert [each.partition(" has no effect: ")[0] for each in found.notes] == [f"plugin/{note}"]
+
+
 def test_a_wrong_file_stops_the_daemon_with_one_line(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
@@ -104,8 +133,8 @@ def test_the_options_of_a_block() -> None:
 
 def test_any_text_is_read_or_refused_with_a_line(tmp_path: Path) -> None:
     words = """{ } " "" # . a.b 1 -1 5s 10.0.0.0/9 ::1 [::1]:x (s) s {$X} {1} * \0 name regex answer
-        auto stop class ttl fallthrough except success disable lameduck reload import"""
-    plugins = "log hosts rewrite forward cache kubernetes bind health reload import"
+        auto stop class ttl fallthrough except success disable lameduck reload import ANY type match"""
+    plugins = "log hosts rewrite forward cache kubernetes bind health reload import template file errors"
     rng, accepted = random.Random(0), 0
     for _ in range(3000):
         lines = [" ".join(rng.choices(words.split(), k=rng.randrange(4))) for _ in range(2)]
@@ -153,6 +182,7 @@ def test_the_options_of_forward(options: str, field: str, expected: object) -> N
         ("hosts { fallthrough b.test }", "fallthrough", ("b.test.",)),
         ("kubernetes", "zones", ("a.test.",)),
         ("kubernetes", "pods", "disabled"),
+        ("kubernetes { endpoint_pod_names }", "endpoint_pod_names", True),
         ("kubernetes { ttl 0 }", "ttl", 0),
         ("kubernetes { ttl 3600 }", "ttl", 3600),
         ("kubernetes { fallthrough }", "fallthrough", (".",)),

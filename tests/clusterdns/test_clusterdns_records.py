@@ -37,6 +37,7 @@ def rendered(records: Iterable[Record]) -> list[str]:
         ("away.default.svc", "A", ["example.org"]),
         ("away.default.svc", "CNAME", ["example.org"]),
         ("10-200-0-77.default.pod", "A", ["10.200.0.77"]),
+        ("fd00-1--2.default.pod", "AAAA", ["fd00:1::2"]),
         ("fd00--5.default.pod", "AAAA", ["fd00::5"]),
         ("_http._tcp.web.default.svc", "SRV", ["0 100 80 web.default.svc.cluster.local"]),
         ("_metrics._tcp.web.default.svc", "SRV", ["0 100 9090 web.default.svc.cluster.local"]),
@@ -165,6 +166,14 @@ def test_reverse_names_of_version_six() -> None:
 
 def test_an_endpoint_behind_a_cluster_ip_has_its_own_name_too() -> None:
     assert rendered(lookup(f"10-200-0-9.web.default.svc.{ZONE}", "A").answers) == ["10.200.0.9"]
+
+
+@pytest.mark.parametrize(("by_pod", "label"), [(True, "db-x7"), (False, "10-200-0-7")])
+def test_an_endpoint_can_have_the_name_of_its_pod(by_pod: bool, label: str) -> None:
+    of_pod = endpoint("10.200.0.7") | {"targetRef": {"name": "db-x7"}}
+    view = Fixed([service("db", clusterIP="None")], [slice_of("db", of_pod)])
+    result = Records(view, endpoint_pod_names=by_pod).resolve(f"db.default.svc.{ZONE}", "SRV")
+    assert rendered(result.answers) == [f"0 100 8080 {label}.db.default.svc.{ZONE}"]
 
 
 def test_a_slice_of_names_silences_nobody() -> None:

@@ -207,8 +207,21 @@ def test_an_edit_of_the_corefile_takes_effect_by_itself(net: Net) -> None:
     try:
         address = net.inside("web")
         eventually("the new name", lambda: address in net.in_pod("client", "nslookup shop.test. || true"), 90)
+        use(before.replace("errors", "errorz"))
+        describe = ("-n", "kube-system", "describe", "configmap", "coredns")
+        eventually("an event names the line", lambda: "Corefile:2 - " in net.cluster.kubectl(*describe), 90)
     finally:
         use(before)
+
+    def is_loaded() -> bool:
+        pods = net.cluster.get("-n", "kube-system", "pods", "-l", "k8s-app=kube-dns")["items"]
+        paths = [
+            f"/api/v1/namespaces/kube-system/pods/{pod['metadata']['name']}:8181/proxy/corefile"
+            for pod in pods
+        ]
+        return not any(json.loads(net.cluster.kubectl("get", "--raw", path))["error"] for path in paths)
+
+    eventually("no pod refuses the file", is_loaded, 90)
 
 
 def test_the_trace_names_every_hop(net: Net) -> None:

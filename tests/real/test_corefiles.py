@@ -16,6 +16,7 @@ from dnslib import QTYPE, RCODE, DNSRecord
 from prometheus_client.parser import text_string_to_metric_families
 
 from hardway.testing import Namespace, eventually
+from tests.clusterdns import transcript
 from tests.programs.identity import assert_real_process
 from tests.support.ports import free_port
 
@@ -205,6 +206,15 @@ def test_the_usual_edits(hardway: Namespace, tmp_path: Path, tcp: bool) -> None:
     assert not differing, "\n".join(differing)
     assert all(seen["real"].values())
     assert (forwarded.count("e.corp.test. tcp"), forwarded.count("b.outside.test. udp")) == (2, 2)
+
+
+@pytest.mark.parametrize("side", PROGRAMS)
+def test_templates_zone_files_and_rewritten_types(side: str, tmp_path: Path) -> None:
+    (tmp_path / "Corefile").write_text(f'import "{transcript.FOLDER}/Corefile"')
+    with running(side, tmp_path / "Corefile", "corp.test", FOLDER=str(transcript.FOLDER)) as (port, _):
+        for question, expected in transcript.expected().items():
+            response = transcript.query_for(question).send("127.0.0.1", port, timeout=30)
+            assert transcript.summary(response) == expected, question
 
 
 @pytest.mark.parametrize("side", PROGRAMS)

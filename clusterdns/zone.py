@@ -1,0 +1,88 @@
+"""CoreDNS' `file`: looks names up in the records of one zone (RFC 1034, 4.3.2, and RFC 4592). Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from dnslib import QTYPE, RR
+
+from clusterdns import zonefile
+from clusterdns.records import MAX_CNAMES
+from clusterdns.wire import Response
+
+
+def _ancestors(name: str) -> list[str]:
+    """List a name and all names above it, the longest first."""
+    labels = name.split(".")
+    return [".".join(labels[start:]) or "." for start in range(len(labels))]
+
+
+class Zone:
+    """The records of a zone file. Making it raises ZoneError."""
+
+    def __init__(self, origin: str, text: str) -> None:
+        self._origin = origin
+        self._records: dict[str, list[RR]] = {}  # a name also exists if only names below it have records
+        self._soa: list[RR] = []
+        for record in zonefile.parse(text, origin):
+            for name in _ancestors(str(record.rname)):
+                self._records.setdefault(name, [])
+            self._records[str(record.rname)].append(record)
+            if record.rtype == QTYPE.SOA:
+                self._soa = [record]
+        if not self._soa:
+            raise zonefile.ZoneError(1, f"the file has no SOA record for origin {origin}")
+
+    def resolve(self, name: str, kind: str) -> Response:
+        """Answer a question about a name in this zone."""
+        if servers := self._delegation(name):
+            return Response(authority=servers, additional=self._glue(servers), authoritative=False)
+        source = self._source_of(name)
+        if source not in self._records:
+            return Response("NXDOMAIN", authority=self._soa)
+        found = self._of(source, "CNAME") or self._of(source, kind)
+        if not found:
+            return Response(authority=self._soa)
+        answers = [RR(name, each.rtype, ttl=each.ttl, rdata=each.rdata) for each in found]
+        target = "" if kind == "CNAME" else self._follow_aliases(answers, kind)
+        authority = [] if kind == "NS" else self._of(self._origin, "NS")
+        return Response("NOERROR", answers, authority, self._glue(answers), target)
+
+    def _of(self, name: str, kind: str) -> list[RR]:
+        return [each for each in self._records.get(name, ()) if QTYPE[each.rtype] == kind]
+
+    def _delegation(self, name: str) -> list[RR]:
+        """Return the servers of a zone below this one that has the name."""
+        for ancestor in reversed(_ancestors(name)):
+            if len(ancestor) > len(self._origin) and (servers := self._of(ancestor, "NS")):
+                return servers
+        return []
+
+    def _source_of(self, name: str) -> str:
+        """Return the name if it exists, or else the only wildcard that could stand for it."""
+        closest = next(each for each in _ancestors(name) if each in self._records)
+        return name if closest == name else f"*.{closest.lstrip('.')}"
+
+    def _follow_aliases(self, answers: list[RR], kind: str) -> str:
+        """Add the records that a CNAME leads to. Return a target that this file does not have, or ""."""
+        found = answers
+        for _ in range(MAX_CNAMES):
+            if not found or found[0].rtype != QTYPE.CNAME:
+                break
+            target = str(found[0].rdata.label)
+            if not self._records.get(target):
+                return target
+            found = self._of(target, "CNAME") or self._of(target, kind)
+            answers += found
+        return ""
+
+    def _glue(self, records: Iterable[RR]) -> list[RR]:
+        """Return the addresses of the servers that these records name."""
+        names = [
+            str(each.rdata.target if each.rtype == QTYPE.SRV else each.rdata.label)
+            for each in records
+            if each.rtype in (QTYPE.NS, QTYPE.MX, QTYPE.SRV)
+        ]
+        return [
+            each for name in dict.fromkeys(names) for each in (*self._of(name, "A"), *self._of(name, "AAAA"))
+        ]
