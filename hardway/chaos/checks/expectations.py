@@ -242,6 +242,8 @@ def _result(run: Run, check: str, meaning: str, outcome: Outcome) -> CheckResult
     if outcome.violations and not violations:
         seen = outcome.violations[0]
         return CheckResult(check, meaning, (), 0, why_not_judged=seen, cpu_shortage=shortages[seen])
+    if violations and (during := outcome.late.get(violations[0])):
+        return CheckResult(check, meaning, violations, outcome.judged, at=during.end)
     why_not = "" if outcome.judged or violations else outcome.why_none
     return CheckResult(check, meaning, violations, outcome.judged, why_not_judged=why_not)
 

@@ -41,8 +41,8 @@ class Period:
         return self.end - self.start
 
     @property
-    def causes(self) -> str:
-        return "; ".join(self.faults) or "without a fault"
+    def circumstances(self) -> str:
+        return f"during {'; '.join(self.faults)}" if self.faults else "without a fault"
 
 
 @dataclass(frozen=True)

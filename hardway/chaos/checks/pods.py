@@ -130,7 +130,7 @@ def pods_moved(run: Run, timeline: Timeline) -> Outcome:
             for gap in (part for each in not_whole for part in gaps.tried(attempts, each, longest_pause)):
                 if gap.seconds >= patience and _can_move(timeline, gap.start, patience):
                     text = f"the Deployment did not become whole without {worker} in {gap.seconds:.0f} s"
-                    late[f"{silence.causes}: {text}"] = gap
+                    late[f"{silence.circumstances}: {text}"] = gap
     reason = f"no node with a pod was lost for {patience:g} s while the rest of the cluster worked"
     return Outcome.of_deadlines(late, max(judged, len(late)), reason)
 

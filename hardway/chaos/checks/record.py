@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import shlex
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -125,6 +126,7 @@ class CheckResult:
     judged: int | None = None  # the number of cases, if the check counts them
     excused: int = 0  # further cases, in which Kubernetes promises nothing
     why_not_judged: str = ""  # why it had no case, or what it saw during `cpu_shortage`
+    at: float = math.inf  # the end of the time that its first violation is about, if that is known
     cpu_shortage: str = ""  # the measurement that explains all that came late
 
     @property

@@ -40,10 +40,12 @@ def service_continues(run: Run, timeline: Timeline) -> Outcome:
         if series := _worst_series(requests):
             period = timeline.during(series[0].period.start, series[-1].period.end)
             failed = sum(not each.responded for each in series)
+            explained = int(sum(each.risk for each in series))
             text = (
-                f"{period.causes}: no response from the Service on {worker} to {failed} of {len(series)} "
-                f"requests in {period.seconds:.1f} s, from {period.start - run.start:.1f} s on; "
-                f"the faults explain about {int(sum(each.risk for each in series))}"
+                f"{period.circumstances}: no response from the Service on {worker} "
+                f"to {failed} of {len(series)} requests in {period.seconds:.1f} s, "
+                f"from {period.start - run.start:.1f} s on; "
+                f"the faults explain {f'about {explained}' if explained else 'none'}"
             )
             late[text] = Interval(period.start, period.end)
             judged += failed

@@ -30,7 +30,7 @@ def writes_continue(run: Run, timeline: Timeline) -> Outcome:
             if window := _owed_write(run, timeline, part):
                 members = ", ".join(sorted(window.possible.quorum(timeline.hosts)))
                 text = (
-                    f"{window.causes}: no write was acknowledged in {window.seconds:.1f} s, from "
+                    f"{window.circumstances}: no write was acknowledged in {window.seconds:.1f} s, from "
                     f"{window.start - run.start:.1f} s on, though the faults left {members} a quorum"
                 )
                 late[text] = Interval(window.start, window.end)
@@ -106,7 +106,7 @@ def no_quorum_no_write(run: Run, timeline: Timeline) -> Outcome:
         meanwhile = timeline.during(call.invoked, call.returned)
         if not meanwhile.certain.can_commit(hosts):
             violations.append(
-                f"{meanwhile.causes}: {call.client} was acknowledged a write "
+                f"{meanwhile.circumstances}: {call.client} was acknowledged a write "
                 f"made at {call.invoked - run.start:.2f} s, while no member reached a majority"
             )
     attempts = run.etcd_attempts()

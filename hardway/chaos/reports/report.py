@@ -23,10 +23,10 @@ SHOWN = 30
 UNFOLDED_FAULTS = 8
 STYLE = """
 :root { color-scheme: light dark; --bg: #fff; --fg: #1c2126; --dim: #667; --rule: #d9dde3; --card: #f6f7f9;
-  --good: #2e9e63; --warn: #d9921a; --bad: #cf3b3b; --etcd: #2d6fd2; --api: #8a4fc9; --band: #cf3b3b14;
+  --good: #1c7d4a; --warn: #d9921a; --bad: #bb2d2d; --etcd: #2d6fd2; --api: #8a4fc9; --band: #cf3b3b14;
   --leader: #3d4652; --next-leader: #68727f; --fault: #f3c1bd; }
 @media (prefers-color-scheme: dark) { :root { --bg: #14171b; --fg: #e6e9ee; --dim: #98a1ad; --rule: #2c333c;
-  --card: #1b2026; --good: #3fae74; --warn: #d9a13f; --bad: #e06060; --etcd: #6aa3f5; --api: #b58af0;
+  --card: #1b2026; --good: #3fae74; --warn: #d9a13f; --bad: #ee7a7a; --etcd: #6aa3f5; --api: #b58af0;
   --band: #e0606022; --leader: #4d5866; --next-leader: #6b7685; --fault: #6b2f2f; } }
 body { background: var(--bg); color: var(--fg); font: 15px/1.5 system-ui, sans-serif; margin: 2rem auto;
   max-width: 66rem; padding: 0 1rem; }
@@ -255,12 +255,12 @@ def _log_link(run: Run) -> str:
 
 
 def _first_violation(run: Run, evaluation: Evaluation) -> Violation:
-    """The judges watch the run. The scenario's own checks come at its end."""
+    """The judges end a run. A check that does not know the time of its violation gets the run's end."""
     if run.simulated and run.simulated.violations:
         return run.simulated.violations[0]
     check = next(check for check in evaluation.results if not check.holds)
     end = max([run.start, run.end, *(strike.asked for strike in run.strikes)])
-    return Violation(check.check, check.violations[0], at=end)
+    return Violation(check.check, check.violations[0], at=min(check.at, end))
 
 
 def _failure(run: Run, evaluation: Evaluation) -> str:

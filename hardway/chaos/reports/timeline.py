@@ -192,7 +192,7 @@ class Picture:
         most = max(1, *(max(counts) for _, counts in series))
         for kind, counts in series:
             self.curve(counts[:-1] or counts, top, height, most, kind)
-        self.parts.append(_text(LEFT - 10, top + 14, f"to {most / self.bin:.0f}/s", "small", "end"))
+        self.parts.append(_text(LEFT - 10, top + 14, f"to {round(most / self.bin, 1):g}/s", "small", "end"))
 
     def curve(self, counts: Sequence[int], top: float, height: float, most: int, kind: str) -> None:
         points = [

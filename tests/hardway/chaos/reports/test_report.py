@@ -100,6 +100,12 @@ def test_a_fault_has_its_parameters_and_lasts_until_it_is_undone() -> None:
     assert re.findall(r"[\d.]+ s", row) == ["0.1 s", "5.0 s", "14.9 s", "20.0 s"]
 
 
+def test_an_outage_is_shown_at_its_own_time() -> None:
+    run = runs.good()
+    run.service.responses = [(at, worker, not 6 <= at <= 9) for at, worker, _ in run.service.responses]
+    assert "failed at 8.500 s" in report.page("lab", [(run, decide(run))])
+
+
 def test_no_run_no_picture() -> None:
     run = runs.good()
     run.start = run.end = 0.0
