@@ -15,7 +15,6 @@ FOLDER = f"{HOME}/kubernetes-the-hard-way"
 KUBERNETES, KUBELET, PROXY = "/var/lib/kubernetes", "/var/lib/kubelet", "/var/lib/kube-proxy"
 CNI_CONFIG, CNI_BIN = "/etc/cni/net.d", "/opt/cni/bin"
 USER_KUBECONFIG = f"{HOME}/.kube/config"
-BRIDGE_FILTER = "/proc/sys/net/bridge/bridge-nf-call-iptables"
 CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 WORKER = ("containerd", "kubelet", "kube-proxy")
 SHIM = "containerd-shim-runc-v2"
@@ -64,6 +63,7 @@ class Host:
     has_shim: bool = False  # containerd finds SHIM
     units: dict[str, Unit] = field(default_factory=dict)
     routes: dict[str, str] = field(default_factory=dict)  # destination -> gateway
+    sysctls: dict[str, str] = field(default_factory=dict)
     responses: dict[str, Response] = field(default_factory=dict)
 
 

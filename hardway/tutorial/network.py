@@ -6,8 +6,9 @@ import json
 from ipaddress import IPv4Network
 from typing import NamedTuple
 
+from hardway.probes.facts import HostFacts
+from hardway.probes.network import bridge_filter
 from hardway.tutorial.facts import (
-    BRIDGE_FILTER,
     CNI_BIN,
     CNI_CONFIG,
     MACHINES,
@@ -115,9 +116,8 @@ def pod_network(facts: Facts, node: str) -> None:
         raise file.wrong("has no subnet in `ipam`") from None
     if subnet != (wanted := machines(facts)[node].subnet):
         raise file.wrong(f"has the subnet {subnet!r}, but machines.txt gives {node} {wanted}")
-    if facts.hosts[node].texts.get(BRIDGE_FILTER, "").strip() == "0":
-        hint = "Pods then cannot reach a Service whose pod is on the same node."
-        raise Missing(node, "net.bridge.bridge-nf-call-iptables is 0", hint)
+    if finding := bridge_filter(HostFacts(node, sysctls=facts.hosts[node].sysctls, cni_text=file.text)):
+        raise Missing(node, finding.text, "Pods then cannot reach a Service whose pod is on the same node.")
 
 
 def routes(facts: Facts) -> None:

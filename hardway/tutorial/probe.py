@@ -23,6 +23,8 @@ from typing import Any
 from cryptography import x509
 
 from deploy.access.api import Api, APIError, Unreachable
+from deploy.hosts import inspection
+from hardway.probes.daemons import complaint
 from hardway.tutorial import facts
 from hardway.tutorial.facts import HOME, Host, Kubeconfig, Response, Unit
 from pki import kubeconfig
@@ -38,12 +40,11 @@ FOLDERS = (
     facts.CNI_BIN,
     "/usr/local/bin",
 )
-FILES = ("/etc/hosts", "/etc/containerd/config.toml", facts.USER_KUBECONFIG, facts.BRIDGE_FILTER)
+FILES = ("/etc/hosts", "/etc/containerd/config.toml", facts.USER_KUBECONFIG)
 PROPERTIES = (
     *("LoadState", "ActiveState", "SubState", "UnitFileState", "NeedDaemonReload", "FragmentPath"),
     *("ExecStart", "ExecMainStartTimestampMonotonic", "NRestarts"),
 )
-COMPLAINT = re.compile(r"^[EFW]\d{4} |error|fail|fatal|invalid|unknown|refused|denied|forbidden|cannot", re.I)
 IGNORED_LINE = re.compile(r"\.service:\d+: (Unknown key|Missing '=')")
 REVIEWS = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 PATHS = {
@@ -90,14 +91,10 @@ def _unit(name: str) -> Unit:
     newer = [str(each) for each in files if each.is_file() and each.stat().st_ctime > started]
     # Some programs print all their help after an error, so that may be far from the end.
     log = _run("journalctl", "--boot", "--output=cat", "--lines=500", f"_SYSTEMD_UNIT={name}.service")["body"]
-    lines = [line for line in str(log).splitlines() if line[:1].strip()]
-    complaints = [line for line in lines if COMPLAINT.search(line)]
-    if state["ActiveState"] != "active":
-        complaints = complaints or lines
     return Unit(
         state=state,
         argv=argv,
-        complaint="".join(complaints[-1:])[:400],
+        complaint=complaint(str(log).splitlines(), has_exited=state["ActiveState"] != "active"),
         ignored=_ignored_line(name, Path(state["FragmentPath"])),
         age=time.time() - started,
         newer=newer,
@@ -214,7 +211,10 @@ def probe(name: str, address: str, clients: str) -> Host:
     host = Host(name, address, socket.gethostname(), _working_folder() if name == facts.JUMPBOX else HOME)
     units = {facts.JUMPBOX: (), facts.SERVER: ("etcd", *facts.CONTROL_PLANE)}.get(name, facts.WORKER)
     host.units = {unit: _unit(unit) for unit in units}
-    host.routes = {each["dst"]: each.get("gateway", "") for each in _must("ip", "-json", "route")}
+    host.routes = {
+        each["dst"]: each.get("gateway", "") for each in inspection.routes() if "table" not in each
+    }
+    host.sysctls = inspection.sysctls()
     _read_files(host)
     if name in facts.NODES:
         host.has_shim = _has_shim(host.units["containerd"])

@@ -10,7 +10,6 @@ from typing import Any
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from hardway.tutorial.facts import (
-    BRIDGE_FILTER,
     CONTROL_PLANE,
     FOLDER,
     NODES,
@@ -89,9 +88,10 @@ def _node(name: str, made: dict[str, str]) -> Host:
         "/var/lib/kubelet/ca.crt": made["ca.crt"],
         **{f"/var/lib/kubelet/kubelet.{end}": made[f"{name}.{end}"] for end in ("crt", "key")},
         **{f"/opt/cni/bin/{plugin}": "" for plugin in ("bridge", "host-local", "loopback")},
-        "/etc/cni/net.d/10-bridge.conf": json.dumps({"ipam": {"ranges": [[{"subnet": SUBNETS[name]}]]}}),
+        "/etc/cni/net.d/10-bridge.conf": json.dumps(
+            {"type": "bridge", "ipam": {"ranges": [[{"subnet": SUBNETS[name]}]]}}
+        ),
         "/etc/containerd/config.toml": "",
-        BRIDGE_FILTER: "1\n",
     }
     users = {"/var/lib/kubelet/kubeconfig": name, "/var/lib/kube-proxy/kubeconfig": "kube-proxy"}
     return _host(name, texts, users, WORKER)

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from hardway.tutorial import chapters
-from hardway.tutorial.facts import BRIDGE_FILTER, FOLDER, Facts
+from hardway.tutorial.facts import FOLDER, Facts
 from pki.certs import Usage
 from tests.bare.reader import KEY, authority, certificate, finished, kubeconfig, listing
 
@@ -120,7 +120,7 @@ MISTAKES: list[tuple[int, Change, str]] = [
     (9, edit("node-0", BRIDGE, "}", ""), "is not JSON"),
     (9, lambda facts: setattr(facts.hosts["node-1"], "has_shim", False), "no program containerd-shim"),
     (9, drop("node-1", "/opt/cni/bin/loopback"), "loopback is missing"),
-    (9, edit("node-1", BRIDGE_FILTER, "1", "0"), "bridge-nf-call-iptables is 0"),
+    (9, put("node-1", "sysctls", "net.bridge.bridge-nf-call-iptables", "0"), "bridge-nf-call-iptables is 0"),
     (9, response("nodes", body=listing("node-0")), "node-1: the kubelet runs, but has not registered"),
     (9, response("nodes", body=listing("node-0", ready="False")), "not ready: no CNI"),
     (9, response("node-1", error="x509"), "cannot call the kubelet: x509"),
