@@ -179,6 +179,12 @@ def created_at(obj: AnyObject) -> float:
     return parse_time(meta(obj).get("creationTimestamp"))
 
 
+def changed_at(obj: AnyObject) -> float:
+    """Find the time of the last write to an object."""
+    writes = (parse_time(each.get("time")) for each in meta(obj).get("managedFields") or ())
+    return max([created_at(obj), *writes])
+
+
 # -- owners --------------------------------------------------------------------------------------------------
 
 

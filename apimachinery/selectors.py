@@ -13,6 +13,7 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 
 from apimachinery import field, meta
+from apimachinery import objects as o
 from apimachinery.errors import Cause, StatusError, bad_request
 
 IN, NOT_IN, EXISTS, NOT_EXISTS, GREATER, LESS = "in", "notin", "exists", "!", "gt", "lt"
@@ -374,3 +375,11 @@ def parse_field_selector(text: str) -> FieldSelector:
         operator = "!=" if parts.group(2) == "!=" else "="
         found.append(FieldRequirement(parts.group(1).strip(), operator, _unescape(parts.group(3), text)))
     return FieldSelector(tuple(found))
+
+
+def isolates(policy: o.AnyObject, pod: o.AnyObject, direction: str) -> bool:
+    """True if a NetworkPolicy selects a pod for `Ingress` or `Egress`."""
+    if o.spec(pod).get("hostNetwork") or o.namespace(policy) != o.namespace(pod):
+        return False
+    selector = label_selector_from(o.spec(policy).get("podSelector") or {})
+    return direction in o.spec(policy).get("policyTypes", ()) and selector.matches(o.labels(pod))

@@ -8,7 +8,9 @@ from __future__ import annotations
 import email.utils
 import http.client
 import json
+import socket
 import ssl
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 JSON = "application/json"
@@ -32,9 +34,21 @@ class Response(NamedTuple):
 class Connection:
     """A connection for one thread. It is kept between requests, and opened again after a failure."""
 
-    def __init__(self, host: str, port: int, tls: ssl.SSLContext, *, timeout: float, user_agent: str) -> None:
+    def __init__(
+        self,
+        host: str,
+        port: int,
+        tls: ssl.SSLContext,
+        *,
+        timeout: float,
+        user_agent: str,
+        token: str | None = None,
+        dial: Callable[[], socket.socket] | None = None,
+    ) -> None:
+        """`dial` opens the TCP connection, for a server in another network namespace."""
         self._https = http.client.HTTPSConnection(host, port, timeout=timeout, context=tls)
         self._user_agent = user_agent
+        self._tls, self._token, self._dial = tls, token, dial
 
     @property
     def is_open(self) -> bool:
@@ -45,11 +59,15 @@ class Connection:
     ) -> Response:
         """Send one request, once. Returns the response, whatever its status."""
         headers = {"Accept": accept, "User-Agent": self._user_agent}
+        if self._token:
+            headers["Authorization"] = f"Bearer {self._token}"
         content = None
         if body is not None:
             content = json.dumps(body).encode()
             headers["Content-Type"] = content_type
         try:
+            if self._dial and not self.is_open:
+                self._https.sock = self._tls.wrap_socket(self._dial(), server_hostname=self._https.host)
             self._https.request(method, path, content, headers)
             response = self._https.getresponse()
             text = response.read().decode(errors="replace")

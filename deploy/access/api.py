@@ -5,11 +5,12 @@ It blocks because `up` has a single thread and must not start an event loop befo
 
 from __future__ import annotations
 
+import socket
 import ssl
 import time
 import urllib.parse
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -78,6 +79,8 @@ class Api:
     _connection: blocking.Connection | None = None
     date: float = 0.0  # the server's time at its last response, in seconds since the epoch
     timeout: float = TIMEOUT
+    token: str | None = field(default=None, repr=False)
+    dial: Callable[[], socket.socket] | None = None  # for a server that only its own host reaches
 
     @classmethod
     def from_kubeconfig(cls, path: Path) -> Api:
@@ -85,6 +88,10 @@ class Api:
         config = load(path)
         url = urllib.parse.urlsplit(config.server)
         return cls(url.hostname or "", url.port or 443, tls_context(config))
+
+    def another(self) -> Api:
+        """Make a client with a connection of its own, for another thread."""
+        return replace(self, _connection=None)
 
     def request(
         self, method: str, path: str, body: object = None, content_type: str = "application/json"
@@ -95,7 +102,13 @@ class Api:
     def _exchange(self, method: str, path: str, body: object, content_type: str) -> blocking.Response:
         if self._connection is None:
             self._connection = blocking.Connection(
-                self.address, self.port, self.context, timeout=self.timeout, user_agent="hardway"
+                self.address,
+                self.port,
+                self.context,
+                timeout=self.timeout,
+                user_agent="hardway",
+                token=self.token,
+                dial=self.dial,
             )
         try:
             response = self._connection.request(method, path, body, content_type)

@@ -20,7 +20,7 @@ from deploy.topology import Host, Topology
 # A member responds to this read only with a quorum, and only once it has applied all acknowledged writes.
 SAVE = f"""
 {shlex.join(ETCDCTL)} --dial-timeout=4s --command-timeout=6s get --keys-only health >&2 ||
-  {{ echo "its member does not respond, or has no quorum" >&2; exit 1; }}
+  {{ echo "its member serves no read; see \\`hardway status\\`" >&2; exit 1; }}
 folder=$(mktemp -d) && trap 'rm -rf "$folder"' EXIT
 {shlex.join(ETCDCTL)} snapshot save "$folder/db" >&2 && cat "$folder/db"
 """

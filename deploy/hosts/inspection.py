@@ -6,6 +6,7 @@ ssh can send it to a machine.
 
 REQUEST is JSON. `attempts` lists `[source, address, port, name]`: a TCP connection, or with a name a DNS
 query. `pods` lists the addresses of pods to describe. `network` names a network namespace to enter first.
+With `address`, it refuses a host that lacks this address: the pods there would be those of another cluster.
 """
 
 from __future__ import annotations
@@ -244,6 +245,8 @@ def inspect(request: dict[str, Any]) -> dict[str, Any]:
     """Collect the facts of this host. Raises OSError."""
     if request["network"]:
         _enter(Path(request["network"]))
+    if request["address"] and request["address"] not in _addresses(OWN):
+        sys.exit(f"it does not have the address {request['address']}")
     groups = _processes_by_network()
     networks = {address: group for group in reversed(groups) for address in _addresses(group[0])}
     listeners, processes = _listeners(OWN), []

@@ -17,6 +17,7 @@ from deploy.machines import backup as on_machines
 from deploy.machines.up import Up
 from deploy.system import invoker
 from hardway.chaos import commands as chaos
+from hardway.cli import checks
 from hardway.cli.context import Context
 
 OPTIONAL = (*save.PARTS, save.UNREADABLE)
@@ -52,7 +53,12 @@ def restore_options(parser: argparse.ArgumentParser) -> None:
 def _save(context: Context, source: save.Source) -> int:
     file, without = context.arguments.file, set(context.arguments.without or ())
     with context.lock():  # `worker remove` would move volumes behind its back
-        about = save.save(source, file, without, print)
+        try:
+            about = save.save(source, file, without, print)
+        except archive.BackupError:
+            for problem in checks.inspector(context).expired():
+                raise archive.BackupError(f"backup: {problem.detail}. {problem.remedy}") from None
+            raise
     invoker.give_to_sudoer(file)
     parts = ", ".join(["objects", *(part for part in save.PARTS if part not in without)])
     size = file.stat().st_size / 1e6

@@ -3,24 +3,27 @@
 from __future__ import annotations
 
 import argparse
-import json
+import contextlib
+from collections.abc import Iterator
 from dataclasses import asdict
+from http import HTTPStatus
 
+from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.goals import Reporter
-from deploy.bringup import doctor
+from deploy.bringup import diagnostics, doctor, pressure
 from deploy.bringup.checkresult import CheckResult, render
 from deploy.machines import firewalls
-from deploy.machines.ssh import MachineError
-from deploy.machines.up import Up, ask, each
+from deploy.machines.up import Up, each
 from deploy.system import packages, provide
-from deploy.topology import Host
 from hardway.cli import output
 from hardway.cli.context import Context
-from hardway.status import quorum
-from hardway.status import report as status_report
-from hardway.status.bare import inspector
-from hardway.status.report import Report, Section
+from hardway.labs import solo
+from hardway.labs.solostatus import SoloInspector
+from hardway.status import bare
+from hardway.status.machines import MachineInspector
+from hardway.status.report import Inspector, Report
 
+MAX_CAUSES = 4
 EXIT_CODES = {"healthy": 0, "down": 3, "degraded": 4}  # of `status`; 3 is also that of `systemctl status`
 
 
@@ -30,71 +33,59 @@ def status(context: Context) -> int:
     data = {
         "name": found.name,
         "state": found.state,
+        "cause": found.cause or None,
         **sections,
-        "troubles": list(map(asdict, found.problems)),
+        "troubles": list(map(asdict, found.ranked)),
     }
     output.show(context.arguments, found.text(), data)
     return EXIT_CODES[found.state]
 
 
+def inspector(context: Context) -> Inspector:
+    """Choose the inspector for this kind of cluster."""
+    topology, state = context.topology, context.state
+    if topology.on_machines:
+        return MachineInspector(topology, state)
+    if solo.HOST in topology.hosts and topology.name == solo.CLUSTER:
+        return SoloInspector(topology, state)
+    return bare.inspector(topology, state)
+
+
 def report(context: Context) -> Report:
-    """Ask every part of a local cluster or of machines."""
-    looker = inspector(context.topology, context.state)
-    if not context.topology.on_machines:
-        return looker.report()
-    rows = units(context)
-    found = Report(context.topology.name, any(row[3] == "running" for row in rows))
-    found.sections.append(Section("units", ("HOST", "ADDRESS", "UNIT", "STATE", "RESTARTS", "PROBLEM"), rows))
-    for host, _, unit, state, _, lacking in rows:
-        if state == "running" and lacking:
-            found.problems.append(
-                CheckResult("units", False, f"{host}: {unit}: {lacking}", f"hardway logs {host} {unit}")
-            )
-    if found.is_up and context.admin_kubeconfig.exists():
-        looker.add_objects(found)
-    has_api = any(section.key == "nodes" for section in found.sections)
-    if found.is_up and not has_api and (problem := _lost_quorum_on_machines(context, rows)):
-        found.problems.append(problem)
-    return found
+    """Ask every part of the cluster."""
+    return inspector(context).report()
 
 
-def lost_quorum(context: Context) -> CheckResult | None:
-    """Ask the members of etcd. Call this only when the API does not work."""
+@contextlib.contextmanager
+def explained_api(context: Context) -> Iterator[Api]:
+    """Connect to the API. If it fails as a whole, the error names the cause and the cure."""
+    looker = inspector(context)
+    with contextlib.closing(looker.api()) as api:
+        try:
+            yield api
+        except (Unreachable, APIError) as error:
+            code = error.code if isinstance(error, APIError) else HTTPStatus.SERVICE_UNAVAILABLE
+            if code < HTTPStatus.INTERNAL_SERVER_ERROR and code != HTTPStatus.UNAUTHORIZED:
+                raise
+            lines = [
+                line
+                for each in looker.api_problems()[:MAX_CAUSES]
+                for line in (f"{each.detail}.", each.remedy)
+            ]
+            verb = "fails" if isinstance(error, APIError) else "does not respond"
+            cause = f"Cause: {lines[0]}" if lines else "`hardway status` shows what is down."
+            first = f"the API {verb} ({str(error).rstrip(': ')}). {cause}"
+            raise Unreachable("\n".join(filter(None, [first, *lines[1:], *machine_notes(context)]))) from None
+
+
+def machine_notes(context: Context) -> list[str]:
+    """One sentence for each way in which the machine holds a local cluster back."""
     if context.topology.on_machines:
-        return _lost_quorum_on_machines(context, units(context))
-    looker = inspector(context.topology, context.state)
-    return status_report.lost_quorum(looker.members(), looker.units())
-
-
-def _lost_quorum_on_machines(context: Context, rows: list[tuple[str, ...]]) -> CheckResult | None:
-    """There a member tells only whether it is healthy. A static pod has no row, and tells nothing."""
-    if context.topology.has_static_pods:
-        return None
-    members = {
-        host.name: quorum.Member(host.name, False, False) for host in context.topology.by_role("controller")
-    }
-    for host, _, unit, state, _, lacking in rows:
-        if unit == quorum.UNIT:
-            members[host] = quorum.Member(host, state == "running", state == "running" and not lacking, state)
-    return quorum.lost(list(members.values()))
-
-
-def units(context: Context) -> list[tuple[str, ...]]:
-    """One row for each unit of each host. It begins with host, address, unit and state."""
-    if not context.topology.on_machines:
-        return inspector(context.topology, context.state).units()
-    return [row for part in each(context.topology.hosts, _units_of) for row in part]
-
-
-def _units_of(host: Host) -> list[tuple[str, ...]]:
-    try:
-        found = json.loads(ask(host, "status"))
-    except MachineError as error:
-        return [(host.name, host.address, "-", "unknown", "", str(error))]
-    return [
-        (host.name, host.address, unit["name"], unit["SubState"], unit["NRestarts"], unit["lacking"])
-        for unit in found
-    ] or [(host.name, host.address, "-", "not installed", "", "")]
+        return []
+    state = context.state
+    disk = diagnostics.disk(state.root, diagnostics.free_space(state.root))
+    causes = [*([disk] if disk.fatal and not disk.ok else ()), *pressure.found(state.cgroup)]
+    return [f"The machine may be the cause: {each.detail}." for each in causes]
 
 
 def smoke_options(parser: argparse.ArgumentParser) -> None:

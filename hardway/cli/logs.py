@@ -12,8 +12,9 @@ from deploy.plan.units import TRACE_COLLECTOR
 from deploy.topology import Host
 from hardway.cli import hosts, namespaces, output
 from hardway.cli.context import Context
-from hardway.cli.why import KINDS, UNITS
+from hardway.cli.why import KINDS
 from hardway.observe import logfiles, mergedlogs
+from hardway.probes.daemons import OUR_NAMES
 
 
 class _LinesOrNamespace(argparse.Action):
@@ -113,8 +114,8 @@ def _hosts_and_unit(context: Context) -> tuple[tuple[Host, ...], str]:
     if arguments.host is None:
         return all_hosts, ""
     if arguments.unit:
-        return (context.host(),), UNITS.get(arguments.unit, arguments.unit)
-    unit = UNITS.get(arguments.host, arguments.host)
+        return (context.host(),), OUR_NAMES.get(arguments.unit, arguments.unit)
+    unit = OUR_NAMES.get(arguments.host, arguments.host)
     is_host = any(host.name == arguments.host for host in all_hosts)
     if not is_host and any(unit in logfiles.units_of(context.topology, host) for host in all_hosts):
         return all_hosts, unit

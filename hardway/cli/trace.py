@@ -5,14 +5,17 @@ from __future__ import annotations
 import argparse
 from collections.abc import Mapping
 
-from deploy.access.api import APIError, Unreachable
+from deploy.access.api import Api, APIError, Unreachable
 from deploy.gateway import urls
 from deploy.machines import roster
 from deploy.machines.ssh import MachineError, Remote
 from deploy.machines.up import each
 from deploy.topology import Host
-from hardway.cli import namespaces
+from hardway.cli import checks, namespaces
 from hardway.cli.context import Context
+from hardway.probes.snapshot import snapshot
+from hardway.trace.hops import Trace, TraceError
+from kubeproxy.family import IPV4, IPV6
 
 
 def trace_options(parser: argparse.ArgumentParser) -> None:
@@ -50,21 +53,39 @@ def trace_on_machines(context: Context) -> int:
 
 
 def _traced(context: Context, modes: Mapping[str, str]) -> int:
-    from hardway.trace import http
-    from hardway.trace import packet as tracing
-
-    arguments, admin = context.arguments, context.admin_kubeconfig
-    *sources, target = (
-        namespaces.qualified(end, arguments.namespace, tracing.KINDS) for end in arguments.ends
-    )
+    """Print the trace. Returns 0 if the packet arrives, or the request reaches a pod or a redirect."""
     try:
-        if "://" in target and len(sources) <= 1:
-            if arguments.ipv6:
-                raise tracing.TraceError("--ipv6 is not supported for a URL: the ingress has only IPv4")
-            asked = http.Asked.parse(target, arguments.method, arguments.header, *sources)
-            return http.trace(admin, context.topology, modes, urls.reachable(context.state), asked)
-        if len(sources) != 1 or arguments.header or arguments.method != "GET":
-            raise tracing.TraceError("give two ends, or a URL; --method and --header are only for a URL")
-        return tracing.trace(admin, context.topology, modes, sources[0], target, ipv6=arguments.ipv6)
-    except (tracing.TraceError, Unreachable, APIError) as error:
+        _check_arguments(context.arguments)
+        with checks.explained_api(context) as api:
+            found = _follow(context, api, modes)
+    except (TraceError, Unreachable, APIError) as error:
         raise ValueError(f"trace: {error}") from None
+    print(found)
+    return 0 if found.arrived else 1
+
+
+def _follow(context: Context, api: Api, modes: Mapping[str, str]) -> Trace:
+    from hardway.trace import http, observed, packet
+
+    arguments, topology, state = context.arguments, context.topology, context.state
+    *sources, target = (
+        namespaces.qualified(end, arguments.namespace, packet.KINDS) for end in arguments.ends
+    )
+    if "://" in target:
+        asked = http.Asked.parse(target, arguments.method, arguments.header, *sources)
+        return http.trace(api, topology, state, modes, urls.reachable(state), asked)
+    objects = snapshot(api)
+    model = packet.follow(
+        objects, topology, sources[0], target, modes, family=IPV6 if arguments.ipv6 else IPV4
+    )
+    return observed.check(topology, state, objects, model)
+
+
+def _check_arguments(arguments: argparse.Namespace) -> None:
+    """Raises TraceError."""
+    *sources, target = arguments.ends
+    if "://" in target and len(sources) <= 1:
+        if arguments.ipv6:
+            raise TraceError("--ipv6 is not supported for a URL: the ingress has only IPv4")
+    elif len(sources) != 1 or arguments.header or arguments.method != "GET":
+        raise TraceError("give two ends, or a URL; --method and --header are only for a URL")

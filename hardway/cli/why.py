@@ -4,17 +4,13 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-from collections.abc import Iterator
 from dataclasses import replace
-from http import HTTPStatus
 
 from apimachinery import objects as o
 from componentbase.tracing.objects import last_write
-from deploy import systemd
-from deploy.access.api import Api, APIError, Unreachable
+from deploy.access.api import Unreachable
 from deploy.access.host import HostAccess
 from deploy.addons import leftout
-from deploy.bringup import diagnostics, pressure
 from deploy.machines.remote import Machine
 from deploy.machines.ssh import MachineError
 from hardway.cli import checks, hosts, output
@@ -22,15 +18,14 @@ from hardway.cli.context import Context
 from hardway.develop import tracebacks
 from hardway.observe import waterfall
 from hardway.observe.traces import TRACE_ID, Traces
-from hardway.status.report import WORKS, Inspector
+from hardway.probes.daemons import OUR_NAMES
 from hardway.why import components, rules, scheduling
 from hardway.why import story as stories
 from hardway.why.chain import Explanation, Step
+from hardway.why.hosts import check as check_on_hosts
 from hardway.why.terminal import LOG_LINES, Reader, render, render_story
 from kubeclient import resources
 
-UNITS = {real: ours for ours, real in systemd.REAL_NAMES.items()}
-ON_HOSTS = ("Node", "Service")  # a daemon may fail them without a trace in the API
 # The parts of the cluster on which an object depends, by its kind.
 DEPENDS = {
     "Node": (leftout.NETWORK,),
@@ -57,77 +52,25 @@ def options(parser: argparse.ArgumentParser) -> None:
     output.options(parser)
 
 
-@contextlib.contextmanager
-def _reader(context: Context) -> Iterator[Reader]:
-    with contextlib.closing(Api.from_kubeconfig(context.admin_kubeconfig)) as api:
-        try:
-            yield Reader(api)
-        except Unreachable as error:
-            cause = str(error).rstrip(": ")
-            lines = [f"the API does not respond ({cause}).", *_machine(context), _way_to_the_api(context)]
-            raise Unreachable("\n".join(lines)) from None
-        except APIError as error:
-            if error.code >= HTTPStatus.INTERNAL_SERVER_ERROR and (cause := _lost_quorum(context)):
-                error.add_note(cause)
-            raise
-
-
-def _lost_quorum(context: Context) -> str:
-    """The cause and the way back, or nothing if etcd has a leader."""
-    problem = checks.lost_quorum(context)
-    return f"{problem.detail}.\n{problem.remedy}" if problem else ""
-
-
-def _machine(context: Context) -> list[str]:
-    """One sentence for each way in which the machine holds a local cluster back."""
-    if context.topology.on_machines:
-        return []
-    state = context.state
-    disk = diagnostics.disk(state.root, diagnostics.free_space(state.root))
-    causes = [*([disk] if disk.fatal and not disk.ok else ()), *pressure.found(state.cgroup)]
-    return [f"The machine may be the cause: {each.detail}." for each in causes]
-
-
-def _way_to_the_api(context: Context) -> str:
-    """Tell a broken balancer from API servers or an etcd that are down. Local ones can be asked directly."""
-    topology, general = context.topology, "`hardway status` shows what is down."
-    balancers = topology.by_role("balancer")
-    servers = (
-        Inspector(topology, context.state).apiservers() if balancers and not topology.on_machines else []
-    )
-    ready = [row[0] for row in servers if WORKS["apiservers"](row)]
-    if not ready and (cause := _lost_quorum(context)):
-        return cause
-    if not balancers:
-        return general
-    name = balancers[0].name
-    if topology.on_machines:
-        return f"Requests go through the balancer (haproxy on {name}). {general}"
-    if not ready:
-        return f"No API server is ready. {general}"
-    return (
-        f"The API server is ready on {', '.join(ready)}, so look at the balancer in front of it: "
-        f"`hardway logs {name} haproxy`, and /etc/haproxy/haproxy.cfg on {name}."
-    )
-
-
 def why(context: Context) -> int:
     arguments = context.arguments
     try:
-        with _reader(context) as reader:
+        with checks.explained_api(context) as api:
+            reader = Reader(api)
             obj, is_short = reader.find(arguments.object, arguments.namespace)
-            explanation = reader.ask(lambda cluster: rules.explain(cluster, obj))
+            explanation, examined = reader.ask(
+                lambda cluster: (rules.explain(cluster, obj), cluster.examined)
+            )
             logs = _logs(context, reader, explanation.chain[-1]) if explanation.chain else {}
+            explanation = check_on_hosts(checks.inspector(context), api, explanation, list(examined))
     except Unreachable as error:
         return _without_api(context, error)
     if bugs := _tracebacks(context, explanation):
         logs |= bugs
         explanation = _advise_traceback(explanation)
-    if explanation.state != "unhealthy" and obj["kind"] in ON_HOSTS:
-        explanation = replace(explanation, notes=[*explanation.notes, *_stopped_units(context)])
     explanation = replace(explanation, notes=[*explanation.notes, *_left_out(context, explanation)])
     if any(step.passing or step.silent for step in explanation.chain[-1:]):  # something is late, not wrong
-        explanation = replace(explanation, notes=[*explanation.notes, *_machine(context)])
+        explanation = replace(explanation, notes=[*explanation.notes, *checks.machine_notes(context)])
     refused = [
         step.obj for step in explanation.chain if step.by.daemon == components.SCHEDULER and step.words
     ]
@@ -158,6 +101,8 @@ def _without_api(context: Context, error: Unreachable) -> int:
 
 def _decision(context: Context, pod: str) -> str:
     topology = context.topology
+    if not context.admin_kubeconfig.exists():  # as in lab 00
+        raise scheduling.Unknown("nothing, since this cluster has no certificate to ask them with")
     controllers: list[HostAccess] = [
         Machine(host) if topology.on_machines else context.control(host)
         for host in topology.by_role("controller")
@@ -171,7 +116,7 @@ def _logs(context: Context, reader: Reader, cause: Step) -> dict[str, list[str]]
     for host in context.topology.hosts if cause.silent else ():
         if host.name == o.name(cause.obj) if cause.obj["kind"] == "Node" else host.role == "controller":
             with contextlib.suppress(OSError, MachineError):
-                unit = UNITS.get(cause.silent, cause.silent)
+                unit = OUR_NAMES.get(cause.silent, cause.silent)
                 logs[f"{cause.silent} on {host.name}"] = hosts.last_lines(context, host, unit, LOG_LINES)
     return {title: lines for title, lines in logs.items() if lines}
 
@@ -180,7 +125,7 @@ def _tracebacks(context: Context, explanation: Explanation) -> dict[str, list[st
     """Each daemon's last traceback that names an object of the chain, or shows a stall. By their titles."""
     objects = [explanation.obj, *(step.obj for step in explanation.chain)]
     names = {o.key(obj) for obj in objects}
-    daemons = {UNITS.get(step.by.daemon, step.by.daemon) for step in explanation.chain}
+    daemons = {OUR_NAMES.get(step.by.daemon, step.by.daemon) for step in explanation.chain}
     found = {}
     for instance, records in tracebacks.of_cluster(context.topology, context.state):
         for record in records:
@@ -208,7 +153,7 @@ def _left_out(context: Context, explanation: Explanation) -> list[str]:
     if not parts:
         return []
     with (
-        contextlib.closing(Api.from_kubeconfig(context.admin_kubeconfig)) as api,
+        contextlib.closing(checks.inspector(context).api()) as api,
         contextlib.suppress(Unreachable),
     ):
         found = leftout.find(context.topology, context.state, api, tuple(parts))
@@ -220,13 +165,6 @@ def _left_out(context: Context, explanation: Explanation) -> list[str]:
     return []
 
 
-def _stopped_units(context: Context) -> Iterator[str]:
-    for host, _, unit, state, *_ in checks.units(context):
-        if not WORKS["units"]((host, "", unit, state)):
-            what = f"Host {host}" if unit == "-" else f"{systemd.REAL_NAMES.get(unit, unit)} on {host}"
-            yield f"{what} does not run (its state is {state}); see `hardway status`."
-
-
 def story_options(parser: argparse.ArgumentParser) -> None:
     options(parser)
     parser.add_argument(
@@ -235,7 +173,8 @@ def story_options(parser: argparse.ArgumentParser) -> None:
 
 
 def story(context: Context) -> int:
-    with _reader(context) as reader:
+    with checks.explained_api(context) as api:
+        reader = Reader(api)
         obj, _ = reader.find(context.arguments.object, context.arguments.namespace)
         moments, notes = reader.ask(lambda cluster: (stories.tell(cluster, obj), cluster.notes))
     text = render_story(moments, notes)

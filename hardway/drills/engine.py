@@ -21,7 +21,6 @@ from hardway.drills import hostfiles, needs
 from hardway.drills.executor import Executor
 from hardway.drills.schema import Drill, DrillError
 from hardway.status.bare import inspector
-from hardway.status.report import WORKS
 
 NAMESPACE = "drill"
 LABEL = "hardway.dev/drill"
@@ -53,12 +52,8 @@ def health_problem(topology: Topology, state: State) -> str:
     report = inspector(topology, state).report()
     if report.state == "down":
         return "it is down"
-    for section in report.sections:
-        for row in section.rows:
-            if section.key in WORKS and not WORKS[section.key](row):
-                return f"{section.key}: {' '.join(cell for cell in row if cell not in ('', '-'))}"
-    if report.state != "healthy":
-        return "`hardway status` names the cause"
+    if report.cause:
+        return report.cause
     with _api(state) as api:
         lack = readiness.deployment_lacking(
             api, "kube-system", "coredns" if topology.is_bare else "clusterdns"

@@ -28,6 +28,7 @@ class Connection:
     target: End
     port: int = CLOSED_PORT
     name: str = ""  # for a DNS query
+    protocol: str = "tcp"
 
     @property
     def attempt(self) -> Attempt:
@@ -53,10 +54,6 @@ class Connection:
                 for finding in seen.listener(target, port):
                     return finding
         return self.explanation(seen, text) or Finding(Topic.CONNECTION, "", text)
-
-    @property
-    def protocol(self) -> str:
-        return "udp" if self.name else "tcp"
 
     def _service_ports(self, seen: Observation) -> Iterator[ServicePort]:
         for service in seen.objects.services_at(self.target.address):
@@ -116,7 +113,7 @@ def cluster_dns_query(topology: Topology, objects: Snapshot, source: End) -> Con
     if topology.is_bare or not objects.services_at(network.cluster_dns):  # there the user chooses the domain
         return None
     name = f"kubernetes.default.svc.{network.cluster_domain}"
-    return Connection(source, End("", network.cluster_dns), DNS_PORT, name)
+    return Connection(source, End("", network.cluster_dns), DNS_PORT, name, "udp")
 
 
 def _dns_cause(seen: Observation, query: Connection) -> Finding:

@@ -18,6 +18,7 @@ from hardway.develop import health
 from hardway.probes.facts import Finding, HostFacts, Topic
 
 COMPLAINT = re.compile(r"^[EFW]\d{4} |error|fail|fatal|invalid|unknown|refused|denied|forbidden|cannot", re.I)
+OUR_NAMES = {real: ours for ours, real in systemd.REAL_NAMES.items()}
 LOG_END = 1 << 15  # bytes
 LAST_LINES = 3
 STARTING = 5.0  # seconds in which a daemon opens its first port
@@ -68,7 +69,7 @@ def not_running(host: str, unit: str, unit_state: str, last_words: str = "") -> 
     cure = f"Run `hardway start {host} {unit}`."
     if last_words:
         text, cure = f"{text}: {last_words}", f"Read `hardway logs {host} {unit}`."
-    return Finding(Topic.DAEMON, host, text, cure, unit, fatal=host != ROUTER)
+    return Finding(Topic.DAEMON, host, text, cure, OUR_NAMES.get(unit, unit), fatal=host != ROUTER)
 
 
 def problems(state: State, host: str, units: Units, facts: HostFacts | None) -> Iterator[Finding]:

@@ -71,6 +71,7 @@ class Topic(enum.Enum):
     ROUTE = "route"
     SERVICE_RULES = "Service rules"
     POLICY_RULES = "policy rules"
+    LISTENER = "listener"
     CONNECTION = "connection"
     DNS = "DNS"
 

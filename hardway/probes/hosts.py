@@ -48,7 +48,10 @@ def inspect(topology: Topology, state: State, host: Host, request: Request | Non
     """Read the facts of one host. Raises NotInspected."""
     request = request or Request()
     network = ROUTER_NETNS if host.role == ROUTER else ""
-    argument = json.dumps({"attempts": request.attempts, "pods": request.pods, "network": network})
+    address = host.address if topology.on_machines else ""  # ssh may lead anywhere
+    argument = json.dumps(
+        {"attempts": request.attempts, "pods": request.pods, "network": network, "address": address}
+    )
     try:
         output = _run(topology, state, host, argument)
     except (TimeoutError, subprocess.TimeoutExpired):

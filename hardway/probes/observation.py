@@ -23,11 +23,6 @@ from kubeproxy.model import ServicePort, location_of, service_ports
 
 PROXY, POLICY_AGENT = "kubeproxy", "networkpolicy"
 MAPS = {"Ingress": policy.TO_PODS, "Egress": policy.FROM_PODS}
-START_AGENT = (
-    "Beside another proxy, start the policy agent there: "
-    f"`cp /etc/hardway/given/{POLICY_AGENT}.service /etc/systemd/system/; "
-    f"systemctl enable --now {POLICY_AGENT}`."
-)
 
 
 class End(NamedTuple):
@@ -126,6 +121,7 @@ class Observation:
             return
         for host in (start, end.host):
             if finding := network.route(self.facts, host, end.host, pods, end.address):
+                yield from network.links(self.facts[finding.host])  # a link takes its routes down with it
                 yield finding
 
     # -- rules
@@ -176,7 +172,7 @@ class Observation:
             yield Finding(topic, end.host, text, fatal=False)
         else:
             text = f"{name} is not enforced: the kernel has no rule that isolates pod {end.pod}"
-            cure = f"Our kube-proxy writes the rules again within 30 s. {START_AGENT}"
+            cure = "A policy agent that runs repairs this within 30 s. See docs/nodes.md#networkpolicies."
             yield self._blame(Finding(topic, end.host, text, cure), POLICY_AGENT, PROXY)
 
     def _outdated_policies(self, end: End, direction: str) -> Iterator[Finding]:
@@ -249,7 +245,7 @@ class Observation:
             text = f"nothing listens on {host_port(target.address, port)}"
             if target.pod:
                 text += f" in pod {target.pod}, which listens on {_listed(inside.listeners, 'no port')}"
-            yield Finding(Topic.CONNECTION, target.host, text, "Correct the port, or the program's address.")
+            yield Finding(Topic.LISTENER, target.host, text, "Correct the port, or the program's address.")
 
 
 def _listed(endpoints: Iterable[Endpoint], nothing: str = "no endpoint") -> str:

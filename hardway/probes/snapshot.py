@@ -113,11 +113,11 @@ class Snapshot:
 
     def isolating(self, pod: Pod, direction: str) -> list[NetworkPolicy]:
         """List the policies that select a pod for `Ingress` or `Egress`."""
-        return [policy for policy in self.policies if isolates(policy, pod, direction)]
+        return [policy for policy in self.policies if selectors.isolates(policy, pod, direction)]
 
     def is_settled(self, obj: AnyObject) -> bool:
         """True if the nodes have had time to follow the object's last change."""
-        return self.now - last_change(obj) > SETTLING
+        return self.now - o.changed_at(obj) > SETTLING
 
     def has_settled_endpoints(self, service: Service) -> bool:
         slices = self.slices(o.namespace(service), o.name(service))
@@ -125,20 +125,6 @@ class Snapshot:
 
     def is_new(self, node: Node) -> bool:
         return self.now - o.created_at(node) < JOINING
-
-
-def isolates(policy: AnyObject, pod: AnyObject, direction: str) -> bool:
-    """True if a policy selects a pod for `Ingress` or `Egress`."""
-    if o.spec(pod).get("hostNetwork") or o.namespace(policy) != o.namespace(pod):
-        return False
-    selector = selectors.label_selector_from(o.spec(policy).get("podSelector") or {})
-    return direction in o.spec(policy).get("policyTypes", ()) and selector.matches(o.labels(pod))
-
-
-def last_change(obj: AnyObject) -> float:
-    """Find the time of the last write to an object."""
-    writes = (o.parse_time(each.get("time")) for each in o.meta(obj).get("managedFields") or ())
-    return max([o.created_at(obj), *writes])
 
 
 def pod_addresses(pod: Pod) -> list[str]:

@@ -23,6 +23,8 @@ from hardway.probes.snapshot import Snapshot, snapshot
 from kubeproxy.family import FAMILIES, IPV4, IPFamily
 
 NEIGHBOURS = 7  # each host tries so many others, so that the work grows only with the number of hosts
+# Such a cause does not pass by itself, so it also counts for a pod or a Service that has just changed.
+LASTING = (Topic.HOST, Topic.SETTING, Topic.POD_RANGE, Topic.ROUTE, Topic.LISTENER)
 MAX_PODS = 10  # endpoints of one Service that are described
 
 
@@ -39,8 +41,12 @@ def observe(
     objects: Snapshot,
     tried: Iterable[Connection] = (),
     only: Collection[str] | None = None,
+    unsupervised: Sequence[Finding] = (),
 ) -> Observation:
-    """Inspect all hosts, or `only` some, and make these connections."""
+    """Inspect all hosts, or `only` some, and make these connections.
+
+    `unsupervised` are the findings on daemons that no supervisor of ours starts.
+    """
     chosen = hosts.all_hosts(topology)
     if topology.on_machines:
         chosen += roster.joined_among(topology, objects.nodes)
@@ -51,14 +57,15 @@ def observe(
     found = [daemons.host_down(name, cause) for name, cause in down.items()]
     for name, its_units in units.items():
         found += daemons.problems(state, name, its_units, facts.get(name))
-    return Observation(topology, objects, facts, missed | down, found)
+    return Observation(topology, objects, facts, missed | down, [*found, *unsupervised])
 
 
 def _requests(topology: Topology, objects: Snapshot, tried: Iterable[Connection]) -> dict[str, hosts.Request]:
     requests: dict[str, hosts.Request] = defaultdict(hosts.Request)
     unseen = Observation(topology, objects, {})
     for each in tried:
-        requests[each.source.host].attempts.append(each.attempt)
+        if each.protocol == "tcp" or each.name:  # any other packet would be data for its receiver
+            requests[each.source.host].attempts.append(each.attempt)
         for end in (each.source, *(end for end, _ in each.endpoints(unseen)[:MAX_PODS])):
             if end.address not in requests[end.host].pods:
                 requests[end.host].pods.append(end.address)
@@ -98,12 +105,18 @@ def confirmed(
     return found
 
 
-def survey(topology: Topology, state: State, api: Api | None, only: Collection[str] | None = None) -> Survey:
+def survey(
+    topology: Topology,
+    state: State,
+    api: Api | None,
+    only: Collection[str] | None = None,
+    unsupervised: Sequence[Finding] = (),
+) -> Survey:
     """Look at everything. Without an API, only the hosts are looked at. Raises Unreachable, APIError."""
     objects = snapshot(api) if api else Snapshot()
     tried = [*between_hosts(topology), *between_pods(topology, objects), *to_dns(topology, objects)]
     tried = [each for each in tried if only is None or each.target.host in ("", *only)]
-    seen = observe(topology, state, objects, tried, only)
+    seen = observe(topology, state, objects, tried, only, unsupervised)
 
     def judge(seen: Observation) -> Iterator[Finding]:
         yield from seen.daemons
@@ -113,10 +126,10 @@ def survey(topology: Topology, state: State, api: Api | None, only: Collection[s
         for rules in seen.rules.values() if seen.has_our_network and not topology.on_machines else ():
             yield from rules.firewalls()
 
-    return Survey(_one_of_each_kind(confirmed(api, seen, judge) if api else judge(seen)), seen)
+    return Survey(one_of_each_kind(confirmed(api, seen, judge) if api else judge(seen)), seen)
 
 
-def _one_of_each_kind(findings: Iterable[Finding]) -> list[Finding]:
+def one_of_each_kind(findings: Iterable[Finding]) -> list[Finding]:
     """Sort findings, and keep the first of each topic on a host. A flushed table breaks every Service."""
     first: dict[tuple[Topic, str, str], Finding] = {}
     for each in sorted(findings, key=lambda each: each.rank):
@@ -150,8 +163,8 @@ def clients(objects: Snapshot, family: IPFamily = IPV4) -> list[Pod]:
 
 
 def is_open(objects: Snapshot, pod: Pod) -> bool:
-    """True for a pod that no policy isolates, and that the nodes have had time to learn."""
-    return objects.is_settled(pod) and not any(objects.isolating(pod, direction) for direction in MAPS)
+    """True for a pod that no policy isolates."""
+    return not any(objects.isolating(pod, direction) for direction in MAPS)
 
 
 def between_pods(topology: Topology, objects: Snapshot) -> Iterator[Connection]:
@@ -159,14 +172,20 @@ def between_pods(topology: Topology, objects: Snapshot) -> Iterator[Connection]:
         yield from _ring([End.of(pod, family) for pod in clients(objects, family)])
 
 
+def is_dns_open(topology: Topology, objects: Snapshot) -> bool:
+    """False if a policy limits who may ask the DNS pods."""
+    services = objects.services_at(topology.network.cluster_dns)
+    return not any(
+        objects.isolating(pod, "Ingress") for each in services for pod in objects.pods_behind(each)
+    )
+
+
 def to_dns(topology: Topology, objects: Snapshot) -> Iterator[Connection]:
-    """Ask the cluster's DNS from each node. The newest pod asks too, since it shows the kubelet's setting."""
-    for service in objects.services_at(topology.network.cluster_dns):
-        if any(objects.isolating(pod, "Ingress") for pod in objects.pods_behind(service)):
-            return
-    for client in clients(objects):
+    """Ask the cluster's DNS from each node. Its newest pod asks, since it shows the kubelet's setting."""
+    for client in clients(objects) if is_dns_open(topology, objects) else ():
         pods = [pod for pod in objects.pods_on(client["spec"]["nodeName"]) if is_open(objects, pod)]
-        newest = connections.dns_query(topology, objects, max(pods, key=o.created_at))
+        asker = max(pods, key=lambda pod: (objects.is_settled(pod), o.created_at(pod)))
+        newest = connections.dns_query(topology, objects, asker)
         yield from filter(None, [newest or connections.cluster_dns_query(topology, objects, End.of(client))])
 
 
@@ -176,14 +195,24 @@ def to_dns(topology: Topology, objects: Snapshot) -> Iterator[Connection]:
 def failures(seen: Observation, tried: Iterable[Connection]) -> Iterator[Finding]:
     """Explain the connections that have failed, unless one of their ends is just changing."""
     for each in tried:
-        if each.has_failed(seen) and _is_steady(seen, each.source) and _is_steady(seen, each.target):
-            yield each.cause(seen)
+        ends = (each.source, each.target)
+        if each.has_failed(seen) and all(_pod_of(seen, end) for end in ends if end.pod):
+            cause = each.cause(seen)
+            if cause.topic in LASTING or all(is_steady(seen, end) for end in ends):
+                yield cause
 
 
-def _is_steady(seen: Observation, end: End) -> bool:
+def _pod_of(seen: Observation, end: End) -> Pod | None:
+    return next((pod for pod in seen.objects.pods_on(end.host) if o.key(pod) == end.pod), None)
+
+
+def is_steady(seen: Observation, end: End) -> bool:
+    """True if the nodes have had time to follow a pod and its policies, or a Service."""
     objects = seen.objects
     if end.pod:
-        return any(o.key(pod) == end.pod and objects.is_settled(pod) for pod in objects.pods_on(end.host))
+        pod = _pod_of(seen, end)
+        policies = [each for each in objects.policies if pod and o.namespace(each) == o.namespace(pod)]
+        return pod is not None and objects.is_settled(pod) and all(map(objects.is_settled, policies))
     services = objects.services_at(end.address or seen.topology.network.cluster_dns)
     return bool(end.host) or any(map(objects.has_settled_endpoints, services))
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import ssl
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from componentbase import tlsutil
 from deploy.access.control import HostDown
@@ -12,6 +13,8 @@ from deploy.bare import installed
 from deploy.bare.access import BareHost
 from deploy.plan.state import State
 from deploy.topology import Host, Topology
+from hardway.probes.daemons import real_name
+from hardway.probes.facts import Finding
 from hardway.status.report import Inspector, Row
 
 ETCD_FILES = ("ca.crt", "healthcheck-client.crt", "healthcheck-client.key")
@@ -32,6 +35,16 @@ class BareInspector(Inspector):
                 found = [("-", "down", "", "", str(error))]
             rows += [(host.name, host.address, *row) for row in found or [("-", "not installed", "", "", "")]]
         return rows
+
+    def unsupervised(self, units: Sequence[Row] | None = None) -> list[Finding]:
+        """Name the cures of bare hosts, which have no `hardway start`."""
+        return [
+            replace(
+                each,
+                cure=f"hardway logs {each.host} {real_name(each.unit)}" if each.unit else "hardway bare up",
+            )
+            for each in super().unsupervised(units)
+        ]
 
     def _services(self, host: Host) -> Iterator[Row]:
         for name, unit in BareHost(self.state, host.name).services(installed.DAEMONS).items():

@@ -1,4 +1,4 @@
-"""Finds the daemons that run and do not work: by their health endpoints, and by their logs."""
+"""Finds the daemons that run and do not work: by their health endpoints, leases and logs."""
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
+from apimachinery import objects as o
 from componentbase.log import one_line
-from deploy import systemd
 from deploy.access import probes
+from deploy.access.api import Api
 from deploy.access.control import Control, HostDown, Refused
 from deploy.bringup.checkresult import CheckResult
 from deploy.bringup.plan import Plan
@@ -18,9 +19,11 @@ from deploy.plan.state import State
 from deploy.topology import Topology
 from hardway.develop import daemons, health, tracebacks
 from hardway.develop.daemons import Instance
+from hardway.probes.daemons import OUR_NAMES, arguments, real_name
 
 TIMEOUT = 5.0
-_OUR_NAMES = {real: ours for ours, real in systemd.REAL_NAMES.items()}
+ELECTED = ("controllers", "scheduler")
+LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
 _WITH_OWN_SECTION = ("etcdlite", "apiserver")
 
 
@@ -28,7 +31,7 @@ def unhealthy(topology: Topology, state: State, running: Iterable[Instance]) -> 
     """Ask all at once, since each one that hangs takes the whole timeout."""
 
     def ask(instance: Instance) -> CheckResult | None:
-        name = _OUR_NAMES.get(instance.name, instance.name)
+        name = OUR_NAMES.get(instance.name, instance.name)
         if name not in health.CHECKS or name in _WITH_OWN_SECTION:
             return None
         argv: Sequence[str] = ()
@@ -59,6 +62,23 @@ def problem_of(control: Control, check: health.Check) -> str | None:
         return None
     failed = [line for line in body.decode(errors="replace").splitlines() if not line.startswith("[+]")]
     return one_line(f"{check.path} responds {code}: {' '.join(failed)[:160]}")
+
+
+def leaderless(state: State, api: Api, units: Sequence[Sequence[str]]) -> Iterator[CheckResult]:
+    """Find the daemons that have run long enough to take their lease, and have not. Raises as `api` does."""
+    leases = {o.name(each): each for each in api.get(LEASES)["items"]}
+    for host, _, unit, unit_state, age, *_ in units:
+        lease = leases.get(real_name(unit))
+        if unit not in ELECTED or unit_state != "running" or lease is None or not age.endswith("s"):
+            continue
+        # A new process first waits for the lease's whole duration.
+        patience = 2 * max(o.spec(lease).get("leaseDurationSeconds", 0), TIMEOUT)
+        silence = api.date - o.parse_time(o.spec(lease).get("renewTime"))
+        if min(float(age[:-1]), silence) > patience and "--leader-elect=false" not in arguments(
+            state, host, unit
+        ):
+            detail = f"{host}: {real_name(unit)} runs, but nobody has renewed its lease for {silence:.0f} s"
+            yield CheckResult("health", False, detail, f"hardway logs {host} {unit}")
 
 
 def exceptions(topology: Topology, state: State) -> Iterator[CheckResult]:

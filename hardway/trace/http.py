@@ -1,6 +1,7 @@
 """`hardway trace URL`: follows a request to the proxy, through the rule that takes it, and to a pod.
 
 The proxy is not asked. Its own compiler makes the rules from the API's objects. `follow` is pure.
+The connections to the proxy and from it are tried, as in any trace.
 """
 
 from __future__ import annotations
@@ -8,8 +9,6 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import partial
-from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
@@ -33,11 +32,12 @@ from controllers.ingress.plan import Plan, compute_plan
 from deploy.access.api import Api
 from deploy.gateway.services import HOST_PORT, ON_LOCALHOST
 from deploy.gateway.urls import Row
+from deploy.plan.state import State
 from deploy.topology import Topology
 from hardway.probes.snapshot import Snapshot, snapshot
-from hardway.trace import ingress
+from hardway.trace import ingress, observed
 from hardway.trace import packet as packets
-from hardway.trace.packet import Trace, TraceError
+from hardway.trace.hops import Trace, TraceError
 
 PROXY = "proxy"
 PORTS = {"http": 80, "https": 443}
@@ -128,7 +128,7 @@ class _Follower:
         """Add the hops to the proxy's pod. Returns its key, or "" if the request does not get there."""
         key, asked = f"{services.NAMESPACE}/{balancer.service}", self.asked
         pods = self.cache.endpoints(Upstream(key, frontend.port, f"{frontend.scheme}-{frontend.port}"))
-        pod = self.objects.pod_at(pods[0].partition(":")[0]) if pods else None
+        pod = self.objects.pod_at(pods[0].rpartition(":")[0].strip("[]")) if pods else None
         if pod is None:
             self.trace.add(
                 "proxy", "stop", f"Service {key}, which serves {balancer.serves}, has no ready pod"
@@ -136,13 +136,14 @@ class _Follower:
             return ""
         if asked.source:
             inner = self.connection(asked.source, f"svc/{key}:{frontend.port}")
-            self.trace.hops += inner.hops
+            self.trace.extend(inner)
             return o.key(pod) if inner.arrived else ""
         forward = ingress.forward(self.forwards, balancer, frontend, asked.server)
         if forward is None:
             self.trace.add("machine", "stop", f"port {frontend.port} of Service {key} is not open here")
             return ""
         _, address, port = forward["socket"]
+        self.trace.entrance = address, port
         if asked.server != address:
             known = forward["kind"] == ON_LOCALHOST
             how = "is" if known else "must resolve (/etc/hosts, or curl --resolve) to"
@@ -177,7 +178,7 @@ class _Follower:
             PROXY, "backend", f"{_named(backend)} has {', '.join(pods[:3])}{', ...' * (len(pods) > 3)}"
         )
         inner = self.connection(f"pod/{proxy}", pods[0])
-        self.trace.hops += inner.hops
+        self.trace.extend(inner)
         self.trace.arrived = inner.arrived
 
 
@@ -246,14 +247,22 @@ def follow(
 
 
 def trace(
-    admin: Path, topology: Topology, modes: Mapping[str, str], forwards: Sequence[Row], asked: Asked
-) -> int:
-    """Print the trace. Returns 0 if the request reaches a pod or a redirect, else 1.
+    api: Api,
+    topology: Topology,
+    state: State,
+    modes: Mapping[str, str],
+    forwards: Sequence[Row],
+    asked: Asked,
+) -> Trace:
+    """Trace a request, and try its connections. Raises TraceError, Unreachable, APIError, OSError."""
+    cache, objects = ingress.read(api), snapshot(api)
 
-    Raises TraceError, Unreachable, APIError, OSError.
-    """
-    with contextlib.closing(Api.from_kubeconfig(admin)) as api:
-        cache, objects = ingress.read(api), snapshot(api)
-    found = follow(cache, objects, partial(packets.follow, objects, topology, modes=modes), forwards, asked)
-    print(found)
-    return 0 if found.arrived else 1
+    def connection(source: str, target: str) -> Trace:
+        model = packets.follow(objects, topology, source, target, modes)
+        # The client knows the proxy by the URL, and not by the name of its Service.
+        return observed.check(topology, state, objects, model, resolves=False)
+
+    found = follow(cache, objects, connection, forwards, asked)
+    observed.check_entrance(found)
+    found.evidence.append("computed: what the proxy does with the request, since none was sent")
+    return found

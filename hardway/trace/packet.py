@@ -1,8 +1,7 @@
 """`hardway trace`: follows one connection from a pod to a service, a pod or a host, hop by hop.
 
-The kernel is not asked. The rules are compiled from the API's objects, with the compiler of the node's proxy,
-and a tracer walks them. So a trace shows what should happen. If the cluster behaves differently, it shows the
-hop to look at. `follow` is pure.
+This is the model. The rules are compiled from the API's objects, with the compiler of the node's proxy, and a
+tracer walks them. So `follow` is pure, and shows what should happen. `observed.py` then asks the kernels.
 """
 
 from __future__ import annotations
@@ -12,9 +11,8 @@ import ipaddress
 import re
 import socket
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
-from pathlib import Path
 from typing import NamedTuple
 
 import yaml
@@ -24,11 +22,11 @@ from apimachinery import objects as o
 from apimachinery.api import Pod, Service
 from apimachinery.objects import AnyObject
 from clusterdns.records import Records, Result, Status
-from deploy.access.api import Api
 from deploy.gateway.plan import INTERFACE, LINK_LOCAL
 from deploy.plan.state import State
 from deploy.topology import Topology
-from hardway.probes.snapshot import Snapshot, pod_addresses, snapshot
+from hardway.probes.snapshot import Snapshot, pod_addresses
+from hardway.trace.hops import Sent, Trace, TraceError
 from kubeproxy import iptables_compiler, policy
 from kubeproxy.compiler import Settings, compile_rules
 from kubeproxy.family import IPV4, IPV6, IPFamily, host_port
@@ -42,37 +40,9 @@ from kubeproxy.userspace import compiler as relays
 Resolve = Callable[[str], str]
 MAX_HOPS = 8
 """A packet that passes more nodes than this is in a loop."""
+MAX_ENDPOINTS = 10
+"""Of a Service with more endpoints, only so many ways are computed."""
 PROXY_CONFIG = "etc/kubernetes/kube-proxy-config.yaml"
-
-
-class TraceError(Exception):
-    """The trace cannot start: an end does not exist or is ambiguous, or a node has no rules."""
-
-
-class Hop(NamedTuple):
-    """One step of the packet: the place, the kind of step, and a description."""
-
-    where: str
-    step: str
-    detail: str
-
-
-@dataclass
-class Trace:
-    """The hops in order. `arrived` is true if the packet reached its target."""
-
-    hops: list[Hop] = field(default_factory=list)
-    arrived: bool = False
-
-    def add(self, where: str, step: str, detail: str) -> None:
-        self.hops.append(Hop(where, step, detail))
-
-    def __str__(self) -> str:
-        lines = [
-            f"{number:>2}  {hop.where:<24} {hop.step:<8} {hop.detail}"
-            for number, hop in enumerate(self.hops, 1)
-        ]
-        return "\n".join([*lines, "arrives" if self.arrived else "does not arrive"])
 
 
 class _End(NamedTuple):
@@ -108,6 +78,10 @@ class _Follower:
     resolve: Resolve = socket.gethostbyname
     family: IPFamily = IPV4
     trace: Trace = field(default_factory=Trace)
+    name: str = ""  # that the sender has resolved in the cluster's zone
+    choice: int = 0  # stands for the kernel's random number
+    choices: int = 1  # the number of endpoints among which a rule has chosen
+    compiled: dict[str, RuleSet] = field(default_factory=dict)
 
     # -- ends
 
@@ -180,7 +154,7 @@ class _Follower:
             (each for each in ports if end.port in ("", str(each["port"]), each.get("name") or "")), None
         )
         zone = self.topology.network.cluster_domain
-        name = f"{end.name}.{end.namespace}.svc.{zone}"
+        name = self.name = f"{end.name}.{end.namespace}.svc.{zone}"
         records = Records(self.objects, zone)
         record_type = "AAAA" if self.family is IPV6 else "A"
         resolved, elsewhere = _follow_cnames(records, name, record_type)
@@ -288,6 +262,7 @@ class _Follower:
         packet = Packet(ip, target[0], target[1], target[2], from_host=in_host)
         way = "is in the network of its node" if in_host else f"default route to {node}"
         self.trace.add(f"pod {o.key(source)}", "send", f"{ip} -> {_destination(packet)}; {way}")
+        self.trace.sent = Sent(source, *target, self.name)
         for _ in range(MAX_HOPS):
             going = self.pass_node(node, packet)
             if going is None:
@@ -300,7 +275,9 @@ class _Follower:
         """Trace the packet through one node. Returns the next node and its packet, or None at the end."""
         if self.relays(node):
             self._refuse_relay(node, packet)
-        outcome = Tracer(self.rules(node), self.addresses(node)).send(packet)
+        if node not in self.compiled:
+            self.compiled[node] = self.rules(node)
+        outcome = Tracer(self.compiled[node], self.addresses(node), self._choose).send(packet)
         walked = " > ".join(each for each in outcome.path if each not in _DULL)
         if outcome.verdict != "accept":
             self.trace.add(node, "rules", f"{outcome.verdict}: {walked or 'no rule for this address'}")
@@ -308,6 +285,7 @@ class _Follower:
         if outcome.destination != (packet.destination, packet.port):
             change = f"{_destination(packet)} becomes {_destination(outcome.packet)}"
             self.trace.add(node, "rules", f"{change} ({walked})")
+        self.trace.endpoint = outcome.destination
         ip = outcome.packet.destination
         if ip in self.addresses(node):
             self.trace.add(node, "arrive", f"{ip} is the host's own: port {outcome.packet.port} of {node}")
@@ -316,6 +294,10 @@ class _Follower:
         if not self._permitted(node, packet, outcome):
             return None
         return self._route(node, outcome)
+
+    def _choose(self, count: int) -> int:
+        self.choices = max(self.choices, count)
+        return self.choice % count
 
     def _refuse_relay(self, node: str, packet: Packet) -> None:
         """Raise TraceError if the node's userspace proxy would take the connection.
@@ -488,7 +470,12 @@ def follow(
             raise
         follower.trace.add("source pod", "stop", str(error))
         return follower.trace
-    return follower.run(sender, wanted)
+    resolution = list(follower.trace.hops)
+    first = follower.run(sender, wanted)
+    for choice in range(1, min(follower.choices, MAX_ENDPOINTS)):
+        other = replace(follower, choice=choice, trace=Trace(list(resolution)))
+        first.alternatives.append(other.run(sender, wanted))
+    return first
 
 
 def proxy_modes(state: State, topology: Topology) -> dict[str, str]:
@@ -507,22 +494,6 @@ def modes_in(configurations: Mapping[str, str]) -> dict[str, str]:
         with contextlib.suppress(yaml.YAMLError, KeyError, TypeError):
             found[name] = str(yaml.safe_load(text)["mode"])
     return found
-
-
-def trace(
-    admin: Path, topology: Topology, modes: Mapping[str, str], source: str, target: str, *, ipv6: bool = False
-) -> int:
-    """Print the trace. Returns 0 if the packet arrives, else 1. `admin` is the administrator's kubeconfig.
-
-    Raises TraceError, Unreachable, APIError, OSError.
-    """
-    api = Api.from_kubeconfig(admin)
-    try:
-        found = follow(snapshot(api), topology, source, target, modes, family=IPV6 if ipv6 else IPV4)
-    finally:
-        api.close()
-    print(found)
-    return 0 if found.arrived else 1
 
 
 def _destination(packet: Packet) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -72,6 +73,8 @@ class Explanation:
     obj: Object
     chain: Chain
     notes: list[str]
+    inspected: Sequence[str] = ()  # the hosts that were looked at, besides the API
+    missed: Sequence[str] = ()  # those that should have been
 
     @property
     def state(self) -> str:
@@ -83,7 +86,14 @@ class Explanation:
         steps = [step.data() for step in self.chain]
         cause = steps[-1] if steps else None
         about = Ref.to(self.obj).data()
-        return {"object": about, "state": self.state, "cause": cause, "chain": steps, "notes": self.notes}
+        return {
+            "object": about,
+            "state": self.state,
+            "cause": cause,
+            "chain": steps,
+            "notes": self.notes,
+            "inspected": list(self.inspected),
+        }
 
 
 def count(number: int, noun: str) -> str:

@@ -38,6 +38,7 @@ class ClusterState:
         self.now = now
         self.needs: dict[str, None] = {}
         self.notes: list[str] = []
+        self.examined: dict[Ref, None] = {}  # the objects whose rules have run
         self._replies, self._rule = replies, rule
         self._trail: list[Ref] = []
 
@@ -46,6 +47,7 @@ class ClusterState:
         if Ref.to(obj) in self._trail or len(self._trail) >= MAX_DEPTH:
             return []
         self._trail.append(Ref.to(obj))
+        self.examined[Ref.to(obj)] = None
         try:
             return self._rule(self, obj)
         finally:

@@ -74,6 +74,7 @@ HTTP_ROUTES = Component("ingress-controller", "controllers/ingress/routes.py")
 INGRESS_START = Component("addon-manager", "controllers/ingress/activator.py")
 PROXY = Component("kube-proxy", "kubeproxy/compiler.py")
 NETWORK_POLICY = Component("kube-proxy", "kubeproxy/policy.py")
+DNS = Component("coredns", "clusterdns/coredns.py")
 
 POD_WORKER = Component(KUBELET, "kubelet/sync/podsync.py")
 POD_STATUS = Component(KUBELET, "kubelet/pods/status.py")

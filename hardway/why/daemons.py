@@ -42,15 +42,10 @@ def awaited(
 
     `inputs` are other objects whose change the daemon may not have seen yet.
     """
-    waited = cluster.now - max(map(_last_change, (obj, *inputs)))
+    waited = cluster.now - max(map(o.changed_at, (obj, *inputs)))
     if (stopped := leader(cluster, by.daemon)) or waited < WAIT_TIMEOUT or o.is_terminating(obj):
         return [Step(obj, title, by, passing=True), *stopped]
     advice = f"See `journalctl -u {by.daemon}` on a controller."
     if by.daemon == MANAGER:
         advice += " Its flag `--controllers` may switch this controller off."
     return [Step(obj, title, by, f"Nothing has changed it for {waited:.0f} s.", advice)]
-
-
-def _last_change(obj: Object) -> float:
-    writes = (o.parse_time(each.get("time")) for each in o.meta(obj).get("managedFields") or ())
-    return max([o.created_at(obj), *writes])

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from apimachinery import objects as o
-from apimachinery import selectors
 from apimachinery.objects import Object
+from apimachinery.selectors import isolates
 from hardway.why import components as by
 from hardway.why.chain import Chain, Step
 from hardway.why.clusterstate import ClusterState
@@ -16,14 +16,7 @@ Port = tuple[int, str, str]  # number, protocol, name
 
 def isolating(cluster: ClusterState, pod: Object, direction: str) -> list[Object]:
     """The policies that select a pod for `Ingress` or `Egress`."""
-    if o.spec(pod).get("hostNetwork"):
-        return []
-    return [
-        policy
-        for policy in cluster.all(NETWORKPOLICIES, o.namespace(pod))
-        if direction in o.spec(policy).get("policyTypes", ())
-        and selectors.label_selector_from(o.spec(policy).get("podSelector") or {}).matches(o.labels(pod))
-    ]
+    return [each for each in cluster.all(NETWORKPOLICIES, o.namespace(pod)) if isolates(each, pod, direction)]
 
 
 def closed(cluster: ClusterState, pod: Object, port: Port) -> Chain:

@@ -7,6 +7,7 @@ import textwrap
 import time
 import urllib.parse
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from http import HTTPStatus
 from typing import TypeVar
 
 from apimachinery import objects as o
@@ -84,6 +85,8 @@ class Reader:
         if found := self.ask(lambda cluster: cluster.get(kind, namespace, name)):
             return found
         if (reply := self._replies[kind.path(namespace, name)]).code != 404:
+            if reply.code >= HTTPStatus.INTERNAL_SERVER_ERROR:  # the caller looks for the cause
+                raise APIError(reply.code, str(reply.body).removeprefix(f"{reply.code}: "))
             raise ValueError(str(reply.body))
         place = f" in the namespace {namespace}" if kind.namespaced else ""
         if elsewhere := self.ask(lambda cluster: cluster.all(kind, fields=f"metadata.name={name}")):
@@ -107,7 +110,7 @@ class Reader:
 
 def render(explanation: Explanation, logs: Mapping[str, list[str]]) -> str:
     """The explanation for people. `logs` has the last lines of the cause's logs, by their titles."""
-    lines = [f"{Ref.to(explanation.obj)} {STATES[explanation.state]}."]
+    lines = [_summary(explanation)]
     for number, step in enumerate(explanation.chain):
         lines += ["", f"{'because ' if number else ''}{Ref.to(step.obj)}: {step.title}."]
         source = f" ({step.by.source})" if step.by.source else ""
@@ -117,6 +120,17 @@ def render(explanation: Explanation, logs: Mapping[str, list[str]]) -> str:
     for title, log in logs.items():
         lines += ["", f"The last lines of {title}:", *(f"    {line[: 4 * WIDTH]}" for line in log)]
     return plain([*lines, *_notes(explanation.notes)])
+
+
+def _summary(explanation: Explanation) -> str:
+    """Say in one line how the object is, and why."""
+    verdict = f"{Ref.to(explanation.obj)} {STATES[explanation.state]}"
+    if explanation.state != "unhealthy":
+        return f"{verdict}, as far as could be seen." if explanation.missed else f"{verdict}."
+    cause = explanation.chain[-1]
+    where = "" if Ref.to(cause.obj) == Ref.to(explanation.obj) else f"{Ref.to(cause.obj)}: "
+    words = textwrap.shorten(cause.words, 2 * WIDTH, placeholder=" ...")
+    return f"{verdict}. Cause: {where}{cause.title}. {words}".rstrip()
 
 
 def _labelled(label: str, text: str) -> list[str]:

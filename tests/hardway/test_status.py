@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import datetime
+import ssl
 from pathlib import Path
 from unittest.mock import MagicMock, Mock
 
@@ -11,7 +13,13 @@ from apimachinery.objects import Object
 from deploy.access.control import HostDown
 from deploy.plan.state import State
 from deploy.topology import load
+from hardway.probes.facts import Finding, Topic
+from hardway.probes.observation import Observation
+from hardway.probes.snapshot import Snapshot
+from hardway.probes.survey import Survey
 from hardway.status import report
+from pki import layout
+from pki.ca import utc_now
 from tests.hardway.why.cluster import conditions
 
 LAB = load(Path(__file__).parents[2] / "deploy/topologies/lab.yaml")
@@ -42,6 +50,8 @@ def inspector(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> report.Inspect
     ):
         module, name = check.split(".")
         monkeypatch.setattr(getattr(report, module), name, Mock(return_value=[]))
+    monkeypatch.setattr("hardway.probes.daemons.Control", supervisor)
+    monkeypatch.setattr(report, "survey", Mock(return_value=Survey([], Observation(LAB, Snapshot(), {}))))
     for name in ("Api", "kubeconfig", "tls_context", "tlsutil", "probes"):
         monkeypatch.setattr(report, name, MagicMock())
     return report.Inspector(LAB, State("lab", tmp_path))
@@ -102,8 +112,7 @@ def test_the_sections_of_a_cluster_without_a_gateway(inspector: report.Inspector
     ],
 )
 def test_the_state_of_a_node(inspector: report.Inspector, status: Object, state: str) -> None:
-    api = Mock(**{"get.return_value": {"items": [{"metadata": {"name": "n"}, "status": status}]}})
-    assert inspector.nodes(api) == [("n", state, "-")]
+    assert inspector.nodes([{"metadata": {"name": "n"}, "status": status}]) == [("n", state, "-")]
 
 
 def members(*roles: str) -> list[report.Row]:
@@ -149,6 +158,51 @@ def test_status_names_the_lost_quorum_and_does_not_wait_for_the_api(inspector: r
     report.probes.get.side_effect = TimeoutError()
     assert "etcd has no quorum" in inspector.report().text()
     assert not report.Api.from_kubeconfig.called
+
+
+@pytest.fixture
+def running(inspector: report.Inspector) -> report.Inspector:
+    (inspector.state.root / "pki").mkdir()
+    inspector.state.kubeconfig.touch()
+    inspector.state.router_netns.touch()
+    report.probes.get.return_value = 200, b'{"leader": 1}'
+    return inspector
+
+
+def test_a_refused_certificate_is_no_lost_quorum(running: report.Inspector) -> None:
+    report.probes.get.side_effect = ssl.SSLError(1, "certificate verify failed: certificate has expired")
+    text = running.report().text()
+    assert "certificate has expired" in text.splitlines()[0]
+    assert "quorum" not in text and "restore" not in text
+
+
+def test_expired_certificates_are_named_if_servers_only_hang_up(running: report.Inspector) -> None:
+    running.state.kubeconfig.unlink()
+    layout.generate(running.state.root, LAB.cluster_names(), now=utc_now() - datetime.timedelta(days=400))
+    report.probes.get.side_effect = ConnectionResetError()
+    (problem,) = running.api_problems()
+    assert "expired on" in problem.detail and "`hardway up`" in problem.remedy
+    assert running.report().cause == problem.detail
+
+
+def test_a_ready_api_server_points_to_the_balancer(running: report.Inspector) -> None:
+    """A daemon that the API does not need is not its cause."""
+    report.survey.return_value.findings.append(
+        Finding(Topic.DAEMON, "controller-0", "dead", unit="scheduler")
+    )
+    (problem,) = running.api_problems()
+    assert "look at the balancer" in problem.detail
+    report.probes.get.side_effect = ConnectionRefusedError()
+    (problem,) = running.api_problems()
+    assert "no quorum" in problem.detail
+
+
+def test_the_first_line_has_the_cause_and_not_its_effect(running: report.Inspector) -> None:
+    findings = [Finding(Topic.DNS, "", "no names"), Finding(Topic.ROUTE, "worker-0", "no route")]
+    report.survey.return_value = Survey(findings, Observation(LAB, Snapshot(), {}, {"worker-1": "too old"}))
+    text = running.report().text()
+    assert text.startswith("Cluster 'lab' is degraded: worker-0: no route\n")
+    assert "worker-1: its routes and rules could not be looked at: too old" in text
 
 
 def test_pods_are_counted_by_namespace_and_phase(inspector: report.Inspector) -> None:

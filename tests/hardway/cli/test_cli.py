@@ -162,10 +162,10 @@ def test_what_cannot_be_traced_is_said_in_one_line(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    def refuse(*_: object, ipv6: bool) -> int:
+    def refuse(*_: object) -> int:
         raise refusal
 
-    monkeypatch.setattr("hardway.trace.packet.trace", refuse)
+    monkeypatch.setattr("hardway.cli.checks.explained_api", refuse)
     assert run(tmp_path, "trace", "a/b", "svc/c") == 1
     assert capsys.readouterr().err == f"hardway: trace: {refusal}\n"
 
@@ -182,30 +182,22 @@ def test_a_closed_pipe_stops_a_command_quietly(unbuffered: str) -> None:
     assert (done.returncode, done.stderr) == (141, b"")
 
 
-@pytest.mark.parametrize(("said", "words"), [("ready", "look at the balancer"), ("refused", "No API server")])
-def test_why_tells_a_broken_balancer_from_broken_api_servers(
-    monkeypatch: pytest.MonkeyPatch, said: str, words: str
-) -> None:
-    def fail(error: Exception) -> Mock:
-        return Mock(side_effect=error)
-
-    monkeypatch.setattr(why.Api, "from_kubeconfig", Mock())
-    monkeypatch.setattr(why.Reader, "find", fail(Unreachable("ConnectionResetError: ")))
-    monkeypatch.setattr(why, "_decision", fail(why.scheduling.Unknown("no such pod")))
-    monkeypatch.setattr(why.Inspector, "apiservers", lambda self: [("controller-0", "", said)])
-    monkeypatch.setattr(why.checks, "lost_quorum", lambda context: None)
+def test_why_names_the_cause_of_a_silent_api_first(monkeypatch: pytest.MonkeyPatch) -> None:
+    inspector = Mock(**{"api_problems.return_value": []})
+    monkeypatch.setattr(why.checks, "inspector", lambda context: inspector)
+    monkeypatch.setattr(why.Reader, "find", Mock(side_effect=Unreachable("ConnectionResetError: ")))
+    monkeypatch.setattr(why, "_decision", Mock(side_effect=why.scheduling.Unknown("no such pod")))
     causes: list[CheckResult] = []
-    monkeypatch.setattr(why.pressure, "found", lambda cgroup: causes)
-    monkeypatch.setattr(why.diagnostics, "free_space", lambda path: why.diagnostics.FreeSpace(1 << 30, None))
+    monkeypatch.setattr(why.checks.pressure, "found", lambda cgroup: causes)
+    diagnostics = why.checks.diagnostics
+    monkeypatch.setattr(diagnostics, "free_space", lambda path: diagnostics.FreeSpace(1 << 30, None))
     context = Mock(topology=load(TOPOLOGIES / "lab.yaml"))
     context.arguments = Mock(object=["node/worker-0"], namespace=None, output="text")
-    with pytest.raises(Unreachable, match=rf"\(ConnectionResetError\).\n.*{words}.*\.$"):
+    with pytest.raises(Unreachable, match=r"\(ConnectionResetError\). `hardway status` shows what is down.$"):
         why.why(context)
+    inspector.api_problems.return_value = [CheckResult("etcd", False, "no quorum", "Do")]
     causes.append(CheckResult("machine", False, "it is busy"))
-    with pytest.raises(Unreachable, match=rf"\nThe machine may be the cause: it is busy\.\n.*{words}"):
-        why.why(context)
-    monkeypatch.setattr(
-        why.checks, "lost_quorum", lambda context: CheckResult("etcd", False, "no quorum", "Do")
-    )
-    with pytest.raises(Unreachable, match=words if said == "ready" else r"\nno quorum\.\nDo$"):
+    with pytest.raises(
+        Unreachable, match=r"^.* Cause: no quorum.\nDo\nThe machine may be the cause: it is busy.$"
+    ):
         why.why(context)

@@ -219,7 +219,7 @@ def test_the_logs_of_machines_are_archives(run: Run, tmp_path: Path, monkeypatch
     monkeypatch.setattr(
         "hardway.cli.exportlogs.command_line", lambda host, _: ["sh", "-c", scripts[host.name]]
     )
-    monkeypatch.setattr("hardway.cli.checks.ask", lambda host, word: "[]")
+    monkeypatch.setattr("hardway.status.machines.ask", lambda host, word: "[]")
     assert run("--topology far.yaml pki generate")[0] == 0
     assert run("--topology far.yaml export-logs out") == (
         0,

@@ -1,0 +1,61 @@
+"""Asks daemons through the API server: the kubelets, and the DNS pods."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+from apimachinery import objects as o
+from apimachinery.objects import AnyObject
+from deploy.access.api import Api, APIError, Unreachable
+from hardway.probes.facts import Finding, Topic
+from hardway.probes.hosts import AT_ONCE
+
+SYSTEM = "kube-system"
+COREFILE = "coredns"  # the ConfigMap
+DNS_READY_PORT = 8181
+
+
+def _get_all(api: Api, paths: Sequence[str]) -> list[Any]:
+    """GET paths side by side, since each may hang. Returns the response or the error of each."""
+
+    def get(path: str) -> Any:
+        with contextlib.closing(api.another()) as own:
+            try:
+                return own.get(path)
+            except (APIError, Unreachable) as error:
+                return error
+
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        return list(pool.map(get, paths))
+
+
+def kubelets(api: Api, nodes: Iterable[AnyObject]) -> Iterator[Finding]:
+    """Call the kubelet of each Ready node on the way that `kubectl logs` and `exec` take."""
+    names = [o.name(node) for node in nodes if o.condition_status(node, "Ready") == "True"]
+    responses = _get_all(api, [f"/api/v1/nodes/{name}/proxy/healthz" for name in names])
+    for name, response in zip(names, responses, strict=True):
+        if isinstance(response, Exception):
+            text = f"the API server cannot call its kubelet, so `logs` and `exec` fail: {str(response)[:300]}"
+            cure = f"Read `hardway logs {name} kubelet`."
+            yield Finding(Topic.CONNECTION, name, " ".join(text.split()), cure, "kubelet")
+
+
+def is_dns_pod(pod: AnyObject) -> bool:
+    return o.namespace(pod) == SYSTEM and o.labels(pod).get("k8s-app") == "kube-dns"
+
+
+def corefile(api: Api, pods: Iterable[AnyObject]) -> Iterator[Finding]:
+    """Ask the DNS pods if they have refused their configuration. The real CoreDNS does not tell."""
+    names = [o.name(pod) for pod in pods if is_dns_pod(pod) and o.condition_status(pod, "Ready") == "True"]
+    paths = [f"/api/v1/namespaces/{SYSTEM}/pods/{name}:{DNS_READY_PORT}/proxy/corefile" for name in names]
+    for response in _get_all(api, paths):
+        if isinstance(response, dict) and response.get("error"):
+            in_force = f"the {response.get('inForce')} one is in force"
+            text = f"the Corefile is refused, and {in_force}: {response['error']}"
+            yield Finding(
+                Topic.DNS, "", text, f"Correct it: `kubectl -n {SYSTEM} edit configmap {COREFILE}`."
+            )
+            return

@@ -1,0 +1,42 @@
+"""Tells that a call has failed at a certificate. Such a daemon may be well, and its data certainly is."""
+
+from __future__ import annotations
+
+import contextlib
+import datetime
+import re
+from pathlib import Path
+
+from deploy.bringup.checkresult import CheckResult
+from pki.ca import PKIError, load_certificate
+from pki.certs import time_flaw
+
+NAME = "certificates"
+_TLS_FAILURE = re.compile(r"certificate|unknown ca", re.IGNORECASE)
+
+
+def is_cause(error: str) -> bool:
+    """True if the text of an error shows that one side of a TLS handshake has refused the other."""
+    return _TLS_FAILURE.search(error) is not None
+
+
+def expired(pki: Path, stems: list[str], now: datetime.datetime) -> CheckResult | None:
+    """Check the dates of the certificates that `up` has made."""
+    flaws = []
+    for stem in stems:
+        with contextlib.suppress(OSError, PKIError):
+            if flaw := time_flaw(load_certificate(pki / f"{stem}.pem"), now, datetime.timedelta()):
+                flaws.append(f"{stem}.pem, {flaw}")
+    if not flaws:
+        return None
+    others = f" and {len(flaws) - 1} more" if flaws[1:] else ""
+    remedy = "Check the machine's clock, then run `hardway up`. It renews them, and keeps all data."
+    return CheckResult(NAME, False, f"a certificate ({flaws[0]}){others} cannot be used", remedy)
+
+
+def refused(host: str, daemon: str, error: str) -> CheckResult:
+    remedy = (
+        "`hardway chaos undo` ends a fault. `hardway up` renews the certificates that you have not edited, "
+        "and `hardway pki status` lists them."
+    )
+    return CheckResult(NAME, False, f"{host}: TLS with {daemon} fails: {error}", remedy)

@@ -1,0 +1,73 @@
+"""The result of a trace: its hops, what was observed, and its text. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from apimachinery.api import Pod
+
+
+class TraceError(Exception):
+    """The trace cannot start: an end does not exist or is ambiguous, or a node has no rules."""
+
+
+class Hop(NamedTuple):
+    """One step of the packet: the place, the kind of step, and a description."""
+
+    where: str
+    step: str
+    detail: str
+
+
+class Sent(NamedTuple):
+    """The packet as its pod sends it. `name` is that of the Service, if the pod resolves one first."""
+
+    pod: Pod
+    address: str
+    port: int
+    protocol: str
+    name: str
+
+
+@dataclass
+class Trace:
+    """The hops in order. `arrived` is true if the packet reached its target."""
+
+    hops: list[Hop] = field(default_factory=list)
+    arrived: bool = False
+    sent: Sent | None = None
+    endpoint: tuple[str, int] | None = None  # the destination after the rules of Services
+    alternatives: list[Trace] = field(default_factory=list)  # the ways to the Service's other endpoints
+    entrance: tuple[str, int] | None = None  # where a request from the machine enters the cluster
+    cause: str = ""
+    cure: str = ""
+    differs_at: int = 0  # the number of the first hop that is not as computed
+    evidence: list[str] = field(default_factory=list)  # what was observed, and what was only computed
+
+    def add(self, where: str, step: str, detail: str) -> None:
+        self.hops.append(Hop(where, step, detail))
+
+    def extend(self, following: Trace) -> None:
+        """Append the trace of the next connection of a request."""
+        if following.cause and not (self.cause and following.arrived):
+            self.cause, self.cure = following.cause, following.cure
+            self.differs_at = following.differs_at and following.differs_at + len(self.hops)
+        self.hops += following.hops
+        self.evidence += following.evidence
+
+    def __str__(self) -> str:
+        cause = self.cause
+        if not cause and not self.arrived and self.hops:
+            cause = f"{self.hops[-1].where}: {self.hops[-1].detail}"
+        lines = [f"{'warning' if self.arrived else 'cause'}: {cause}"] if cause else []
+        for number, hop in enumerate(self.hops, 1):
+            lines.append(f"{number:>2}  {hop.where:<24} {hop.step:<8} {hop.detail}")
+        lines += self.evidence
+        if self.differs_at:
+            lines.append(
+                f"differs: the cluster does not do what is computed above, first at hop {self.differs_at}"
+            )
+        if self.cure:
+            lines.append(f"advice: {self.cure}")
+        return "\n".join([*lines, "arrives" if self.arrived else "does not arrive"])

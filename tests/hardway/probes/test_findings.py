@@ -1,0 +1,230 @@
+"""What `status`, `why` and `trace` conclude from given facts. tests/e2e/test_diagnosis.py has real ones."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from deploy.hosts.inspection import NOT_TRIED, OK, REFUSED, TIMED_OUT
+from deploy.plan.configs import cni_conflist
+from deploy.plan.state import State
+from hardway.probes import daemons, survey, throughapi
+from hardway.probes.connections import Connection
+from hardway.probes.facts import HostFacts, PodNetwork, Process
+from hardway.probes.observation import End, Observation
+from hardway.probes.rules import Rules
+from hardway.probes.snapshot import Snapshot
+from hardway.trace import observed
+from hardway.trace.hops import Trace
+from hardway.trace.packet import follow
+from hardway.why import hosts as why
+from hardway.why.chain import Ref
+from tests.hardway.probes.objects import CLIENT, FAR, NODE_0, NODE_1, TOPOLOGY, deny, endpoints, world
+
+WORLD = replace(world(), now=100)
+DENIED = replace(WORLD, policies=[deny("far")])
+NAT = """*nat
+-A PREROUTING -d 10.32.0.20/32 -p tcp --dport 80 -j DNAT --to-destination 10.200.0.3:8080
+-A PREROUTING -d 10.32.0.21/32 -p tcp --dport 80 -j DNAT --to-destination 10.200.1.4:8080
+COMMIT
+"""
+ISOLATING = """table ip hardway-policy {
+\tmap to-pods {\n\t\telements = { 10.200.1.4 : jump ingress-1 }\n\t}
+\tchain forward {\n\t\tip daddr vmap @to-pods\n\t}
+\tchain ingress-1 {\n\t\tdrop\n\t}
+}
+"""
+NO_FILTER = {"net.bridge.bridge-nf-call-iptables": "0"}
+NO_FORWARDING = {"net.ipv4.ip_forward": "0"}
+
+
+def link(name: str, address: str) -> dict[str, Any]:
+    return {"ifname": name, "flags": ["UP"], "addr_info": [{"local": address, "prefixlen": 24}]}
+
+
+def observation(host: str = NODE_0, objects: Snapshot = WORLD, **changes: Any) -> Observation:
+    """Make the facts of a sound cluster, with changes on one host."""
+    routes = [{"dst": f"10.200.{number}.0/24", "gateway": f"10.240.0.2{number}"} for number in (0, 1)]
+    facts = {"router": HostFacts("router", [link("lab0", "10.240.0.1")], routes)}
+    for number, name in enumerate((NODE_0, NODE_1)):
+        pods = f"10.200.{number}.0/24"
+        links = [link("eth0", f"10.240.0.2{number}"), link("cni0", f"10.200.{number}.1")]
+        routes = [{"dst": "default", "gateway": "10.240.0.1", "dev": "eth0"}, {"dst": pods, "dev": "cni0"}]
+        facts[name] = HostFacts(name, links, routes, nftables="", iptables=NAT, cni_text=cni_conflist(pods))
+    return Observation(TOPOLOGY, objects, facts | {host: replace(facts[host], **changes)})
+
+
+def with_outcome(seen: Observation, connection: Connection, outcome: str) -> Observation:
+    return replace(
+        seen,
+        facts={**seen.facts, NODE_0: replace(seen.facts[NODE_0], outcomes={connection.attempt: outcome})},
+    )
+
+
+def traced(seen: Observation, target: str, outcome: str) -> Trace:
+    model = follow(seen.objects, TOPOLOGY, "client", target)
+    assert model.sent
+    connection = observed.connection_of(TOPOLOGY, seen.objects, model.sent)
+    return observed.conclude(with_outcome(seen, connection, outcome), model, connection)
+
+
+def surveyed(seen: Observation) -> list[str]:
+    return [str(each) for host in seen.facts for each in survey.of_host(seen, host)]
+
+
+@pytest.mark.parametrize(
+    ("seen", "service", "cause", "hop"),
+    [
+        (observation(sysctls=NO_FILTER), "near", "worker-0: net.bridge.bridge-nf-call-iptables is 0", 4),
+        (observation(iptables=""), "far", "worker-0: the kernel has no rule of kube-proxy", 3),
+        (observation(iptables=NAT.replace("1.4", "1.9")), "far", "to 10.200.1.9:8080, but it has", 3),
+        (observation(routes=[]), "far", "and no default route", 4),
+        (observation("router", routes=[]), "far", "router: there is no route to", 5),
+        (observation(NODE_1, sysctls=NO_FORWARDING), "far", "worker-1: net.ipv4.ip_forward is 0", 6),
+    ],
+)
+def test_all_three_name_a_slip(seen: Observation, service: str, cause: str, hop: int) -> None:
+    for outcome in (TIMED_OUT, NOT_TRIED):
+        trace = traced(seen, f"svc/{service}", outcome)
+        assert (trace.arrived, trace.differs_at) == (False, hop)
+        assert cause in str(trace).splitlines()[0]
+        assert trace.evidence[-1].startswith("computed" if outcome == NOT_TRIED else "observed")
+    assert traced(seen, f"svc/{service}", OK).arrived, "the real connection decides"
+    assert cause in surveyed(seen)[0]
+    about = {"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "default", "name": service}}
+    assert cause in str(next(why.judge(seen, about, [Ref.to(about)], [])))
+
+
+@pytest.mark.parametrize(
+    "seen",
+    [
+        observation(),
+        observation(sysctls=NO_FILTER, cni_text=cni_conflist("10.200.0.0/24", routed=True)),
+        observation(iptables=None),  # rules that cannot be read are not missing
+        observation(NODE_1, DENIED, nftables=ISOLATING),
+    ],
+)
+def test_nothing_is_found_on_sound_hosts(seen: Observation) -> None:
+    assert surveyed(seen) == []
+    assert str(traced(seen, "svc/near", NOT_TRIED)).startswith(" 1 ")
+
+
+def test_a_node_gets_time_to_follow_a_change() -> None:
+    seen = observation(objects=replace(DENIED, now=1), iptables="")
+    assert [*survey.of_service(seen, NODE_0, WORLD.services[0]), *survey.of_policies(seen, FAR)] == []
+
+
+def test_a_pod_that_has_gone_meanwhile_is_no_problem(monkeypatch: pytest.MonkeyPatch) -> None:
+    connection = Connection(End.of(CLIENT), End.of(FAR))
+    seen = with_outcome(observation(), connection, TIMED_OUT)
+    for later, count in ((WORLD, 1), (replace(WORLD, pods=[CLIENT]), 0)):
+        monkeypatch.setattr(survey, "snapshot", Mock(return_value=later))
+        assert len(survey.confirmed(Mock(), seen, lambda seen: survey.failures(seen, [connection]))) == count
+
+
+@pytest.mark.parametrize("rules", ["", ISOLATING.replace("drop", ""), ISOLATING.replace("@to-pods", "")])
+def test_a_node_that_does_not_enforce_is_named(rules: str) -> None:
+    seen = observation(NODE_1, DENIED, nftables=rules)
+    trace = traced(seen, "pod/far", OK)
+    assert trace.arrived and trace.hops[trace.differs_at - 1].step == "policy"
+    assert trace.cause.startswith("worker-1: NetworkPolicy default/for-far is not enforced")
+    assert surveyed(seen) == [trace.cause]
+
+
+def test_a_policy_in_force_is_no_difference() -> None:
+    trace = traced(observation(NODE_1, DENIED, nftables=ISOLATING), "pod/far", TIMED_OUT)
+    assert (trace.arrived, trace.differs_at) == (False, 0)
+    assert trace.cause.startswith("NetworkPolicy default/for-far isolates pod default/far")
+
+
+@pytest.mark.parametrize(
+    ("changes", "outcome", "cause"),
+    [
+        (
+            {"pods": {"10.200.1.4": PodNetwork([("127.0.0.1", 8080)])}},
+            REFUSED,
+            "which listens on 127.0.0.1:8080",
+        ),
+        ({"iptables": "*filter\n:FORWARD DROP [0:0]\n"}, TIMED_OUT, "iptables drops packets"),
+        ({"nftables": ISOLATING}, TIMED_OUT, "are out of date"),
+        ({}, TIMED_OUT, "has failed (timed out)"),
+    ],
+)
+def test_the_cause_of_a_failed_connection(changes: dict[str, Any], outcome: str, cause: str) -> None:
+    trace = traced(observation(NODE_1, **changes), "pod/far", outcome)
+    assert not trace.arrived and cause in trace.cause
+
+
+def test_a_lucky_connection_does_not_hide_a_dead_endpoint() -> None:
+    both = endpoints("near", ("10.200.0.3", NODE_0), ("10.200.1.4", NODE_1))
+    seen = observation(NODE_1, replace(WORLD, endpoint_slices=[both]), sysctls=NO_FORWARDING)
+    assert str(traced(seen, "svc/near", OK)).startswith("warning: the way to 1 of 2 endpoints is closed")
+    assert traced(seen, "svc/near", TIMED_OUT).hops[-1].where == "pod default/far"
+
+
+def test_a_wrong_range_in_the_file_or_on_the_bridge() -> None:
+    assert "range 10.200.9.0/24" in surveyed(observation(cni_text=cni_conflist("10.200.9.0/24")))[0]
+    assert (
+        "cni0 has the address 10.200.9.1/24" in surveyed(observation(links=[link("cni0", "10.200.9.1")]))[0]
+    )
+
+
+def test_the_endpoints_of_ipvs() -> None:
+    listing = (
+        "TCP  0A200014:0050 rr\n  -> 0AC80003:1F90      Masq    1  0  0\n  -> 0AC80004:1F90 Masq 0 1 0\n"
+    )
+    assert Rules(HostFacts("n", ipvs=listing)).endpoints("10.32.0.20", "tcp", 80) == {("10.200.0.3", 8080)}
+
+
+@given(st.data())
+def test_damaged_texts_concern_only_their_host(data: st.DataObject) -> None:
+    def cut(text: str) -> str:
+        start = data.draw(st.integers(0, len(text)))
+        return text[:start] + text[start + data.draw(st.integers(0, 30)) :]
+
+    seen = observation(
+        NODE_1,
+        DENIED,
+        nftables=cut(ISOLATING),
+        iptables=cut(NAT),
+        cni_text=cut(cni_conflist("10.200.1.0/24")),
+    )
+    assert all(each.startswith(NODE_1) for each in surveyed(seen))
+
+
+@pytest.mark.parametrize(
+    ("unit", "process", "words"),
+    [
+        ({}, Process(7, 7, "kube-proxy", ports=[10256]), []),
+        ({"seconds": 1}, Process(7, 7, "kube-proxy"), []),
+        ({}, Process(7, 7, "sleep"), ["listens on no port; its unit runs the program sleep"]),
+        ({}, Process(7, 7, "kube-proxy", is_stopped=True), ["is paused by a signal"]),
+        ({"state": "stopped"}, Process(1, 1, "init"), ["does not run (its state is stopped)"]),
+        (
+            {"state": "waiting"},
+            Process(1, 1, "init"),
+            ["does not run (its state is waiting): error: no file"],
+        ),
+    ],
+)
+def test_a_unit(tmp_path: Path, unit: dict[str, Any], process: Process, words: list[str]) -> None:
+    state = State("lab", tmp_path)
+    state.log(NODE_0, "kubeproxy").parent.mkdir(parents=True)
+    state.log(NODE_0, "kubeproxy").write_text("error: no file\nUsage:\n  --flag\n")
+    units = {"kubeproxy": {"state": "running", "seconds": 60, "pid": 7, **unit}}
+    found = daemons.problems(state, NODE_0, units, HostFacts(NODE_0, processes=[process]))
+    assert [each.text.removeprefix("kube-proxy ") for each in found] == words
+
+
+@pytest.mark.parametrize(("error", "count"), [("Corefile:7 - unknown plugin", 1), ("", 0)])
+def test_a_refused_corefile_is_named_once(error: str, count: int) -> None:
+    metadata = {"namespace": "kube-system", "name": "dns", "labels": {"k8s-app": "kube-dns"}}
+    pod = {"metadata": metadata, "status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+    api = Mock(**{"another.return_value.get.return_value": {"error": error, "inForce": "last good"}})
+    assert [each.text.endswith(error) for each in throughapi.corefile(api, [pod, pod])] == [True] * count
