@@ -9,7 +9,7 @@ from pathlib import Path
 from hardway.cli import output
 from hardway.cli.context import Context
 from hardway.labs import command as labs
-from hardway.labs import onehour, shell, text
+from hardway.labs import course, onehour, shell, text
 from hardway.labs.exercises import catalogue, workspace
 from hardway.labs.exercises import command as exercises
 
@@ -86,11 +86,23 @@ def lab(context: Context) -> int:
     _refuse_output(context.arguments)
     if chosen := labs.lab_that_changes_code(context.arguments.action):
         return labs.prepare_copy(chosen)
+    if not _checks_a_later_lab(context.arguments):
+        _refuse_other_hosts(context)
+    return labs.run(context.topology, context.state, context.arguments.topology, context.arguments)
+
+
+def _checks_a_later_lab(arguments: argparse.Namespace) -> bool:
+    """True for a check that only runs the commands of its page, and so suits any local cluster."""
+    if arguments.action != "check":
+        return False
+    return all(text.find(word).part != course.BUILD for word in arguments.numbers)
+
+
+def _refuse_other_hosts(context: Context) -> None:
     if context.topology.has_static_pods:
         raise ValueError("lab: the labs start daemons by hand, so they need `controlPlane: units`")
     if context.topology.runtime == "embedded":
         raise ValueError("lab: the labs install containerd by hand, so they need root and its packages")
-    return labs.run(context.topology, context.state, context.arguments.topology, context.arguments)
 
 
 def _list_labs(arguments: argparse.Namespace) -> int:

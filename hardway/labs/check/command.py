@@ -13,6 +13,7 @@ from deploy.bringup.plan import Plan
 from deploy.plan.steps import STEPS
 from hardway.labs import course, executor, ownstate, text
 from hardway.labs.check import commands, daemons, marks, results
+from hardway.labs.check.files import START_HOSTS
 from hardway.labs.check.marks import DONE, RESULT, Mark
 from hardway.labs.check.verdict import Observations, Verdict
 from hardway.labs.check.walk import Walk
@@ -32,6 +33,8 @@ def sentences(plan: Plan, lab: Lab, topology_file: Path) -> list[str]:
         examined = doctor.examine(plan.topology, plan.state.root, cluster_up=True)
         if lacking := [f"{one.name}: {one.detail}" for one in examined if not one.ok and one.fatal]:
             return lacking
+    elif lab.part == course.BUILD and (down := _hosts_that_are_down(plan)):
+        return [f"Lab {lab.name} cannot be checked: host {down[0]} is not up. {START_HOSTS}"]
     terminal, work = executor.Terminal(topology_file, plan.topology, plan.state), Work(plan)
 
     def examine(mark: Mark) -> Observations:
@@ -44,6 +47,12 @@ def sentences(plan: Plan, lab: Lab, topology_file: Path) -> list[str]:
             return _of_a_later_lab(work, lab, walk)
         verdict = _of_the_build(lab, walk)
         return verdict.lines() if verdict else []
+
+
+def _hosts_that_are_down(plan: Plan) -> list[str]:
+    """Name the hosts that have run before. That they are down says nothing of the reader's work."""
+    made = [host for host in plan.topology.hosts if plan.state.host(host.name).exists()]
+    return [host.name for host in made if not plan.control(host).is_up()]
 
 
 def _of_the_build(lab: Lab, walk: Walk) -> Verdict | None:

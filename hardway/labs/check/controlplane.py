@@ -9,7 +9,6 @@ import json
 import ssl
 from collections.abc import Iterator, Mapping
 from typing import Any
-from urllib.parse import urlsplit
 
 from componentbase.wellknown import API_PORT, ETCD_PORT
 from deploy.access import probes
@@ -57,10 +56,10 @@ def _etcd_service(work: Work, host: Host) -> Problem | None:
         return Problem(f"{name} serves a client that has no certificate", failing="etcdlite")
     if not work.file(host, "/var/lib/etcd/member").is_dir():
         return Problem(f"{name} has no data in /var/lib/etcd, where backups look", failing="etcdlite")
-    served = {(address, str(ETCD_PORT)) for address in (host.address, host.name)}
+    served = {f"https://{address}:{ETCD_PORT}" for address in (host.address, host.name)}
     for argument in daemons.arguments(work, host, "etcdlite"):
         flag, _, urls = argument.partition("=")
-        if flag == "--advertise-client-urls" and tuple(urlsplit(urls).netloc.split(":")[:2]) not in served:
+        if flag == "--advertise-client-urls" and served.isdisjoint(urls.split(",")):
             return Problem(f"{name} sends its clients to {urls}", failing="etcdlite")
     return None
 

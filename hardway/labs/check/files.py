@@ -27,12 +27,11 @@ def hosts(work: Work) -> Observations:
     """See that each host is up, and has the variables that service files read."""
     for host in work.plan.topology.hosts:
         if not work.plan.control(host).is_up():
-            is_new = not work.plan.state.host(host.name).exists()
-            yield Problem(f"host {host.name} is not up", START_HOSTS, is_absent=is_new, away=host.name)
-            return
-        if not work.file(host, configs.HOST_ENV).exists():
+            yield Problem(f"host {host.name} is not up", START_HOSTS, is_absent=True)
+        elif not work.file(host, configs.HOST_ENV).exists():
             yield Problem(f"{host.name}: {configs.HOST_ENV} is absent", "`hardway lab hosts` writes it")
-        yield None
+        else:
+            yield None
 
 
 def names(work: Work) -> Observations:
