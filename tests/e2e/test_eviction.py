@@ -46,6 +46,12 @@ SETTINGS = {
     "imageMinimumGCAge": "1s",
     "volumeStatsAggPeriod": "2s",
 }
+# To reclaim one of these would end a scenario's pressure.
+REMOVE_OTHER_IMAGES = """
+images() { ctr -n k8s.io images "$@"; }
+needed=$(images list | awk '/busybox|pause/ {print $3}')
+images remove --sync $(images list | grep -v -F "$needed" | awk 'NR > 1 {print $1}')
+"""
 OWN_DISK = """
 mkdir /run/disk
 truncate -s 1G /var/log/disk
@@ -155,6 +161,7 @@ def until_relieved(cluster: Cluster) -> None:
 
 @pytest.fixture(scope="module")
 def small_workers(cluster: Cluster) -> Cluster:
+    on_workers(cluster, REMOVE_OTHER_IMAGES)
     for node in NODES:
         cluster.on_host(node, "systemctl", "stop", "kubelet", "containerd")
         config = yaml.safe_dump(yaml.safe_load(cluster.on_host(node, "cat", CONFIG)) | SETTINGS)
@@ -189,7 +196,18 @@ def test_finished_pods_and_unused_images_go_before_any_pod(workers: Cluster) -> 
         )
         return [word for word in ("nginx", "leftover") if word in listed]
 
-    create(workers, {"finished": pod(write("/leftover", 80) + "; exit")})
+    finished = pod(write("/leftover", 80) + "; exit")
+    finished["containers"][0]["image"] = "nginx"
+    create(workers, {"finished": finished})
+    workers.kubectl(
+        "wait",
+        "pods",
+        "-l",
+        "scenario",
+        "--for=jsonpath={.status.phase}=Succeeded",
+        "--timeout=5m",
+        timeout=330,
+    )
     start(workers, {"running": pod("true")})
     assert [leftovers(node) for node in NODES] == [["nginx", "leftover"]] * 2
     on_workers(workers, LEAVE_MEBIBYTES.format(50))
