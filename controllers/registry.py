@@ -16,6 +16,7 @@ from controllers.clusterroleaggregation import ClusterRoleAggregationController
 from controllers.cronjob import CronJobController
 from controllers.daemonset import DaemonSetController
 from controllers.deployment import DeploymentController
+from controllers.devicetainteviction import DeviceTaintEvictionController
 from controllers.disruption import DisruptionController
 from controllers.endpoints import EndpointsController
 from controllers.endpointslicemirroring import EndpointSliceMirroringController
@@ -31,7 +32,6 @@ from controllers.podgc import PodGarbageCollector
 from controllers.quota import ResourceQuotaController
 from controllers.replicaset import ReplicaSetController, ReplicationControllerController
 from controllers.resourceclaims import ResourceClaimController
-from controllers.resourceclaims.taints import DeviceTaintEvictionController
 from controllers.selinuxwarning import SELinuxWarningController
 from controllers.serviceaccount import RootCAPublisher, ServiceAccountController
 from controllers.servicecidrs import ServiceCIDRController

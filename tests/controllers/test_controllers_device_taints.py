@@ -6,7 +6,7 @@ import pytest
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from controllers.resourceclaims.taints import DeviceTaintEvictionController
+from controllers.devicetainteviction import DeviceTaintEvictionController
 from kubeclient import resources as r
 from tests.controllers import make
 from tests.controllers.conftest import run
