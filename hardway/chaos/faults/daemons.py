@@ -31,10 +31,13 @@ def each_unit(cluster: Layout, targets: tuple[Target, ...]) -> Iterator[tuple[st
 
 def stop(cluster: Cluster, host: str, unit: str, number: int = signal.SIGTERM) -> None:
     """Stop a unit and wait until it has exited. Raises FaultError, HostDown."""
-    control = cluster.control(host)
-    control.call("stop", unit=unit, signal=int(number))
+    cluster.control(host).call("stop", unit=unit, signal=int(number))
+    _wait_while_stopping(cluster, host, unit)
+
+
+def _wait_while_stopping(cluster: Cluster, host: str, unit: str) -> None:
     deadline = time.monotonic() + STOP_TIMEOUT
-    while control.call("status")["units"][unit]["state"] != "stopped":
+    while cluster.control(host).call("status")["units"][unit]["state"] == "stopping":
         if time.monotonic() > deadline:
             raise FaultError(f"{host}: {unit} did not stop in {STOP_TIMEOUT:.0f} s")
         time.sleep(POLL)
@@ -48,6 +51,7 @@ def start(cluster: Cluster, host: str, unit: str, **changes: Any) -> None:
 def start_if_up(cluster: Cluster, host: str, unit: str, **changes: Any) -> None:
     """Start a unit if its host is up. A host that is down starts all its units when it comes back."""
     with contextlib.suppress(HostDown):
+        _wait_while_stopping(cluster, host, unit)  # an interrupted `stop` has not waited
         start(cluster, host, unit, **changes)
 
 
@@ -72,16 +76,20 @@ def killed(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, o
 def paused(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
     """Send SIGSTOP, and SIGCONT to undo it."""
 
-    def send(number: int) -> None:
+    def send(host: str, unit: str, number: int) -> None:
+        with contextlib.suppress(Refused):  # a unit without a process cannot be frozen
+            cluster.control(host).call("signal", unit=unit, signal=number)
+
+    def apply() -> None:
         for host, unit in each_unit(cluster, targets):
-            with contextlib.suppress(Refused):  # a unit without a process cannot be frozen
-                cluster.control(host).call("signal", unit=unit, signal=number)
+            send(host, unit, signal.SIGSTOP)
 
     def undo() -> None:
-        with contextlib.suppress(HostDown):
-            send(signal.SIGCONT)
+        for host, unit in each_unit(cluster, targets):
+            with contextlib.suppress(HostDown):
+                send(host, unit, signal.SIGCONT)
 
-    return Fault("pause", lambda: send(signal.SIGSTOP), undo)
+    return Fault("pause", apply, undo)
 
 
 def restarted(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:

@@ -74,7 +74,8 @@ def power_on(cluster: Cluster, hosts: Sequence[str]) -> None:
     except subprocess.TimeoutExpired:
         raise FaultError(f"power on {', '.join(down)}: not done in {POWER_ON_TIMEOUT:g} s") from None
     if done.returncode != 0:
-        raise FaultError(f"power on {', '.join(down)}: {(done.stderr or done.stdout).strip()[-300:]}")
+        cause = (done.stderr or done.stdout).strip().rpartition("\n")[2]  # the last line of a traceback
+        raise FaultError(f"power on {', '.join(down)}: {cause}")
 
 
 def faketime_library() -> str:

@@ -19,21 +19,6 @@ from hardway.chaos.targets import Target
 NOWHERE = "/nonexistent"  # stands for the namespace of a host that is down: there is nothing to undo
 
 
-def together(name: str, faults: Sequence[Fault]) -> Fault:
-    """Several faults as one. All are in force or none."""
-
-    def apply() -> None:
-        for fault in faults:
-            fault.apply()
-
-    def undo() -> None:
-        for fault in reversed(faults):
-            fault.adopt()
-            fault.undo()
-
-    return Fault(name, apply, undo)
-
-
 def namespace(cluster: Cluster, host: str) -> str:
     """The path of the host's network namespace, or one that does not exist if the host is down."""
     try:
@@ -80,38 +65,54 @@ def partitioned(
     side, wanted = [target.host for target in targets], str(values["from"])
     ports = (wellknown.ETCD_PEER_PORT,) if values["traffic"] == "store-peers" else ()
     direction = cast(Literal["both", "in", "out"], values["direction"])
-    cuts = []
-    for host in side:
+
+    def cut(host: str, table: str) -> Fault:
         far = others(cluster, [host] if values["sides"] == "apart" else side, wanted)
         peers = addresses(cluster, far, router=wanted == "everyone")
-        where, table = namespace(cluster, host), f"chaos_{key}"
-        cuts.append(network.partitioned(where, peers=peers, ports=ports, direction=direction, table=table))
-    return together("partition", cuts)
+        where = namespace(cluster, host)
+        return network.partitioned(where, peers=peers, ports=ports, direction=direction, table=table)
+
+    return _tables("partition", cluster, side, key, cut)
 
 
-def _on_host(cluster: Cluster, target: Target, make: Callable[[str], Fault]) -> Fault:
-    return together(target.host, [make(namespace(cluster, target.host))])
+def _tables(
+    name: str, cluster: Cluster, hosts: Sequence[str], key: str, make: Callable[[str, str], Fault]
+) -> Fault:
+    """Give each host a table of rules. Undoing needs only its name, since the peers may be gone by then."""
+    table = f"chaos_{key}"
+
+    def apply() -> None:
+        for fault in [make(host, table) for host in hosts]:
+            fault.apply()
+
+    def undo() -> None:
+        for host in hosts:
+            network.delete_table(namespace(cluster, host), table)
+
+    return Fault(name, apply, undo)
 
 
 def delayed(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
     """Delay all packets on the host's network interface."""
     wait, jitter = float(str(values["ms"])), float(str(values["jitter"]))
-    return _on_host(cluster, targets[0], lambda where: delayed_link(where, wait, jitter, name=f"chaos-{key}"))
+    return delayed_link(namespace(cluster, targets[0].host), wait, jitter, name=f"chaos-{key}")
 
 
 def lossy(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
     """Drop a share of the packets in both directions."""
-    host, wanted, percent = targets[0].host, str(values["from"]), float(str(values["percent"]))
-    peers = addresses(cluster, others(cluster, [host], wanted), router=wanted == "everyone")
-    return together(
-        "loss", [network.lossy(namespace(cluster, host), percent, peers=peers, table=f"chaos_{key}")]
-    )
+    wanted, percent = str(values["from"]), float(str(values["percent"]))
+
+    def drop(host: str, table: str) -> Fault:
+        peers = addresses(cluster, others(cluster, [host], wanted), router=wanted == "everyone")
+        return network.lossy(namespace(cluster, host), percent, peers=peers, table=table)
+
+    return _tables("loss", cluster, [targets[0].host], key, drop)
 
 
 def throttled(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
     """Limit the bandwidth of packets that the host sends."""
     kilobits = int(float(str(values["kbit"])))
-    return _on_host(cluster, targets[0], lambda where: network.throttled(where, kilobits))
+    return network.throttled(namespace(cluster, targets[0].host), kilobits)
 
 
 def stalled(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:

@@ -74,7 +74,19 @@ def small_disk(directory: str, megabytes: int, *, pid: int) -> Fault:
     """
 
     def inside(script: str) -> None:
-        argv = ["nsenter", f"--mount=/proc/{pid}/ns/mnt", "--", "sh", "-ec", script, "sh", directory]
+        # The script of a command that was killed may still run.
+        in_turn = ["flock", str(Path(directory).parent)]
+        argv = [
+            "nsenter",
+            f"--mount=/proc/{pid}/ns/mnt",
+            "--",
+            *in_turn,
+            "sh",
+            "-ec",
+            script,
+            "sh",
+            directory,
+        ]
         done = subprocess.run(
             argv, capture_output=True, text=True, timeout=TIMEOUT, check=False, process_group=0
         )

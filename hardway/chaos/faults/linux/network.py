@@ -23,6 +23,8 @@ from hardway.chaos.faults.fault import Fault, FaultError
 Direction = Literal["both", "in", "out"]
 TIMEOUT = 20.0
 PRIORITY = -500
+# It passes, as ARP does. Without the router's MAC address, a host would lose the pods of its own side too.
+NEIGHBOUR_DISCOVERY = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert }"
 _numbers = itertools.count()
 
 
@@ -101,15 +103,19 @@ def throttled(namespace: str | Path, kilobits: int, *, device: str = "eth0") -> 
     Raises FaultError if the device has a queueing discipline already.
     """
     burst = max(1600, kilobits * 1000 // 8 // 100)
+    is_anothers = False  # then the undoing of a failed `apply` must leave the limit
+
+    def has_limit() -> bool:
+        return " tbf " in run_inside(namespace, "tc", "qdisc", "show", "dev", device)
 
     def apply() -> None:
+        nonlocal is_anothers
+        is_anothers = has_limit()
         shape = ["rate", f"{kilobits}kbit", "burst", str(burst), "latency", "1s"]
         run_inside(namespace, "tc", "qdisc", "add", "dev", device, "root", "tbf", *shape)
 
     def undo() -> None:
-        if Path(namespace).exists() and " tbf " in run_inside(
-            namespace, "tc", "qdisc", "show", "dev", device
-        ):
+        if not is_anothers and Path(namespace).exists() and has_limit():
             run_inside(namespace, "tc", "qdisc", "del", "dev", device, "root")
 
     return Fault(f"throttle of {namespace} {device} to {kilobits} kbit/s", apply, undo)
@@ -152,6 +158,7 @@ def ruleset(table: str, rules: dict[str, list[str]]) -> str:
         f"  chain {hook} {{\n    type filter hook {hook} priority {PRIORITY}; policy accept;\n"
         + '    iifname "lo" accept\n' * (hook != "output")
         + '    oifname "lo" accept\n' * (hook != "input")
+        + f"    {NEIGHBOUR_DISCOVERY} accept\n"
         + "".join(f"    {line}\n" for line in lines)
         + "  }\n"
         for hook, lines in rules.items()

@@ -42,6 +42,18 @@ def test_a_partition_cuts_both_ways_and_leaves_nothing(hosts: Hosts) -> None:
     fault.undo()
 
 
+@pytest.mark.needs("ipv6")
+def test_a_host_still_routes_through_a_router_that_it_is_cut_off_from(hosts: Hosts) -> None:
+    a, router = hosts
+    a.run("ip", "address", "add", "fd00::1/64", "dev", "eth0", "nodad")
+    router.run("ip", "address", "add", "fd00::2/64", "dev", "eth0", "nodad")
+    router.run("ip", "address", "add", "fd01::1/128", "dev", "lo")
+    a.run("ip", "route", "add", "fd01::1", "via", "fd00::2")
+    script = "import socket; socket.create_connection(('fd01::1', 9), 10)"
+    with network.partitioned(a.network, peers=["fd00::2"]):
+        assert "ConnectionRefusedError" in a.run(sys.executable, "-Sc", script).stderr
+
+
 def test_peers_and_ports_select(hosts: Hosts) -> None:
     a, b = hosts
     with network.partitioned(a.network, peers=["10.9.0.77"]):
@@ -113,6 +125,8 @@ def test_loss(hosts: Hosts) -> None:
 def test_a_throttled_host_sends_slowly(hosts: Hosts) -> None:
     a, _ = hosts
     with network.throttled(a.network, 800):
+        with pytest.raises(FaultError):  # a second limit is refused, and must leave the first
+            network.throttled(a.network, 400).apply()
         assert "rate 800Kbit" in a.run("tc", "qdisc", "show", "dev", "eth0").stdout
     assert "tbf" not in a.run("tc", "qdisc", "show", "dev", "eth0").stdout
 
