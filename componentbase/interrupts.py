@@ -18,7 +18,7 @@ STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 @contextlib.contextmanager
 def on_stop_signals() -> Iterator[None]:
     """In this block, each of them raises KeyboardInterrupt, as Ctrl-C does. Only for the main thread."""
-    with _handled_by(signal.default_int_handler):
+    with handled_by(signal.default_int_handler):
         yield
 
 
@@ -33,7 +33,7 @@ def deferred() -> Iterator[None]:
         return
     received: list[int] = []
     try:
-        with _handled_by(lambda number, _: received.append(number)):
+        with handled_by(lambda number, _: received.append(number)):
             yield
     finally:
         if received:
@@ -41,7 +41,8 @@ def deferred() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def _handled_by(handler: Callable[[int, FrameType | None], object]) -> Iterator[None]:
+def handled_by(handler: Callable[[int, FrameType | None], object]) -> Iterator[None]:
+    """Let `handler` get the stop signals during the block. Only for the main thread."""
     with contextlib.ExitStack() as restore:
         for number in STOP_SIGNALS:
             if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup

@@ -1,16 +1,16 @@
 """The faults in force. Any process can undo them: the caller, another command, or the watchdog.
 
 Each fault has a file `<state>/chaos/active/<id>.json`. It is written before the fault is applied and removed
-after it is undone, both under one lock per cluster. So a crash at any point leaves a record of each fault
-that may be in force. It is harmless to undo a fault that is not.
+after it is undone. So a crash at any point leaves a record of each fault that may be in force. It is harmless
+to undo a fault that is not.
 
-The watchdog is a process that undoes faults whose time is over or whose owner has died.
+The watchdog is a process that undoes faults whose time is over or whose owner has died. It also tries again
+where another process has failed.
 """
 
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import json
 import os
 import secrets
@@ -18,22 +18,21 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from concurrent.futures import Executor, Future, ThreadPoolExecutor, as_completed, wait
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from random import Random
 from typing import Any
 
 from apimachinery import atomicfile
-from hardway.chaos import catalogue
+from hardway.chaos import catalogue, locks
 from hardway.chaos.cluster import Cluster
-from hardway.chaos.faults import disks
-from hardway.chaos.faults.fault import Fault
+from hardway.chaos.faults import daemons, disks
+from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.targets import Choice, Target, needs_leaders, resolve, resolve_peers
 
-WATCHDOG_INTERVAL = 0.5
-WATCHDOG_GRACE = 5.0  # seconds that the watchdog has to exit when asked to
-# seconds that the watchdog stays when no fault is in force, because the next one often follows soon
-WATCHDOG_IDLE = 20.0
+WATCHDOG_GRACE = 10.0  # seconds that the watchdog has to exit when asked to
+THREADS = 64  # so many faults can begin or end at the same time
 
 
 @dataclass(frozen=True)
@@ -59,11 +58,16 @@ class Record:
         document: dict[str, Any] = json.loads(path.read_bytes())
         return cls(**{**document, "targets": tuple(document["targets"])})
 
+    def __str__(self) -> str:
+        return f"{self.fault} {', '.join(self.targets)}"
+
     def say(self, now: float) -> str:
         """Describe the fault in one line."""
-        ends = "until undone" if self.until is None else f"for {max(0.0, self.until - now):.0f} s more"
+        ends = "until undone" if self.until is None else f"for {self.until - now:.0f} s more"
+        if self.until is not None and self.until <= now:
+            ends = "over, but not undone yet"
         knobs = " ".join(f"{name}={_said(value)}" for name, value in self.values.items())
-        return f"{self.id}  {self.fault} {', '.join(self.targets)} {knobs} ({ends})".replace("  (", " (")
+        return f"{self.id}  {self} {knobs} ({ends})".replace("  (", " (")
 
 
 def _said(value: catalogue.Value) -> str:
@@ -76,7 +80,9 @@ def started_at(pid: int) -> int | None:
         text = Path(f"/proc/{pid}/stat").read_text()
     except OSError:
         return None
-    return int(text.rpartition(")")[2].split()[19])
+    fields = text.rpartition(")")[2].split()
+    is_zombie = fields[0] == "Z"  # its parent may never collect it
+    return None if is_zombie else int(fields[19])
 
 
 def orphaned(record: Record) -> bool:
@@ -94,19 +100,6 @@ def child_environment() -> dict[str, str]:
     return {**os.environ, "PYTHONPATH": os.pathsep.join(entry for entry in sys.path if entry)}
 
 
-@contextlib.contextmanager
-def _locked(cluster: Cluster, name: str = "lock", *, wait: bool = True) -> Iterator[bool]:
-    """Hold a lock of this cluster's chaos. Yields False if it is taken and `wait` is False."""
-    cluster.folder.mkdir(parents=True, exist_ok=True)
-    with (cluster.folder / name).open("a") as file:
-        try:
-            fcntl.flock(file, fcntl.LOCK_EX | (0 if wait else fcntl.LOCK_NB))
-        except BlockingIOError:
-            yield False
-            return
-        yield True
-
-
 def active(cluster: Cluster) -> list[Record]:
     """All faults in force, the oldest first."""
     found = []
@@ -116,27 +109,102 @@ def active(cluster: Cluster) -> list[Record]:
     return sorted(found, key=lambda record: record.since)
 
 
+def _path(cluster: Cluster, record: Record) -> Path:
+    return folder(cluster) / f"{record.id}.json"
+
+
 def _write(cluster: Cluster, record: Record) -> None:
-    path = folder(cluster) / f"{record.id}.json"
-    atomicfile.write(path, json.dumps(asdict(record)).encode())
+    atomicfile.write(_path(cluster, record), json.dumps(asdict(record)).encode())
+
+
+def _targets(cluster: Cluster, record: Record) -> tuple[Target, ...]:
+    """List the targets that still exist. A worker that was removed has taken its faults with it."""
+    hosts = {host.name for host in cluster.topology.hosts}
+    targets = (Target(*text.split("/")) for text in record.targets)
+    return tuple(target for target in targets if target.host in hosts)
 
 
 def _build(cluster: Cluster, record: Record) -> Fault:
-    targets = tuple(Target(*text.split("/")) for text in record.targets)
-    return catalogue.entry(record.fault).build(cluster, targets, record.values, record.id)
+    return catalogue.entry(record.fault).build(cluster, _targets(cluster, record), record.values, record.id)
+
+
+def _lock_names(cluster: Cluster, record: Record) -> set[str]:
+    """Name the locks of all that a fault changes."""
+    targets = _targets(cluster, record)
+    units = {locks.of_part(host, unit) for host, unit in daemons.each_unit(cluster, targets)}
+    networks = {locks.of_part(target.host, locks.NETWORK) for target in targets}
+    match record.fault:
+        case "partition" | "delay" | "loss" | "rate" | "stall":
+            return networks
+        case "power-off" | "power-on" | "sleep":
+            return units | networks
+        case "starve" | "replace-member":  # the second locks its member itself, for each short step
+            return {record.fault}
+        case _:
+            return units
+
+
+@contextlib.contextmanager
+def _turn(cluster: Cluster, record: Record) -> Iterator[None]:
+    """Hold a fault's locks. If an error leaves its record, the watchdog gets the rest of the work."""
+    with locks.held(cluster, _lock_names(cluster, record)):
+        try:
+            yield
+        except BaseException:
+            if _path(cluster, record).exists():
+                _write(cluster, replace(record, until=time.time()))
+                ensure_watchdog(cluster)
+            raise
+
+
+def _check_awake(cluster: Cluster, record: Record) -> None:
+    """Raise FaultError if the hosts are frozen. They would carry out a command late, or never."""
+    needs_hosts = catalogue.entry(record.fault).target != catalogue.CLUSTER
+    if needs_hosts and any(each.fault == "sleep" for each in active(cluster)):
+        raise FaultError("no other fault can begin or end while `sleep` is in force")
 
 
 def undo(cluster: Cluster, record: Record) -> bool:
     """Undo one fault. False if another process has already done so. Raises FaultError, OSError."""
-    with _locked(cluster):
-        path = folder(cluster) / f"{record.id}.json"
-        if not path.exists():
+    with _turn(cluster, record):
+        if not _path(cluster, record).exists():
             return False
-        fault = _build(cluster, record)
-        fault.adopt()
-        fault.undo()
-        path.unlink()
+        if _targets(cluster, record):
+            _check_awake(cluster, record)
+            fault = _build(cluster, record)
+            fault.adopt()
+            fault.undo()
+        _path(cluster, record).unlink(missing_ok=True)
         return True
+
+
+def start_undoing(
+    cluster: Cluster, records: Sequence[Record], threads: Executor
+) -> list[tuple[Record, Future[bool]]]:
+    """Begin to undo faults side by side. Of those that change the same thing, the newest goes first."""
+
+    def undo_after(earlier: list[Future[bool]], record: Record) -> bool:
+        wait(earlier)  # each has deadlines of its own
+        return undo(cluster, record)
+
+    started: list[tuple[Record, Future[bool]]] = []
+    for record in sorted(records, key=lambda each: (each.fault == "sleep", each.since), reverse=True):
+        names = _lock_names(cluster, record)
+        earlier = [
+            attempt
+            for other, attempt in started
+            if other.fault == "sleep" or not names.isdisjoint(_lock_names(cluster, other))
+        ]
+        started.append((record, threads.submit(undo_after, earlier, record)))
+    return started
+
+
+def undo_each(cluster: Cluster, records: Sequence[Record]) -> Iterator[tuple[Record, BaseException | None]]:
+    """Undo faults, and yield each when it is done, with its error. One that fails keeps no other in force."""
+    with ThreadPoolExecutor(THREADS) as threads:
+        attempts = {attempt: record for record, attempt in start_undoing(cluster, records, threads)}
+        for attempt in as_completed(attempts):
+            yield attempts[attempt], attempt.exception()
 
 
 @dataclass(frozen=True)
@@ -186,8 +254,8 @@ def inject(
     wanted = entry.check(cluster, _resolve(cluster, target, entry.only))
     values = entry.values(params)
     values.update(resolve_peers(values, wanted, choice(cluster, leaders=needs_leaders([], values))))
-    owner = 0 if detached else os.getpid()
     lasting = entry.lasting or duration is not None
+    owner = 0 if detached and lasting else os.getpid()
     until = None if duration is None else time.time() + duration
     done: list[Record] = []
     try:
@@ -201,8 +269,6 @@ def inject(
     handle = Handle(cluster, tuple(done))
     if not lasting:
         handle.undo()
-    else:
-        ensure_watchdog(cluster)
     return handle
 
 
@@ -246,13 +312,16 @@ def _apply(
         owner=owner,
         owner_started=started_at(owner) or 0 if owner else 0,
     )
-    with _locked(cluster):
+    with _turn(cluster, record):
+        _check_awake(cluster, record)
         made = _build(cluster, record)
         _write(cluster, record)
         try:
+            ensure_watchdog(cluster)  # first, since this process may be killed halfway
             made.apply()
         except BaseException:
-            (folder(cluster) / f"{record.id}.json").unlink(missing_ok=True)
+            if not made.applied:  # else it has failed to undo its own changes
+                _path(cluster, record).unlink(missing_ok=True)
             raise
     return record
 
@@ -263,91 +332,66 @@ def due(record: Record, now: float) -> bool:
 
 
 def sweep(cluster: Cluster, *, everything: bool = False) -> list[Record]:
-    """Undo the faults that are due, or all, newest first; return them. Raises FaultError, OSError."""
+    """Undo the faults that are due, or all. Returns those that are undone; the others stay recorded."""
     now = time.time()
-    chosen = [record for record in reversed(active(cluster)) if everything or due(record, now)]
-    return [record for record in chosen if undo(cluster, record)]
+    chosen = [record for record in active(cluster) if everything or due(record, now)]
+    return [record for record, error in undo_each(cluster, chosen) if error is None]
+
+
+def _watchdog_lock(cluster: Cluster) -> Path:
+    return cluster.folder / "keeper.lock"
+
+
+def farewell(cluster: Cluster) -> Path:
+    """Name the file that tells the watchdog to exit, as long as it exists."""
+    return cluster.folder / "farewell"
 
 
 def ensure_watchdog(cluster: Cluster) -> None:
     """Start a watchdog unless one runs. It is a process of its own, so it outlives the caller."""
-    with _locked(cluster, "keeper.lock", wait=False) as free:
-        if not free:
+    cluster.folder.mkdir(parents=True, exist_ok=True)
+    with _watchdog_lock(cluster).open("a+") as lock:
+        if not locks.try_lock(lock):
             return
-    argv = [
-        sys.executable,
-        "-m",
-        "hardway.chaos.watchdog",
-        str(cluster.topology_file),
-        str(cluster.state.root),
-    ]
-    with (cluster.folder / "keeper.log").open("ab") as log:
-        # Started through a shell that exits at once, so that no process has to wait for the watchdog.
-        subprocess.run(
-            ["sh", "-c", '"$@" &', "sh", *argv],
-            check=True,
-            stdin=subprocess.DEVNULL,
-            stdout=log,
-            stderr=log,
-            start_new_session=True,
-            env=child_environment(),
-        )
-
-
-def keep(cluster: Cluster) -> None:
-    """The main function of the watchdog: undo faults when they are due.
-
-    It exits some time after the last fault, or when the cluster is down. There is one watchdog per cluster.
-    """
-    with _locked(cluster, "keeper.lock", wait=False) as free:
-        if not free:
-            return
-        idle_since = time.monotonic()
-        while True:
-            try:
-                sweep(cluster)
-            except Exception as error:
-                print(f"watchdog: {type(error).__name__}: {error}", file=sys.stderr, flush=True)
-            now = time.monotonic()
-            idle_since = now if active(cluster) else idle_since
-            if (
-                now - idle_since >= WATCHDOG_IDLE
-                or not cluster.state.run.is_dir()
-                or _farewell(cluster).exists()
-            ):
-                return
-            time.sleep(WATCHDOG_INTERVAL)
-
-
-def _farewell(cluster: Cluster) -> Path:
-    """The file that tells the watchdog to exit, as long as it exists."""
-    return cluster.folder / "farewell"
+        farewell(cluster).unlink(missing_ok=True)  # that of a `down` that was killed
+        arguments = [str(cluster.topology_file), str(cluster.state.root)]
+        argv = [sys.executable, "-m", "hardway.chaos.watchdog", *arguments]
+        with (cluster.folder / "keeper.log").open("ab") as log:
+            # `setsid` exits at once, so that no process has to wait for the watchdog.
+            subprocess.run(
+                ["setsid", "--fork", *argv],
+                check=True,
+                stdin=lock,  # so it has the lock from its first moment
+                stdout=log,
+                stderr=log,
+                process_group=0,
+                env=child_environment(),
+            )
 
 
 def _stop_watchdog(cluster: Cluster) -> None:
     """Stop the watchdog and wait until it has released its lock: `down` must leave no process behind."""
-    if not (cluster.folder / "keeper.lock").exists():  # none has ever run, so nothing is written
+    if not _watchdog_lock(cluster).exists():  # none has ever run, so nothing is written
         return
-    _farewell(cluster).touch()
+    farewell(cluster).touch()
     try:
         deadline = time.monotonic() + WATCHDOG_GRACE
-        while time.monotonic() < deadline:
-            with _locked(cluster, "keeper.lock", wait=False) as free:
-                if free:
-                    return
-            time.sleep(WATCHDOG_INTERVAL / 10)
+        with _watchdog_lock(cluster).open("a") as lock:
+            while not locks.try_lock(lock) and time.monotonic() < deadline:
+                time.sleep(locks.POLL)
     finally:
-        _farewell(cluster).unlink(missing_ok=True)
+        farewell(cluster).unlink(missing_ok=True)
 
 
 def undo_all(cluster: Cluster) -> None:
     """Undo all faults before the cluster is taken down. Errors are only printed."""
-    for record in reversed(active(cluster)):
-        if record.fault == "power-off":  # its hosts stay down
-            (folder(cluster) / f"{record.id}.json").unlink(missing_ok=True)
-            continue
-        try:
-            undo(cluster, record)
-        except Exception as error:
-            print(f"{record.fault} {', '.join(record.targets)}: {error}", file=sys.stderr)
+    records = active(cluster)
+    needs_quorum = any(record.fault == "replace-member" for record in records)
+    for record in records:
+        if record.fault == "power-off" and not needs_quorum:  # its hosts stay down
+            with _turn(cluster, record):
+                _path(cluster, record).unlink(missing_ok=True)
+    for record, error in undo_each(cluster, active(cluster)):
+        if error is not None:
+            print(f"{record}: {error}", file=sys.stderr)
     _stop_watchdog(cluster)

@@ -14,7 +14,7 @@ from typing import Any
 
 from componentbase import wellknown
 from hardway.chaos.cluster import Cluster, Layout
-from hardway.chaos.faults import certificates, daemons, disks, hosts, links, machine
+from hardway.chaos.faults import certificates, daemons, disks, hosts, links, machine, members
 from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.targets import Target, unit_name
 
@@ -299,7 +299,7 @@ ENTRIES = (
         "replace-member",
         "the member is removed, its data deleted, and a new one joins in its place",
         MEMBER,
-        disks.replaced,
+        members.replaced,
         only="controller",
         unit="etcdlite",
         lasting=False,

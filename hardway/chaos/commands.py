@@ -3,21 +3,28 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import functools
 import signal
+import sys
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from types import FrameType
 
+from componentbase import interrupts
 from componentbase.flags import parse_duration
+from deploy.hosts import network
 from deploy.plan.state import State
+from deploy.system import rootless
 from deploy.topology import Topology
-from hardway.chaos import active, catalogue, targets
+from deploy.topology.origin import APPLIED
+from hardway.chaos import active, catalogue, targets, watchdog
 from hardway.chaos.catalogue import FAULTS, Entry
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults import disks, machine
 from hardway.chaos.faults.fault import FaultError
+from hardway.chaos.real import runfiles
 from hardway.chaos.running import preflight
 from hardway.chaos.scenarios import schema
 from hardway.chaos.simulation import options as simulation_options
@@ -102,7 +109,31 @@ def run(topology: Topology, state: State, arguments: argparse.Namespace) -> int:
 
 def before_down(topology: Topology, state: State, arguments: argparse.Namespace) -> None:
     """Undo all faults before the cluster goes down, such as data on a small disk or forged certificates."""
-    active.undo_all(cluster_of(topology, state, arguments))
+    cluster = cluster_of(topology, state, arguments)
+    if runfiles.unfinished(cluster) and network.is_namespace(state.router_netns):  # else `up` cleans up
+        # Imported here, because it loads the API's client.
+        from hardway.chaos.real import cleanup
+
+        print("Ending a run of `hardway chaos`, and removing what it has made.", flush=True)
+        cleanup.end_runs(cluster)
+    active.undo_all(cluster)
+
+
+def resume_watchdog(topology: Topology, state: State) -> None:
+    """Start the watchdog if a crash of the machine has left work for it."""
+    cluster = Cluster(topology, state, state.root / APPLIED)
+    if watchdog.has_work(cluster):
+        active.ensure_watchdog(cluster)
+
+
+def _clean_up_killed_runs(cluster: Cluster) -> bool:
+    """Remove what they have left. False if something stays."""
+    if not runfiles.unfinished(cluster):
+        return True
+    # Imported here, because it loads the API's client.
+    from hardway.chaos.real import cleanup
+
+    return network.is_namespace(cluster.state.router_netns) and cleanup.after_killed_runs(cluster)
 
 
 def _refuse_static_pods(topology: Topology) -> None:
@@ -115,6 +146,7 @@ def _refuse_static_pods(topology: Topology) -> None:
 def check_runnable(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> None:
     """Raises ValueError unless the cluster is up, and all faults of the scenarios can strike it."""
     _refuse_static_pods(cluster.topology)
+    _clean_up_killed_runs(cluster)  # their faults and objects would be in the way
     down = [host.name for host in cluster.topology.hosts if not cluster.is_up(host.name)]
     if down:
         raise ValueError(f"chaos: not up: {', '.join(down)}; `hardway up` starts the cluster")
@@ -199,18 +231,17 @@ def _undo(cluster: Cluster, arguments: argparse.Namespace) -> int:
     known = {record.id for record in records}
     for unknown in (id_ for id_ in arguments.ids if id_ not in known):
         raise ValueError(f"no fault {unknown!r} is in force (there are {', '.join(sorted(known)) or 'none'})")
-    for record in reversed(records):
-        if (not arguments.ids or record.id in arguments.ids) and active.undo(cluster, record):
-            print(f"undone: {record.fault} {', '.join(record.targets)}")
-    return 0
-
-
-class _Terminated(Exception):
-    """A signal asked this process to exit."""
-
-
-def _on_signal(number: int, frame: FrameType | None) -> None:
-    raise _Terminated
+    chosen = [record for record in records if not arguments.ids or record.id in arguments.ids]
+    exit_code = 0
+    for record, error in active.undo_each(cluster, chosen):
+        if error is None:
+            print(f"undone: {record}", flush=True)
+        else:
+            print(f"still in force: {record}: {error}", file=sys.stderr)
+            exit_code = 1
+    if not arguments.ids and not _clean_up_killed_runs(cluster):
+        exit_code = 1
+    return exit_code
 
 
 def _inject(cluster: Cluster, arguments: argparse.Namespace) -> int:
@@ -225,27 +256,54 @@ def _inject(cluster: Cluster, arguments: argparse.Namespace) -> int:
     if entry.target == catalogue.ANY and not entry.only and chosen and chosen[0].unit is None:
         units = cluster.units(chosen[0].host)
         print(f"A host stands for all its daemons. For one, name it: {arguments.targets[0]}/{units[0]}")
-    for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
-        signal.signal(number, _on_signal)
-    handle: active.Handle | None = None
-    try:
-        handle = active.inject(
-            cluster, entry.name, chosen, arguments.duration, detached=arguments.detach, **params
-        )
-        if arguments.detach or (not entry.lasting and arguments.duration is None):
+    rootless.exit_with_caller()
+    duration = arguments.duration
+    with interrupts.on_stop_signals():
+        with _finishing(f"{entry.name} {where}") as signals:
+            handle = active.inject(cluster, entry.name, chosen, duration, detached=arguments.detach, **params)
+        if arguments.detach or (not entry.lasting and duration is None):
             print(_said(entry, where, handle))
             return 0
-        ends = "until you press Ctrl-C" if arguments.duration is None else f"for {arguments.duration:g} s"
-        print(f"{entry.name} {where}: in force {ends}", flush=True)
-        if arguments.duration is None:
-            signal.pause()
-        time.sleep(arguments.duration or 0.0)
-    except _Terminated:
-        pass
-    if handle is not None:
-        handle.undo()
-        print("undone")
+        if not signals:
+            _wait(f"{entry.name} {where}", duration)
+        with _finishing(f"the end of {entry.name} {where}"):
+            handle.undo()
+    print("undone")
     return 0
+
+
+@contextlib.contextmanager
+def _finishing(what: str) -> Iterator[list[int]]:
+    """Let the block end in spite of a stop signal, and yield the list of those. A second one exits."""
+    received: list[int] = []
+
+    def on_signal(number: int, frame: FrameType | None) -> None:
+        received.append(number)
+        if len(received) == 1:
+            _tell(f"Finishing {what} first. Another Ctrl-C leaves that to the watchdog.")
+            return
+        _tell("The watchdog takes over. `hardway chaos active` shows what is left.")
+        # An exception would begin the undoing here, and that can take as long.
+        signal.signal(number, signal.SIG_DFL)
+        signal.raise_signal(number)
+
+    with interrupts.handled_by(on_signal):
+        yield received
+
+
+def _tell(text: str) -> None:
+    with contextlib.suppress(OSError):  # the terminal may be gone
+        print(text, file=sys.stderr, flush=True)
+
+
+def _wait(fault: str, duration: float | None) -> None:
+    """Wait for the end of a fault's time, or for a stop signal."""
+    with contextlib.suppress(KeyboardInterrupt):
+        ends = "until you press Ctrl-C" if duration is None else f"for {duration:g} s"
+        print(f"{fault}: in force {ends}", flush=True)
+        if duration is None:
+            signal.pause()
+        time.sleep(duration or 0.0)
 
 
 def _said(entry: Entry, where: str, handle: active.Handle) -> str:

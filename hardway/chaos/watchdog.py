@@ -1,18 +1,118 @@
-"""`python -m hardway.chaos.watchdog TOPOLOGY STATE`: undoes faults that are over or whose owner has died."""
+"""`python -m hardway.chaos.watchdog TOPOLOGY STATE`: undoes faults that are over, and cleans up killed runs.
+
+A cluster has one watchdog. Its standard input is the lock file, which `active.ensure_watchdog` has locked.
+"""
 
 from __future__ import annotations
 
+import contextlib
+import fcntl
+import os
 import sys
+import time
+from collections.abc import Callable
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from dataclasses import dataclass, field
 from pathlib import Path
 
-from hardway.chaos.active import keep
+from componentbase.backoff import Backoff
+from hardway.chaos import active, locks
 from hardway.chaos.cluster import Cluster
+from hardway.chaos.real import runfiles
+
+INTERVAL = 0.5
+IDLE = 20.0  # seconds that it stays without work, because the next fault often follows soon
+FIRST_RETRY, LONGEST_RETRY = 2.0, 300.0
+
+
+@dataclass
+class _Job:
+    """The attempts to undo one fault, or to clean up one run."""
+
+    attempt: Future[bool] | None = None
+    not_before: float = 0.0
+    backoff: Backoff = field(default_factory=lambda: Backoff(FIRST_RETRY, LONGEST_RETRY))
+    last_error: str = ""
+
+
+class Watchdog:
+    """Does each job in a thread, so that a slow one holds up no other."""
+
+    def __init__(self, load: Callable[[], Cluster], threads: Executor) -> None:
+        self.cluster = load()
+        self._load = load
+        self._threads = threads
+        self._jobs: dict[str, _Job] = {}
+
+    def start_jobs(self) -> None:
+        """Begin all that is due, unless it is under way or has just failed."""
+        records, runs = active.active(self.cluster), runfiles.unfinished(self.cluster)
+        self._keep_only({each.id for each in records} | {each.id for each in runs})
+        due = [each for each in records if active.due(each, time.time()) and self._may_start(each.id)]
+        abandoned = [each for each in runs if each.is_abandoned and self._may_start(each.id)]
+        if due or abandoned:
+            with contextlib.suppress(OSError, ValueError):  # the user may be editing the file
+                self.cluster = self._load()  # workers come and go
+        for record, attempt in active.start_undoing(self.cluster, due, self._threads):
+            self._jobs[record.id].attempt = attempt
+        for run in abandoned:
+            self._jobs[run.id].attempt = self._threads.submit(_clean_up, self.cluster, run)
+
+    def _keep_only(self, ids: set[str]) -> None:
+        has_one_ended = not ids.issuperset(self._jobs)
+        self._jobs = {id_: self._jobs.get(id_) or _Job() for id_ in ids}
+        if has_one_ended:  # it may have been in the way of the others
+            for job in self._jobs.values():
+                job.not_before = 0.0
+
+    def _may_start(self, id_: str) -> bool:
+        job = self._jobs[id_]
+        if job.attempt is not None and job.attempt.done():
+            error = job.attempt.exception()
+            if error is not None and repr(error) != job.last_error:
+                job.last_error = repr(error)
+                print(f"watchdog: {id_}: {type(error).__name__}: {error}", file=sys.stderr, flush=True)
+            job.attempt = None
+            job.not_before = time.monotonic() + job.backoff.next()
+        return job.attempt is None and time.monotonic() >= job.not_before
+
+    def is_wanted(self) -> bool:
+        """False once the cluster goes down."""
+        return self.cluster.state.run.is_dir() and not active.farewell(self.cluster).exists()
+
+    def run_until_idle(self) -> None:
+        idle_since = time.monotonic()
+        while self.is_wanted() and time.monotonic() - idle_since < IDLE:
+            self.start_jobs()
+            if self._jobs:
+                idle_since = time.monotonic()
+            time.sleep(INTERVAL)
+
+
+def _clean_up(cluster: Cluster, run: runfiles.RunFile) -> bool:
+    # Imported here, because it loads the API's client, which most watchdogs never need.
+    from hardway.chaos.real import cleanup
+
+    return cleanup.after_kill(cluster, run)
+
+
+def has_work(cluster: Cluster) -> bool:
+    """True if a fault is in force, or a run has not cleaned up yet."""
+    return bool(active.active(cluster) or runfiles.unfinished(cluster))
 
 
 def main(argv: list[str]) -> int:
-    """Run until no fault is in force."""
-    keep(Cluster.load(Path(argv[0]), Path(argv[1])))
-    return 0
+    """Run until there has been no work for a while, or the cluster goes down."""
+    while True:
+        with ThreadPoolExecutor(active.THREADS) as threads:
+            watchdog = Watchdog(lambda: Cluster.load(Path(argv[0]), Path(argv[1])), threads)
+            watchdog.run_until_idle()
+            if not watchdog.is_wanted():
+                os._exit(0)  # `down` has tried all jobs itself, so it must not wait for the threads
+        # Whoever has added work since the last look has found the lock taken, and relies on this process.
+        fcntl.flock(sys.stdin, fcntl.LOCK_UN)
+        if not (has_work(watchdog.cluster) and locks.try_lock(sys.stdin)):
+            return 0
 
 
 if __name__ == "__main__":

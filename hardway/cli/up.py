@@ -46,6 +46,7 @@ from deploy.plan import folder, sizes
 from deploy.system import packages, searchpath, statedir, terminal
 from deploy.topology.fields import IP_FAMILIES
 from deploy.topology.origin import APPLIED
+from hardway.chaos import commands as chaos
 from hardway.cli.context import Context, use_draft
 from hardway.develop import schema
 from hardway.labs import command as labs
@@ -100,6 +101,7 @@ def _bring_up(context: Context) -> int:
         missed = BringUp(
             Plan(context.topology, context.state), report, timeout, not context.arguments.timeout
         ).run(context.recorder())
+    chaos.resume_watchdog(context.topology, context.state)
     if context.topology.runtime == "embedded":
         for sentence, nodes in not_isolated(Api.from_kubeconfig(context.admin_kubeconfig)).items():
             print(f"NOT ISOLATED on {', '.join(nodes)}: {sentence}")

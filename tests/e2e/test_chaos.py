@@ -4,11 +4,14 @@ find.
 
 from __future__ import annotations
 
+import contextlib
+import os
 import re
 import shlex
 import signal
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -190,6 +193,42 @@ def test_a_fault_ends_with_its_command(cluster: Cluster) -> None:
         process.send_signal(number)
         process.communicate(timeout=60)
         eventually("it is undone", lambda: cluster.hardway("chaos", "active") == "")
+
+
+@contextlib.contextmanager
+def paused_proxy(cluster: Cluster, folder: Path, seconds: int) -> Iterator[subprocess.Popen[str]]:
+    """Start a run with one harmless fault. The block begins with that fault."""
+    file = folder / "paused.yaml"
+    fault = f"{{at: 0s, fault: pause, target: worker-0/kube-proxy, for: {seconds}s}}"
+    file.write_text(f"name: paused\ntitle: Paused\nlength: {seconds}s\nfaults: [{fault}]\n")
+    where = ["--topology", str(cluster.topology), "--state", str(cluster.state)]
+    argv = [sys.executable, "-m", "hardway", *where, "chaos", "run", str(file)]
+    with subprocess.Popen(
+        argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, process_group=0
+    ) as process:
+        assert any("s  pause" in line for line in process.stdout)
+        yield process
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
+def test_nothing_outlives_a_run(cluster: Cluster, tmp_path: Path, number: int) -> None:
+    with paused_proxy(cluster, tmp_path, 120) as process:
+        send = os.killpg if number == signal.SIGINT else os.kill
+        send(process.pid, number)
+        output, _ = process.communicate(timeout=100)  # the load has this pipe too, so it has ended
+    assert "Traceback" not in output
+    if number == signal.SIGKILL:
+        eventually("the watchdog cleans up", lambda: not any(cluster.state.glob("chaos/runs/*")), 120)
+    assert cluster.hardway("chaos", "active") == ""
+    assert "chaos-" not in cluster.kubectl("get", "namespaces")
+
+
+def test_a_cut_that_no_fault_explains_is_charged_to_the_test_bed(cluster: Cluster, tmp_path: Path) -> None:
+    with paused_proxy(cluster, tmp_path, 20) as process:
+        cluster.hardway("chaos", "partition", "worker-1", "--from", "worker-2", "--for", "5s")
+        output, _ = process.communicate(timeout=300)
+    assert re.search("NO VERDICT  the test bed failed: a pod on worker-[12] .* on worker-[12] ", output)
+    assert process.returncode == 1
 
 
 def test_the_commands_of_the_page(cluster: Cluster) -> None:

@@ -47,8 +47,9 @@ def test_the_samples_get_their_verdicts(cluster: Cluster, tmp_path: Path) -> Non
     assert (inventory(cluster), cordoned(cluster)) == (before, set())
 
 
-def test_ctrl_c_undoes_its_own_changes_and_no_others(cluster: Cluster, tmp_path: Path) -> None:
-    cluster.kubectl("run", "other", "--image=busybox:1.35", "--", "sleep", "3600")
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+def test_a_signal_undoes_its_own_changes_and_no_others(cluster: Cluster, tmp_path: Path, number: int) -> None:
+    cluster.kubectl("run", f"other-{number}", "--image=busybox:1.35", "--", "sleep", "3600")
     cluster.kubectl("cordon", "worker-0")
     before = inventory(cluster)
     blocking = Sample(kind="StatefulSet", has_claim=True, budgets=({"minAvailable": 2},), pre_stop=0)
@@ -57,8 +58,11 @@ def test_ctrl_c_undoes_its_own_changes_and_no_others(cluster: Cluster, tmp_path:
             try:
                 eventually("a second cordon", lambda: len(cordoned(cluster)) == 2, timeout=300)
             finally:
-                process.send_signal(signal.SIGINT)
-        assert process.returncode == 130
+                process.send_signal(number)
+        if number == signal.SIGKILL:
+            eventually("the watchdog cleans up", lambda: not any(cluster.state.glob("chaos/runs/*")), 300)
+        else:
+            assert process.returncode == 130
         assert (inventory(cluster), cordoned(cluster)) == (before, {"worker-0"})
     finally:
         cluster.kubectl("uncordon", "worker-0")

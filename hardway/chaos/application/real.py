@@ -4,35 +4,27 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
-import signal
 import socket
-import subprocess
-import sys
 from collections.abc import Awaitable, Callable, Hashable
 from http import HTTPStatus
 
 import h11
 
 from apimachinery.ipfamilies import IPV6, family_of
-from componentbase import interrupts, tasks
+from componentbase import tasks
 from deploy.access.control import HostDown
 from deploy.system import namespaces
-from hardway.chaos import active
 from hardway.chaos.application.inputs.subject import Subject
 from hardway.chaos.application.release.owned import Owned
 from hardway.chaos.application.run import traffic
 from hardway.chaos.application.run.runner import Execution
-from hardway.chaos.checks.observed import Observed, Remark, Requests
+from hardway.chaos.checks.observed import Observed, Requests
 from hardway.chaos.checks.record import Run
 from hardway.chaos.cluster import Cluster
-from hardway.chaos.real import cpu
+from hardway.chaos.real import session
 from hardway.chaos.real.testbed import RealTestbed
-from hardway.chaos.running.maintenance import api
-from hardway.chaos.running.schedule import INJECTING, Say
+from hardway.chaos.running.schedule import Say
 from hardway.chaos.scenarios.schema import Scenario
-from hardway.why.terminal import plain
-from kubeclient.rest import RestClient
 
 RATE = 30  # requests a second to each port
 TOTAL_RATE = 150  # and to all together
@@ -142,65 +134,20 @@ class _WorkerNetworks:
 
 
 def run_scenario(cluster: Cluster, subject: Subject, scenario: Scenario, seed: int, say: Say) -> Run:
-    """Raises KeyboardInterrupt after a signal, once all is undone."""
+    """Run one scenario. Raises KeyboardInterrupt after a signal, once all is undone."""
     observed = Observed(notes=subject.notes, assumptions=list(ASSUMPTIONS))
     run = Run(scenario, seed, application=observed)
-    try:
-        with cpu.measuring(cluster, run.cpu):
-            asyncio.run(_run(cluster, subject, run, say))
-    except asyncio.CancelledError:
-        raise KeyboardInterrupt from None
-    return run
-
-
-async def _run(cluster: Cluster, subject: Subject, run: Run, say: Say) -> None:
-    _cancel_on_signals()
     networks = _WorkerNetworks(cluster)
-    async with RestClient.from_kubeconfig(cluster.kubeconfig, user_agent="hardway-chaos") as client:
-        owned = Owned(client)
-        try:
-            async with tasks.Background("requests") as background:
-                for worker in cluster.hosts("worker"):
-                    background.spawn(f"network of {worker}", networks.follow(worker))
-                sender = RealSender(networks.open_socket, background)
-                await Execution(owned, subject, RealTestbed(cluster), run, say).execute(sender)
-        finally:
-            await api.uninterrupted(_clean_up(cluster, owned, run))
 
+    async def work(current: session.Session) -> Run:
+        owned = Owned(current.client, current.file.id)
+        owned.save = lambda entry: asyncio.to_thread(current.file.add, cluster, entry)
+        testbed = RealTestbed(cluster, current.file.scratch)
+        async with current.recording(run), tasks.Background("requests") as background:
+            for worker in cluster.hosts("worker"):
+                background.spawn(f"network of {worker}", networks.follow(worker))
+            sender = RealSender(networks.open_socket, background)
+            await Execution(owned, subject, testbed, run, say).execute(sender)
+        return run
 
-async def _clean_up(cluster: Cluster, owned: Owned, run: Run) -> None:
-    """The faults go first, since the pods of a worker without power would never end."""
-
-    def warn(remark: Remark) -> None:
-        run.application.notes.append(remark)
-        with contextlib.suppress(OSError):  # the terminal may be gone
-            print(plain([f"warning: {remark}"]), file=sys.stderr)  # an interrupted run has no verdict
-
-    for record in reversed(await asyncio.to_thread(active.active, cluster)):
-        if record.owner == os.getpid():  # its step was interrupted, or could not undo it
-            try:
-                await asyncio.to_thread(active.undo, cluster, record)
-            except (*INJECTING, subprocess.TimeoutExpired) as error:
-                fault = f"{record.fault} {', '.join(record.targets)}"
-                warn(Remark(None, f"`{fault}` is still in force ({error}). Run `hardway chaos undo`."))
-    for ref in await owned.remove_all():
-        warn(Remark(ref, "The run has made it, but it is not gone yet."))
-
-
-def _cancel_on_signals() -> None:
-    """Only the first signal cancels the run. A second one would cancel the cleanup, which has a deadline."""
-    task = asyncio.current_task()
-    assert task is not None
-    is_interrupted = False
-
-    def interrupt() -> None:
-        nonlocal is_interrupted
-        if not is_interrupted:
-            is_interrupted = True
-            task.cancel()
-        with contextlib.suppress(OSError):  # the terminal may be gone
-            print("Undoing the faults, and removing the application.", file=sys.stderr)
-
-    for number in interrupts.STOP_SIGNALS:
-        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
-            asyncio.get_running_loop().add_signal_handler(number, interrupt)
+    return session.run(cluster, work)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from hardway.chaos.catalogue import MAINTENANCE
-from hardway.chaos.checks import cpu, pods, service, writes
+from hardway.chaos.checks import cpu, paths, pods, service, writes
 from hardway.chaos.checks.counters import longest_gap, lost_writes, stale_reads, watch_violations
 from hardway.chaos.checks.etcd.checks import check_history
 from hardway.chaos.checks.etcd.violation import Violation
@@ -18,6 +18,8 @@ from hardway.chaos.checks.record import CheckResult, Outcome, Run, Strike
 from hardway.chaos.scenarios.schema import ALWAYS, ASKED
 from hardway.chaos.targets import CHOICE_TIMEOUT
 
+# Lost packets never excuse these, nor those of `ALWAYS_CHECKED`.
+DESPITE_THE_NETWORK = ("no-quorum-no-write", "backups-complete")
 NEED_OTHER_HOSTS = (*MAINTENANCE, "replace-member", "restore", "stall")
 
 
@@ -237,6 +239,8 @@ def _check_scenario(run: Run) -> Iterator[CheckResult]:
 
 def _result(run: Run, check: str, meaning: str, outcome: Outcome) -> CheckResult:
     """Make the result of a check. What came late for a measured lack of CPU time is no violation."""
+    if outcome.violations and check not in DESPITE_THE_NETWORK and paths.why_testbed_failed(run):
+        return CheckResult(check, meaning, (), 0, why_not_judged=outcome.violations[0])
     shortages = {text: cpu.shortage(run, during) for text, during in outcome.late.items()}
     violations = tuple(text for text in outcome.violations if not shortages.get(text))
     if outcome.violations and not violations:
@@ -253,6 +257,8 @@ def _why_no_verdict(run: Run, results: Sequence[CheckResult]) -> str:
     if not all(result.holds for result in results):
         return ""
     reasons = [f"the machine was too slow: {each.cpu_shortage}" for each in results if each.cpu_shortage][:1]
+    if gap := paths.why_testbed_failed(run):
+        reasons.insert(0, f"the test bed failed: {gap}")
     for strike in run.strikes:
         if _never_happened(run, strike):
             reasons.append(f"{strike} could not be injected: {strike.error}")

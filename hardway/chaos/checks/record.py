@@ -87,6 +87,16 @@ class CpuSample:
 
 
 @dataclass(frozen=True, slots=True)
+class PathGap:
+    """Datagrams in a row from a pod on one worker to a pod on another. `lost` has the times of sending."""
+
+    source: str
+    destination: str
+    family: str
+    lost: list[float]
+
+
+@dataclass(frozen=True, slots=True)
 class Backup:
     """A backup that began during a fault. `numbers` are those of the API's load, if they can be read."""
 
@@ -168,6 +178,7 @@ class Run:
     etcd: History = field(default_factory=History)
     samples: list[Sample] = field(default_factory=list)
     cpu: list[CpuSample] = field(default_factory=list)  # a simulation has none
+    path_gaps: list[PathGap] = field(default_factory=list)  # a simulation has none
     bindings: list[tuple[int, str, str]] = field(default_factory=list)
     backups: list[Backup] = field(default_factory=list)
     service: Seen = field(default_factory=Seen)
@@ -179,6 +190,7 @@ class Run:
     broken: str = ""  # the error that stopped the scenario
     simulated: Simulated | None = None
     application: Observed = field(default_factory=Observed)
+    id: str = "simulated"  # marks what it changes in a cluster that has other users
 
     @property
     def hosts(self) -> View:

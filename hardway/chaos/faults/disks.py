@@ -3,17 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import json
-import os
 import shutil
 import signal
-import stat
-import subprocess
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 
-from componentbase import wellknown
 from deploy.access.control import HostDown
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults import daemons
@@ -28,9 +23,6 @@ RULE = "/run/fsync-rule"
 TORN_BYTES = 4096
 WATCHED_TIMEOUT = 30.0
 POLL = 0.05
-ETCDCTL_TIMEOUT = 30.0
-CHANGE_TIMEOUT = 30.0
-CHANGE_INTERVAL = 1.0
 
 
 def data(cluster: Cluster, host: str) -> Path:
@@ -86,7 +78,7 @@ def small(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, ob
             disk.small_disk(DATA, megabytes, pid=cluster.pid(host)).apply()
 
     def undo() -> None:
-        if is_small(cluster, host):
+        if cluster.is_up(host):  # also without a small disk: an earlier attempt may have stopped halfway
             fault = disk.small_disk(DATA, megabytes, pid=cluster.pid(host))
             fault.adopt()
             with _stopped(cluster, host):
@@ -125,8 +117,8 @@ def watched(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, 
 
     def undo() -> None:
         if is_watched(cluster, host):
-            with _stopped(cluster, host):
-                pass
+            daemons.stop(cluster, host, UNIT, signal.SIGKILL)
+        daemons.start_if_up(cluster, host, UNIT)
 
     return Fault("watched disk", apply, undo)
 
@@ -199,7 +191,7 @@ def torn_wal(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str,
         with _stopped(cluster, host):
             tear_log(data(cluster, host))
 
-    return Fault("torn log", apply, lambda: None)
+    return Fault("torn log", apply, lambda: daemons.start_if_up(cluster, host, UNIT))
 
 
 def corrupt_wal(
@@ -208,114 +200,22 @@ def corrupt_wal(
     """Flip a byte in the middle of the log. Undoing restores the file."""
     host = targets[0].host
     kept = cluster.state.host(host) / f"wal-{key}"
+    unfinished = kept.with_suffix(".part")  # half a copy must never replace the log
 
     def apply() -> None:
         with _stopped(cluster, host):
             segment = last_segment(data(cluster, host))
-            shutil.copy2(segment, kept)
+            shutil.copy2(segment, unfinished)
+            unfinished.rename(kept)
             disk.flip_byte(segment, segment.stat().st_size // 2)
 
     def undo() -> None:
-        if not kept.exists():
-            return
-        with contextlib.suppress(HostDown):
-            daemons.stop(cluster, host, UNIT, signal.SIGKILL)
-        shutil.copy2(kept, last_segment(cluster.state.host(host) / "var-lib" / "etcd"))
-        kept.unlink()
+        unfinished.unlink(missing_ok=True)
+        if kept.exists():
+            with contextlib.suppress(HostDown):
+                daemons.stop(cluster, host, UNIT, signal.SIGKILL)
+            shutil.copy2(kept, last_segment(cluster.state.host(host) / "var-lib" / "etcd"))
+            kept.unlink()
         daemons.start_if_up(cluster, host, UNIT)
 
     return Fault("corrupt log", apply, undo)
-
-
-def etcdctl(cluster: Cluster, endpoints: Sequence[str], *arguments: str) -> str:
-    """Run etcdctl in the cluster's network. Raises FaultError."""
-    pki = cluster.state.root / "pki"
-    urls = ",".join(f"https://{cluster.address(host)}:{wellknown.ETCD_PORT}" for host in endpoints)
-    argv = ["nsenter", f"--net={cluster.state.router_netns}", "etcdctl", f"--endpoints={urls}"]
-    argv += [
-        f"--cacert={pki}/etcd-ca.pem",
-        f"--cert={pki}/etcd-client.pem",
-        f"--key={pki}/etcd-client-key.pem",
-    ]
-    environment = {**os.environ, "ETCDCTL_API": "3"}
-    try:
-        done = subprocess.run(
-            [*argv, *arguments],
-            process_group=0,
-            capture_output=True,
-            text=True,
-            timeout=ETCDCTL_TIMEOUT,
-            check=False,
-            env=environment,
-        )
-    except subprocess.TimeoutExpired:
-        raise FaultError(f"etcdctl {' '.join(arguments)}: no result in {ETCDCTL_TIMEOUT:g} s") from None
-    if done.returncode != 0:
-        raise FaultError(f"etcdctl {' '.join(arguments)}: {done.stderr.strip()[-300:]}")
-    return done.stdout
-
-
-def _member_id(cluster: Cluster, peer: str, left: Sequence[str]) -> str | None:
-    members = json.loads(etcdctl(cluster, left, "member", "list", "-w", "json"))["members"]
-    return next((f"{int(member['ID']):x}" for member in members if peer in member["peerURLs"]), None)
-
-
-def _remove_member(cluster: Cluster, peer: str, left: Sequence[str]) -> None:
-    if (number := _member_id(cluster, peer, left)) is not None:
-        etcdctl(cluster, left, "member", "remove", number)
-
-
-def _add_member(cluster: Cluster, host: str, peer: str, left: Sequence[str]) -> None:
-    if _member_id(cluster, peer, left) is None:
-        etcdctl(cluster, left, "member", "add", host, f"--peer-urls={peer}")
-
-
-def _insist(change: Callable[[], None]) -> None:
-    """etcd refuses a change of its members during an election, and just after one has returned.
-
-    An attempt that failed may have taken effect, so each one first reads the list. Raises FaultError.
-    """
-    deadline = time.monotonic() + CHANGE_TIMEOUT
-    while True:
-        try:
-            change()
-            return
-        except FaultError:
-            if time.monotonic() > deadline:
-                raise
-        time.sleep(CHANGE_INTERVAL)
-
-
-def replaced(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
-    """Replace the member as an operator does after the loss of a disk.
-
-    The steps are `member remove`, an empty data directory, `member add`, and a start with
-    `--initial-cluster-state=existing`.
-    """
-    host = targets[0].host
-    left = [name for name in cluster.hosts("controller") if name != host]
-    peer = f"https://{cluster.address(host)}:{wellknown.ETCD_PEER_PORT}"
-    if not left:
-        raise FaultError("replace-member: no other member has the data")
-
-    def apply() -> None:
-        daemons.stop(cluster, host, UNIT, signal.SIGKILL)
-        try:
-            _insist(lambda: _remove_member(cluster, peer, left))
-        except FaultError:
-            daemons.start(cluster, host, UNIT)
-            raise
-        _empty(data(cluster, host))
-        _insist(lambda: _add_member(cluster, host, peer, left))
-        daemons.start(cluster, host, UNIT, flags={"initial-cluster-state": "existing"})
-
-    return Fault("replace member", apply, lambda: None)
-
-
-def _empty(directory: Path) -> None:
-    """Delete the content of a directory. The directory stays, because it may be a mount point."""
-    for entry in directory.iterdir():
-        if stat.S_ISDIR(entry.lstat().st_mode):
-            shutil.rmtree(entry)
-        else:
-            entry.unlink()

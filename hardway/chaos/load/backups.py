@@ -16,10 +16,10 @@ from hardway.chaos.cluster import Cluster
 from hardway.chaos.load.api import numbers
 
 
-def take(cluster: Cluster, namespace: str, during: str) -> Backup:
+def take(cluster: Cluster, namespace: str, during: str, scratch: Path) -> Backup:
     """A backup of etcd, restored as far as the data of a new member. Blocks."""
     began = time.monotonic()
-    with tempfile.TemporaryDirectory(prefix="hardway-chaos-") as name:
+    with tempfile.TemporaryDirectory(dir=scratch) as name:
         folder = Path(name)
         try:
             save.save(

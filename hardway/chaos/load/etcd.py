@@ -20,6 +20,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from componentbase import linux
 from componentbase.backoff import Backoff
 from deploy.system import namespaces
 from etcdlite.client import (
@@ -347,6 +348,11 @@ class Load:
         )
 
 
+def prefix_of(namespace: str) -> str:
+    """Give the prefix of the keys that the clients of a run write."""
+    return f"/hardway-chaos/{namespace}/"
+
+
 def _parse(argv: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser()
     for name in ("namespace", "pki", "prefix", "pods", "out"):
@@ -372,6 +378,8 @@ async def _run_until_terminated(load: Load) -> History:
 def main(argv: Sequence[str]) -> int:
     """Run the load and write its file. The namespace is entered before any thread or channel exists."""
     given = _parse(argv)
+    # If the run has died even before this, `ready` cannot be printed, and that ends the load.
+    linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)
     namespaces.enter_network(given.namespace)
     pki = Path(given.pki)
 

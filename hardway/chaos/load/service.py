@@ -21,6 +21,7 @@ from kubeclient.resources import DEPLOYMENTS, PODS, SERVICES
 from kubeclient.rest import ConnectionFailed, RestClient
 
 NAME = "web"
+IMAGE = "busybox:1.35"
 LABELS = {"app": NAME}
 PORT = 8080
 SERVICE_PORT = 80
@@ -33,7 +34,7 @@ def deployment(
     """A small web server. Its pods leave a lost node after `toleration` seconds instead of five minutes."""
     container: dict[str, Any] = {
         "name": "web",
-        "image": "busybox:1.35",
+        "image": IMAGE,
         "command": [
             "sh",
             "-c",

@@ -7,7 +7,6 @@ import contextlib
 import http.client
 import json
 import logging
-import os
 import signal
 import sys
 import tempfile
@@ -25,17 +24,41 @@ from hardway.chaos.checks.record import Backup, Run, Sample
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.load import backups, service
 from hardway.chaos.load.etcd import Plan
-from hardway.chaos.real import cpu
+from hardway.chaos.real import session
 from hardway.chaos.running.maintenance import api
 from hardway.chaos.running.runner import Execution
 from hardway.chaos.running.schedule import Say
 from hardway.chaos.running.testbed import READY_TIMEOUT, STOP_TIMEOUT, NotReady, Undo
 from hardway.chaos.scenarios.schema import Scenario, Step
 from hardway.chaos.targets import Target, View
-from kubeclient.rest import RestClient
 
 # Extra seconds after which the watchdog undoes a fault, should this process hang.
 MARGIN = 180.0
+# Ctrl-C reaches all processes of the run, but it is the run that ends its load.
+IGNORING_THE_TERMINAL = ("sh", "-c", 'trap "" INT HUP; exec "$@"', "sh")
+
+
+class _Turns:
+    """Lets faults begin and end side by side, but not during a `sleep`: a frozen host follows no command."""
+
+    def __init__(self) -> None:
+        self._changed = asyncio.Condition()
+        self._under_way = 0
+        self._is_asleep = False
+
+    @contextlib.asynccontextmanager
+    async def take(self, *, for_sleep: bool = False) -> AsyncIterator[None]:
+        async with self._changed:
+            await self._changed.wait_for(lambda: not (self._under_way if for_sleep else self._is_asleep))
+            self._under_way += 1
+            self._is_asleep = for_sleep
+        try:
+            yield
+        finally:
+            self._under_way -= 1
+            self._is_asleep = False
+            async with self._changed:
+                self._changed.notify_all()
 
 
 @dataclass(frozen=True)
@@ -43,8 +66,8 @@ class RealTestbed:
     """A `Testbed`, which describes the methods."""
 
     cluster: Cluster
-    _awake: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """A frozen host would carry out a command late, or never. So `sleep` holds this, and others wait."""
+    scratch: Path  # for temporary files
+    _turns: _Turns = field(default_factory=_Turns)
 
     def hosts(self, role: str) -> tuple[str, ...]:
         return self.cluster.hosts(role)
@@ -55,21 +78,28 @@ class RealTestbed:
     async def inject(self, step: Step, targets: tuple[Target, ...]) -> Undo:
         duration = None if step.duration is None else step.duration + MARGIN
         values: dict[str, Any] = dict(step.values)
-        async with contextlib.AsyncExitStack() as turn:
-            await turn.enter_async_context(self._awake)
-            injection = asyncio.to_thread(
+        is_sleep = step.fault == "sleep"  # it keeps its turn until its end
+        in_force = contextlib.AsyncExitStack()
+
+        async def begin() -> None:
+            handle = await asyncio.to_thread(
                 active.inject, self.cluster, step.fault, targets, duration, **values
             )
-            handle = await api.uninterrupted(injection)  # or the fault could begin after the cleanup
-            if step.fault == "sleep":
-                turn.push_async_callback(asyncio.to_thread, handle.undo)
-                return turn.pop_all().aclose
+            in_force.push_async_callback(end, handle)
 
-        async def undo() -> None:
-            async with self._awake:
-                await asyncio.to_thread(handle.undo)
+        async def end(handle: active.Handle) -> None:
+            async with turn():
+                await api.uninterrupted(asyncio.to_thread(handle.undo))
 
-        return undo
+        def turn() -> contextlib.AbstractAsyncContextManager[None]:
+            return contextlib.nullcontext() if is_sleep else self._turns.take()
+
+        async with in_force:
+            if is_sleep:
+                await in_force.enter_async_context(self._turns.take(for_sleep=True))
+            async with turn():
+                await api.uninterrupted(begin())  # or the fault could begin after the cleanup
+            return in_force.pop_all().aclose
 
     async def member_lacking(self, host: str) -> str | None:
         try:
@@ -88,12 +118,12 @@ class RealTestbed:
         return status == 200 and body.startswith(service.NAME.encode())
 
     async def backup(self, namespace: str, during: str) -> Backup:
-        return await asyncio.to_thread(backups.take, self.cluster, namespace, during)
+        return await asyncio.to_thread(backups.take, self.cluster, namespace, during, self.scratch)
 
     @contextlib.asynccontextmanager
     async def etcd_load(self, plan: Plan, run: Run) -> AsyncIterator[None]:
         """The clients have a process of their own, inside the cluster's network."""
-        with tempfile.TemporaryDirectory(prefix="hardway-chaos-") as folder:
+        with tempfile.TemporaryDirectory(dir=self.scratch) as folder:
             out = Path(folder) / "etcd.json"
             process = await asyncio.create_subprocess_exec(
                 *self._etcd_command(plan, out), stdout=asyncio.subprocess.PIPE, env=active.child_environment()
@@ -124,6 +154,7 @@ class RealTestbed:
             for host in self.hosts("controller")
         ]
         return [
+            *IGNORING_THE_TERMINAL,
             sys.executable,
             "-m",
             "hardway.chaos.load.etcd",
@@ -149,21 +180,14 @@ def _add_etcd_record(run: Run, document: dict[str, Any]) -> None:
 
 
 def run_scenario(cluster: Cluster, scenario: Scenario, seed: int, say: Say) -> Run:
-    """Run one scenario on a running cluster."""
+    """Run one scenario on a running cluster. Raises KeyboardInterrupt after a signal, once all is undone."""
 
-    async def main() -> Run:
-        namespace = f"chaos-{scenario.name}-{os.getpid()}"
-        async with RestClient.from_kubeconfig(cluster.kubeconfig, user_agent="hardway-chaos") as client:
-            execution = Execution(RealTestbed(cluster), scenario, seed, client, namespace, say)
-            try:
-                with cpu.measuring(cluster, execution.run.cpu):
-                    return await execution.execute()
-            finally:
-                await execution.tidy()
+    async def work(current: session.Session) -> Run:
+        testbed = RealTestbed(cluster, current.file.scratch)
+        execution = Execution(testbed, scenario, seed, current.client, current.file.load_namespace, say)
+        async with current.recording(execution.run):
+            return await execution.execute()
 
     # The faults break our own watches too. That is no news.
     logging.getLogger("kubeclient").setLevel(logging.CRITICAL)
-    try:
-        return asyncio.run(main())
-    finally:
-        active.sweep(cluster)
+    return session.run(cluster, work, load=scenario.name)

@@ -70,7 +70,7 @@ class Execution:
         self.run.service = self.service.seen
 
     async def execute(self) -> Run:
-        """Run the scenario; `tidy` must follow. An error that stops it is recorded."""
+        """Run the scenario, and leave its namespace. An error that stops it is recorded."""
         try:
             await self.set_up_and_work()
         except Exception as error:
@@ -89,7 +89,7 @@ class Execution:
     def etcd_plan(self) -> etcd.Plan:
         work = self.scenario.work
         return etcd.Plan(
-            prefix=f"/hardway-chaos/{self.namespace}/",
+            prefix=etcd.prefix_of(self.namespace),
             pods=f"/registry/pods/{self.namespace}/",
             clients=work.etcd_clients,
             keys=work.etcd_keys,

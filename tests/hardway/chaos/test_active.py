@@ -5,16 +5,20 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-from collections.abc import Iterator
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from deploy import topology
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES
-from hardway.chaos import active, catalogue
+from hardway.chaos import active, catalogue, locks, watchdog
 from hardway.chaos.active import Record
 from hardway.chaos.catalogue import CatalogueError, Entry, Values
 from hardway.chaos.cluster import Cluster
@@ -119,11 +123,76 @@ def test_a_fault_that_fails_is_not_in_force(cluster: Cluster, done: list[str]) -
     assert active.active(cluster) == []
 
 
-def test_the_newest_is_undone_first(cluster: Cluster, done: list[str]) -> None:
-    active.inject(cluster, "pause", STORE)
-    active.inject(cluster, "delay", WORKER)
+def test_on_one_daemon_the_newest_is_undone_first(cluster: Cluster, done: list[str]) -> None:
+    active.inject(cluster, "disk-full", STORE)
     active.sweep(cluster, everything=True)
-    assert done[2:] == ["-delay worker-0", "-pause controller-0/etcdlite"]
+    assert done[2:] == ["-disk-full controller-0/etcdlite", "-small-disk controller-0/etcdlite"]
+
+
+def define(name: str, apply: Callable[[], object] = list, undo: Callable[[], object] = list) -> None:
+    """Change one of the faults that `done` has faked."""
+    catalogue.FAULTS[name] = replace(catalogue.FAULTS[name], build=lambda *_: Fault(name, apply, undo))
+
+
+@pytest.mark.parametrize(("fault", "target"), [("partition", "controller-0"), ("kill", "controller-0/etcd")])
+def test_a_slow_fault_holds_up_no_other(
+    cluster: Cluster, done: list[str], monkeypatch: pytest.MonkeyPatch, fault: str, target: str
+) -> None:
+    monkeypatch.setattr(locks, "TIMEOUT", 0)
+    define("replace-member", apply=active.inject(cluster, fault, target, 60).undo)
+    active.inject(cluster, "replace-member", STORE)
+    assert active.active(cluster) == []
+
+
+def test_faults_of_one_daemon_take_turns(
+    cluster: Cluster, done: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(locks, "TIMEOUT", 0)
+    define("small-disk", apply=lambda: active.inject(cluster, "power-off", STORE.host))
+    with pytest.raises(FaultError, match="the same target"):
+        active.inject(cluster, "small-disk", STORE)
+    assert done == []
+
+
+def test_an_undoing_that_hangs_and_fails_keeps_no_other_in_force(cluster: Cluster, done: list[str]) -> None:
+    is_resumed = threading.Event()
+
+    def hang() -> None:
+        raise FaultError(f"resumed meanwhile: {is_resumed.wait(30)}")
+
+    define("pause", undo=is_resumed.set)
+    define("power-off", undo=hang)
+    active.inject(cluster, "pause", STORE)
+    active.inject(cluster, "power-off", WORKER)
+    errors = {record.fault: str(error) for record, error in active.undo_each(cluster, active.active(cluster))}
+    assert errors == {"pause": "None", "power-off": "resumed meanwhile: True"}
+    [left] = active.active(cluster)
+    assert left.say(time.time()).endswith("power-off worker-0 (over, but not undone yet)")
+
+
+def test_half_a_fault_stays_recorded_for_the_watchdog(cluster: Cluster, done: list[str]) -> None:
+    define("replace-member", Mock(side_effect=KeyboardInterrupt), Mock(side_effect=FaultError))
+    with pytest.raises(KeyboardInterrupt):
+        active.inject(cluster, "replace-member", STORE)
+    [left] = active.active(cluster)
+    assert active.due(left, time.time())
+
+
+def test_a_removed_worker_takes_its_faults_along(cluster: Cluster, done: list[str]) -> None:
+    active.inject(cluster, "pause", WORKER)
+    active.inject(cluster, "power-off", [WORKER, Target("worker-1")])
+    hosts = tuple(host for host in cluster.topology.hosts if host.name != WORKER.host)
+    active.sweep(replace(cluster, topology=replace(cluster.topology, hosts=hosts)), everything=True)
+    assert (done[2:], active.active(cluster)) == (["-power-off worker-1"], [])
+
+
+def test_a_fault_outlasts_a_sleep(cluster: Cluster, done: list[str]) -> None:
+    killed = active.inject(cluster, "kill", STORE, 60)
+    active.inject(cluster, "sleep", "all")
+    with pytest.raises(FaultError, match="while `sleep` is in force"):
+        killed.undo()
+    active.sweep(cluster, everything=True)
+    assert [each.split()[0] for each in done] == ["+kill", "+sleep", "-sleep", "-kill"]
 
 
 def test_a_fault_ends_with_its_owner(cluster: Cluster, done: list[str]) -> None:
@@ -131,7 +200,10 @@ def test_a_fault_ends_with_its_owner(cluster: Cluster, done: list[str]) -> None:
     handle = active.inject(cluster, "pause", STORE)
     record = replace(handle.record, owner=owner.pid, owner_started=active.started_at(owner.pid) or 0)
     assert not active.due(record, record.since)
-    owner.communicate(b"\n")
+    owner.kill()
+    os.waitid(os.P_PID, owner.pid, os.WEXITED | os.WNOWAIT)
+    assert active.due(record, record.since), "a zombie undoes nothing"
+    owner.communicate()
     assert active.due(record, record.since)
 
 
@@ -159,21 +231,45 @@ def test_before_down_everything_is_undone_but_power(
     assert active.active(cluster) == []
 
 
-def test_a_watchdog_undoes_what_is_due_and_ends(
-    cluster: Cluster, done: list[str], monkeypatch: pytest.MonkeyPatch
+def at_once(work: Callable[..., bool], *arguments: object) -> Future[bool]:
+    result: Future[bool] = Future()
+    try:
+        result.set_result(work(*arguments))
+    except FaultError as error:
+        result.set_exception(error)
+    return result
+
+
+def test_the_watchdog_undoes_what_is_due_and_backs_off(
+    cluster: Cluster, done: list[str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(active, "WATCHDOG_INTERVAL", 0.0)
-    monkeypatch.setattr(active, "WATCHDOG_IDLE", 1e9)  # the cluster is not up: it does not stay
+    failing = Mock(side_effect=FaultError("no luck"))
+    define("power-off", undo=failing)
+    lasting = active.inject(cluster, "delay", "worker-1")
     active.inject(cluster, "pause", STORE, 1e-9)
-    active.keep(cluster)
-    assert done == ["+pause controller-0/etcdlite", "-pause controller-0/etcdlite"]
+    active.inject(cluster, "power-off", WORKER, 1e-9)
+    clock = Mock(time=time.time)
+    monkeypatch.setattr(watchdog, "time", clock)
+    watching = watchdog.Watchdog(lambda: cluster, Mock(submit=at_once))
+    for second in range(100):
+        clock.monotonic.return_value = second
+        watching.start_jobs()
+    assert done[2:] == ["-pause controller-0/etcdlite"]
+    assert (failing.call_count, capsys.readouterr().err.count("no luck")) == (6, 1)
+    lasting.undo()
+    watching.start_jobs()
+    assert failing.call_count == 7
+    assert not watching.is_wanted(), "the cluster is not up"
 
 
-def test_one_watchdog_a_cluster(cluster: Cluster, done: list[str]) -> None:
-    active.inject(cluster, "pause", STORE, 1e-9)
-    with active._locked(cluster, "keeper.lock"):
-        active.keep(cluster)
-    assert done == ["+pause controller-0/etcdlite"]
+def test_one_watchdog_a_cluster(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    inherited: list[int] = []
+    monkeypatch.setattr(subprocess, "run", lambda *_, stdin, **__: inherited.append(os.dup(stdin.fileno())))
+    for _ in range(2):
+        active.ensure_watchdog(cluster)
+        active.ensure_watchdog(cluster)
+        assert len(inherited) == 1
+        os.close(inherited.pop())  # it exits
 
 
 @pytest.mark.parametrize(

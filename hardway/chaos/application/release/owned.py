@@ -10,7 +10,7 @@ import contextlib
 import functools
 import time
 import uuid
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 
 from apimachinery import errors
@@ -52,14 +52,48 @@ class Created:
 
 
 class Owned:
-    def __init__(self, client: RestClient) -> None:
+    def __init__(self, client: RestClient, run_id: str = "") -> None:
         self.client = client
         self.foreign_volumes: set[str] = set()
         """The names of the PersistentVolumes that were there before the run."""
         self.server_side = False
         """True to write by server-side apply, which never forces a conflict."""
-        self._run_id = str(uuid.uuid4())
+        self.save: Callable[[Object], Awaitable[None]] | None = None
+        """Keeps an entry for `from_entries`, should this process be killed."""
+        self._run_id = run_id or str(uuid.uuid4())
         self._created: list[Created] = []
+
+    @classmethod
+    def from_entries(cls, client: RestClient, run_id: str, entries: Iterable[Object]) -> Owned:
+        """Rebuild enough of a run's objects to remove them."""
+        owned = cls(client, run_id)
+        latest = {entry["number"]: entry for entry in entries}
+        for entry in latest.values():
+            owned._created.append(Created(GVR(*entry["resource"]), entry["object"], entry["uid"]))
+            owned.foreign_volumes.update(entry["foreignVolumes"])
+        return owned
+
+    async def _save(self, created: Created) -> None:
+        """Save what the removal of an object needs. That leaves out its data, which may be secret."""
+        if self.save is None:
+            return
+        obj, spec = created.obj, {}
+        if created.resource == r.STATEFULSETS:
+            spec = {name: o.dig(obj, "spec", name) for name in ("selector", "volumeClaimTemplates")}
+        metadata = {"name": o.name(obj), "namespace": o.namespace(obj)}
+        entry = {
+            "number": self._created.index(created),
+            "resource": list(created.resource),
+            "object": {
+                "apiVersion": obj["apiVersion"],
+                "kind": obj["kind"],
+                "metadata": metadata,
+                "spec": spec,
+            },
+            "uid": created.uid,
+            "foreignVolumes": sorted(self.foreign_volumes),
+        }
+        await self.save(entry)
 
     def last_made(self, ref: Ref) -> Created | None:
         """The latest object that we have made under this name. It may be gone."""
@@ -86,6 +120,7 @@ class Owned:
         return await api.uninterrupted(self._send(created))
 
     async def _send(self, created: Created) -> Object:
+        await self._save(created)
         try:
             if self.server_side:
                 stored = await self._apply(created.resource, created.obj, resourceVersion=CREATE_ONLY)
@@ -98,6 +133,7 @@ class Owned:
                 raise
             stored = own
         created.uid = o.uid(stored)
+        await self._save(created)
         return stored
 
     async def _apply(self, resource: GVR, obj: Object, **precondition: str) -> Object:
@@ -120,6 +156,7 @@ class Owned:
         """Merge a new manifest into our object. None if that is gone."""
         old, new = created.obj, self._marked(obj)
         created.resource = resource
+        await self._save(created)  # the old version of its group may no longer be served
 
         async def attempt() -> Update | None:
             live = await self.read(created)

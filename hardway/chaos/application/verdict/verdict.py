@@ -26,6 +26,7 @@ from hardway.chaos.application.verdict import (
     upgrades,
 )
 from hardway.chaos.application.verdict.findings import Finding, Judgement
+from hardway.chaos.checks import paths
 from hardway.chaos.checks.observed import NEVER, Remark
 from hardway.chaos.checks.record import Run
 
@@ -69,6 +70,9 @@ def decide(run: Run, config: Config = NO_CONFIG) -> Verdict:
     judgement = Judgement(run, config)
     if run.broken:
         judgement.cannot_judge("", None, f"The run stopped: {run.broken}")
+    if gap := paths.why_testbed_failed(run):  # any lost request, restart or stall may come from that
+        judgement.cannot_judge("", None, f"The test bed failed, so the application is not judged: {gap}.")
+        return Verdict(run, judgement.notes, judgement.assumptions, unjudged=judgement.unjudged)
     for rule in RULES:
         rule.judge(judgement)
     verdict = Verdict(run, list(dict.fromkeys(judgement.notes)), list(dict.fromkeys(judgement.assumptions)))
@@ -109,6 +113,8 @@ def _gaps(run: Run) -> Iterator[Remark]:
 
 def warnings(verdicts: Sequence[Verdict], subject: Subject) -> list[str]:
     """One for each entry of the configuration that is unused, or too wide. It may hide a later flaw."""
+    if any(paths.why_testbed_failed(verdict.run) for verdict in verdicts):  # no entry could be used
+        return []
     config = subject.config
     accepted = [each for verdict in verdicts for each in verdict.accepted]
     used = {*subject.used_entries(), *(each.by for each in accepted)}

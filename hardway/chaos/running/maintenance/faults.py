@@ -10,7 +10,6 @@ import asyncio
 import contextlib
 import functools
 import time
-import uuid
 from collections.abc import Sequence
 from http import HTTPStatus
 
@@ -40,7 +39,7 @@ class Maintenance:
         self._client = client
         self._observer = observer
         self._observed = observer.observed
-        self._run_id = str(uuid.uuid4())
+        self._set_cordon = functools.partial(set_cordon, client, observer.run_id)
 
     async def inject(self, step: Step, target: str) -> Undo:
         """Restart workloads, or drain a node. Raises FaultError if that does not end."""
@@ -104,23 +103,6 @@ class Maintenance:
         if all(o.spec(node).get("unschedulable") for node in others):
             raise FaultError("no other worker takes pods, so no application could survive it")
 
-    async def _set_cordon(self, name: str, *, cordoned: bool) -> None:
-        """Our cordon has an annotation. One without it is somebody else's, and stays as it is."""
-
-        async def attempt() -> None:
-            node = await self._client.get(NODES, name)
-            if cordoned and node["spec"].get("unschedulable"):
-                return
-            if not cordoned and o.annotations_of(node).get(CORDONED_BY) != self._run_id:
-                return
-            metadata = {
-                "resourceVersion": node["metadata"]["resourceVersion"],
-                "annotations": {CORDONED_BY: self._run_id if cordoned else None},
-            }
-            await self._client.patch(NODES, name, {"metadata": metadata, "spec": {"unschedulable": cordoned}})
-
-        await api.uninterrupted(insist(functools.partial(retry_on_conflict, attempt)))
-
     async def _drain(self, node: str) -> None:
         # A workload that has blocked one drain would only make each later one wait too.
         blocking = {stall.workload for stall in self._observed.stalls if stall.step == "drain"}
@@ -180,6 +162,24 @@ class Maintenance:
         chain = await api.why(self._client, self._observer.current(workload) if refusal else pod)
         stall = Stall("drain", time.monotonic(), workload, chain, history.node, refusal, selecting)
         self._observed.stalls.append(stall)
+
+
+async def set_cordon(client: RestClient, run_id: str, name: str, *, cordoned: bool) -> None:
+    """Set or remove the run's cordon. One without its annotation is somebody else's, and stays."""
+
+    async def attempt() -> None:
+        node = await client.get(NODES, name)
+        if cordoned and node["spec"].get("unschedulable"):
+            return
+        if not cordoned and o.annotations_of(node).get(CORDONED_BY) != run_id:
+            return
+        metadata = {
+            "resourceVersion": node["metadata"]["resourceVersion"],
+            "annotations": {CORDONED_BY: run_id if cordoned else None},
+        }
+        await client.patch(NODES, name, {"metadata": metadata, "spec": {"unschedulable": cordoned}})
+
+    await api.uninterrupted(insist(functools.partial(retry_on_conflict, attempt)))
 
 
 def raise_if_stuck(stuck: Sequence[Ref]) -> None:

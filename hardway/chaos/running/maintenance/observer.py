@@ -39,6 +39,7 @@ class Observer:
     def __init__(self, client: RestClient, run: Run, planned: Sequence[Object]) -> None:
         self.observed = run.application
         self.workloads = [ref for ref, obj in self.observed.objects.items() if workloads.is_workload(obj)]
+        self.run_id = run.id
         self._run = run
         lasting = [Ref.to(obj) for obj in planned if workloads.is_workload(obj)]
         self._jobs = {Ref.to(obj) for obj in planned if workloads.is_batch(obj)}

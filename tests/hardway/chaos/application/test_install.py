@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 import yaml
@@ -33,7 +35,8 @@ def test_an_object_that_another_has_replaced_stays(tmp_path: Path) -> None:
     async def scenario(cluster: SimulatedCluster) -> None:
         async with cluster.client() as client:
             namespaces = await names(client, NAMESPACES)
-            owned = Owned(client)
+            owned = Owned(client, "run")
+            owned.save = saved = AsyncMock()
             await Release(owned, Observed()).install(application)
             await asyncio.sleep(5)
             assert await names(client, PERSISTENTVOLUMECLAIMS) == ["data-web-0"]
@@ -42,7 +45,9 @@ def test_an_object_that_another_has_replaced_stays(tmp_path: Path) -> None:
             metadata = {"name": "web", "annotations": o.annotations_of(ours)}
             await client.create(SERVICES, {"metadata": metadata, "spec": {"ports": [{"port": 1}]}}, "default")
 
-            assert await owned.remove_all() == []
+            entries = json.dumps([call.args[0] for call in saved.await_args_list])
+            assert "containers" not in entries
+            assert await Owned.from_entries(client, "run", json.loads(entries)).remove_all() == []
             assert await names(client, SERVICES) == ["kubernetes", "web"]
             assert await names(client, NAMESPACES) == namespaces
             assert await names(client, PERSISTENTVOLUMECLAIMS) == await names(client, PODS) == []

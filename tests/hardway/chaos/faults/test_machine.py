@@ -105,13 +105,13 @@ def test_the_checks_of_a_rollout_and_of_restarts() -> None:
     run.strikes.clear()
     add_fault(run, "starve", "c0 c1 c2 w0 w1 lb", -50.0, 10.0, until="rolled-out").met = False
     run.rollout.began = -50.0
-    run.service.looks[-1] = replace(run.service.looks[-1], restarts=2)
+    run.service.looks[-1] = replace(run.service.looks[-1], restarts={"w0": 2})
     assert violated(run) == {
         "rolls-out": (
             "not seen: new Deployment",
             "starve c0, c1, c2, w0, w1, lb: the rollout was not done in 60 s",
         ),
-        "no-restart": ("restarts of containers: 2",),
+        "no-restart": ("restarts of containers on w0: 2",),
     }
 
 

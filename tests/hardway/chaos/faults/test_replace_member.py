@@ -1,4 +1,4 @@
-"""`replace-member` deletes a member's data only after etcd has removed that member."""
+"""`replace-member` deletes a member's data only after etcd has removed it, and never stays half done."""
 
 from __future__ import annotations
 
@@ -9,58 +9,111 @@ from types import SimpleNamespace
 
 import pytest
 
-from hardway.chaos.faults import daemons, disks
-from hardway.chaos.faults.fault import FaultError
+from hardway.chaos.faults import daemons, disks, members
+from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.targets import Target
 
-CLUSTER = SimpleNamespace(hosts=lambda role: ["one", "two", "three"], address=lambda host: host)
+
+class Killed(BaseException):
+    """The command has died: it takes no further step."""
 
 
 @dataclass
 class Etcd:
     """It refuses the first changes of its members. A `lost` response belongs to a change that took effect."""
 
-    refusals: int
+    folder: Path
+    refusals: int = 0
     lost: bool = False
-    has_member: bool = True
-    steps: list[str] = field(default_factory=list)
+    has_quorum: bool = True
+    calls_until_killed: int = 10_000
+    member: str | None = "old"  # then None, "added" and "joined"
+    runs: bool = True
+    changes: list[str] = field(default_factory=list)
+
+    @property
+    def has_old_data(self) -> bool:
+        return (self.folder / "data/db").exists()
+
+    def count_call(self) -> None:
+        self.calls_until_killed -= 1
+        if self.calls_until_killed < 0:
+            raise Killed
 
     def etcdctl(self, cluster: object, endpoints: object, noun: str, verb: str, *rest: str) -> str:
-        if verb == "list":
-            members = [{"ID": 1, "peerURLs": ["https://one:2380"]}] if self.has_member else []
-            return json.dumps({"members": members})
+        self.count_call()
+        if not self.has_quorum:
+            raise FaultError("context deadline exceeded")
+        if noun == "get" or verb == "list":
+            urls = [] if self.member == "added" else ["https://one:2379"]
+            listed = {"ID": 1, "peerURLs": ["https://one:2380"], "clientURLs": urls}
+            return json.dumps({"members": [listed] if self.member else []})
         is_refused = self.refusals > 0
         self.refusals -= 1
         if self.lost or not is_refused:
-            self.has_member = verb == "add"
-            self.steps.append(verb)
+            self.member = "added" if verb == "add" else None
+            self.changes.append(verb)
         if is_refused:
             raise FaultError("etcdserver: unhealthy cluster")
         return ""
 
+    def stop(self, *_: object) -> None:
+        self.count_call()
+        self.runs = False
 
-def replace(etcd: Etcd, data: Path, patch: pytest.MonkeyPatch) -> None:
-    (data / "db").touch()
-    patch.setattr(disks, "etcdctl", etcd.etcdctl)
-    patch.setattr(disks, "data", lambda cluster, host: data)
-    patch.setattr(disks, "CHANGE_INTERVAL", 0)
-    patch.setattr(daemons, "stop", lambda *_: etcd.steps.append("stop"))
-    patch.setattr(daemons, "start", lambda *_, **__: etcd.steps.append("start"))
-    disks.replaced(CLUSTER, (Target("one"),), {}, "key").apply()
+    def start(self, *_: object, flags: object = None) -> None:
+        self.count_call()
+        if self.member == "added" and flags and not self.has_old_data:
+            self.member = "joined"
+        self.runs = self.member in ("old", "joined")
+
+    def fault(self) -> Fault:
+        cluster = SimpleNamespace(hosts=lambda _: ["one", "two", "three"], address=str, folder=self.folder)
+        return members.replaced(cluster, (Target("one"),), {}, "key")
+
+
+@pytest.fixture
+def etcd(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Etcd:
+    made = Etcd(tmp_path)
+    (tmp_path / "data").mkdir()
+    (tmp_path / "data/db").touch()
+    monkeypatch.setattr(members, "etcdctl", made.etcdctl)
+    monkeypatch.setattr(members, "CHANGE_INTERVAL", 0)
+    monkeypatch.setattr(disks, "data", lambda cluster, host: tmp_path / "data")
+    monkeypatch.setattr(daemons, "stop", made.stop)
+    monkeypatch.setattr(daemons, "start", made.start)
+    monkeypatch.setattr(daemons, "start_if_up", made.start)
+    return made
 
 
 @pytest.mark.parametrize("lost", [False, True])
-def test_a_refused_change_is_tried_again(lost: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    etcd = Etcd(refusals=3, lost=lost)
-    replace(etcd, tmp_path, monkeypatch)
-    assert etcd.steps == ["stop", "remove", "add", "start"]
-    assert list(tmp_path.iterdir()) == []
+def test_a_refused_change_is_tried_again(etcd: Etcd, lost: bool) -> None:
+    etcd.refusals, etcd.lost = 3, lost
+    etcd.fault().apply()
+    assert (etcd.changes, etcd.member, etcd.runs) == (["remove", "add"], "joined", True)
 
 
-def test_a_member_that_stays_keeps_its_data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    etcd = Etcd(refusals=1000)
-    monkeypatch.setattr(disks, "CHANGE_TIMEOUT", 0)
-    with pytest.raises(FaultError, match="unhealthy cluster"):
-        replace(etcd, tmp_path, monkeypatch)
-    assert etcd.steps == ["stop", "start"]
-    assert (tmp_path / "db").exists()
+@pytest.mark.parametrize(("has_quorum", "cause"), [(True, "unhealthy cluster"), (False, "with a quorum")])
+def test_a_member_that_stays_keeps_its_data(
+    etcd: Etcd, monkeypatch: pytest.MonkeyPatch, has_quorum: bool, cause: str
+) -> None:
+    etcd.refusals, etcd.has_quorum = 1000, has_quorum
+    monkeypatch.setattr(members, "CHANGE_TIMEOUT", 0)
+    fault = etcd.fault()
+    with pytest.raises(FaultError, match=cause):
+        fault.apply()
+    assert (etcd.changes, etcd.runs, etcd.has_old_data, fault.applied) == ([], True, True, False)
+
+
+@pytest.mark.parametrize("calls", range(11))
+def test_another_process_makes_the_member_whole_after_a_kill_at_any_step(etcd: Etcd, calls: int) -> None:
+    etcd.calls_until_killed = calls
+    with pytest.raises(Killed):
+        etcd.fault().apply()
+    wanted = "joined" if etcd.changes else "old"
+    etcd.calls_until_killed = 10_000
+    of_watchdog = etcd.fault()
+    of_watchdog.adopt()
+    of_watchdog.undo()
+    assert (etcd.member, etcd.runs, etcd.has_old_data) == (wanted, True, wanted == "old")
+    assert not list(etcd.folder.glob("replacement-*"))

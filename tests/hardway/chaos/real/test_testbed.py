@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 from unittest.mock import Mock
 
 import pytest
@@ -26,9 +27,25 @@ def test_no_fault_begins_or_ends_while_the_cluster_sleeps(monkeypatch: pytest.Mo
         await undo()
 
     async def scenario() -> None:
-        real = testbed.RealTestbed(Mock())
+        real = testbed.RealTestbed(Mock(), Mock())
         await asyncio.gather(hold(real, "kill", 0, 5), hold(real, "sleep", 2, 10), hold(real, "pause", 8, 1))
 
     monkeypatch.setattr(testbed.active, "inject", inject)
     virtualtime.run(scenario())
     assert done == ["kill", "sleep", "end of sleep", "end of kill", "pause", "end of pause"]
+
+
+def test_a_fault_ends_while_another_is_still_beginning(monkeypatch: pytest.MonkeyPatch) -> None:
+    is_healed = threading.Event()
+
+    def inject(cluster: object, fault: str, *more: object) -> Mock:
+        assert fault == "partition" or is_healed.wait(30)
+        return Mock(undo=is_healed.set)
+
+    async def scenario() -> None:
+        real = testbed.RealTestbed(Mock(), Mock())
+        heal = await real.inject(Step(0, "partition", "leader", 14), ())
+        await asyncio.gather(real.inject(Step(1, "replace-member", "follower"), ()), heal())
+
+    monkeypatch.setattr(testbed.active, "inject", inject)
+    asyncio.run(scenario())

@@ -1,0 +1,66 @@
+"""Finds the times in which pods on two workers lost each other, though no fault touched their path. Pure.
+
+Kubernetes needs no daemon to carry such packets. So the testbed has failed, and the run proves nothing.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterator
+from dataclasses import replace
+
+from hardway.chaos.checks.losses import POWER
+from hardway.chaos.checks.outages import Timeline, timeline
+from hardway.chaos.checks.record import NOT_UNDONE, PathGap, Run
+
+PROBE_INTERVAL = 0.25  # seconds between two datagrams on a path
+LONGEST_GAP = 2.0  # seconds
+
+
+def why_testbed_failed(run: Run) -> str:
+    """Describe the longest gap that no fault explains. Empty if there is no long one."""
+    gaps = [gap for gap in run.path_gaps if _is_long(gap)]
+    if not gaps or not run.start:
+        return ""
+    end = run.end or max(gap.lost[-1] for gap in gaps)  # a run that an error has stopped has none
+    strikes = [
+        replace(each, undone=end) if each.error.startswith(NOT_UNDONE) else each for each in run.strikes
+    ]
+    outages = timeline(replace(run, end=end, strikes=strikes))
+    unexplained = [part for gap in gaps for part in _unexplained(gap, outages) if _is_long(part)]
+    if not unexplained:
+        return ""
+    longest = max(unexplained, key=lambda gap: len(gap.lost))
+    seconds = longest.lost[-1] - longest.lost[0] + PROBE_INTERVAL
+    text = (
+        f"a pod on {longest.source} did not reach one on {longest.destination} over {longest.family} "
+        f"for {seconds:.1f} s, from second {longest.lost[0] - run.start:.1f}, "
+        "though no fault of the scenario touched that path"
+    )
+    pairs = {frozenset((gap.source, gap.destination)) for gap in unexplained}
+    return f"{text} ({len(pairs)} pairs of workers had such a gap)" if len(pairs) > 1 else text
+
+
+def _is_long(gap: PathGap) -> bool:
+    """Judge by the number of datagrams, not by the clock. After Ctrl-Z, nobody has tried."""
+    return len(gap.lost) * PROBE_INTERVAL > LONGEST_GAP
+
+
+def _unexplained(gap: PathGap, outages: Timeline) -> Iterator[PathGap]:
+    """Find the parts of a gap in which its path should have worked."""
+    ends = (gap.source, gap.destination)
+
+    def has_power(at: float) -> bool:
+        lost = outages.during(at, at).possible
+        return not any(lost.lacks(worker, POWER) for worker in ends)
+
+    def should_work(at: float) -> bool:
+        lost = outages.during(at, at).possible
+        is_in_the_run = bool(outages.between(at, at))
+        return is_in_the_run and lost.connects(*ends) and lost.delays.keys().isdisjoint(ends)
+
+    # A loss of power explains the whole rest: the pod returns only when its kubelet has reached the API.
+    with_power = itertools.takewhile(has_power, gap.lost)
+    for is_unexplained, times in itertools.groupby(with_power, should_work):
+        if is_unexplained:
+            yield replace(gap, lost=list(times))

@@ -1,0 +1,173 @@
+"""The fault `replace-member`: what an operator does after the loss of a member's disk.
+
+The steps are `member remove`, `member add`, and a start with an empty data directory and
+`--initial-cluster-state=existing`.
+
+A removal cannot be taken back. So a file notes it before etcd is asked. To undo an interrupted
+replacement means to start the old member if etcd still has it, and otherwise to finish the work.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import signal
+import stat
+import subprocess
+import time
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple, TypeVar
+
+from apimachinery import atomicfile
+from componentbase import wellknown
+from hardway.chaos import locks
+from hardway.chaos.cluster import Cluster
+from hardway.chaos.faults import daemons, disks
+from hardway.chaos.faults.disks import UNIT
+from hardway.chaos.faults.fault import Fault, FaultError
+from hardway.chaos.targets import Target
+
+ETCDCTL_TIMEOUT = 30.0
+CHANGE_TIMEOUT = 30.0
+CHANGE_INTERVAL = 1.0
+T = TypeVar("T")
+
+
+def etcdctl(cluster: Cluster, endpoints: Sequence[str], *arguments: str) -> str:
+    """Run etcdctl in the cluster's network. Raises FaultError."""
+    pki = cluster.state.root / "pki"
+    urls = ",".join(f"https://{cluster.address(host)}:{wellknown.ETCD_PORT}" for host in endpoints)
+    argv = ["nsenter", f"--net={cluster.state.router_netns}", "etcdctl", f"--endpoints={urls}"]
+    argv += [
+        f"--cacert={pki}/etcd-ca.pem",
+        f"--cert={pki}/etcd-client.pem",
+        f"--key={pki}/etcd-client-key.pem",
+    ]
+    environment = {**os.environ, "ETCDCTL_API": "3"}
+    try:
+        done = subprocess.run(
+            [*argv, *arguments],
+            process_group=0,
+            capture_output=True,
+            text=True,
+            timeout=ETCDCTL_TIMEOUT,
+            check=False,
+            env=environment,
+        )
+    except subprocess.TimeoutExpired:
+        raise FaultError(f"etcdctl {' '.join(arguments)}: no result in {ETCDCTL_TIMEOUT:g} s") from None
+    if done.returncode != 0:
+        raise FaultError(f"etcdctl {' '.join(arguments)}: {done.stderr.strip()[-300:]}")
+    return done.stdout
+
+
+def _insist(request: Callable[[], T]) -> T:
+    """Repeat a request. etcd refuses it during an election, and just after a member has returned."""
+    deadline = time.monotonic() + CHANGE_TIMEOUT
+    while True:
+        try:
+            return request()
+        except FaultError:
+            if time.monotonic() > deadline:
+                raise
+        time.sleep(CHANGE_INTERVAL)
+
+
+class _Listing(NamedTuple):
+    """What the member of `asked` says about the one that is replaced. `id` is empty if there is none."""
+
+    asked: str
+    id: str = ""
+    has_started: bool = False
+
+
+class _Replacement:
+    """A request that failed may have taken effect, so each change first reads the list of members."""
+
+    def __init__(self, cluster: Cluster, host: str, key: str) -> None:
+        self._cluster = cluster
+        self._host = host
+        self._others = [name for name in cluster.hosts("controller") if name != host]
+        self._peer = f"https://{cluster.address(host)}:{wellknown.ETCD_PEER_PORT}"
+        # It exists while the work is unfinished. It is empty while the members are surely unchanged.
+        self._progress = cluster.folder / f"replacement-{key}"
+        # Never held during a request: that may wait for the end of another fault.
+        self._lock = [locks.of_part(host, UNIT)]
+
+    def apply(self) -> None:
+        atomicfile.write(self._progress, b"")
+        self._replace()
+        self._progress.unlink()
+
+    def undo(self) -> None:
+        if not self._progress.exists():
+            return
+        with locks.held(self._cluster, self._lock):  # the others may need it for their quorum
+            daemons.start_if_up(self._cluster, self._host, UNIT)
+        if self._progress.read_bytes() and not _insist(self._list).has_started:
+            self._replace()
+        self._progress.unlink()
+
+    def _replace(self) -> None:
+        cluster, host = self._cluster, self._host
+        with locks.held(cluster, self._lock):
+            daemons.stop(cluster, host, UNIT, signal.SIGKILL)
+        _insist(self._remove)
+        _insist(self._add)
+        with locks.held(cluster, self._lock):
+            daemons.stop(cluster, host, UNIT, signal.SIGKILL)  # the end of another fault may have started it
+            _empty(disks.data(cluster, host))
+            daemons.start(cluster, host, UNIT, flags={"initial-cluster-state": "existing"})
+        _insist(self._check_started)
+
+    def _list(self) -> _Listing:
+        """Ask the first other member that has a quorum. Raises FaultError."""
+        errors = []
+        for asked in self._others:
+            try:
+                # Before etcd 3.5, the list may be stale. This read makes the member catch up.
+                etcdctl(self._cluster, [asked], "get", "health", "--command-timeout=2s")
+                listed = json.loads(etcdctl(self._cluster, [asked], "member", "list", "-w", "json"))
+            except FaultError as error:
+                errors.append(error)
+                continue
+            for member in listed["members"]:
+                if self._peer in member["peerURLs"]:
+                    return _Listing(asked, f"{int(member['ID']):x}", bool(member.get("clientURLs")))
+            return _Listing(asked)
+        raise FaultError(f"no other member responds with a quorum: {errors[-1]}")
+
+    def _remove(self) -> None:
+        listing = self._list()
+        atomicfile.write(self._progress, b"removing")
+        if listing.id:
+            etcdctl(self._cluster, [listing.asked], "member", "remove", listing.id)
+
+    def _add(self) -> None:
+        listing = self._list()
+        if not listing.id:
+            etcdctl(self._cluster, [listing.asked], "member", "add", self._host, f"--peer-urls={self._peer}")
+
+    def _check_started(self) -> None:
+        """Raise FaultError until the new member has joined. Only then can it start with its usual flags."""
+        if not self._list().has_started:
+            raise FaultError(f"the new member has not joined; see `hardway logs {self._host} etcd`")
+
+
+def replaced(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
+    """Replace the member with a new one that has no data."""
+    if len(cluster.hosts("controller")) == 1:
+        raise FaultError("replace-member: no other member has the data")
+    replacement = _Replacement(cluster, targets[0].host, key)
+    return Fault("replace member", replacement.apply, replacement.undo)
+
+
+def _empty(directory: Path) -> None:
+    """Delete the content of a directory. The directory stays, because it may be a mount point."""
+    for entry in directory.iterdir():
+        if stat.S_ISDIR(entry.lstat().st_mode):
+            shutil.rmtree(entry)
+        else:
+            entry.unlink()

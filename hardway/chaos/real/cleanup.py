@@ -1,0 +1,136 @@
+"""Removes all that a run has made: its faults, cordons, objects, namespaces, keys in etcd and files.
+
+It reads only the run's file, so it is the same at the end of a run and after a SIGKILL. Each step can be
+repeated. The file stays if the API does not respond, and the watchdog tries again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import os
+import shutil
+import signal
+import sys
+import time
+from collections.abc import Callable
+
+from apimachinery import errors
+from apimachinery import objects as o
+from hardway.chaos import active, locks
+from hardway.chaos.application.release.owned import REMOVE_TIMEOUT, Owned
+from hardway.chaos.checks.observed import Remark
+from hardway.chaos.cluster import Cluster
+from hardway.chaos.faults import members
+from hardway.chaos.faults.fault import FaultError
+from hardway.chaos.load import etcd
+from hardway.chaos.load.service import FAILURES
+from hardway.chaos.load.setup import insist
+from hardway.chaos.real import runfiles
+from hardway.chaos.real.runfiles import RunFile
+from hardway.chaos.running.maintenance import api
+from hardway.chaos.running.maintenance.faults import CORDONED_BY, set_cordon
+from hardway.why.chain import Ref
+from hardway.why.terminal import plain
+from kubeclient.resources import NAMESPACES, NODES
+from kubeclient.rest import RestClient
+
+API_TIMEOUT = 60.0  # seconds in which the API returns after the last fault
+NAMESPACE_TIMEOUT = 30.0  # after that, the cluster finishes the deletion alone
+POLL = 0.25
+NOT_GONE = "The run has made it, but it is not gone yet."
+Warn = Callable[[Remark], None]
+
+
+def print_warning(remark: Remark) -> None:
+    with contextlib.suppress(OSError):  # the terminal may be gone
+        print(plain([f"warning: {remark}"]), file=sys.stderr, flush=True)
+
+
+async def clean_up(cluster: Cluster, run: RunFile, warn: Warn) -> bool:
+    """Remove what the run has made, and warn of what stays. False if it must be tried again."""
+    # The faults go first, since the pods of a worker without power would never end.
+    await asyncio.to_thread(_undo_faults, cluster, run, warn)
+    await asyncio.to_thread(shutil.rmtree, run.scratch, ignore_errors=True)
+    entries = await asyncio.to_thread(run.entries, cluster)
+    try:
+        async with RestClient.from_kubeconfig(cluster.kubeconfig, user_agent="hardway-chaos") as client:
+            async with asyncio.timeout(API_TIMEOUT):
+                await _uncordon(client, run.id)
+            for ref in await Owned.from_entries(client, run.id, entries).remove_all():
+                warn(Remark(ref, NOT_GONE))
+            await _delete_namespaces(client, run, warn)
+    except FAILURES as error:
+        cause = str(error) or "the API does not respond"
+        warn(Remark(None, f"The run's objects are still there ({cause}). The watchdog will remove them."))
+        return False
+    await asyncio.to_thread(_delete_keys, cluster, run)
+    await asyncio.to_thread(run.path(cluster).unlink)
+    return True
+
+
+def _undo_faults(cluster: Cluster, run: RunFile, warn: Warn) -> None:
+    owner = (run.owner, run.owner_started)
+    own = [each for each in active.active(cluster) if (each.owner, each.owner_started) == owner]
+    for record, error in active.undo_each(cluster, own):
+        if error is not None:
+            warn(Remark(None, f"`{record}` is still in force ({error}). Run `hardway chaos undo`."))
+
+
+async def _uncordon(client: RestClient, run_id: str) -> None:
+    for node in await api.list_all(client, NODES, ""):
+        if o.annotations_of(node).get(CORDONED_BY) == run_id:
+            await set_cordon(client, run_id, o.name(node), cordoned=False)
+
+
+async def _delete_namespaces(client: RestClient, run: RunFile, warn: Warn) -> None:
+    names = [name for name in (run.load_namespace, run.probe_namespace) if name]
+    for name in names:
+        try:
+            await insist(functools.partial(client.delete, NAMESPACES, name))
+        except errors.StatusError as error:
+            if not errors.is_not_found(error) and not errors.is_conflict(error):
+                raise
+    give_up_at = time.monotonic() + NAMESPACE_TIMEOUT
+    for name in names:
+        while namespace := await api.find(client, NAMESPACES, name, ""):
+            if time.monotonic() > give_up_at:
+                warn(Remark(Ref.to(namespace), NOT_GONE))
+                break
+            await asyncio.sleep(POLL)
+
+
+def _delete_keys(cluster: Cluster, run: RunFile) -> None:
+    """Delete the keys of etcd's clients. They do that themselves, unless they were killed."""
+    if run.load_namespace:
+        prefix = etcd.prefix_of(run.load_namespace)
+        with contextlib.suppress(FaultError):  # etcdctl is optional, and Kubernetes never reads these keys
+            members.etcdctl(cluster, cluster.hosts("controller"), "del", "--prefix", prefix)
+
+
+def after_kill(cluster: Cluster, run: RunFile) -> bool:
+    """Clean up for a run whose process is gone. False if it must be tried again. Blocks."""
+    with locks.held(cluster, ["cleanup"]):
+        is_done = not run.path(cluster).exists()
+        return is_done or asyncio.run(clean_up(cluster, run, print_warning))
+
+
+def after_killed_runs(cluster: Cluster) -> bool:
+    """Do that for all such runs, or wait for the watchdog if it has begun."""
+    results = [after_kill(cluster, run) for run in runfiles.unfinished(cluster) if run.is_abandoned]
+    return all(results)
+
+
+def end_runs(cluster: Cluster) -> None:
+    """Interrupt the runs that are under way, and wait until all have cleaned up. Blocks."""
+    for run in runfiles.unfinished(cluster):
+        if not run.is_abandoned:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(run.owner, signal.SIGTERM)
+                os.kill(run.owner, signal.SIGCONT)  # after Ctrl-Z
+    active.sweep(cluster, everything=True)  # the cleanup needs the API
+    give_up_at = time.monotonic() + API_TIMEOUT + REMOVE_TIMEOUT
+    while time.monotonic() < give_up_at and not all(run.is_abandoned for run in runfiles.unfinished(cluster)):
+        time.sleep(POLL)
+    after_killed_runs(cluster)

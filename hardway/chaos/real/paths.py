@@ -1,0 +1,196 @@
+"""Sends datagrams between pods on all workers, and records those that are lost. `checks/paths.py` judges.
+
+Each worker gets a pod that only sleeps. This process opens sockets in their network namespaces. The kernel
+carries a datagram all the way while it is sent, so a busy or frozen cluster loses none.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import socket
+import time
+from collections.abc import AsyncIterator, Callable, Sequence
+from pathlib import Path
+
+from apimachinery.objects import Object
+from deploy.access.control import HostDown
+from deploy.system import namespaces
+from hardway.chaos.checks.observed import Remark
+from hardway.chaos.checks.paths import PROBE_INTERVAL
+from hardway.chaos.checks.record import PathGap, Run
+from hardway.chaos.cluster import Cluster
+from hardway.chaos.load import service, setup
+from kubeclient.resources import DAEMONSETS, NAMESPACES
+from kubeclient.rest import RestClient
+
+NAME = "path-probe"
+START_TIMEOUT = 30.0
+LOOKUP_INTERVAL = 0.5
+DISCARD_PORT = 9
+MAX_DATAGRAM = 256  # it has the name of a worker
+
+
+def _command(namespace: str) -> list[str]:
+    """Give the pods' command line. Its last word tells them from all other processes."""
+    return ["sh", "-c", "while true; do sleep 3600; done", namespace]
+
+
+def _daemon_set(namespace: str, workers: Sequence[str]) -> Object:
+    labels = {"chaos.hardway.dev/part": NAME}
+    terms = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [w]}]} for w in workers]
+    on_workers = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
+    pod = {
+        "affinity": {"nodeAffinity": on_workers},
+        "tolerations": [{"operator": "Exists"}],
+        "automountServiceAccountToken": False,
+        "terminationGracePeriodSeconds": 0,
+        "containers": [{"name": NAME, "image": service.IMAGE, "command": _command(namespace)}],
+    }
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "DaemonSet",
+        "metadata": {"name": NAME, "namespace": namespace},
+        "spec": {
+            "selector": {"matchLabels": labels},
+            "template": {"metadata": {"labels": labels}, "spec": pod},
+        },
+    }
+
+
+class Mesh:
+    """One socket for each worker, in one IP family. Each sends to all others."""
+
+    def __init__(self, family: str, gaps: list[PathGap]) -> None:
+        self._family = family
+        self._gaps = gaps
+        self._sockets: dict[str, socket.socket] = {}
+        self._open_gaps: dict[tuple[str, str], PathGap] = {}
+
+    def attach(self, worker: str, bound: socket.socket) -> None:
+        """Take over the worker's socket. It replaces that of an earlier pod."""
+        if worker in self._sockets:
+            self._sockets[worker].close()
+        bound.setblocking(False)
+        self._sockets[worker] = bound
+
+    async def probe(self) -> None:
+        """Send one datagram on each path, wait, and record those that have not arrived."""
+        sent_at = time.monotonic()
+        pairs = list(itertools.permutations(self._sockets, 2))
+        for source, destination in pairs:
+            with contextlib.suppress(OSError):  # it counts as lost
+                self._sockets[source].sendto(source.encode(), self._sockets[destination].getsockname())
+        await asyncio.sleep(PROBE_INTERVAL)
+        arrived = {(source, worker) for worker in self._sockets for source in self._receive(worker)}
+        for pair in pairs:
+            if pair in arrived:
+                self._open_gaps.pop(pair, None)
+            elif pair in self._open_gaps:
+                self._open_gaps[pair].lost.append(sent_at)
+            else:
+                self._open_gaps[pair] = PathGap(*pair, self._family, [sent_at])
+                self._gaps.append(self._open_gaps[pair])
+
+    def _receive(self, worker: str) -> list[str]:
+        sources = []
+        with contextlib.suppress(OSError):  # no more has arrived
+            while True:
+                sources.append(self._sockets[worker].recv(MAX_DATAGRAM).decode(errors="replace"))
+        return sources
+
+    async def keep_probing(self) -> None:
+        while True:
+            await self.probe()
+
+    def close(self) -> None:
+        for each in self._sockets.values():
+            each.close()
+
+
+def _find_process(cluster: Cluster, worker: str, namespace: str) -> Path:
+    """Find the folder in /proc of the worker's pod. Raises OSError, HostDown."""
+    wanted = "".join(f"{word}\0" for word in _command(namespace)).encode()
+    for process in cluster.root(worker).glob("proc/[0-9]*"):
+        with contextlib.suppress(OSError):  # it has exited
+            if (process / "cmdline").read_bytes() == wanted:
+                return process
+    raise ProcessLookupError(f"{worker} has no pod {NAME}")
+
+
+def _open_socket(process: Path, router: str) -> socket.socket:
+    """Open a socket on a pod's address, in the IP family of `router`. Raises OSError."""
+    network = process / "ns/net"
+    family = socket.AF_INET6 if ":" in router else socket.AF_INET
+    with namespaces.socket_in(network, family, socket.SOCK_DGRAM) as outgoing:
+        outgoing.connect((router, DISCARD_PORT))  # this sends nothing, but chooses the source address
+        address = outgoing.getsockname()[0]
+    with contextlib.ExitStack() as on_error:
+        bound = on_error.enter_context(namespaces.socket_in(network, family, socket.SOCK_DGRAM))
+        bound.bind((address, 0))
+        on_error.pop_all()
+    return bound
+
+
+class _Pods:
+    """The pods at the ends of the paths. `meshes` has one for each of the router's addresses."""
+
+    def __init__(self, cluster: Cluster, namespace: str, meshes: dict[str, Mesh]) -> None:
+        self._cluster = cluster
+        self._namespace = namespace
+        self._meshes = meshes
+        self._found = {worker: asyncio.Event() for worker in cluster.hosts("worker")}
+
+    async def start(self, client: RestClient, warn: Callable[[Remark], None]) -> None:
+        """Create the pods and wait for them. A run can do without one, but says so."""
+        name = self._namespace
+        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
+        try:
+            async with asyncio.timeout(START_TIMEOUT):
+                await setup.create(client, NAMESPACES, namespace)
+                await setup.create(client, DAEMONSETS, _daemon_set(name, list(self._found)), name)
+                for found in self._found.values():
+                    await found.wait()
+        except service.FAILURES as error:
+            missing = ", ".join(worker for worker, found in self._found.items() if not found.is_set())
+            cause = str(error) or f"no pod of {name}/{NAME} has started there in {START_TIMEOUT:g} s"
+            warn(Remark(None, f"The run begins without watching the paths to {missing}: {cause}"))
+
+    async def follow(self, worker: str) -> None:
+        """Keep sockets in the worker's pod. After a loss of power, that has a new network namespace."""
+        while True:
+            with contextlib.suppress(OSError, HostDown):
+                process = await asyncio.to_thread(_find_process, self._cluster, worker, self._namespace)
+                for router, mesh in self._meshes.items():
+                    with contextlib.suppress(OSError):  # the user's own pod network may lack a family
+                        mesh.attach(worker, await asyncio.to_thread(_open_socket, process, router))
+                        self._found[worker].set()
+                while await asyncio.to_thread(process.exists):  # noqa: ASYNC110
+                    await asyncio.sleep(LOOKUP_INTERVAL)
+            await asyncio.sleep(LOOKUP_INTERVAL)
+
+
+@contextlib.asynccontextmanager
+async def watching(
+    cluster: Cluster, client: RestClient, namespace: str, run: Run, warn: Callable[[Remark], None]
+) -> AsyncIterator[None]:
+    """Fill in `run.path_gaps` during the block. The caller deletes the namespace."""
+    workers, network = cluster.hosts("worker"), cluster.topology.network
+    if len(workers) < 2:
+        yield
+        return
+    routers = network.addresses_of(str(network.router.ip))
+    meshes = {router: Mesh("IPv6" if ":" in router else "IPv4", run.path_gaps) for router in routers}
+    pods = _Pods(cluster, namespace, meshes)
+    try:
+        async with asyncio.TaskGroup() as group:
+            tasks = [group.create_task(pods.follow(worker), name=f"pod on {worker}") for worker in workers]
+            tasks += [group.create_task(mesh.keep_probing(), name="probes") for mesh in meshes.values()]
+            await pods.start(client, warn)
+            yield
+            for task in tasks:
+                task.cancel()
+    finally:
+        for mesh in meshes.values():
+            mesh.close()

@@ -1,0 +1,80 @@
+"""Surrounds each run on a real cluster: watches the testbed, and cleans up whatever ends the run."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import signal
+import sys
+from collections.abc import AsyncIterator, Awaitable, Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+
+from componentbase import interrupts
+from deploy.system import rootless
+from hardway.chaos import active
+from hardway.chaos.checks.observed import Remark
+from hardway.chaos.checks.record import Run
+from hardway.chaos.cluster import Cluster
+from hardway.chaos.real import cleanup, cpu, paths, runfiles
+from hardway.chaos.running.maintenance import api
+from kubeclient.rest import RestClient
+
+
+@dataclass(frozen=True)
+class Session:
+    cluster: Cluster
+    client: RestClient
+    file: runfiles.RunFile
+
+    @contextlib.asynccontextmanager
+    async def recording(self, run: Run) -> AsyncIterator[None]:
+        """Add the CPU and the paths between pods to the record during the block. Then clean up."""
+
+        def warn(remark: Remark) -> None:
+            run.application.notes.append(remark)
+            cleanup.print_warning(remark)  # an interrupted run has no verdict
+
+        run.id = self.file.id
+        try:
+            with cpu.measuring(self.cluster, run.cpu):
+                async with paths.watching(self.cluster, self.client, self.file.probe_namespace, run, warn):
+                    yield
+        finally:
+            await api.uninterrupted(cleanup.clean_up(self.cluster, self.file, warn))
+
+
+def run(cluster: Cluster, work: Callable[[Session], Awaitable[Run]], *, load: str = "") -> Run:
+    """Run `work`, which must use `recording`. Raises KeyboardInterrupt after a signal, once all is undone."""
+
+    async def main(file: runfiles.RunFile) -> Run:
+        _cancel_on_signals()
+        # With the few threads of the default, slow faults would hold up all others.
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(active.THREADS))
+        async with RestClient.from_kubeconfig(cluster.kubeconfig, user_agent="hardway-chaos") as client:
+            return await work(Session(cluster, client, file))
+
+    rootless.exit_with_caller()
+    try:
+        return asyncio.run(main(runfiles.begin(cluster, load)))
+    except asyncio.CancelledError:
+        raise KeyboardInterrupt from None
+
+
+def _cancel_on_signals() -> None:
+    """Let the first signal cancel the run. A second one would cancel the cleanup, which has a deadline."""
+    task = asyncio.current_task()
+    assert task is not None
+    is_interrupted = False
+
+    def interrupt() -> None:
+        nonlocal is_interrupted
+        if not is_interrupted:
+            is_interrupted = True
+            task.cancel()
+        with contextlib.suppress(OSError):  # the terminal may be gone
+            print("Undoing the faults, and removing what the run has made.", file=sys.stderr)
+
+    for number in interrupts.STOP_SIGNALS:
+        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+            asyncio.get_running_loop().add_signal_handler(number, interrupt)
