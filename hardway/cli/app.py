@@ -30,6 +30,7 @@ from hardway.cli import commandline, completion, table
 from hardway.cli.command import Command
 from hardway.cli.context import Context
 from hardway.cli.lookup import locate
+from hardway.labs import solo
 from pki.ca import PKIError
 
 # Errors that a user can fix. They are printed in one line, without a traceback.
@@ -82,6 +83,7 @@ def _run(command: Command, arguments: argparse.Namespace, again: Callable[[], in
     if command.alone is not None and is_alone:
         return command.alone(arguments)
     topology, state = locate(command, arguments)
+    solo.refuse_inspection(command.name, topology)
     try:
         return _on_the_cluster(command, Context(topology, state, arguments), again)
     finally:

@@ -97,6 +97,15 @@ def is_in(state: State) -> bool:
         return False
 
 
+def refuse_inspection(command: str, cluster: topology.Topology) -> None:
+    """Raise ValueError if the command would look for a controller or a certificate in this lab's cluster."""
+    if HOST in cluster.hosts and cluster.name == CLUSTER and command in ("status", "why", "trace", "smoke"):
+        raise ValueError(
+            f"{command}: lab 00 has only the host {NAME}, whose daemons you start yourself. "
+            f"`hardway lab check 00` examines them, and `kubectl describe` on {NAME} explains an object"
+        )
+
+
 def start(state: State) -> None:
     """Do what is missing of: the host, its programs and its images. Raises UpError, Busy, HostError."""
     plan, report = plan_of(state), Reporter()

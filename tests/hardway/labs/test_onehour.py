@@ -86,6 +86,15 @@ def test_the_folder_of_another_cluster_is_refused(tmp_path: Path, name: str) -> 
     assert file.read_bytes() == before
 
 
+@pytest.mark.parametrize("line", ["status", "why pod/web"])
+def test_commands_for_a_whole_cluster_lead_to_the_check(
+    tmp_path: Path, line: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    clusters.write(tmp_path, solo.DOCUMENT)
+    assert app.main(["--state", str(tmp_path), *line.split()]) != 0
+    assert "`hardway lab check 00` examines them" in capsys.readouterr().err
+
+
 def said(folder: Path, typed: int, dead: Sequence[str] = (), failing: str = "nothing") -> str:
     """What the check prints after so many starts of the page. A mark fails if it has the word `failing`."""
     state = State(solo.CLUSTER, folder)
