@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from deploy import ROOT
-from docs.drawings import maps, network, onehour, raft, trust
+from docs.drawings import maps, network, onehour, raft, shop, trust
 
 FOLDER = ROOT / "docs/images/labs"
 
@@ -18,5 +18,6 @@ def draw_all() -> dict[str, str]:
         "packet": network.packet(),
         "raft-write": raft.raft_write(),
         "trust": trust.trust(),
+        **{f"use-{draw.__name__}": draw() for draw in shop.PICTURES},
     }
     return {f"{name}.svg": canvas.svg() for name, canvas in canvases.items()}

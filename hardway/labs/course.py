@@ -24,7 +24,15 @@ class Entry:
 
 PARTS: dict[str, tuple[Entry, ...]] = {
     BUILD: tuple(Entry(f"{number:02}", (number,)) for number in range(13)),
-    USE: (),
+    USE: (
+        Entry("services"),
+        Entry("config"),
+        Entry("probes"),
+        Entry("resources"),
+        Entry("storage"),
+        Entry("jobs"),
+        Entry("access"),
+    ),
     OPERATE: (
         Entry("certificates", (13,)),
         Entry("members", (14,)),

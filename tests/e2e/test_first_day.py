@@ -1,7 +1,7 @@
 """A newcomer's first day, in a clean clone, with no clean-up between the pages.
 
-The README from top to bottom, with a Secret of the user's. Labs 00 to 12, with a reboot on the way. Then back
-to the first cluster, whose Secret is still there.
+The README from top to bottom, with a Secret of the user's. Labs 00 to 12, with a reboot on the way. The part
+"Use", in the same terminal. Then back to the first cluster, whose Secret is still there.
 """
 
 from __future__ import annotations
@@ -15,14 +15,13 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from deploy.plan.state import RUN, State
 from deploy.system import cgroups
-from hardway.labs import executor, pattern, text
+from hardway.labs import course, executor, pattern, text
 from hardway.labs.session import Outcome, Session
 from tests.e2e.cluster import run
 from tests.support import pages
@@ -181,13 +180,14 @@ def test_the_first_day(machine: Machine) -> None:
     succeed(terminal, f"kubectl create secret generic mine --from-literal=password='{MINE}'")
     keys = {path: path.read_bytes() for path in machine.clone.glob(".state/lab/pki/**/*-key.pem")}
     follow_lab_00(machine, terminal, labs[0])
-    for lab in labs[1:13]:
+    for lab in (lab for lab in labs[1:] if lab.part in (course.BUILD, course.USE)):
         for block in lab.commands:
-            # The test's shell has no other one around it, so it opens a new terminal instead.
-            follow(terminal, lab, replace(block, text=block.text.removesuffix("exit\n")))
-        if lab.number == REBOOT_AFTER:
+            follow(terminal, lab, block)
+        if lab is labs[REBOOT_AFTER]:
             terminal = go_on_tomorrow(machine)
 
+    # This is the way back that lab 12 names. A new terminal stands for its `exit`.
+    succeed(terminal, "hardway down")
     terminal = machine.terminal()
     succeed(
         terminal,

@@ -1,0 +1,4 @@
+# Adds the probes.
+resources: [../3]
+patches:
+- path: web.yaml
