@@ -10,15 +10,20 @@ ENOUGH_TO_EXPLAIN = 10.0  # seconds of starvation. In a shorter time, half of th
 
 
 def shortage(run: Run, during: Interval) -> str:
-    """Describe the lack of CPU time that was measured in this time. Empty if there was none."""
-    samples = [each for each in run.cpu if _overlap(each, during) > 0 and _is_starved(each)]
-    samples = [each for each in samples if not _is_intended(run, each)]
-    seconds = sum(_overlap(each, during) for each in samples)
-    if not samples or seconds < min(ENOUGH_TO_EXPLAIN, during.seconds / 2):
+    """Describe the run's lack of CPU time, if enough of it falls into this time. Empty otherwise."""
+    samples = starvation(run)
+    meanwhile = sum(max(0.0, _overlap(each, during)) for each in samples)
+    if not meanwhile or meanwhile < min(ENOUGH_TO_EXPLAIN, during.seconds / 2):
         return ""
+    seconds = sum(each.end - each.start for each in samples)
     ran, waited = sum(each.ran for each in samples), sum(each.waited for each in samples)
     percent = 100 * ran / (ran + waited)
     return f"for {seconds:.0f} s, the cluster got only {percent:.1f} % of the CPU time that it asked for"
+
+
+def starvation(run: Run) -> list[CpuSample]:
+    """List the samples in which the cluster was starved, and not by its scenario."""
+    return [each for each in run.cpu if _is_starved(each) and not _is_intended(run, each)]
 
 
 def _overlap(sample: CpuSample, during: Interval) -> float:

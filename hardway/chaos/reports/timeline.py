@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Sequence
 from html import escape
 from itertools import pairwise
 
+from hardway.chaos.checks import cpu
 from hardway.chaos.checks.record import Run, Strike, leaders
 
 WIDTH, LEFT, RIGHT = 1000, 150, 16
@@ -131,6 +132,13 @@ class Picture:
 
     def fault_lane(self) -> None:
         self.lane("faults", (max(self.fault_rows(), default=0) + 1) * (BAR + 2), self.faults)
+        if any(sample.end > self.start for sample in cpu.starvation(self.run)):
+            self.lane("too little CPU", BAR, self.starvation)
+
+    def starvation(self, top: float, height: float) -> None:
+        for sample in cpu.starvation(self.run):
+            words = f"the cluster's threads ran for {sample.ran:.2f} s, and waited for {sample.waited:.0f} s"
+            self.bar((sample.start, sample.end), top, height, "bad", words)
 
     def faults(self, top: float, height: float) -> None:
         for one, row in zip(self.run.strikes, self.fault_rows(), strict=True):

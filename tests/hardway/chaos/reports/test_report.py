@@ -7,7 +7,7 @@ from html.parser import HTMLParser
 from xml.etree import ElementTree
 
 from hardway.chaos.checks.expectations import decide
-from hardway.chaos.checks.record import Strike
+from hardway.chaos.checks.record import CpuSample, Strike
 from hardway.chaos.reports import report, timeline
 from tests.hardway.chaos import runs
 
@@ -104,6 +104,13 @@ def test_an_outage_is_shown_at_its_own_time() -> None:
     run = runs.good()
     run.service.responses = [(at, worker, not 6 <= at <= 9) for at, worker, _ in run.service.responses]
     assert "failed at 8.500 s" in report.page("lab", [(run, decide(run))])
+
+
+def test_starvation_has_a_lane() -> None:
+    run = runs.good()
+    assert "CPU" not in timeline.draw(run)
+    run.cpu = [CpuSample(4, 16, ran=0.3, waited=99.7)]
+    assert "too little CPU" in timeline.draw(run)
 
 
 def test_no_run_no_picture() -> None:
