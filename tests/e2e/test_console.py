@@ -10,6 +10,7 @@ import httpx
 import pytest
 
 from tests.e2e.cluster import Cluster
+from tests.hardway.console import contrast
 from tests.hardway.console.webdriver import ENTER, TAB, Browser, chromium
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromedriver"), pytest.mark.own_cluster]
@@ -107,6 +108,7 @@ def test_light_and_dark(page: Browser) -> None:
     assert page.run(colour) != first
     page.click("#theme")
     assert page.run(colour) == first
+    assert contrast.problems(page) == []
 
 
 def test_under_the_name_of_a_web_site_nothing_is_shown(address: str) -> None:

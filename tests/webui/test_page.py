@@ -15,6 +15,7 @@ from deploy.access.api import Api
 from hardway.testing import Cluster, Namespace, eventually, start
 from hardway.why import rules
 from hardway.why.terminal import Reader
+from tests.hardway.console import contrast
 from tests.hardway.console.webdriver import Browser, chromium
 
 pytestmark = [
@@ -313,6 +314,18 @@ def test_roll_back_run_and_drain(page: Browser, cluster: Cluster, namespace: Nam
     )
     act("#/object/nodes//node-2", "Uncordon", "Uncordon")
     assert "unschedulable" not in cluster.api.get("/api/v1/nodes/node-2")["spec"]
+
+
+def test_all_text_can_be_read_in_light_and_dark(page: Browser, namespace: Namespace) -> None:
+    namespace.apply(deployment(pull=f"{BAD}: not found"))
+    for address, text in (
+        (f"#/?ns={namespace.name}", "cannot be pulled"),
+        ("#/list/nodes", "node-2"),
+        ("#/object/nodes//node-0", "Cordon"),
+        ("#/new", "Create"),
+    ):
+        shows(page, address, text)
+        assert contrast.problems(page) == [], address
 
 
 def test_the_page_fits_a_phone(page: Browser) -> None:

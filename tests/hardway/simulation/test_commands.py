@@ -14,6 +14,7 @@ import pytest
 from hardway.chaos.scenarios import schema
 from hardway.chaos.simulation import faults
 from hardway.cli import app
+from tests.hardway.console import contrast
 from tests.hardway.console.webdriver import chromium
 
 pytestmark = pytest.mark.timeout(900)
@@ -220,6 +221,33 @@ def test_ctrl_c_leaves_no_process_and_no_file(tmp_path: Path) -> None:
         os.killpg(process.pid, 0)
 
 
+CUT_LINK = """
+name: cut
+title: One link is cut, and then both followers die
+length: 12s
+workload: {storeClients: 1, apiWriters: 1, pause: 1s}
+faults:
+  - {at: 1s, fault: partition, target: leader, for: 6s, with: {from: follower}}
+  - {at: 11s, fault: kill, target: follower/etcd, for: 8s}
+  - {at: 12s, fault: kill, target: follower/etcd, for: 6s}
+expect: [writes-continue, no-quorum-no-write]
+"""
+
+
+@pytest.mark.slow
+def test_the_report_has_the_failed_elections_of_the_scenario(tmp_path: Path) -> None:
+    (tmp_path / "cut.yaml").write_text(CUT_LINK)
+    output = chaos(tmp_path, f"run {tmp_path / 'cut.yaml'} --simulate")
+    assert "NOT JUDGED" not in output
+    leader, follower = re.search(r"partition (\S+) --from (\S+) --for 6s", output).groups()
+    page = Path(value(output, "Report")).read_text()
+    cut, alone, *later = re.findall(r"<summary>[\d.]+ s: ([^<]*)", page)
+    assert re.fullmatch(rf"{follower} campaigns .* fails \d times; .* it follows {leader}", cut)
+    assert "ignored, since the receiver leads or still hears its leader" in page
+    assert alone.startswith(f"{leader} campaigns")
+    assert sum("wins the election" in title for title in later) == 1
+
+
 @pytest.mark.browser
 @pytest.mark.needs("chromedriver")
 def test_the_report_shows_an_election_step_by_step(tmp_path: Path) -> None:
@@ -228,7 +256,7 @@ def test_the_report_shows_an_election_step_by_step(tmp_path: Path) -> None:
         page.open(Path(value(output, "Report")).as_uri())
         assert "This run was simulated" in page.text(".simulated")
         assert value(output, "history") in page.text(".simulated")
-        assert len(page.all(".election")) == 7 + 1  # for each fault, and for the restart of all daemons
+        assert sum("wins the election" in each for each in page.all(".election summary")) == 7
         names = iter(page.all(".election[open] strong"))
         in_order = ("Fault", "PreVoteRequest", "PreVoteReply", "VoteRequest", "VoteReply", "AppendRequest")
         assert all(name in names for name in in_order)
@@ -241,5 +269,6 @@ def test_the_report_shows_an_election_step_by_step(tmp_path: Path) -> None:
         assert term in page.all(".election[open] tr:last-child .committed sub")
         page.click(".election:not([open]) summary")
         assert len(page.all(".election[open]")) == 2
+        assert contrast.problems(page) == []
         assert page.run("return document.documentElement.scrollWidth <= innerWidth")
         assert page.complaints() == []

@@ -11,6 +11,7 @@ from hardway.chaos.simulation import images, runner, workers
 from hardway.chaos.simulation.plan import LIGHT_WORK, Plan
 from hardway.chaos.simulation.user.actions import Action
 from kubelet.sync.probeworkers import ProbeCounter
+from tests.hardway.console import contrast
 from tests.hardway.console.webdriver import chromium
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromedriver"), pytest.mark.timeout(300)]
@@ -65,4 +66,5 @@ def test_the_page_begins_with_the_failure_and_its_writer(tmp_path, monkeypatch):
         assert MARKUP in page.text(".row.action .details")
         assert page.all("img") == []
         assert page.run("return document.documentElement.scrollWidth <= innerWidth")
+        assert contrast.problems(page) == []
         assert page.complaints() == []
