@@ -6,6 +6,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from apimachinery.objects import Object
+from kubeproxy.family import IPFamily
+from tests.support.families import translated
 
 
 def service(name: str, namespace: str = "default", **spec: Any) -> Object:
@@ -33,6 +35,9 @@ class Fixed:
     def __init__(self, services: list[Object], slices: list[Object]) -> None:
         self._services = services
         self._slices = slices
+
+    def in_family(self, family: IPFamily) -> Fixed:
+        return Fixed(*translated(family, (self._services, self._slices)))
 
     def service(self, namespace: str, name: str) -> Object | None:
         wanted = {"namespace": namespace, "name": name}

@@ -2,19 +2,34 @@
 
 from __future__ import annotations
 
+import ipaddress
+import re
 from collections.abc import Iterable
 
 import pytest
 
 from clusterdns.records import Record, Records, Result, Soa, Srv, Status, reverse_address
+from kubeproxy.family import IPV4, IPV6, IPFamily
 from tests.clusterdns.objects import VIEW, Fixed, endpoint, service, slice_of
+from tests.support.families import both_families, translated
 
 RECORDS = Records(VIEW)
 ZONE = "cluster.local"
 
 
-def lookup(name: str, kind: str) -> Result:
-    return RECORDS.resolve(name, kind, serial=7)
+def written_in(family: IPFamily, text: str) -> str:
+    """Translate the addresses in a text, also those with dashes."""
+
+    def label(match: re.Match[str]) -> str:
+        return re.sub("[.:]", "-", translated(family, match[0].replace("-", ".")))
+
+    return re.sub(r"\d+-\d+-\d+-\d+", label, translated(family, text))
+
+
+def lookup(name: str, kind: str, family: IPFamily = IPV4) -> Result:
+    if family is IPV6:
+        kind = {"A": "AAAA", "AAAA": "A"}.get(kind, kind)
+    return Records(VIEW.in_family(family)).resolve(written_in(family, name), kind, serial=7)
 
 
 def rendered(records: Iterable[Record]) -> list[str]:
@@ -28,8 +43,6 @@ def rendered(records: Iterable[Record]) -> list[str]:
     [
         ("web.default.svc", "A", ["10.32.0.20"]),
         ("kube-dns.kube-system.svc", "A", ["10.32.0.10"]),
-        ("dual.default.svc", "A", ["10.32.0.30"]),
-        ("dual.default.svc", "AAAA", ["fd00::30"]),
         ("db.default.svc", "A", ["10.200.0.5", "10.200.1.6"]),
         ("db-0.db.default.svc", "A", ["10.200.0.5"]),
         ("10-200-0-5.db.default.svc", "A", ["10.200.0.5"]),
@@ -37,8 +50,6 @@ def rendered(records: Iterable[Record]) -> list[str]:
         ("away.default.svc", "A", ["example.org"]),
         ("away.default.svc", "CNAME", ["example.org"]),
         ("10-200-0-77.default.pod", "A", ["10.200.0.77"]),
-        ("fd00-1--2.default.pod", "AAAA", ["fd00:1::2"]),
-        ("fd00--5.default.pod", "AAAA", ["fd00::5"]),
         ("_http._tcp.web.default.svc", "SRV", ["0 100 80 web.default.svc.cluster.local"]),
         ("_metrics._tcp.web.default.svc", "SRV", ["0 100 9090 web.default.svc.cluster.local"]),
         ("_dns._udp.kube-dns.kube-system.svc", "SRV", ["0 100 53 kube-dns.kube-system.svc.cluster.local"]),
@@ -55,13 +66,28 @@ def rendered(records: Iterable[Record]) -> list[str]:
         ("dns-version", "TXT", ["1.1.0"]),
     ],
 )
-def test_found(name: str, kind: str, expected: list[str]) -> None:
-    result = lookup(f"{name}.{ZONE}", kind)
+@both_families
+def test_found(family: IPFamily, name: str, kind: str, expected: list[str]) -> None:
+    name, *expected = (written_in(family, text) for text in (name, *expected))
+    result = lookup(f"{name}.{ZONE}", kind, family)
     assert (result.status, rendered(result.answers)) == (Status.FOUND, expected)
     assert {each.ttl for each in result.answers} == {5}
-    upper = lookup(f"{name}.{ZONE}.".upper(), kind)
+    upper = lookup(f"{name}.{ZONE}.".upper(), kind, family)
     assert rendered(upper.answers) == expected
     assert {each.name for each in upper.answers} == {f"{name}.{ZONE}".upper()}
+
+
+@pytest.mark.parametrize(
+    ("name", "kind", "expected"),
+    [
+        ("dual.default.svc", "A", ["10.32.0.30"]),
+        ("dual.default.svc", "AAAA", ["fd00::30"]),
+        ("fd00-1--2.default.pod", "AAAA", ["fd00:1::2"]),
+        ("fd00--5.default.pod", "AAAA", ["fd00::5"]),
+    ],
+)
+def test_both_families_side_by_side(name: str, kind: str, expected: list[str]) -> None:
+    assert rendered(lookup(f"{name}.{ZONE}", kind).answers) == expected
 
 
 @pytest.mark.parametrize(
@@ -78,8 +104,9 @@ def test_found(name: str, kind: str, expected: list[str]) -> None:
         ("default.pod", "A"),
     ],
 )
-def test_the_name_exists_but_not_with_this_type(name: str, kind: str) -> None:
-    result = lookup(f"{name}.{ZONE}", kind)
+@both_families
+def test_the_name_exists_but_not_with_this_type(family: IPFamily, name: str, kind: str) -> None:
+    result = lookup(f"{name}.{ZONE}", kind, family)
     assert (result.status, result.answers) == (Status.FOUND, ())
     assert rendered(result.authority) == ["ns.dns.cluster.local hostmaster.cluster.local 7 7200 1800 86400 5"]
 
@@ -107,18 +134,20 @@ def test_the_name_exists_but_not_with_this_type(name: str, kind: str) -> None:
         "web.default",
     ],
 )
-def test_no_such_name(name: str) -> None:
-    result = lookup(f"{name}.{ZONE}", "A")
+@both_families
+def test_no_such_name(family: IPFamily, name: str) -> None:
+    result = lookup(f"{name}.{ZONE}", "A", family)
     assert result.status is Status.NO_SUCH_NAME
     assert len(result.authority) == 1
     assert result.authority[0].name == ZONE
 
 
-def test_srv_responses_carry_the_addresses() -> None:
-    result = lookup(f"_http._tcp.db.default.svc.{ZONE}", "SRV")
-    assert [(each.name, each.data) for each in result.additional] == [
-        ("db-0.db.default.svc.cluster.local", "10.200.0.5"),
-        ("10-200-1-6.db.default.svc.cluster.local", "10.200.1.6"),
+@both_families
+def test_srv_responses_carry_the_addresses(family: IPFamily) -> None:
+    result = lookup(f"_http._tcp.db.default.svc.{ZONE}", "SRV", family)
+    assert [f"{each.name} {each.data}" for each in result.additional] == [
+        written_in(family, "db-0.db.default.svc.cluster.local 10.200.0.5"),
+        written_in(family, "10-200-1-6.db.default.svc.cluster.local 10.200.1.6"),
     ]
 
 
@@ -131,9 +160,10 @@ def test_srv_responses_carry_the_addresses() -> None:
         ("10.200.0.9", ["10-200-0-9.web.default.svc.cluster.local"]),  # behind a cluster IP
     ],
 )
-def test_reverse(ip: str, names: list[str]) -> None:
-    name = ".".join(reversed(ip.split("."))) + ".in-addr.arpa."
-    assert rendered(lookup(name, "PTR").answers) == names
+@both_families
+def test_reverse(family: IPFamily, ip: str, names: list[str]) -> None:
+    name = ipaddress.ip_address(translated(family, ip)).reverse_pointer
+    assert rendered(lookup(name, "PTR", family).answers) == [written_in(family, each) for each in names]
 
 
 @pytest.mark.parametrize(

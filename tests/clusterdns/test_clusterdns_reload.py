@@ -226,3 +226,28 @@ def test_the_addon_reports_a_refusal_while_it_lasts(
                 assert orjson.loads(await page(pod.ready, "/corefile")) == {"error": "", "inForce": "current"}
 
     on_loop(test)
+
+
+def test_the_second_address_of_a_pod_and_of_a_service_has_a_name(
+    source: coredns.Source, tmp_path: Path
+) -> None:
+    async def test() -> None:
+        async with running() as (api, _):
+            api.put("/api/v1/namespaces", {"metadata": {"name": "default"}})
+            api.put(SERVICES, service("web", "") | {"spec": {"clusterIPs": ["10.32.0.20", "::2"]}})
+            of_pod = {
+                "phase": "Running",
+                "podIP": "10.0.0.5",
+                "podIPs": [{"ip": "10.0.0.5"}, {"ip": "fd00::5"}],
+            }
+            api.put(
+                "/api/v1/namespaces/default/pods",
+                {"metadata": {"name": "a", "namespace": "default"}, "status": of_pod},
+            )
+            access = kubeconfig(tmp_path, f"http://127.0.0.1:{api.port}")
+            plugin = f"kubernetes lab.test ip6.arpa {{\npods verified\nkubeconfig {access}\n}}"
+            async with serving(source, corefile("192.0.2.1", plugin)):
+                await until(source.port, "fd00--5.default.pod.lab.test", ["fd00::5"], "AAAA")
+                await until(source.port, f"2.{'0.' * 31}ip6.arpa", ["web.default.svc.lab.test."], "PTR")
+
+    on_loop(test)

@@ -11,12 +11,14 @@ import pytest
 
 from apimachinery.objects import Object
 from kubeproxy.compiler import Settings
+from kubeproxy.family import IPFamily
 from kubeproxy.ipvs import compiler as ipvs
 from kubeproxy.model import PROXY_NAME_LABEL, Endpoint, ServicePort, service_ports
 from kubeproxy.rules import RuleSet
 from kubeproxy.userspace import compiler as userspace
 from tests.kubeproxy.objects import endpoint, service, slice_of
-from tests.kubeproxy.packets import HOST, MODES, NODE, OUTSIDE, SETTINGS, fate, send
+from tests.kubeproxy.packets import HOST, MODES, NODE, OUTSIDE, SETTINGS, fate, modes_and_families, send
+from tests.support.families import both_families, translated
 
 HERE, THERE = Endpoint("10.200.0.5", 8080, True), Endpoint("10.200.1.6", 8080)
 INNER, OUTER = "10.32.0.10", "203.0.113.4"
@@ -33,15 +35,16 @@ def expected(port: ServicePort, *, local: bool, masquerades: bool) -> set[str]:
     return found or {"drop" if port.cluster else "reject"}
 
 
-@pytest.mark.parametrize("mode", MODES)
+@modes_and_families
 @pytest.mark.parametrize("endpoints", [(), (THERE,), (HERE, THERE)])
-def test_a_client_outside_the_cluster(mode: str, endpoints: tuple[Endpoint, ...]) -> None:
+def test_a_client_outside_the_cluster(mode: str, family: IPFamily, endpoints: tuple[Endpoint, ...]) -> None:
     for inner, outer, sticky, balanced, masquerade in itertools.product((False, True), repeat=5):
         port = replace(PORT, cluster=endpoints, node=endpoints[:-1], load_balancer_ips=(OUTER,) * balanced)
         port = replace(port, internal_local=inner, external_local=outer, affinity_seconds=int(sticky))
-        rules = rules_of(mode, port, Settings(masquerade_all=masquerade))
+        port = translated(family, port)
+        rules = rules_of(mode, port, Settings(masquerade_all=masquerade, family=family))
         for ip, local, masquerades in [(INNER, inner, masquerade), (OUTER, outer, not outer)][: 1 + balanced]:
-            found = {fate(send(rules, OUTSIDE, ip, 80, pick=pick)) for pick in (0, 1)}
+            found = {fate(send(rules, *translated(family, (OUTSIDE, ip)), 80, pick=pick)) for pick in (0, 1)}
             assert found == expected(port, local=local, masquerades=masquerades), (ip, port)
         text = repr(rules)
         assert not re.search(r"(networks|targets|chains)=\(\)|port=0|seconds=0", text), (
@@ -108,9 +111,10 @@ READY, FAR = endpoint(HERE.ip), endpoint(THERE.ip, "node-b")
         (slice_of("web", READY | {"hints": {"forNodes": [{"name": NODE}]}}, FAR), (HERE, THERE), (HERE,)),
     ],
 )
-def test_usable_endpoints(given: Object, cluster: Any, node: Any) -> None:
-    (port,) = service_ports(service(), [given], NODE)
-    assert (port.cluster, port.node) == (cluster, node)
+@both_families
+def test_usable_endpoints(family: IPFamily, given: Object, cluster: Any, node: Any) -> None:
+    (port,) = service_ports(*translated(family, (service(), [given])), NODE, family)
+    assert (port.cluster, port.node) == translated(family, (cluster, node))
 
 
 def test_what_is_left_to_others() -> None:

@@ -8,8 +8,10 @@ from typing import Any
 import pytest
 
 from kubeproxy import conntrack
+from kubeproxy.family import IPFamily
 from kubeproxy.model import ServicePort, service_ports
 from tests.kubeproxy.objects import endpoint, entry, service, slice_of
+from tests.support.families import both_families, translated
 
 FRONT, POD = "10.32.0.53:53", "10.200.0.5:53"
 READY, OTHER = endpoint("10.200.0.5", "node-b"), endpoint("10.200.0.6")
@@ -42,8 +44,12 @@ def ports(*endpoints: Any, protocol: str = "UDP", **spec: Any) -> list[ServicePo
         (ports(OTHER, protocol="TCP"), FRONT, POD, False),
     ],
 )
-def test_stale_flows(now: list[ServicePort], frontend: str, replier: str, stale: bool) -> None:
-    (flow,) = conntrack.parse_flows(entry(frontend, replier) * 2)
+@both_families
+def test_stale_flows(
+    family: IPFamily, now: list[ServicePort], frontend: str, replier: str, stale: bool
+) -> None:
+    now, line = translated(family, (now, entry(frontend, replier)))
+    (flow,) = conntrack.parse_flows(line * 2)
     assert conntrack.is_stale(flow, conntrack.serving_endpoints(now)) == stale
 
 

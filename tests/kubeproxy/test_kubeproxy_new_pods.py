@@ -13,6 +13,7 @@ import pytest
 from componentbase import policygate
 from componentbase.policygate import NewPod
 from kubeproxy import policy_gate
+from kubeproxy.family import IPV6, IPFamily
 from kubeproxy.linklocal import LinkLocalFilter, interface_to
 from kubeproxy.policy import Pod, Role, awaits_isolation, compile_policies, role_of
 from kubeproxy.policy_agent import PolicyAgent
@@ -21,6 +22,7 @@ from tests.kubeclient.fakeapi import running
 from tests.kubeclient.loops import eventually, on_loop
 from tests.kubeproxy.fakenft import FakeNft
 from tests.kubeproxy.policies import app, policy
+from tests.support.families import both_families, translated
 
 NODE = f"node-{os.getpid()}"  # it is in the name of a socket, which all tests of the machine share
 RANGE, KNOWN, NEW, ELSEWHERE = "10.200.0.0/24", "10.200.0.2", "10.200.0.7", "10.200.1.4"
@@ -47,12 +49,17 @@ def new_pod(name: str) -> NewPod:
         ("Egress", False, []),
     ],
 )
+@both_families
 def test_the_packets_of_an_address_that_is_not_reported(
-    direction: str, is_awaited: bool, dropped: list[tuple[str, str]]
+    family: IPFamily, direction: str, is_awaited: bool, dropped: list[tuple[str, str]]
 ) -> None:
     policies, pods = [policy("web", policyTypes=[direction])], [Pod("shop", "db", KNOWN, {}, NODE)]
-    rules = compile_policies(policies, pods, {}, NODE, pod_ranges=[RANGE, "fd00::/64"], is_awaited=is_awaited)
+    ranges = [RANGE, translated(IPV6, RANGE)]
+    rules = compile_policies(
+        policies, translated(family, pods), {}, NODE, pod_ranges=ranges, is_awaited=is_awaited, family=family
+    )
     pairs = [(NEW, ELSEWHERE), (ELSEWHERE, NEW), (KNOWN, NEW), (KNOWN, ELSEWHERE), (ELSEWHERE, KNOWN)]
+    pairs, dropped = translated(family, (pairs, dropped))
     assert [pair for pair in pairs if Tracer(rules).send(Packet(*pair, 80)).verdict == "drop"] == dropped
 
 

@@ -11,6 +11,7 @@ import pytest
 from prometheus_client import REGISTRY
 
 from kubeproxy import nftables
+from kubeproxy.family import IPFamily
 from kubeproxy.policy import TABLE, Pod, compile_policies, pod_of
 from kubeproxy.policy_agent import PolicyAgent
 from kubeproxy.rules import RuleSet
@@ -19,6 +20,7 @@ from tests.kubeclient.fakeapi import running
 from tests.kubeclient.loops import eventually, on_loop
 from tests.kubeproxy.fakenft import FakeNft
 from tests.kubeproxy.policies import app, policy
+from tests.support.families import both_families, translated
 
 HERE = "node-a"
 WEB = Pod("shop", "web", "10.200.0.2", {"app": "web"}, HERE, (("http", "tcp", 8080), ("dns", "udp", 53)))
@@ -197,8 +199,11 @@ BLOCK = {"ipBlock": {"cidr": "192.0.2.0/24", "except": ["192.0.2.128/25"]}}
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_fate(case: str, policies: Any, connection: Any, expected: bool) -> None:
-    assert passes(compiled(*policies), *connection) is expected, case
+@both_families
+def test_fate(family: IPFamily, case: str, policies: Any, connection: Any, expected: bool) -> None:
+    policies, pods, connection = translated(family, (policies, PODS, connection))
+    rules = compile_policies(policies, pods, NAMESPACES, HERE, family=family)
+    assert passes(rules, *connection) is expected, case
 
 
 def test_expressions_select_too() -> None:
@@ -217,13 +222,17 @@ def test_expressions_select_too() -> None:
         ({"podIP": "10.240.0.20", "phase": "Running"}, {"hostNetwork": True}, False),
     ],
 )
-def test_which_pods_count(status: Any, spec: Any, found: bool) -> None:
+@both_families
+def test_which_pods_count(family: IPFamily, status: Any, spec: Any, found: bool) -> None:
     ports = [{"containerPort": 80, "name": "http"}, {"containerPort": 81}]
     spec = {"nodeName": HERE, "containers": [{"name": "c", "ports": ports}], **spec}
-    pod = pod_of({"metadata": {"namespace": "a", "name": "b"}, "spec": spec, "status": status})
+    pod = pod_of(
+        {"metadata": {"namespace": "a", "name": "b"}, "spec": spec, "status": translated(family, status)},
+        family,
+    )
     assert (pod is not None) is found
     if pod:
-        assert pod == Pod("a", "b", "10.200.0.2", {}, HERE, (("http", "tcp", 80),))
+        assert pod == Pod("a", "b", translated(family, "10.200.0.2"), {}, HERE, (("http", "tcp", 80),))
 
 
 def test_a_peer_that_comes_is_one_element() -> None:

@@ -11,6 +11,7 @@ import pytest
 
 from kubeproxy import nftables
 from kubeproxy.compiler import Settings, chain_name, compile_rules
+from kubeproxy.family import IPFamily
 from kubeproxy.ipvs import compiler as ipvs
 from kubeproxy.model import Location, ServicePort, health_checks, service_ports
 from kubeproxy.rules import Action, Drop, Goto, Jump, Reject, Return, RuleSet, SetMark
@@ -27,9 +28,12 @@ from tests.kubeproxy.packets import (
     A,
     B,
     fate,
+    modes_and_families,
     node_port,
     send,
+    settings_of,
 )
+from tests.support.families import both_families, translated
 
 EXTERNAL = {"type": "LoadBalancer", "status": {}}
 
@@ -40,12 +44,12 @@ LEFT_ALONE = {"a port the service has not": "10.32.0.10:81", "UDP to a TCP port"
 
 def ruleset(svc: Any, *slices: Any, settings: Settings = SETTINGS, mode: str = "nftables") -> RuleSet:
     chosen = MODES[mode]
-    ports = service_ports(svc, slices, NODE)
+    ports = service_ports(svc, slices, NODE, settings.family)
     program = chosen.assemble([chosen.compile_port(port, settings) for port in ports], settings)
     return ipvs.traced(ipvs.tables(program, HOST, settings)) if mode == "ipvs" else program
 
 
-@pytest.mark.parametrize("mode", MODES)
+@modes_and_families
 @pytest.mark.parametrize(
     ("case", "svc", "endpoints", "source", "target", "expected"),
     [
@@ -168,11 +172,13 @@ def ruleset(svc: Any, *slices: Any, settings: Settings = SETTINGS, mode: str = "
     ids=lambda value: value if isinstance(value, str) and " " in value else "",
 )
 def test_fate(
-    case: str, svc: Any, endpoints: Any, source: str, target: Any, expected: str, mode: str
+    case: str, svc: Any, endpoints: Any, source: str, target: Any, expected: str, mode: str, family: IPFamily
 ) -> None:
-    rules = ruleset(svc, slice_of("web", *endpoints), mode=mode)
+    objects = translated(family, (svc, slice_of("web", *endpoints)))
+    rules = ruleset(*objects, mode=mode, settings=settings_of(family))
     if mode == "iptables":
         expected = LEFT_ALONE.get(case, expected)
+    source, target, expected = translated(family, (source, target, expected))
     destination, port, *protocol = target
     outcome = send(rules, source, destination, port, protocol=protocol[0] if protocol else "tcp")
     assert fate(outcome) == expected, f"{case}: {outcome.path}"
@@ -187,10 +193,11 @@ def load_balancer(**spec: Any) -> Any:
 @pytest.mark.parametrize(
     ("source", "expected"), [("198.51.100.3", "10.200.0.5:8080 masq"), (OUTSIDE, "drop")]
 )
-@pytest.mark.parametrize("mode", MODES)
-def test_load_balancer_source_ranges(source: str, expected: str, mode: str) -> None:
+@modes_and_families
+def test_load_balancer_source_ranges(family: IPFamily, source: str, expected: str, mode: str) -> None:
     svc = load_balancer(loadBalancerSourceRanges=["198.51.100.0/24"])
-    assert fate(send(ruleset(svc, slice_of("web", A), mode=mode), source, "203.0.113.5", 80)) == expected
+    rules = ruleset(*translated(family, (svc, slice_of("web", A))), mode=mode, settings=settings_of(family))
+    assert fate(send(rules, *translated(family, (source, "203.0.113.5", 80)))) == translated(family, expected)
 
 
 def test_every_endpoint_gets_its_share() -> None:
@@ -340,9 +347,12 @@ NEAR, FAR = hinted("10.200.0.5", "node-b", "a"), hinted("10.200.1.6", "node-c", 
         ),
     ],
 )
-def test_hints(case: str, endpoints: Any, zone: str, expected: set[str]) -> None:
-    (port,) = service_ports(service(), [slice_of("web", *endpoints)], Location(NODE, zone))
-    assert {each.ip for each in port.cluster} == expected, case
+@both_families
+def test_hints(family: IPFamily, case: str, endpoints: Any, zone: str, expected: set[str]) -> None:
+    (port,) = service_ports(
+        *translated(family, (service(), [slice_of("web", *endpoints)])), Location(NODE, zone), family
+    )
+    assert {each.ip for each in port.cluster} == translated(family, expected), case
 
 
 def test_hints_never_take_the_local_endpoints_away() -> None:
@@ -366,9 +376,11 @@ def test_hints_never_take_the_local_endpoints_away() -> None:
         ("Cluster", [A], {}),
     ],
 )
-def test_health_checks(policy: str, endpoints: Any, expected: Any) -> None:
+@both_families
+def test_health_checks(family: IPFamily, policy: str, endpoints: Any, expected: Any) -> None:
     svc = load_balancer(externalTrafficPolicy=policy, healthCheckNodePort=32000)
-    assert health_checks(service_ports(svc, [slice_of("web", *endpoints)], NODE)) == expected
+    objects = translated(family, (svc, [slice_of("web", *endpoints)]))
+    assert health_checks(service_ports(*objects, NODE, family)) == expected
 
 
 # -- programming anew ---------------------------------------------------------------------------------------

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import ipaddress
 import re
 from typing import Any, TypeVar, cast
@@ -15,12 +16,12 @@ T = TypeVar("T")
 both_families = pytest.mark.parametrize("family", FAMILIES, ids=lambda family: family.name)
 
 _PREFIX = ipaddress.IPv6Address("fd00::")
-_ADDRESS = re.compile(r"(?P<ip>(?:\d+\.){3}\d+)(?:/(?P<length>\d+))?")
+_ADDRESS = re.compile(r"(?<![\d.])(?P<ip>(?:\d+\.){3}\d++)(?!\.)(?:/(?P<length>\d+))?")
 _SWAPPED = {"IPv4": "IPv6", "IPv6": "IPv4", "::/0": "0.0.0.0/0", "0.0.0.0/0": "::/0"}
 
 
 def translated(family: IPFamily, value: T) -> T:
-    """Copy a value with all its addresses and ranges in this family: 10.0.0.1 becomes fd00::a00:1."""
+    """Copy a value with all its addresses and ranges in this family: 10.0.0.1 becomes fd00::a00:8001."""
     return value if family is IPV4 else cast(T, _in_ipv6(value))
 
 
@@ -29,6 +30,9 @@ def _in_ipv6(value: Any) -> Any:
         return _SWAPPED.get(value) or _ADDRESS.sub(_address, value)
     if isinstance(value, dict):
         return {_in_ipv6(key): _in_ipv6(each) for key, each in value.items()}
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        fields = {each.name: getattr(value, each.name) for each in dataclasses.fields(value)}
+        return dataclasses.replace(value, **_in_ipv6(fields))
     if hasattr(value, "_make"):  # a named tuple
         return value._make(map(_in_ipv6, value))
     if isinstance(value, (list, tuple, set, frozenset)):
@@ -38,5 +42,8 @@ def _in_ipv6(value: Any) -> Any:
 
 def _address(match: re.Match[str]) -> str:
     old = ipaddress.IPv4Address(match["ip"])
-    new = "::1" if old.is_loopback else str(_PREFIX + int(old))
-    return f"{new}/{96 + int(match['length'])}" if match["length"] else new
+    # With this bit, the last group has four digits. So the texts keep their order.
+    new = "::1" if old.is_loopback else str(_PREFIX + (int(old) ^ 0x8000))
+    if match["length"]:
+        return str(ipaddress.IPv6Network((new, 96 + int(match["length"])), strict=False))
+    return new

@@ -12,8 +12,10 @@ from apimachinery.objects import Object
 from apiserver.allocation.addresses import BASE, LEAK_SIGHTINGS, holds
 from apiserver.bootstrap.hooks import RESTORE_SECONDS
 from componentbase import virtualtime
+from kubeproxy.family import IPV4, IPFamily
 from tests.apiserver.harness import Harness, harness, run
 from tests.apiserver.storage.memory import MemoryStore
+from tests.support.families import both_families, translated
 
 SERVICES = "/api/v1/namespaces/default/services"
 ROOT = "/apis/networking.k8s.io/v1"
@@ -31,6 +33,15 @@ def owned(address: str) -> Object:
 
 def cidr(name: str, *cidrs: str) -> Object:
     return {"kind": "ServiceCIDR", "metadata": {"name": name}, "spec": {"cidrs": list(cidrs)}}
+
+
+def service_range(family: IPFamily, network: str) -> str:
+    return f"--service-cluster-ip-range={translated(family, network)}"
+
+
+def free_places(family: IPFamily, size: int) -> int:
+    """A range loses its first address, that of `kubernetes`, and in IPv4 that for broadcasts."""
+    return size - (3 if family is IPV4 else 2)
 
 
 async def make_ready(api: Harness, name: str, status: str = "True") -> None:
@@ -53,19 +64,34 @@ async def addresses(api: Harness) -> dict[str, str]:
     return {row["cells"][0]: row["cells"][1] for row in table["rows"]}
 
 
-def test_every_cluster_ip_has_an_object_as_long_as_it_is_used() -> None:
+@both_families
+def test_every_cluster_ip_has_an_object_as_long_as_it_is_used(family: IPFamily) -> None:
     async def body(api: Harness) -> None:
         made = await api.ok("POST", SERVICES, {"metadata": {"name": "s"}, "spec": {"ports": [{"port": 80}]}})
         address = made["spec"]["clusterIP"]
         found = await addresses(api)
         assert found[address] == "services/default/s"
-        assert found["10.32.0.1"] == "services/default/kubernetes"
+        assert found[translated(family, "10.32.0.1")] == "services/default/kubernetes"
         stored = await api.ok("GET", f"{ROOT}/ipaddresses/{address}")
-        assert stored["metadata"]["labels"]["ipaddress.kubernetes.io/ip-family"] == "IPv4"
+        assert stored["metadata"]["labels"]["ipaddress.kubernetes.io/ip-family"] == family.name
         await api.ok("DELETE", f"{SERVICES}/s")
         assert address not in await addresses(api)
 
-    run(body)
+    run(body, service_range(family, "10.32.0.0/24"))
+
+
+@both_families
+def test_the_second_address_of_a_service_is_held_and_freed_too(family: IPFamily) -> None:
+    async def body(api: Harness) -> None:
+        dual = service("s", ipFamilies=[family.name], ipFamilyPolicy="RequireDualStack")
+        both = set((await api.ok("POST", SERVICES, dual))["spec"]["clusterIPs"])
+        for _ in range(LEAK_SIGHTINGS + 1):
+            await api.server.bootstrap.repair()
+        assert len(both.intersection(await addresses(api))) == 2
+        await api.ok("DELETE", f"{SERVICES}/s")
+        assert both.isdisjoint(await addresses(api))
+
+    run(body, "--service-cluster-ip-range=10.32.0.0/24,fd00::/112")
 
 
 def test_repair_adds_what_is_missing_and_takes_away_leftovers() -> None:
@@ -113,63 +139,71 @@ def test_a_deleted_address_returns_soon_but_no_leak_is_freed_sooner(caplog: pyte
     virtualtime.run(scenario())
 
 
-def test_the_range_is_seen() -> None:
+@both_families
+def test_the_range_is_seen(family: IPFamily) -> None:
     async def body(api: Harness) -> None:
         table = await api.ok("GET", f"{ROOT}/servicecidrs", headers=TABLE)
-        assert table["rows"][0]["cells"][:2] == ["kubernetes", "10.32.0.0/24"]
+        assert table["rows"][0]["cells"][:2] == ["kubernetes", translated(family, "10.32.0.0/24")]
         found = await api.ok("GET", f"{ROOT}/servicecidrs/kubernetes")
         assert found["status"]["conditions"][0]["type"] == "Ready"
 
-    run(body)
+    run(body, service_range(family, "10.32.0.0/24"))
 
 
-def test_the_next_range_is_taken_from_when_one_is_full() -> None:
+@both_families
+def test_the_next_range_is_taken_from_when_one_is_full(family: IPFamily) -> None:
     async def body(api: Harness) -> None:
-        for at in range(2, 6):  # 10.32.0.0/29 has six places, and one is that of `kubernetes`
+        for at in range(free_places(family, 8) - 1):
             await api.ok("POST", SERVICES, service(f"s{at}"))
         await api.ok("POST", SERVICES, service("last"))
         await api.fails(500, "InternalError", "POST", SERVICES, service("more"))
-        await api.ok("POST", f"{ROOT}/servicecidrs", cidr("more", "10.99.0.0/29"))
+        await api.ok("POST", f"{ROOT}/servicecidrs", cidr("more", translated(family, "10.99.0.0/29")))
         await api.ok("GET", f"{ROOT}/servicecidrs")
         await api.fails(500, "InternalError", "POST", SERVICES, service("more"))  # it is not ready
         await make_ready(api, "more")
         made = await api.ok("POST", SERVICES, service("more"))
         address = made["spec"]["clusterIP"]
-        assert ipaddress.ip_address(address) in ipaddress.ip_network("10.99.0.0/29")
+        assert ipaddress.ip_address(address) in ipaddress.ip_network(translated(family, "10.99.0.0/29"))
         assert (await addresses(api))[address] == "services/default/more"
-        wanted = next(f"10.99.0.{at}" for at in range(1, 7) if f"10.99.0.{at}" != address)
+        wanted = next(each for each in translated(family, ["10.99.0.1", "10.99.0.2"]) if each != address)
         await api.ok("POST", SERVICES, service("named", clusterIP=wanted))
         await make_ready(api, "more", "False")
-        status = await api.fails(422, "Invalid", "POST", SERVICES, service("late", clusterIP="10.99.0.6"))
+        status = await api.fails(
+            422, "Invalid", "POST", SERVICES, service("late", clusterIP=translated(family, "10.99.0.6"))
+        )
         assert "does not match the current range" in status["message"]
 
-    run(body, "--service-cluster-ip-range=10.32.0.0/29")
+    run(body, service_range(family, "10.32.0.0/29"))
 
 
-def test_no_address_is_given_twice_to_services_created_at_once() -> None:
+@both_families
+def test_no_address_is_given_twice_to_services_created_at_once(family: IPFamily) -> None:
     async def body(api: Harness) -> None:
         made = await asyncio.gather(*(api.call("POST", SERVICES, service(f"s{at}")) for at in range(20)))
         given = [response.json()["spec"]["clusterIP"] for response in made if response.status_code == 201]
-        assert len(given) == len(set(given)) == 13  # a /28 without its ends and `kubernetes`
+        assert len(given) == len(set(given)) == free_places(family, 16)
         for response in made:
             assert response.status_code in (201, 500), response.text
         name = next(a.json()["metadata"]["name"] for a in made if a.status_code == 201)
         await api.ok("DELETE", f"{SERVICES}/{name}")
         await api.ok("POST", SERVICES, service("again"))
 
-    run(body, "--service-cluster-ip-range=10.32.0.0/28")
+    run(body, service_range(family, "10.32.0.0/28"))
 
 
-def test_an_address_that_others_hold_is_taken() -> None:
+@both_families
+def test_an_address_that_others_hold_is_taken(family: IPFamily) -> None:
+    address = translated(family, "10.32.0.77")
+
     async def body(api: Harness) -> None:
-        await api.ok("POST", f"{ROOT}/ipaddresses", owned("10.32.0.77"))
-        status = await api.fails(422, "Invalid", "POST", SERVICES, service("s", clusterIP="10.32.0.77"))
+        await api.ok("POST", f"{ROOT}/ipaddresses", owned(address))
+        status = await api.fails(422, "Invalid", "POST", SERVICES, service("s", clusterIP=address))
         assert "provided IP is already allocated" in status["message"]
-        await api.ok("DELETE", f"{ROOT}/ipaddresses/10.32.0.77")
-        await api.ok("POST", SERVICES, service("s", clusterIP="10.32.0.77"))
-        await api.fails(409, "AlreadyExists", "POST", f"{ROOT}/ipaddresses", owned("10.32.0.77"))
+        await api.ok("DELETE", f"{ROOT}/ipaddresses/{address}")
+        await api.ok("POST", SERVICES, service("s", clusterIP=address))
+        await api.fails(409, "AlreadyExists", "POST", f"{ROOT}/ipaddresses", owned(address))
 
-    run(body)
+    run(body, service_range(family, "10.32.0.0/24"))
 
 
 @pytest.mark.parametrize(
@@ -226,13 +260,14 @@ def test_a_node_port_without_a_port_is_refused() -> None:
     run(body)
 
 
-def test_ten_times_the_ranges_of_addresses_and_ports_in_turn() -> None:
+@both_families
+def test_ten_times_the_ranges_of_addresses_and_ports_in_turn(family: IPFamily) -> None:
     async def body(api: Harness) -> None:
         for _ in range(60):
             await api.ok("POST", SERVICES, service("s", type="NodePort"))
             await api.ok("DELETE", f"{SERVICES}/s")
 
-    run(body, "--service-cluster-ip-range=10.32.0.0/29", "--service-node-port-range=30000-30005")
+    run(body, service_range(family, "10.32.0.0/29"), "--service-node-port-range=30000-30005")
 
 
 def test_the_lowest_addresses_and_ports_are_chosen_last() -> None:

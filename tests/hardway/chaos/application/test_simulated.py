@@ -133,3 +133,10 @@ def test_a_refusal_of_the_api_has_its_line(tmp_path: Path) -> None:
     done = chaos(tmp_path, "-f -", text)
     assert done.returncode == 2
     assert done.stderr.startswith(f"hardway: <stdin>:{line}: Deployment shop/web: ")
+
+
+def test_a_service_of_ipv6_is_judged_in_ipv4(tmp_path: Path) -> None:
+    objects = list(yaml.safe_load_all(text_of({"web": Sample()})))
+    [service] = (each for each in objects if each["kind"] == "Service")
+    service["spec"] |= {"ipFamilies": ["IPv6", "IPv4"], "ipFamilyPolicy": "RequireDualStack"}
+    assert "It gets only IPv4" in str(verdict(tmp_path, "maintenance", yaml.safe_dump_all(objects), 0))
