@@ -222,7 +222,10 @@ class Run:
 
     def describe(self, strike: Strike) -> str:
         """A fault with its parameters and its planned duration, as on the command line."""
-        return " ".join([str(strike), *self.scenario.steps[strike.step].duration_option])
+        step = self.scenario.steps[strike.step]
+        duration = "" if step.duration is None else f" --for {step.duration:g}s"
+        condition = f", or until {step.until}" if step.until else ""
+        return f"{strike}{duration}{condition}"
 
     def events(self) -> list[tuple[float, str]]:
         """The faults and the user's actions in their order, with the seconds since the start."""

@@ -118,10 +118,6 @@ class Step:
         return shown
 
     @property
-    def duration_option(self) -> list[str]:
-        return [] if self.duration is None else [f"--for {self.duration:g}s"]
-
-    @property
     def ends(self) -> float:
         """The latest time at which the fault is in force."""
         waiting = self.moment.timeout + self.moment.delay if self.moment else 0.0
