@@ -25,6 +25,7 @@ EXCEPTIONS = {
     "Its tests run it in another process, where a mutant has no effect.": """
         hardway/chaos/simulation hardway/testing
     """,
+    "It is itself a test, of Raft.": "etcdlite/simulation",
 }
 """Folders, by the reason why the quick tests cannot judge their mutants."""
 

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from etcdlite.raft import messages as m
+from etcdlite.simulation.world import SimMember
 from tests.etcdlite.simulation.lostwrite import ScriptedWorld
-from tests.etcdlite.simulation.world import SimMember
 
 TRANSFER = 300.0  # milliseconds; the most that the simulation allows
 

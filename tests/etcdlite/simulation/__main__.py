@@ -10,8 +10,8 @@ import traceback
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import fields
 
-from tests.etcdlite.simulation.leases import LeaseScenario
-from tests.etcdlite.simulation.scenario import Outcome, Scenario
+from etcdlite.simulation.leases import LeaseScenario
+from etcdlite.simulation.scenario import Outcome, Scenario
 
 
 def run(seed: int) -> list[Outcome] | str:

@@ -9,8 +9,8 @@ import sys
 from collections.abc import Iterator
 
 from etcdlite.consensus.statemachine import Entry
-from tests.etcdlite.simulation.rules import Rules
-from tests.etcdlite.simulation.world import NetworkFaults, SimMember, World
+from etcdlite.simulation.rules import Rules
+from etcdlite.simulation.world import NetworkFaults, SimMember, World
 
 SETTLE = 10_000.0  # milliseconds of virtual time, after which no message is left
 

@@ -15,13 +15,13 @@ from etcdlite.raft.log import Log, LogInvariant
 from etcdlite.raft.node import RawNode, Write
 from etcdlite.raft.state import Raft, ReadState
 from etcdlite.raft.types import Entry, HardState, Index, NodeId, Role, Term
+from etcdlite.simulation.leases import LeaseScenario
+from etcdlite.simulation.rules import Violation
+from etcdlite.simulation.scenario import Scenario
 from etcdlite.wal.memory import MemoryDisk, MemoryFile
 from etcdlite.wal.records import WalCorrupt
 from tests.etcdlite.simulation import lostwrite
 from tests.etcdlite.simulation.__main__ import run as run_seed
-from tests.etcdlite.simulation.leases import LeaseScenario
-from tests.etcdlite.simulation.rules import Violation
-from tests.etcdlite.simulation.scenario import Scenario
 from tests.support.seeds import seeds
 
 pytestmark = pytest.mark.medium

@@ -22,11 +22,11 @@ from etcdlite.raft import messages as m
 from etcdlite.raft.node import ProposalRefused
 from etcdlite.raft.state import RaftConfig
 from etcdlite.raft.types import NodeId, Role
+from etcdlite.simulation.rules import Rules
+from etcdlite.simulation.statemachine import SimMachine
 from etcdlite.wal.codec import Metadata
 from etcdlite.wal.log import OutOfSpace
 from etcdlite.wal.memory import Crash, MemoryDisk
-from tests.etcdlite.simulation.rules import Rules
-from tests.etcdlite.simulation.statemachine import SimMachine
 
 CLUSTER = 7
 SHOWN_MESSAGES = 20  # after a failure

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 
 from etcdlite.consensus.membership import ChangeKind, Member, MemberChange
 from etcdlite.raft.types import NodeId, Role
-from tests.etcdlite.simulation.rules import Violation
-from tests.etcdlite.simulation.world import NetworkFaults, SimMember, World
+from etcdlite.simulation.rules import Violation
+from etcdlite.simulation.world import NetworkFaults, SimMember, World
 
 FAULTY = 1500.0  # milliseconds
 CALM = 3000.0

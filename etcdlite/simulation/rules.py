@@ -11,7 +11,7 @@ from etcdlite.raft.node import Write
 from etcdlite.raft.types import Entry, Role
 
 if TYPE_CHECKING:
-    from tests.etcdlite.simulation.world import SimMember
+    from etcdlite.simulation.world import SimMember
 
 
 class Violation(AssertionError):

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from etcdlite.raft.types import NodeId
-from tests.etcdlite.simulation.scenario import Scenario
-from tests.etcdlite.simulation.world import NetworkFaults, SimMember
+from etcdlite.simulation.scenario import Scenario
+from etcdlite.simulation.world import NetworkFaults, SimMember
 
 
 class LeaseScenario(Scenario):
