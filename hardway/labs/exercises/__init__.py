@@ -10,5 +10,5 @@
 are of one version even after an upgrade.
 
 To add an exercise, write its page and its grader, list it in `catalogue`, and give it two mistakes in
-tests/hardway/labs/test_graders.py.
+tests/hardway/labs/test_graders.py, and seven solutions in `solutions.yaml` beside it.
 """

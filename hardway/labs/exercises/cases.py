@@ -5,8 +5,9 @@ from __future__ import annotations
 import dataclasses
 import inspect
 import itertools
+import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import TypeVar
+from typing import TypeVar, cast
 
 T = TypeVar("T")
 
@@ -57,6 +58,11 @@ def _size(value: object) -> int:
     if isinstance(value, list | tuple):
         return sum(10 + _size(item) for item in value)
     return bool(value)
+
+
+def as_received(value: T) -> T:
+    """Copy a value as the network does. Its texts and large numbers stay equal, but `is` tells them apart."""
+    return cast("T", json.loads(json.dumps(value)))
 
 
 def case(check: Callable[..., None], **inputs: object) -> Case:

@@ -13,7 +13,7 @@ class Exercise:
     lab: int  # its released number, under which a learner's copy records it
     grader: str  # a module in `graders`
     functions: Mapping[str, Sequence[str]]  # by file
-    unreliable_network: bool = False  # its simulation ends with one
+    is_raft: bool = False  # Raft is also simulated alone, and the cluster gets an unreliable network
 
     @property
     def name(self) -> str:
@@ -89,8 +89,8 @@ _SERVICE_RULES = {
 EXERCISES = {
     exercise.lab: exercise
     for exercise in (
-        Exercise(31, "vote", _VOTE, unreliable_network=True),
-        Exercise(32, "commit", _COMMIT, unreliable_network=True),
+        Exercise(31, "vote", _VOTE, is_raft=True),
+        Exercise(32, "commit", _COMMIT, is_raft=True),
         Exercise(33, "revisions", _REVISIONS),
         Exercise(34, "rbac", _RBAC),
         Exercise(35, "workqueue", _WORK_QUEUE),

@@ -64,19 +64,19 @@ def grade(exercise: Exercise, stage: str) -> Failure | None:
     with _watchdog(IMPORT_SECONDS * WALL_FACTOR):
         if failure := _attempt(case(_import_grader, name=name), IMPORT_SECONDS):
             return failure
-    return first_failure(getattr(sys.modules[name], STAGES[stage])())
+    return first_failure(getattr(sys.modules[name], STAGES[stage])(), CASE_SECONDS)
 
 
-def first_failure(cases: Iterable[Case]) -> Failure | None:
+def first_failure(cases: Iterable[Case], seconds: float) -> Failure | None:
     """The checks keep the grader's order, which has helpers before the functions that call them."""
     by_check: dict[object, list[Case]] = {}
     for each in cases:
         by_check.setdefault(each.check, []).append(each)
-    with _memory_limit(), _watchdog(CASE_SECONDS * WALL_FACTOR) as renew:
+    with _memory_limit(), _watchdog(seconds * WALL_FACTOR) as renew:
         for group in by_check.values():
             for each in sorted(group, key=lambda each: each.size):
                 renew()
-                if failure := _attempt(each, CASE_SECONDS):
+                if failure := _attempt(each, seconds):
                     return failure
     return None
 

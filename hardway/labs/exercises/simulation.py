@@ -1,6 +1,7 @@
 """The last stage: all of the learner's code runs a simulated cluster, through one short story.
 
 The story gives work to the code of every exercise. The judges are those of docs/simulation.md.
+The story is too short for a log to be compacted, so Raft's exercises first run Raft's own simulation.
 """
 
 from __future__ import annotations
@@ -17,9 +18,12 @@ from hardway.chaos.simulation import debugger, images, runner, workers
 from hardway.chaos.simulation.plan import LIGHT_WORK, Plan
 from hardway.chaos.simulation.user import manifests
 from hardway.chaos.simulation.user.actions import Action
+from hardway.labs.exercises import grading
 from hardway.labs.exercises.catalogue import Exercise
+from hardway.labs.exercises.graders import raftsimulation
 
 SEED = 1
+RAFT_SECONDS = 20.0  # of CPU time for one seed of Raft alone
 
 
 def _network_faults(start: float) -> list[Step]:
@@ -55,7 +59,7 @@ def _story(exercise: Exercise) -> Plan:
         Action(24, "scale", "Deployment", "web", "default", {"spec": {"replicas": 1}}),
     )
     steps = [Step(26, "kill", "leader/etcdlite")]
-    if exercise.unreliable_network:
+    if exercise.is_raft:
         steps += _network_faults(30)
     scenario = Scenario(
         name="exercises",
@@ -70,6 +74,8 @@ def _story(exercise: Exercise) -> Plan:
 
 def find_problem(exercise: Exercise) -> str | None:
     """Run the story, and describe the first broken rule. The logs are kept only then."""
+    if exercise.is_raft and (failure := grading.first_failure(raftsimulation.cases(), RAFT_SECONDS)):
+        return grading.describe(failure, page="")
     plan = _story(exercise)
     log = Path(tempfile.mkdtemp(prefix="hardway-simulation-"), "daemons.log")
     with debugger.on_terminal():

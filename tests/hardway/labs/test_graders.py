@@ -1,12 +1,8 @@
 """Each grader passes right code, and names the rule that a usual mistake breaks."""
 
 from __future__ import annotations
-import __future__
 
 import ast
-import functools
-import importlib
-import inspect
 import itertools
 from collections.abc import Callable
 
@@ -17,17 +13,11 @@ from hardway.labs import text
 from hardway.labs.exercises import grading, stubs
 from hardway.labs.exercises.cases import BrokenRule
 from hardway.labs.exercises.catalogue import EXERCISES
-from scheduler import constraints
+from tests.hardway.labs.learner import FUNCTIONS, grade, replaced, source_of
 
 pytestmark = pytest.mark.medium
 
 PAGES = {number: lab.path.read_text() for lab in text.load() for number in lab.numbers}
-FUNCTIONS = {
-    name: (exercise, file)
-    for exercise in EXERCISES.values()
-    for file, names in exercise.functions.items()
-    for name in names
-}
 IN_FLOATS = (
     "(lambda value, total, round_up: value if isinstance(value, int)"
     " else int(-(-({0}) // 1) if round_up else {0}))"
@@ -111,34 +101,10 @@ OTHER_SOLUTIONS = [
 ]
 
 
-@pytest.fixture(autouse=True)
-def patient_watchdog(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It would end the whole test run."""
-    monkeypatch.setattr(grading, "WALL_FACTOR", 1000)
-
-
-def grade(lab: int) -> grading.Failure | None:
-    constraints._tolerates.cache_clear()
-    failures = (grading.grade(EXERCISES[lab], stage) for stage in grading.STAGES)
-    return next(filter(None, failures), None)
-
-
 def grade_edited(name: str, edit: Callable[[bytes], bytes]) -> grading.Failure | None:
-    """Grade with the function's code from the edited file. All that have imported it see the change."""
-    exercise, file = FUNCTIONS[name]
-    module = importlib.import_module(file.removesuffix(".py").replace("/", "."))
-    function = functools.reduce(getattr, name.split("."), module)
-    definition = stubs.find_function(edit((ROOT / file).read_bytes()), name)
-    if inspect.isgeneratorfunction(function):  # since Python 3.13, its new code must be a generator's too
-        definition.body += ast.parse("yield from ()").body
-    compiled = compile(
-        ast.Module([definition], []), ROOT / file, "exec", __future__.annotations.compiler_flag
-    )
-    codes = {each.co_name: each for each in compiled.co_consts if isinstance(each, type(compiled))}
-    code = codes[definition.name]  # since Python 3.14, the annotations are code too
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(function, "__code__", code)
-        return grade(exercise.lab)
+    """Grade with the function's code from the edited file."""
+    with replaced(name, stubs.find_function(edit(source_of(name)), name)):
+        return grade(FUNCTIONS[name][0].lab)
 
 
 def grade_with(name: str, old: str, new: str) -> grading.Failure | None:

@@ -91,11 +91,15 @@ def check_commit(
     committed: int = 0,
     applied: int = 0,
     pending_conf_index: int = 0,
+    compacted: int = 0,
 ) -> None:
     """Member 1 leads `term`, and calls `maybe_commit`. `log` has the term of each entry.
     `match` is for voters 1, 2, ... A learner has the whole log, and a read waits. Other indexes are 0.
+    The first `compacted` entries are gone. A new leader begins with a `match` of 0 for the others.
     """
-    raft = make_member(log, term=term, voters=len(match), committed=committed, applied=applied)
+    raft = make_member(
+        log, term=term, voters=len(match), committed=committed, applied=applied, compacted=compacted
+    )
     raft.enter_role(Role.LEADER, Term(term))
     raft.leader = SELF
     raft.track_members()
@@ -148,6 +152,19 @@ def _appends(logs: list[list[int]]) -> Iterator[Case]:
                 )
 
 
+def _commits_after_compaction() -> Iterator[Case]:
+    """List leaders whose majority is before, at or after the last compacted entry."""
+    for log, compacted in itertools.product(([3, 3, 3], [2, 2, 3], [1, 2, 2, 3]), (1, 2, 3)):
+        yield from combinations(
+            check_commit,
+            log=[log],
+            match=[[len(log), index, 0] for index in range(len(log) + 1)],
+            committed=[compacted],
+            applied=[compacted],
+            compacted=[compacted],
+        )
+
+
 def plain_cases() -> Iterator[Case]:
     matches = sequences(range(3), 3, shortest=3)
     yield from combinations(check_reached, values=matches, nothing=[0])
@@ -161,6 +178,7 @@ def edge_cases() -> Iterator[Case]:
     yield from _appends(multisets([1, 2], 3))
     yield from combinations(check_acknowledgement, member=[2], leader=[1, 3], term=[1, 5], unsynced=range(3))
     yield case(check_lost_write, log=[1, 3], match=[2, 1, 0])
+    yield from _commits_after_compaction()
     matches = sequences(range(3), 4, shortest=1)
     for log in ([2, 3], [3, 3], [3, 5]):
         yield from combinations(check_commit, log=[log], match=matches, term=log[-1:], committed=range(3))

@@ -32,6 +32,8 @@ STATES = {
     "failed": EXITED,
     "outdated, exited": EXITED,
     "failed for good": EXITED,
+    "failed for now": EXITED,
+    "killed by a probe, exit code 0": EXITED,
 }
 PROBES = {
     "liveness failed": plan.ProbeResults(live=False),
@@ -48,7 +50,7 @@ def _make_pod(containers: Mapping[str, str], policy: str) -> Pod:
     pod: Pod = {"metadata": {"name": "web"}, "spec": {"containers": [], "restartPolicy": policy}}
     for name, state in containers.items():
         container: Container = {"name": name, "image": "server"}
-        if name.startswith("sidecar"):
+        if name.startswith("sidecar") or state == "failed for now":
             container["restartPolicy"] = "Always"
         if state == "failed for good":
             container["restartPolicy"] = "Never"
@@ -70,7 +72,9 @@ def _make_container(name: str, state: str, attempt: int) -> ContainerView:
     view = ContainerView(f"id-{name}", name, "sandbox-0", attempt, STATES.get(state, RUNNING), digest)
     view = replace(view, created_at=900.0, started_at=900.0, outdated=state.startswith("outdated"))
     if view.state == EXITED:
-        return replace(view, finished_at=EXITED_AT, exit_code=int(state != "succeeded"))
+        is_killed = state.startswith("killed")
+        exit_code = 0 if is_killed or state == "succeeded" else 1
+        return replace(view, finished_at=EXITED_AT, exit_code=exit_code, unhealthy=is_killed)
     return view
 
 
@@ -92,13 +96,13 @@ def check_plan(
     backoff: float,
     attempt: int,
 ) -> None:
-    """It is time 1000. The containers are in the oldest sandbox, with `attempt`, and any exit was at 995.
+    """It is time 1000. The containers are in the oldest sandbox, all with `attempt`. Any exit was at 995.
     `init` is an init container, `sidecar` a sidecar, and `debug` ephemeral. Sandboxes are oldest first.
     A `dead` one is not ready, and has not been `stopped` yet.
-    A container that has `failed for good` has its own policy Never.
+    A container that has `failed for good` has its own policy Never, and one that `failed for now` Always.
     """
     boxes = [
-        SandboxView(f"sandbox-{n}", n, state == "ready", stopped=state == "stopped")
+        SandboxView(f"sandbox-{n}", attempt + n, state == "ready", stopped=state == "stopped")
         for n, state in enumerate(sandboxes)
     ]
     existing = {
@@ -113,7 +117,9 @@ def check_plan(
     )
     expect(rule, "the plan", _describe(actions), sorted(right_plan))
     if actions.create_sandbox:
-        expect("attempts", "the attempt of the sandbox", actions.attempt, len(sandboxes))
+        expect(
+            "attempts", "the attempt of the sandbox", actions.attempt, boxes[-1].attempt + 1 if boxes else 0
+        )
     for start in actions.start:
         following = attempt + 1 if start.name in existing else 0
         expect(
@@ -216,6 +222,8 @@ def _container_cases() -> Iterator[Case]:
     yield from _row("restart", [], ["OnFailure", "Never"], app="succeeded", db="running")
     yield from _row("restart", [], ["Never"], app="failed", db="running")
     yield from _row("restart", [], app="failed for good", db="running")
+    yield from _row("restart", ["start app"], app="failed for now", db="running")
+    yield from _row("restart", ["start app"], RESTARTING, app="killed by a probe, exit code 0")
     both_wait = ["app waits until 1015", "db waits until 1015"]
     yield from _row("back-off", both_wait, RESTARTING, backoff=20, app="failed", db="failed")
     yield from _row("back-off", ["app waits until 1005"], RESTARTING, backoff=10, app="failed")

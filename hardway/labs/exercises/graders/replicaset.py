@@ -42,7 +42,9 @@ def _make_pod(name: str, description: str) -> Pod:
             "conditions": [{"type": "Ready", "status": str(state in READY), "lastTransitionTime": since}],
         },
     }
-    if state != "unscheduled":
+    if state == "unscheduled":
+        del pod["status"]["conditions"]  # no kubelet has reported on it
+    else:
         pod["spec"]["nodeName"] = node or "a"
     if state.endswith("terminating"):
         pod["metadata"]["deletionTimestamp"] = since
@@ -78,13 +80,15 @@ def check_available(pod: str, min_ready_seconds: int, has_time: bool = True) -> 
     expect("available", "is_available", podstate.is_available(made, min_ready_seconds, NOW), wanted)
 
 
-def check_plan(replicas: int, pods: list[str], set_is_terminating: bool = False) -> None:
-    """`compute_plan` gets a ReplicaSet that owns pods in these states."""
+def check_plan(
+    replicas: int, pods: list[str], set_is_terminating: bool = False, are_related: bool = False
+) -> None:
+    """`compute_plan` gets a ReplicaSet that owns pods in these states. `related` has the same, or none."""
     replica_set, owned = _make_set(replicas), _make_pods(pods)
     if set_is_terminating:
         replica_set["metadata"]["deletionTimestamp"] = objects.format_time(NOW)
     before = copy.deepcopy((replica_set, owned))
-    plan = replicaset.compute_plan(replica_set, owned, [], NOW)
+    plan = replicaset.compute_plan(replica_set, owned, owned if are_related else [], NOW)
     require("read-only", (replica_set, owned) == before, "compute_plan has changed its arguments")
     counts = (plan.create, len(plan.delete))
     if set_is_terminating:
@@ -170,9 +174,9 @@ def edge_cases() -> Iterator[Case]:
     )
     mixes = sequences([state for state in states if state != "adopted"], 2)
     mixes += sequences(["pending", "ready", "terminating"], 3, shortest=3)
-    yield from combinations(check_plan, replicas=range(3), pods=mixes)
+    yield from combinations(check_plan, replicas=range(3), pods=mixes, are_related=[False, True])
     yield from combinations(check_plan, replicas=range(3), pods=[["ready"]], set_is_terminating=[True])
-    others = multisets(["ready on a", "ready on b", "failed on a", "terminating on b"], 2)
+    others = multisets(["ready on a", "ready on b", "failed on a", "terminating on b", "unscheduled"], 2)
     yield from combinations(check_crowding, nodes=sequences("ab", 3, shortest=2), others=others)
     yield case(check_burst, replicas=replicaset.BURST + 1, ready_pods=0)
     yield case(check_burst, replicas=0, ready_pods=replicaset.BURST + 1)

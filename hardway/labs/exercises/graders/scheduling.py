@@ -5,10 +5,11 @@ from __future__ import annotations
 import itertools
 import math
 from collections.abc import Iterator
+from dataclasses import astuple
 from fractions import Fraction
 
 from apimachinery.tolerations import tolerates
-from hardway.labs.exercises.cases import Case, case, combinations, expect, multisets, sequences
+from hardway.labs.exercises.cases import Case, as_received, case, combinations, expect, multisets, sequences
 from scheduler.columns import Taint
 from scheduler.constraints import Toleration
 from scheduler.plugins import taint_toleration
@@ -21,14 +22,15 @@ EVERY_ADDRESS = "0.0.0.0"
 
 def check_toleration(rule: str, toleration: dict[str, str], taint: dict[str, str], covers: bool) -> None:
     """`tolerates` gets a toleration and a taint."""
-    expect(rule, "tolerates", bool(tolerates(dict(toleration), dict(taint))), covers)
+    expect(rule, "tolerates", bool(tolerates(as_received(toleration), as_received(taint))), covers)
 
 
 def check_ports(wanted: HostPort, taken: HostPort) -> None:
     """A pod wants a host port, and another pod on the node has one."""
     same_port = (wanted.protocol, wanted.port) == (taken.protocol, taken.port)
     overlap = len({wanted.ip, taken.ip} - {EVERY_ADDRESS}) < 2
-    expect("host-ports", "conflicts", bool(wanted.conflicts(taken)), same_port and overlap)
+    found = HostPort(*as_received(astuple(wanted))).conflicts(taken)
+    expect("host-ports", "conflicts", bool(found), same_port and overlap)
 
 
 def check_node(tolerated_keys: list[str], taints: list[str]) -> None:
@@ -88,8 +90,8 @@ def edge_cases() -> Iterator[Case]:
     yield from _toleration("operator", True, NO_VALUE, **NO_VALUE)
     yield from _toleration("operator", False, GPU, key="gpu", effect="NoSchedule")
     yield from _toleration("operator", False, GPU, operator="Gt", **GPU)
-    addresses = (EVERY_ADDRESS, "10.0.0.1", "10.0.0.2")
-    ports = [HostPort(*fields) for fields in itertools.product(addresses, ("TCP", "UDP"), (53, 80))]
+    addresses = (EVERY_ADDRESS, "10.0.0.1", "10.0.0.12", "10.0.0.0")
+    ports = [HostPort(*fields) for fields in itertools.product(addresses, ("TCP", "UDP"), (53, 8080))]
     yield from combinations(check_ports, wanted=ports, taken=ports)
     yield case(check_whole_toleration, toleration=Toleration("", "Exists", "", ""), covers=True)
     yield case(check_whole_toleration, toleration=Toleration("gpu", "Equal", "small", ""), covers=False)

@@ -46,9 +46,9 @@ def _make_port(address: str, endpoints: list[str], local_policy: str) -> Service
     )
 
 
-def _compile(port: ServicePort, pod_network: tuple[str, ...]) -> Tracer:
+def _compile(ports: list[ServicePort], pod_network: tuple[str, ...]) -> Tracer:
     """The kernel refuses a whole table for one bad rule, even if no packet ever meets that."""
-    table = compiler.compile_rules([port], compiler.Settings(pod_network))
+    table = compiler.compile_rules(ports, compiler.Settings(pod_network))
     every_rule = [rule for chain in table.chains.values() for rule in chain.rules]
     verdicts = [verdict for verdicts in table.maps.values() for verdict in verdicts.values()]
     for verdict in verdicts:
@@ -59,7 +59,9 @@ def _compile(port: ServicePort, pod_network: tuple[str, ...]) -> Tracer:
     for rule in every_rule:
         require("loadable", rules.SourceIn(()) not in rule.matches, f"{rule} has no network")
     keys = itertools.chain.from_iterable(table.maps.values())
-    require("own-ports", rules.PortKey(port.protocol, 0) not in keys, "there is a verdict for node port 0")
+    require(
+        "own-ports", rules.PortKey(ports[0].protocol, 0) not in keys, "there is a verdict for node port 0"
+    )
     return Tracer(table, frozenset({HOST}), Random(1).randrange)
 
 
@@ -89,7 +91,7 @@ def check_connections(
     `local_policy` names the traffic policy that is Local, if any.
     """
     port = _make_port(address, endpoints, local_policy)
-    tracer = _compile(replace(port, protocol=protocol, affinity_seconds=affinity_seconds), cluster_cidrs)
+    tracer = _compile([replace(port, protocol=protocol, affinity_seconds=affinity_seconds)], cluster_cidrs)
     packet = Packet(CLIENTS[client], *ADDRESSES[address], protocol, from_host=client == "host")
     other = tracer.send(replace(packet, port=81))
     wanted = ("reject" if address == "cluster IP" else "accept", False)
@@ -111,6 +113,38 @@ def check_connections(
             expect(rule, f"{way} masqueraded", outcome.masqueraded, masqueraded)
         else:
             expect("no-endpoint", f"{way} the verdict", outcome.verdict, "drop" if endpoints else "reject")
+
+
+def check_two_ports(differ_in: str, external_local: bool) -> None:
+    """Two ports have each kind of address, and an endpoint of their own. A client tries all addresses."""
+    ports = []
+    for number in (1, 2):
+        endpoints = (Endpoint(f"10.200.0.{number}", 8080, local=True),)
+        names = {"namespace": "default", "name": "web", "port_name": "http", differ_in: f"number-{number}"}
+        port = ServicePort(
+            names["namespace"],
+            names["name"],
+            names["port_name"],
+            "tcp",
+            80,
+            cluster_ip=f"10.32.0.{number}",
+            node_port=30080 + number,
+            external_ips=(f"198.51.100.{number}",),
+            load_balancer_ips=(f"203.0.113.{number}",),
+            external_local=external_local,
+            cluster=endpoints,
+            node=endpoints,
+        )
+        ports.append(port)
+    tracer = _compile(ports, POD_NETWORK)
+    external_rule = "external-local" if external_local else "external-cluster"
+    for port in ports:
+        addresses = [(ip, port.port) for ip in (port.cluster_ip, *port.external_ips, *port.load_balancer_ips)]
+        for ip, number in [*addresses, (HOST, port.node_port)]:
+            outcome = tracer.send(Packet(CLIENTS["outside"], ip, number))
+            what = f"after the chains {' > '.join(outcome.path)},\n    the destination of {ip}:{number}"
+            rule = "cluster-ip" if ip == port.cluster_ip else external_rule
+            expect(rule, what, outcome.destination, (port.cluster[0].ip, 8080))
 
 
 def plain_cases() -> Iterator[Case]:
@@ -139,3 +173,5 @@ def edge_cases() -> Iterator[Case]:
         local_policy=["external"],
         cluster_cidrs=[(), SEVERAL_POD_NETWORKS],
     )
+    names = ["namespace", "name", "port_name"]
+    yield from combinations(check_two_ports, differ_in=names, external_local=[False, True])

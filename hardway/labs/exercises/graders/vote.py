@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from etcdlite.raft import election, quorum
 from etcdlite.raft import messages as m
 from etcdlite.raft.types import NOBODY, NodeId, Role, Term
-from hardway.labs.exercises.cases import Case, case, combinations, expect, multisets, sequences
+from hardway.labs.exercises.cases import Case, as_received, case, combinations, expect, multisets, sequences
 from hardway.labs.exercises.graders.members import PEER, SELF, TERM, end_of, make_member, sent_by
 
 LOGS = multisets([1, 2], 3)
@@ -82,18 +82,20 @@ def check_pre_vote(
 def check_other_members(member: int, candidate: int, term: int) -> None:
     """A candidate asks a member for a pre-vote, and then twice for its vote. Both logs are empty."""
     raft = make_member([], member=member, term=term)
-    request = (NodeId(candidate), raft.id, Term(term), *end_of([]))
     grant = (raft.id, NodeId(candidate), Term(term), False)
-    election.handle_pre_vote(raft, m.PreVoteRequest(*request))
+    election.handle_pre_vote(raft, m.PreVoteRequest(NodeId(candidate), raft.id, Term(term), *end_of([])))
     expect("pre-vote", "sent", sent_by(raft), [m.PreVoteReply(*grant)])
     for rule in ("reply", "one-vote"):
-        election.handle_vote(raft, m.VoteRequest(*request))
+        sender, its_term = as_received([candidate, term])
+        election.handle_vote(raft, m.VoteRequest(NodeId(sender), raft.id, Term(its_term), *end_of([])))
         expect(rule, "the last message", raft.held[-1:], [m.VoteReply(*grant)])
 
 
-def check_campaign(member: int, voters: int, log: list[int], transfer: bool, unsynced: int = 0) -> None:
+def check_campaign(
+    member: int, voters: int, log: list[int], transfer: bool, unsynced: int = 0, compacted: int = 0
+) -> None:
     """A member is in term 3, and becomes a candidate. Member 9 is a learner."""
-    raft = make_member(log, member=member, voters=voters, unsynced=unsynced)
+    raft = make_member(log, member=member, voters=voters, unsynced=unsynced, compacted=compacted)
     election._become_candidate(raft, transfer=transfer)
     own, term = NodeId(member), Term(TERM + 1)
     expect("own-vote", "votes that are counted at once", raft.votes, {})
@@ -127,7 +129,8 @@ def check_count(role: str, voters: int, replies: list[tuple[int, bool]]) -> None
         expect("next-role", "requests with `transfer`", [each for each in requests if each.transfer], [])
         if raft.role.value != role:
             return
-        expect("first-reply", "raft.votes", raft.votes, votes)
+        for each in sorted(raft.conf.voters):  # replies of others may be kept or dropped
+            expect("first-reply", f"raft.votes.get({each})", raft.votes.get(each), votes.get(each))
 
 
 def plain_cases() -> Iterator[Case]:
@@ -161,9 +164,11 @@ def edge_cases() -> Iterator[Case]:
     yield from combinations(
         check_pre_vote, log=logs, candidate_log=logs, term=[3, 4, 6], vote=range(4), leader=[0, 3]
     )
-    yield from combinations(check_other_members, member=[2], candidate=[1, 3], term=[1, 5])
+    yield from combinations(check_other_members, member=[2], candidate=[1, 3, 3000], term=[1, 5, 500])
     yield from combinations(check_campaign, member=[1], voters=[1, 2, 5], log=logs, transfer=[False, True])
     yield case(check_campaign, member=2, voters=3, log=[1, 2], transfer=False, unsynced=1)
+    for compacted in (1, 2):
+        yield case(check_campaign, member=2, voters=3, log=[1, 2], transfer=False, compacted=compacted)
     replies = sequences([(1, True), (2, True), (2, False), (3, True), (3, False)], 3)
     yield from combinations(
         check_count, role=["pre-candidate", "candidate"], voters=[1, 3, 4], replies=replies

@@ -140,8 +140,8 @@ def check_backoff(failures: int, base: float, maximum: float) -> None:
 
 
 def check_overall_rate(keys: int, interval: float) -> None:
-    """So many keys fail, `interval` seconds apart. The limiter has base=0.25, rate=1 and burst=1."""
-    limiter: FailureLimiter[int] = FailureLimiter(base=0.25, rate=1, burst=1)
+    """So many keys fail, `interval` seconds apart, with base=0.25, maximum=1, rate=1 and burst=1."""
+    limiter: FailureLimiter[int] = FailureLimiter(base=0.25, maximum=1, rate=1, burst=1)
     for key in range(keys):
         delay, wanted = limiter.delay_after_failure(key, key * interval), max(key * (1 - interval), 0.25)
         require("overall-rate", math.isclose(delay, wanted), f"delay {key + 1}: {delay}, must be {wanted}")

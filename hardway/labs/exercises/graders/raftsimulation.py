@@ -1,0 +1,29 @@
+"""Runs the learner's Raft in its own simulation, which compacts logs, changes members and loses power."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator
+
+from etcdlite.simulation.rules import Violation
+from etcdlite.simulation.scenario import Scenario
+from hardway.labs.exercises.cases import BrokenRule, Case, combinations
+
+SEEDS = 12
+
+
+def check_seed(seed: int, only_elections: bool) -> None:
+    """Several members run your code under random faults. Each run with this seed is the same."""
+    scenario = Scenario(seed, nervous=only_elections)
+    logging.disable(logging.WARNING)  # most seeds tear a write, and the member warns about that
+    try:
+        scenario.run()
+    except Violation as violation:
+        finding = f"{violation}\n\nThe last messages:\n{scenario.world.describe()}"
+        raise BrokenRule("a guarantee of Raft", finding) from None
+    finally:
+        logging.disable(logging.NOTSET)
+
+
+def cases() -> Iterator[Case]:
+    yield from combinations(check_seed, seed=range(SEEDS), only_elections=[False, True])
