@@ -74,3 +74,11 @@ def test_a_kill_at_any_rename_leaves_a_whole_cluster(
         assert each.exported_kubeconfig.read_text() == "with the user's other clusters"
         assert not (each.root / losses.RESTORING).exists()
     assert outcomes == sorted(outcomes) and set(outcomes) == {"hosts", "kept"}
+
+
+def test_a_new_name_and_size_are_saved_only_by_a_restore_that_works(old: Old, tmp_path: Path) -> None:
+    words = ["--state", str(tmp_path / "new"), "--name=copy", "restore", "--controllers=1"]
+    assert main([*words, str(tmp_path / "absent.tar")]) == 1
+    assert not (tmp_path / "new/topology.yaml").exists()
+    assert main([*words, str(old.file)]) == 0
+    assert "name: copy" in (tmp_path / "new/topology.yaml").read_text()
