@@ -109,6 +109,9 @@ def next_step(view: View, settings: Settings) -> Step:
         return _removing(view) if view.node_exists else Step.DROP_VOLUME
     if view.claim is not None and wants_volume(view.claim, settings):
         return _making(view)
+    if view.claim is not None and o.spec(view.claim).get("volumeName") == volume_name(view.claim):
+        # The object is gone, as while the volume moves to another node. The claim still needs its data.
+        return Step.CLEAN if view.helpers else Step.NOTHING
     if MAKE in view.helpers or REMOVE in view.helpers:  # the claim was deleted during provisioning
         return _removing(view) if view.node_exists else Step.CLEAN
     return Step.NOTHING

@@ -67,6 +67,7 @@ KEEP = {"persistentVolumeReclaimPolicy": "Retain"}
         (called(), None, {p.MAKE: helper(p.MAKE, "Failed", **GOING)}, Step.WAIT),
         (called(), None, REMOVED, Step.CLEAN),
         (called(volumeName="other"), None, MADE, Step.START_REMOVE),
+        (called(volumeName=p.volume_name(called())), None, MADE, Step.CLEAN),  # its object is made again
         (None, None, MAKING, Step.WAIT),  # the claim went away: never beside each other
         (None, None, MADE, Step.START_REMOVE),
         (None, None, {**MADE, **REMOVING}, Step.WAIT),
