@@ -9,7 +9,7 @@ network:
   pods: 10.200.0.0/16           # the controller-manager assigns a /24 of it to each node
   nodeMaskSize: 24
   services: 10.32.0.0/24
-  ipFamily: ipv4                # dual: hosts, pods and Services get IPv6 too
+  # ipFamily: dual              # hosts, pods and Services get IPv6 too
   loadBalancers: auto           # addresses for LoadBalancers, open on this machine: 127.240.1.0/27, or others for other names
   clusterDNS: 10.32.0.10
   clusterDomain: cluster.local
