@@ -25,7 +25,17 @@ from deploy.system import kernel
 from tests.programs import go, identity, pins
 
 ROOT = Path(__file__).resolve().parents[2]
-RELEASES = ("c2e36aa", "aa5f57c", "a82b17a9", "7acfdb7b", "3a829118", "e8a527a5", "9974761b", "cf0b0b43")
+RELEASES = (
+    "c2e36aa",
+    "aa5f57c",
+    "a82b17a9",
+    "7acfdb7b",
+    "3a829118",
+    "e8a527a5",
+    "9974761b",
+    "cf0b0b43",
+    "7f042231",
+)
 NOBODY = 65534
 PREFIX = "needs "
 
