@@ -15,7 +15,7 @@ from deploy.addons.folders import PRIVATE
 from deploy.backup import archive, etcd, images, plan, volumes
 from deploy.backup.archive import BackupError, Content
 from deploy.backup.save import addresses
-from deploy.bringup import handover
+from deploy.bringup import formerworkers
 from deploy.bringup.registries import CERTS_D
 from deploy.gateway.plan import REGISTRY_PORT
 from deploy.hosts.start import write_files
@@ -174,7 +174,7 @@ def _build(made: Restoration, topology: Topology, new: State) -> None:
     for tar in content.below(archive.HOST_PATHS):
         unpack_host_paths(tar, new.host(tar.stem))
         if (successor := made.placement.hosts.get(tar.stem, tar.stem)) != tar.stem:
-            handover.name_successor(new, tar.stem, successor)
+            formerworkers.name_successor(new, tar.stem, successor)
     if archive.REGISTRY in content.names:
         script = volumes.unpack_script(str(images.storage(new)), owners=False)
         _run(script, content.folder / archive.REGISTRY)

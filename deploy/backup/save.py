@@ -13,7 +13,7 @@ from deploy.addons.folders import REMOVED, Folders
 from deploy.backup import archive, etcd, images, keys, volumes
 from deploy.backup.archive import About, BackupError, Writer
 from deploy.backup.programs import Way
-from deploy.bringup import handover
+from deploy.bringup import formerworkers
 from deploy.images import stored
 from deploy.inventory import objects
 from deploy.inventory.folders import Inventory
@@ -71,7 +71,7 @@ def addresses(topology: Topology) -> dict[str, str]:
 def save(source: Source, file: Path, without: Collection[str], say: Callable[[str], None]) -> About:
     """Write a backup. The caller has the cluster's lock. Raises BackupError, OSError."""
     topology, state = source.topology, source.state
-    if handover.is_unfinished(state) or (state.root / losses.RESTORING / losses.READY).exists():
+    if formerworkers.is_unfinished(state) or (state.root / losses.RESTORING / losses.READY).exists():
         raise BackupError("a command was interrupted while it moved data: `hardway up` finishes that")
     signing = {name: (state.root / "pki" / name).read_bytes() for name in archive.SIGNING}
     with (

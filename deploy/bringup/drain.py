@@ -1,35 +1,31 @@
-"""Removes a worker. Its pods move to other nodes first, one after another, so that applications go on."""
+"""Drains a node. Its pods move to other nodes first, one after another, so that applications go on."""
 
 from __future__ import annotations
 
 import contextlib
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from deploy.access.api import Api, APIError
+from apimachinery.selectors import label_selector_from
+from deploy.access.api import Api, APIError, Unreachable
 from deploy.hosts import start as hosts
 from deploy.hosts import storage
-from deploy.inventory import volumes
+from deploy.inventory import objects, volumes, workloads
 from deploy.plan.state import State
 from deploy.system import cgroups
 
 POLL = 0.25
-MIRROR = "kubernetes.io/config.mirror"
+ROUNDS = 3  # pods that still come back then stop with their host
+CONFLICTS = 10
+NODES = "/api/v1/nodes"
 MERGE = "application/merge-patch+json"
 
 
 class DrainError(Exception):
     """A worker cannot be removed; the message names the pod that prevents it."""
-
-
-def _moves(pod: Object) -> bool:
-    """True if the pod must be evicted: it has not terminated, and is no mirror pod or DaemonSet pod."""
-    owners = pod["metadata"].get("ownerReferences") or ()
-    stays = any(owner["kind"] == "DaemonSet" for owner in owners)
-    over = (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
-    return not stays and not over and MIRROR not in (pod["metadata"].get("annotations") or {})
 
 
 class Drain:
@@ -38,24 +34,51 @@ class Drain:
     def __init__(self, api: Api, node: str, timeout: float, say: Callable[[str], None]) -> None:
         self._api = api
         self._node = node
-        self._deadline = time.monotonic() + timeout
+        self._timeout = timeout
         self._say = say
 
     def run(self) -> None:
         """Cordon the node and evict its pods. Raises DrainError, Unreachable, APIError."""
-        node = f"/api/v1/nodes/{self._node}"
-        self._api.request("PATCH", node, {"spec": {"unschedulable": True}}, MERGE)
-        while waiting := self._pods():
-            self._move(waiting[0])
+        self.cordon()
+        try:
+            for pod in self.pods():
+                if workloads.is_evictable(pod) and self._has_tied_volume(pod):
+                    self.evict(pod)
+                    self._say(f"{o.key(pod)} is evicted; its volume is on {self._node}")
+            self.evict_others()
+        except DrainError as error:
+            advice = f"the node stays, closed to new pods until `kubectl uncordon {self._node}`"
+            raise DrainError(f"{error}; {advice}") from None
 
-    def _move(self, pod: Object) -> None:
-        self._until(f"pod {o.key(pod)} cannot be evicted", lambda: self._evicted(pod))
-        self._until(f"pod {o.key(pod)} does not terminate", lambda: self._gone(pod))
-        if self._has_tied_volume(pod):
-            self._say(f"{o.key(pod)} is evicted; its volume is on {self._node}")
-            return
-        self._until(f"nothing replaces pod {o.key(pod)}", lambda: self._replaced(pod))
-        self._say(f"{o.key(pod)} " + ("has moved" if _owner(pod)["kind"] == "ReplicaSet" else "is evicted"))
+    def cordon(self) -> None:
+        """Close the node to new pods."""
+        with unless_gone():
+            self._api.request("PATCH", f"{NODES}/{self._node}", {"spec": {"unschedulable": True}}, MERGE)
+
+    def evict_others(self) -> None:
+        """Move the pods that no volume ties to the node. One that tolerates the cordon may come back."""
+        for _ in range(ROUNDS):
+            evictable = filter(workloads.is_evictable, self.pods())
+            waiting = [pod for pod in evictable if not self._has_tied_volume(pod)]
+            if not waiting:
+                return
+            for pod in waiting:
+                self.evict(pod)
+                if not wait(partial(self._replaced, pod), self._timeout):
+                    raise DrainError(f"{self._node}: nothing replaces pod {o.key(pod)}")
+                is_replica = _owner(pod)["kind"] == "ReplicaSet"
+                self._say(f"{o.key(pod)} " + ("has moved" if is_replica else "is evicted"))
+
+    def evict(self, pod: Object) -> None:
+        """Evict a pod within its disruption budget, and wait until it is gone."""
+        if not wait(lambda: self._gone(pod) or self._evicted(pod), self._timeout):
+            collection = {objects.BUDGETS: objects.FOR_PLACEMENT[objects.BUDGETS]}
+            budgets = objects.from_api(self._api, collection).values()
+            names = ", ".join(o.key(budget) for budget in budgets if covers(budget, pod))
+            cause = f", since the disruption budget {names} forbids it" if names else ""
+            raise DrainError(f"{self._node}: pod {o.key(pod)} cannot be evicted{cause}")
+        if not wait(lambda: self._gone(pod), self._timeout):
+            raise DrainError(f"{self._node}: pod {o.key(pod)} does not terminate")
 
     def _has_tied_volume(self, pod: Object) -> bool:
         if not (claims := volumes.claims_of(pod)):
@@ -64,15 +87,10 @@ class Drain:
         bound = (o.spec(each).get("claimRef") or {} for each in found if volumes.host_of(each) == self._node)
         return any(f"{claim.get('namespace')}/{claim.get('name')}" in claims for claim in bound)
 
-    def _pods(self) -> list[Object]:
+    def pods(self) -> list[Object]:
+        """The node's pods that have not terminated."""
         found = self._api.get(f"/api/v1/pods?fieldSelector=spec.nodeName%3D{self._node}")["items"]
-        return [pod for pod in found if _moves(pod)]
-
-    def _until(self, problem: str, done: Callable[[], bool]) -> None:
-        while not done():
-            if time.monotonic() > self._deadline:
-                raise DrainError(f"{self._node}: {problem}; the node stays, closed to new pods")
-            time.sleep(POLL)
+        return [pod for pod in found if not workloads.has_terminated(pod)]
 
     def _evicted(self, pod: Object) -> bool:
         """Evict through the API, which respects disruption budgets. False if one forbids it now (429)."""
@@ -118,10 +136,24 @@ def _owner(pod: Object) -> Object:
 
 def _serves(pod: Object, owner: str) -> bool:
     """True for a ready pod of this owner that is not being deleted."""
-    metadata, conditions = pod["metadata"], (pod.get("status") or {}).get("conditions") or ()
-    owned = any(each["uid"] == owner for each in metadata.get("ownerReferences") or ())
-    ready = any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
-    return owned and ready and "deletionTimestamp" not in metadata
+    return workloads.is_ready(pod) and any(each["uid"] == owner for each in o.owner_references(pod))
+
+
+def covers(budget: Object, pod: Object) -> bool:
+    """True if a PodDisruptionBudget selects the pod."""
+    selector = label_selector_from(o.spec(budget).get("selector"))
+    return o.namespace(budget) == o.namespace(pod) and selector.matches(o.labels(pod))
+
+
+def wait(is_done: Callable[[], bool], timeout: float) -> bool:
+    """Ask until the answer is True, but at most `timeout` seconds. Returns the last answer."""
+    deadline = time.monotonic() + timeout
+    while time.monotonic() < deadline:
+        with contextlib.suppress(Unreachable):  # one slow response must not end a drain halfway
+            if is_done():
+                return True
+        time.sleep(POLL)
+    return is_done()
 
 
 def _path(pod: Object) -> str:
@@ -136,6 +168,27 @@ def unless_gone() -> Iterator[None]:
     except APIError as error:
         if error.code != 404:
             raise
+
+
+def uncordon(api: Api, name: str) -> None:
+    """Open the node to new pods, if it is there. Raises Unreachable, APIError."""
+    with unless_gone():
+        api.request("PATCH", f"{NODES}/{name}", {"spec": {"unschedulable": None}}, MERGE)
+
+
+def patch_node(api: Api, name: str, patch_for: Callable[[Object], Object]) -> None:
+    """Apply a merge patch to the version of a Node for which it was made. Raises Unreachable, APIError."""
+    for attempts_left in reversed(range(CONFLICTS)):
+        node = api.get(f"{NODES}/{name}")
+        patch = patch_for(node)
+        patch["metadata"]["resourceVersion"] = node["metadata"]["resourceVersion"]
+        try:
+            api.request("PATCH", f"{NODES}/{name}", patch, MERGE)
+            return
+        except APIError as error:
+            if error.code != 409 or not attempts_left:
+                raise
+        time.sleep(POLL)
 
 
 def forget(api: Api, name: str) -> None:

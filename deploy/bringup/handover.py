@@ -1,206 +1,169 @@
-"""Gives the volumes of a worker that was removed or renamed to another worker.
+"""Moves volumes from one worker to another, so that a failure at any step loses nothing.
 
 The node affinity of a PersistentVolume cannot be changed. So the object is deleted and created again, and its
-claim binds to it once more. A journal has the new objects meanwhile, and the next command goes on from it.
+claim binds to it once more. No pod can start with the volume in between, so that is when its folder moves:
+
+1. The journal gets both objects, and the old one is deleted.
+2. The last pod that uses the folder must be gone.
+3. A folder on an overlay is copied to a hidden place on the target. Then the journal is committed.
+4. The copy, or any other folder, is renamed to its place, and the new object is created.
 """
 
 from __future__ import annotations
 
-import json
+import contextlib
 import os
+import signal
 import subprocess
-from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import asdict, dataclass
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
 
 from apimachinery import atomicfile
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase import linux
 from deploy.access.api import Api
-from deploy.access.control import Control
-from deploy.bringup import drain
-from deploy.inventory import objects, places, volumes
-from deploy.inventory.folders import Inventory, former_workers
-from deploy.plan.folder import HANDOVER, remove
+from deploy.access.control import Control, HostDown
+from deploy.bringup import drain, journal
+from deploy.bringup.journal import Move
+from deploy.inventory import places, volumes
+from deploy.plan.folder import remove
 from deploy.plan.state import State
-from deploy.topology import Topology
 
-FORMAT = 1
-SUCCESSOR = "successor"  # in a former worker's folder: the worker that has a part of its volumes already
 VOLUMES = volumes.COLLECTIONS[volumes.STORED_VOLUMES]
-
-
-@dataclass(frozen=True)
-class Move:
-    """One entry of the journal. `folder` is relative to each host's, and `volume` is the new object."""
-
-    source: str
-    target: str
-    folder: str
-    volume: Object
-
-
-def is_unfinished(state: State) -> bool:
-    """True if a command was interrupted, so that a PersistentVolume may be missing."""
-    return (state.root / HANDOVER).exists()
-
-
-def name_successor(state: State, former: str, successor: str) -> None:
-    """Let the volumes of a former worker go to this one. Raises OSError."""
-    atomicfile.write(state.host(former) / SUCCESSOR, successor.encode())
-
-
-def left_behind(inventory: Inventory, name: str) -> list[tuple[str, PurePosixPath]]:
-    """The volumes that a former worker still has, each with its folder."""
-    return [(volume.title, folder) for volume, folder in inventory.on(name) if not volume.is_of_a_node]
 
 
 @dataclass
 class Handover:
-    """The handover from all former workers of a cluster."""
+    """The moves of one cluster. Its methods raise Unreachable, APIError and OSError."""
 
-    topology: Topology
     state: State
     say: Callable[[str], None]
 
-    def before_the_start(self, applied: Topology | None) -> None:
-        """Give a renamed worker the hostPaths of its old name, before a pod can find them empty.
+    def move(self, api: Api, moves: Sequence[Move], vacate: Callable[[], bool] = lambda: True) -> bool:
+        """Move all these volumes, or none. True if they have moved.
 
-        Raises OSError.
+        For a worker that is up, `vacate` must get all pods off them, or return False.
         """
-        workers = self.topology.by_role("worker")
-        addresses = {host.name: host.address for host in (applied or self.topology).hosts}
-        new = [host for host in workers if host.name not in addresses or not self._has_started(host.name)]
-        for name in former_workers(self.topology, self.state) if new else ():
-            is_renamed, is_restored = name in addresses, len(new) == len(workers)
-            if (is_renamed or is_restored) and not self._successor(name):
-                best = next((host for host in new if host.address == addresses.get(name)), new[0])
-                name_successor(self.state, name, best.name)
-            if (successor := self._successor(name)) in [host.name for host in new]:
-                stored = objects.current(self.topology, self.state)
-                self._move_host_paths(Inventory.of(self.topology, self.state, stored), name, successor)
+        self.finish(api)
+        journal.write(self.state, moves)
+        try:
+            for move in moves:
+                _delete(api, move.before)
+            if not vacate():
+                return False
+            for move in filter(_needs_copy, moves):
+                remove(self._hidden(move))
+                _copy(self.state.host(move.source) / move.folder, self._hidden(move))
+            journal.write(self.state, [replace(move, is_committed=True) for move in moves])
+            return True
+        finally:
+            self.finish(api)
 
-    def _successor(self, former: str) -> str:
-        """The worker that was chosen for a former one's volumes, if the topology still has it."""
-        file = self.state.host(former) / SUCCESSOR
-        name = file.read_text() if file.exists() else ""
-        return name if any(host.name == name for host in self.topology.by_role("worker")) else ""
-
-    def _has_started(self, host: str) -> bool:
-        return (self.state.host(host) / "etc-work").exists()
-
-    def _move_host_paths(self, inventory: Inventory, source: str, target: str) -> None:
-        found = list(inventory.on(source))
-        tied = [folder for volume, folder in found if volume.host]
-        for volume, folder in found:
-            overlaps = any(each.is_relative_to(folder) or folder.is_relative_to(each) for each in tied)
-            if not overlaps and not volume.is_of_a_node and self._is_free(target, folder):
-                self._move_folder(source, target, folder)
-                self.say(f"{volume.title}: its data in {volume.path} has moved from {source} to {target}")
-
-    def run(self, api: Api) -> None:
-        """Move the volumes that are tied to a former worker. Raises Unreachable, APIError, OSError."""
-        if is_unfinished(self.state):
-            self._carry_out(api, self._read_journal())
-        for name in former_workers(self.topology, self.state):
-            inventory = Inventory.of(self.topology, self.state, objects.from_api(api))
-            if moves := list(self._plan(api, inventory, name)):
-                journal = {"format": FORMAT, "moves": [asdict(move) for move in moves]}
-                atomicfile.write(self.state.root / HANDOVER, json.dumps(journal).encode(), atomicfile.PRIVATE)
-                self._carry_out(api, moves)
-
-    def after_the_start(self, api: Api) -> None:
-        """Do `run`, and name the volumes that former workers still have."""
-        self.run(api)
-        for name in former_workers(self.topology, self.state):
-            inventory = Inventory.of(self.topology, self.state, objects.from_api(api))
-            for title, folder in left_behind(inventory, name):
-                self.say(f"warning: {title}: its data of {name} stays in {self.state.host(name) / folder}")
-
-    def _read_journal(self) -> list[Move]:
-        journal = json.loads((self.state.root / HANDOVER).read_bytes())
-        if journal["format"] != FORMAT:
-            raise ValueError(f"{self.state.root / HANDOVER} is of a later version of Hardway")
-        return [Move(**move) for move in journal["moves"]]
-
-    def _plan(self, api: Api, inventory: Inventory, source: str) -> Iterator[Move]:
-        """All volumes of a worker go to the same successor, since a pod may use several."""
-        target = self._successor(source) or self._emptiest(api, inventory)
-        for volume, folder in inventory.on(source) if target else ():
-            if volume.persistent is None or volume.host != source or o.is_terminating(volume.persistent):
-                continue
-            if self._is_free(target, folder):
-                yield Move(source, target, str(folder), _as_new(volumes.moved(volume.persistent, target)))
-
-    def _emptiest(self, api: Api, inventory: Inventory) -> str:
-        """The worker with the fewest volumes, among those that take pods."""
-        counts = Counter(volume.host for volume in inventory.volumes)
-        closed = {o.name(node) for node in api.get("/api/v1/nodes")["items"] if _is_closed(node)}
-        workers = [host.name for host in self.topology.by_role("worker")]
-        return min(workers, key=lambda name: (name in closed, counts[name]), default="")
-
-    def _is_free(self, host: str, folder: PurePosixPath) -> bool:
-        """True if a host has nothing at this place, and no link or share leads elsewhere from there."""
-        place = places.find(self.topology, self.state, host, str(places.path_of(folder)))
-        return place.folder == folder and not os.path.lexists(self.state.host(host) / folder)
-
-    def _move_folder(self, source: str, target: str, folder: PurePosixPath) -> None:
-        old, new = self.state.host(source) / folder, self.state.host(target) / folder
-        if not os.path.lexists(old) or os.path.lexists(new):
-            return  # an earlier attempt has moved it
-        control = Control(target, self.state.socket(target))
-        if places.is_on_overlay(folder) and control.is_up():
-            # A mounted overlay does not notice changes of its upper layer, so the files must go through it.
-            _copy(old, Path(f"/proc/{control.pid()}/root{places.path_of(folder)}"))
-            remove(old)
-        else:
-            new.parent.mkdir(parents=True, exist_ok=True)
-            old.rename(new)
-            atomicfile.sync_folder_if_possible(new.parent)
-
-    def _carry_out(self, api: Api, moves: list[Move]) -> None:
+    def finish(self, api: Api) -> None:
+        """Complete the journal's moves that are committed, and take the others back."""
+        if not journal.exists(self.state):
+            return
+        self.drop_unfinished_copies()
+        moves = [
+            replace(move, is_committed=False) if self._has_lost_its_copy(move) else move
+            for move in journal.read(self.state)
+        ]
+        for move in moves:  # all folders first, since one may have the data of several volumes
+            if move.is_committed and move.folder:
+                self._put_in_place(move)
         for move in moves:
-            self._move_folder(move.source, move.target, PurePosixPath(move.folder))
-            _replace(api, move.volume)
-            self.say(f"{volumes.title_of(move.volume)}: has moved from {move.source} to {move.target}")
-        for source in {move.source for move in moves} - {host.name for host in self.topology.hosts}:
-            drain.forget_with_pods(api, source)  # a StatefulSet replaces a pod only once that is gone
-        (self.state.root / HANDOVER).unlink()
+            _replace(api, move.volume if move.is_committed else move.before)
+            if move.is_committed:
+                self.say(f"{volumes.title_of(move.volume)}: has moved from {move.source} to {move.target}")
+        journal.end(self.state)
+
+    def drop_unfinished_copies(self) -> None:
+        """Remove the copies that were not committed. They may have filled the disk."""
+        for move in journal.read(self.state):
+            if _needs_copy(move) and not move.is_committed:
+                remove(self._hidden(move))
+
+    def _destination(self, move: Move) -> Path:
+        if _needs_copy(move):
+            with contextlib.suppress(HostDown):
+                pid = Control(move.target, self.state.socket(move.target)).pid()
+                return Path(f"/proc/{pid}/root{places.path_of(PurePosixPath(move.target_folder))}")
+        return self.state.host(move.target) / move.target_folder
+
+    def _hidden(self, move: Move) -> Path:
+        destination = self._destination(move)
+        return destination.with_name(f".{destination.name}.handover")
+
+    def _put_in_place(self, move: Move) -> None:
+        """Idempotent. A rename replaces an empty folder, and fails for any other."""
+        old, new = self.state.host(move.source) / move.folder, self._destination(move)
+        whole = self._hidden(move) if _needs_copy(move) else old
+        new.parent.mkdir(parents=True, exist_ok=True)
+        if _exists(whole):
+            whole.rename(new)
+        atomicfile.sync_folder_if_possible(new.parent)
+        if _needs_copy(move):
+            remove(old)
+
+    def _has_lost_its_copy(self, move: Move) -> bool:
+        """True if somebody has removed a committed copy, so that the old folder is the only one."""
+        if not move.is_committed or not _needs_copy(move) or _exists(self._hidden(move)):
+            return False
+        return _has_data(self.state.host(move.source) / move.folder) and not _has_data(
+            self._destination(move)
+        )
+
+
+def _exists(path: Path) -> bool:
+    """Unlike `os.path.lexists`, it does not take an I/O error for absence."""
+    try:
+        path.lstat()
+    except FileNotFoundError:
+        return False
+    return True
+
+
+def _has_data(path: Path) -> bool:
+    return _exists(path) and (not path.is_dir() or any(path.iterdir()))
+
+
+def _needs_copy(move: Move) -> bool:
+    """A mounted overlay does not notice changes of its upper layer, so the files must go through it."""
+    return bool(move.folder) and places.is_on_overlay(PurePosixPath(move.folder))
 
 
 def _copy(old: Path, new: Path) -> None:
-    """Copy a file or a tree with all its attributes. It appears whole, and is on disk. Raises OSError."""
-    unfinished = new.with_name(f".{new.name}.handover")
-    script = """
-        mkdir -p "$1" && rm -rf "$2" && cp -a "$0" "$2" && mv -T "$2" "$3" && sync --file-system "$3"
-    """
-    command = ["sh", "-c", script, *map(str, (old, new.parent, unfinished, new))]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise OSError(f"{old} cannot be copied, and stays: {done.stderr.strip()}. `hardway up` tries again")
+    """Copy a file or a tree with all its attributes, and wait until it is on disk. Raises OSError."""
+    new.parent.mkdir(parents=True, exist_ok=True)
+    for command in (["cp", "-a", "-T", str(old), str(new)], ["sync", "--file-system", str(new.parent)]):
+        done = subprocess.run(command, capture_output=True, check=False, preexec_fn=_exit_with_parent)
+        if done.returncode != 0:
+            said = os.fsdecode(done.stderr).strip().partition("\n")[0]
+            raise OSError(f"{old} cannot be copied, and stays: {said or f'exit code {done.returncode}'}")
 
 
-def _is_closed(node: Object) -> bool:
-    taints = o.spec(node).get("taints") or ()
-    return bool(o.spec(node).get("unschedulable")) or any(t["effect"] != "PreferNoSchedule" for t in taints)
+def _exit_with_parent() -> None:
+    """A copy that outlived a killed command would write into that of the next one."""
+    linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
-def _as_new(volume: Object) -> Object:
-    """The object without what the API server sets."""
-    old: Mapping[str, object] = volume["metadata"]
-    metadata = {name: old[name] for name in ("name", "labels", "annotations", "finalizers") if name in old}
-    return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": volume["spec"]}
-
-
-def _replace(api: Api, wanted: Object) -> None:
-    """Put a PersistentVolume in the place of the one with its name. Idempotent."""
-    path = f"{VOLUMES}/{o.name(wanted)}"
+def _delete(api: Api, volume: Object) -> None:
+    """Delete a PersistentVolume at once, but not its data. Idempotent."""
+    path = f"{VOLUMES}/{o.name(volume)}"
     with drain.unless_gone():
-        if volumes.host_of(api.get(path)) == volumes.host_of(wanted):
-            return
         # With this policy, no provisioner takes the deletion for a reason to remove the data.
         api.request("PATCH", path, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}}, drain.MERGE)
         api.request("DELETE", path)
         api.request("PATCH", path, {"metadata": {"finalizers": None}}, drain.MERGE)
+
+
+def _replace(api: Api, wanted: Object) -> None:
+    """Put a PersistentVolume in the place of the one with its name. Idempotent."""
+    with drain.unless_gone():
+        found = api.get(f"{VOLUMES}/{o.name(wanted)}")
+        if o.spec(found) == o.spec(wanted) and not o.is_terminating(found):
+            return
+        _delete(api, wanted)
     api.request("POST", VOLUMES, wanted)

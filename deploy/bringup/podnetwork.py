@@ -44,6 +44,13 @@ def drop_outdated(host: Path, network: Network) -> None:
         file.unlink()
 
 
+def drop_ours(host: Path) -> None:
+    """Delete the CNI configuration that `up` has written on a host that is down."""
+    file = host / configs.CNI_CONF.lstrip("/")
+    if file.is_file() and _is_ours(file):
+        file.unlink()
+
+
 def _is_ours(file: Path) -> bool:
     """Guides use the same file name, and the user's own network must stay."""
     return configs.CNI_LEASES.encode() in file.read_bytes()

@@ -13,10 +13,11 @@ from pathlib import Path
 
 from deploy.gateway import plan
 from deploy.hosts.start import write_files
+from deploy.inventory import hostfiles
 from deploy.topology import Registry, Topology, TopologyError
 
 CERTS_D = "/etc/containerd/certs.d"
-OURS = "# From the topology's `registries`, by `hardway up`.\n"
+OURS = hostfiles.REGISTRY_HEAD
 DEFAULT = "_default"  # the folder for all registries that have none
 
 

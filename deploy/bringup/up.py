@@ -15,11 +15,11 @@ from deploy.access.control import HostDown, Refused
 from deploy.access.goals import Goal, Missed, Reporter, pursue
 from deploy.addons import leftout
 from deploy.addons.folders import Folders
-from deploy.bringup import apiclients, applied, imagegoals, podnetwork, pressure, renewal, updates
+from deploy.bringup import apiclients, applied, imagegoals, podnetwork, pressure, removal, renewal, updates
 from deploy.bringup.crashloop import Watch
 from deploy.bringup.down import finish_shutdowns
+from deploy.bringup.formerworkers import FormerWorkers
 from deploy.bringup.goals import Goals, now
-from deploy.bringup.handover import Handover
 from deploy.bringup.plan import Plan
 from deploy.bringup.progress import Progress
 from deploy.bringup.start import Start, UpError
@@ -70,10 +70,12 @@ class BringUp:
         start = Start(self.plan, self.report, holds)
         self.refuse_changes(up)
         self.refuse_bare(up)
+        former = FormerWorkers(topology, state, self.report.step)
+        former.handover.drop_unfinished_copies()
         start.preflight(down)
         state.make()
-        handover, copies = Handover(topology, state, self.report.step), keys.copies(state)
-        handover.before_the_start(applied.load(state.root))
+        former.before_the_start(applied.load(state.root))
+        copies = keys.copies(state)
         on_accepted()
         changed = self.plan.make_certificates(self.report).changed
         with imagegoals.building(self.plan) as images:
@@ -84,14 +86,20 @@ class BringUp:
             updates.of_hosts(topology, self.plan.state, up)
             self._start_stopped_units(up)
             self._renew_certificates(up, goals)
-            controls = [*map(self.plan.control, topology.hosts), router.control(self.plan.state)]
-            watch = Watch(self.plan.state, controls, self.report.step)
             for copy in sorted(keys.copies(state) - copies):
                 self.report.step(f"a key on a host was replaced by the cluster's; the old one is in {copy}")
-            if not (missed := self.pursue(goals.all(), (watch.check, images.check))):
-                watch.settle()
-                handover.after_the_start(goals.api)
-            return missed
+            return self._finish(goals, former)
+
+    def _finish(self, goals: Goals, former: FormerWorkers) -> Sequence[Missed]:
+        """Wait for the hosts that have been started, and then do what needs the API."""
+        topology, state = self.plan.topology, self.plan.state
+        controls = [*map(self.plan.control, topology.hosts), router.control(state)]
+        watch = Watch(state, controls, self.report.step)
+        if not (missed := self.pursue(goals.all(), (watch.check, goals.images.check))):
+            watch.settle()
+            former.after_the_start(goals.api)
+            removal.reopen(topology, state, goals.api, self.report.step)
+        return missed
 
     def pursue(self, goals: Sequence[Goal], checks: Sequence[Callable[[], None]] = ()) -> Sequence[Missed]:
         """Pursue all goals, and return those that were missed.

@@ -7,7 +7,9 @@ them: `up` must be able to renew those. The encryption key is: without it, Secre
 from __future__ import annotations
 
 import hashlib
+import itertools
 import json
+import os
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,6 +19,7 @@ from deploy.plan.configs import HOST_ENV
 from deploy.systemd import services
 
 RECORD = "/etc/hardway/written.json"
+SET_ASIDE = "/etc/hardway/former-edits"
 FORMAT = 1
 ALWAYS_OURS = (".pem", ".kubeconfig", "/etc/hostname", HOST_ENV)
 Files = Mapping[str, tuple[bytes, int]]
@@ -24,6 +27,17 @@ Files = Mapping[str, tuple[bytes, int]]
 
 def _digest(content: bytes) -> str:
     return hashlib.sha256(content).hexdigest()
+
+
+def _may_be_ours(path: Path) -> bool:
+    is_service = path.name.endswith(".service")
+    return ".." not in path.parts and (not is_service or path.parent == Path(systemd.DIRECTORY))
+
+
+def refuse_way_out(root: Path, path: Path) -> None:
+    """Raise OSError if a link or a `..` leads the folder of `path` out of `root`, to the machine's files."""
+    if not Path(os.path.realpath(path.parent)).is_relative_to(os.path.realpath(root)):
+        raise OSError(f"{path.parent} leads out of {root}; make it a folder")
 
 
 @dataclass(frozen=True)
@@ -45,7 +59,9 @@ class Edits:
 
     def _read_record(self) -> dict[str, str] | None:
         try:
-            return dict(json.loads(self.place(RECORD).read_bytes())["files"])
+            files = dict(json.loads(self.place(RECORD).read_bytes())["files"])
+            # A restored record may come from anywhere, and `up` deletes the services that it names.
+            return {path: digest for path, digest in files.items() if _may_be_ours(Path(path))}
         except (OSError, ValueError, TypeError, KeyError):
             return None
 
@@ -97,6 +113,17 @@ class Edits:
         if "kubelet" in self.services() and self.place(services.KUBELET_DEFAULTS).is_file():
             found.append(services.KUBELET_DEFAULTS)
         return found
+
+    def set_aside(self, paths: Iterable[str]) -> None:
+        """Move edited files below SET_ASIDE, so that `up` writes its own again. Raises OSError."""
+        for path in paths:
+            first = self.place(SET_ASIDE + path)
+            numbered = (first.with_name(f"{first.name}.{number}") for number in itertools.count(2))
+            target = next(each for each in itertools.chain([first], numbered) if not os.path.lexists(each))
+            for each in (self.place(path), target):
+                refuse_way_out(self.root, each)
+            target.parent.mkdir(parents=True, exist_ok=True)
+            self.place(path).rename(target)
 
     def disabled(self) -> list[str]:
         """The planned units that someone has disabled."""

@@ -9,7 +9,7 @@ from pathlib import Path
 from apimachinery import atomicfile
 from deploy import systemd
 from deploy.hosts import keycopies
-from deploy.hosts.edits import Edits, Files
+from deploy.hosts.edits import Edits, Files, refuse_way_out
 from deploy.plan.state import State
 from deploy.plan.units import Unit
 from deploy.systemd import services
@@ -26,6 +26,7 @@ def write_file(root: Path, path: Path, content: bytes, mode: int) -> None:
             raise OSError(f"{folder} is a link with a full path; make it a relative one, or a folder")
         if folder.is_char_device():  # an overlay's note that the host has removed the folder
             folder.unlink()
+    refuse_way_out(root, path)
     with contextlib.suppress(FileNotFoundError):
         if path.is_file() and path.read_bytes() == content and path.stat().st_mode & 0o777 == mode:
             return

@@ -11,8 +11,10 @@ from apimachinery.objects import Object
 from deploy.inventory import places, volumes
 from deploy.inventory.places import Place
 from deploy.inventory.volumes import Volume
+from deploy.plan.folder import MARK, examine
 from deploy.plan.state import State
 from deploy.topology import ROUTER, Topology
+from deploy.topology.fields import HOST_NAME
 
 _PROVISIONED = places.folder_of(places.PROVISIONED)
 
@@ -83,5 +85,15 @@ def _is_provisioned(folder: PurePosixPath) -> bool:
 def former_workers(topology: Topology, state: State) -> list[str]:
     """The workers that the topology no longer has, and whose folder is still there."""
     present = {ROUTER, *(host.name for host in topology.hosts)}
-    folders = (path for path in state.root.glob("hosts/*") if path.name not in present and path.is_dir())
-    return sorted(path.name for path in folders if not any(path.glob("var-lib/*/member")))
+    folders = [path for path in state.root.glob("hosts/*") if path.name not in present and path.is_dir()]
+    folders = [path for path in folders if HOST_NAME.fullmatch(path.name) and not path.is_symlink()]
+    foreign = examine(state.root).foreign if folders and (state.root / MARK).exists() else ()
+    ours = (path for path in folders if f"hosts/{path.name}" not in foreign)
+    return sorted(path.name for path in ours if not _is_controller(state, path.name))
+
+
+def _is_controller(state: State, name: str) -> bool:
+    """A worker's hostPath may have the data of an etcd too, so the host's keys count first."""
+    pki = state.root / "pki" / name
+    is_worker = (pki / "kubelet-key.pem").exists() and not (pki / "etcd-peer-key.pem").exists()
+    return not is_worker and any(state.host(name).glob("var-lib/*/member"))

@@ -10,22 +10,64 @@ import itertools
 import os
 from pathlib import Path, PurePosixPath
 
+from deploy.hosts.edits import RECORD
 from deploy.inventory import places
 from deploy.inventory.folders import Inventory
+from deploy.inventory.hostfiles import PARTS, HostFiles, is_real_folder
 from deploy.plan import folder
 from deploy.plan.state import State
 
 KEPT = "kept"
 # The runtimes' copies of images take most of a host's space, and can be made anew.
 _IMAGES = ("var-lib/containerd", "var-lib/embedded")
-_DATA_PARTS = ("var-lib", "var-log", "root")
+_TOPS = {PurePosixPath(part) for part in places.PARTS.values()}
+# What a host has beside its file tree: the work folders of overlays, and the notes of our commands.
+_SCRATCH = ("etc-work", "root-work", "successor", "cordoned", "old-node.json")
 
 
 def new_place(state: State, name: str) -> Path:
     """A path in `kept/` that is still free. Raises OSError."""
     (state.root / KEPT).mkdir(mode=0o700, exist_ok=True)
+    return free_place(state.root / KEPT, name)
+
+
+def free_place(parent: Path, name: str) -> Path:
+    """A path in a folder that is still free: `name`, or that with a number."""
     names = itertools.chain([name], (f"{name}.{number}" for number in itertools.count(2)))
-    return next(path for path in (state.root / KEPT / each for each in names) if not os.path.lexists(path))
+    return next(path for path in (parent / each for each in names) if not os.path.lexists(path))
+
+
+def trim_worker(inventory: Inventory, name: str) -> Path:
+    """Remove what can be made again from the folder of a worker that is down. Returns that folder.
+
+    Raises NotOurs, OSError.
+    """
+    base = inventory.state.host(name)
+    paths = (volume.path for volume in inventory.volumes if volume.path and not volume.is_of_a_node)
+    whole = {places.folder_of(path) for path in (*paths, places.PROVISIONED)} - _TOPS
+    whole |= set(inventory.host_paths(name))
+    whole |= {PurePosixPath(each.name) for each in base.iterdir() if each.name not in (*PARTS, *_SCRATCH)}
+    written = set(HostFiles(inventory.topology, inventory.state, name).written(whole))
+    # Without the record, the next attempt would take the files that `up` wrote for the user's.
+    record = places.folder_of(RECORD)
+    for last in ({record}, set()):
+        ways = {parent for each in whole | last for parent in each.parents}
+        _remove_others(base, PurePosixPath(), written | ways, whole | last)
+    return base
+
+
+def _remove_others(
+    base: Path, top: PurePosixPath, kept: set[PurePosixPath], whole: set[PurePosixPath]
+) -> None:
+    """Remove all below `top` but the entries `kept` and the trees `whole`."""
+    for entry in list((base / top).iterdir()):
+        path = top / entry.name
+        if path in whole:
+            continue
+        if path not in kept:
+            folder.remove(entry)
+        elif is_real_folder(entry):
+            _remove_others(base, path, kept, whole)
 
 
 def keep_worker(inventory: Inventory, name: str) -> Path | None:
@@ -33,27 +75,16 @@ def keep_worker(inventory: Inventory, name: str) -> Path | None:
 
     Raises NotOurs, OSError.
     """
-    state, base = inventory.state, inventory.state.host(name)
-    if not base.exists():
-        return None
-    own = [path for path in base.iterdir() if path.name not in _DATA_PARTS]
-    own += [base / places.folder_of(path) for path in places.OF_THE_NODE]
-    own += [path for path in base.glob("var-log/*.log*") if path.is_file()]
-    paths = (volume.path for volume in inventory.volumes if volume.path and not volume.is_of_a_node)
-    used = [base / places.folder_of(PurePosixPath("/", path)) for path in paths]
-    for path in own:
-        if any(each.is_relative_to(path) for each in used):
-            continue  # such as a volume in /etc
-        if path.parent.resolve() == path.parent and path.parent.is_dir():  # a link would lead to the machine
-            folder.remove(path)
+    base = trim_worker(inventory, name)
     if not _has_files(base):
         folder.remove(base)
         return None
-    return base.rename(new_place(state, name))
+    return base.rename(new_place(inventory.state, name))
 
 
 def _has_files(top: Path) -> bool:
-    return any(files for _, _, files in os.walk(top))
+    """Unlike `os.walk`, it does not take a folder that cannot be read for an empty one."""
+    return any(not is_real_folder(entry) or _has_files(entry) for entry in top.iterdir())
 
 
 def drop_images(hosts: Path) -> None:

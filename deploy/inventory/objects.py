@@ -7,6 +7,7 @@ import json
 import tempfile
 from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
@@ -18,12 +19,41 @@ from deploy.plan.state import State
 from deploy.topology import Topology
 from pki.ca import PKIError
 
+NODES, NAMESPACES = "/registry/minions/", "/registry/namespaces/"
+CLAIMS, STORAGE_CLASSES = "/registry/persistentvolumeclaims/", "/registry/storageclasses/"
+CSI_NODES, BUDGETS = "/registry/csinodes/", "/registry/poddisruptionbudgets/"
+DEVICE_CLASSES = "/registry/deviceclasses/"
+RESOURCE_SLICES, RESOURCE_CLAIMS = "/registry/resourceslices/", "/registry/resourceclaims/"
+# The objects that decide where a pod may run, and when it may leave.
+FOR_PLACEMENT = {
+    **COLLECTIONS,
+    NODES: "/api/v1/nodes",
+    NAMESPACES: "/api/v1/namespaces",
+    CLAIMS: "/api/v1/persistentvolumeclaims",
+    STORAGE_CLASSES: "/apis/storage.k8s.io/v1/storageclasses",
+    CSI_NODES: "/apis/storage.k8s.io/v1/csinodes",
+    BUDGETS: "/apis/policy/v1/poddisruptionbudgets",
+    DEVICE_CLASSES: "/apis/resource.k8s.io/v1/deviceclasses",
+    RESOURCE_SLICES: "/apis/resource.k8s.io/v1/resourceslices",
+    RESOURCE_CLAIMS: "/apis/resource.k8s.io/v1/resourceclaims",
+}
 
-def from_api(api: Api) -> dict[str, Object]:
+
+def below(stored: Mapping[str, Object], prefix: str) -> list[Any]:
+    """The objects of one kind."""
+    return [each for key, each in stored.items() if key.startswith(prefix)]
+
+
+def from_api(api: Api, collections: Mapping[str, str] = COLLECTIONS) -> dict[str, Object]:
     """The objects by their keys in etcd. Raises Unreachable, APIError."""
-    return {
-        prefix + o.key(each): each for prefix, path in COLLECTIONS.items() for each in api.get(path)["items"]
-    }
+    found = {}
+    for prefix, path in collections.items():
+        try:
+            found |= {prefix + o.key(each): each for each in api.get(path)["items"]}
+        except APIError as error:
+            if error.code != 404:  # an older version, or a flag, leaves some groups out
+                raise
+    return found
 
 
 def decoded(
@@ -38,27 +68,33 @@ def decoded(
     return found
 
 
-def from_members(topology: Topology, state: State) -> dict[str, Object]:
+def from_members(
+    topology: Topology, state: State, collections: Mapping[str, str] = COLLECTIONS
+) -> dict[str, Object]:
     """The objects in the database of the first member that has one. After a crash, its log is ahead of it."""
     from etcdlite.mvcc.errors import DatabaseDamaged
     from etcdlite.tools import offline
 
-    prefixes = tuple(prefix.encode() for prefix in COLLECTIONS)
+    prefixes = tuple(prefix.encode() for prefix in collections)
     for host in topology.by_role("controller"):
         with contextlib.suppress(DatabaseDamaged, OSError), tempfile.TemporaryDirectory() as scratch:
             values = offline.member_values(keys.etcd_folder(topology, state, host), prefixes, Path(scratch))
             configuration = next(iter(keys.encryption_files(topology, state, host)), None)
             keyring = keys.Keyring(configuration.read_bytes() if configuration else b"")
-            return decoded({key.decode(): value for key, value in values.items()}, keyring)
+            return decoded(
+                {key.decode(): value for key, value in values.items()}, keyring, tuple(collections)
+            )
     return {}
 
 
-def current(topology: Topology, state: State) -> dict[str, Object]:
+def current(
+    topology: Topology, state: State, collections: Mapping[str, str] = COLLECTIONS
+) -> dict[str, Object]:
     """The objects of a local cluster, whether it runs or not."""
     if state.router_netns.exists():  # otherwise, another cluster may have the API's address
         with (
             contextlib.suppress(Unreachable, APIError, PKIError, OSError),
             contextlib.closing(Api.from_kubeconfig(state.kubeconfig)) as api,
         ):
-            return from_api(api)
-    return from_members(topology, state)
+            return from_api(api, collections)
+    return from_members(topology, state, collections)

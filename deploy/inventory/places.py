@@ -32,12 +32,14 @@ class Place:
     folder: PurePosixPath | None = None
     reason: str = ""
     is_in_memory: bool = False
+    is_shared: bool = False
 
 
 def folder_of(path: str | PurePosixPath) -> PurePosixPath:
     """The place for a host's writes to a path without links, relative to the host's folder."""
-    top = next(top for top in PARTS if PurePosixPath(path).is_relative_to(top))
-    return PARTS[top] / PurePosixPath(path).relative_to(top)
+    plain = PurePosixPath(os.path.normpath("/" + str(path).lstrip("/")))  # `..` ends at the host's root
+    top = next(top for top in PARTS if plain.is_relative_to(top))
+    return PARTS[top] / plain.relative_to(top)
 
 
 def path_of(folder: PurePosixPath) -> PurePosixPath:
@@ -63,7 +65,7 @@ def find(topology: Topology, state: State, host: str, given: str) -> Place:
     path = _resolved(state.host(host), PurePosixPath("/", given))
     for share in topology.shares:
         if path.is_relative_to(share.at) and (host in share.hosts or not share.hosts):
-            return Place(reason=f"which is the machine's folder {share.folder}")
+            return Place(reason=f"which is the machine's folder {share.folder}", is_shared=True)
     if is_below(Path(path), IN_MEMORY):
         return Place(reason="which a host keeps only in memory", is_in_memory=True)
     has_a_part = any(PurePosixPath(top).is_relative_to(path) for top in PARTS)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import copy
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from pathlib import PurePosixPath
 from typing import Any
 
 from apimachinery import objects as o
@@ -46,6 +47,11 @@ class Volume:
     """True for a hostPath of a node's agent, or one that pods only read. Its absence is no loss."""
 
     @property
+    def claim(self) -> str:
+        """The claim of its PersistentVolume as `namespace/name`, if it has one."""
+        return _claim_of(self.persistent or {})
+
+    @property
     def is_provisioned(self) -> bool:
         """True for a volume of the default class."""
         return self.persistent is not None and is_provisioned(self.persistent)
@@ -67,17 +73,24 @@ def host_of(volume: Object) -> str:
     return ""
 
 
-def moved(volume: Object, host: str) -> Object:
-    """The PersistentVolume, tied to another host."""
+def moved(volume: Object, host: str, path: str = "") -> Object:
+    """The PersistentVolume, tied to another host. With `path`, it has another folder there."""
     changed = copy.deepcopy(volume)
     changed["spec"]["nodeAffinity"] = localpath.affinity(host)
+    if path:
+        (changed["spec"].get("local") or changed["spec"]["hostPath"])["path"] = path
     return changed
+
+
+def _claim_of(volume: Object) -> str:
+    claim = o.spec(volume).get("claimRef")
+    return f"{claim.get('namespace')}/{claim.get('name')}" if claim else ""
 
 
 def title_of(volume: Object) -> str:
     """The name of a PersistentVolume for the user, who knows it by its claim."""
-    claim = o.spec(volume).get("claimRef")
-    return f"claim {claim.get('namespace')}/{claim.get('name')}" if claim else f"volume {o.name(volume)}"
+    claim = _claim_of(volume)
+    return f"claim {claim}" if claim else f"volume {o.name(volume)}"
 
 
 def find(stored: Mapping[str, Object]) -> list[Volume]:
@@ -131,6 +144,63 @@ def claims_of(pod: Object) -> set[str]:
         elif volume.get("ephemeral"):
             names.add(f"{o.name(pod)}-{volume['name']}")
     return {f"{namespace}/{name}" for name in names}
+
+
+def is_about_to_go(volume: Object, pods: Iterable[Object]) -> bool:
+    """True if a PersistentVolume is being deleted, or will be with the pod whose ephemeral volume it is."""
+    is_released = o.status(volume).get("phase") == "Released"
+    is_reclaimed = is_released and o.spec(volume).get("persistentVolumeReclaimPolicy") == "Delete"
+    ephemeral = (
+        f"{o.key(pod)}-{each['name']}"
+        for pod in pods
+        for each in o.spec(pod).get("volumes") or ()
+        if each.get("ephemeral")
+    )
+    return o.is_terminating(volume) or is_reclaimed or _claim_of(volume) in ephemeral
+
+
+def overlap(one: str, other: str) -> bool:
+    """True if two paths of a host are the same, or one lies in the other."""
+    first, second = PurePosixPath("/", one), PurePosixPath("/", other)
+    return first.is_relative_to(second) or second.is_relative_to(first)
+
+
+def mounts(pod: Object, path: str) -> bool:
+    """True if a hostPath of the pod has files of this path. An agent that sees a folder above it has none."""
+    for each in _host_paths(STORED_PODS, pod):
+        is_inside = PurePosixPath("/", each.path).is_relative_to(path)
+        is_above = overlap(each.path, path) and not overlap(each.path, SETTINGS.directory)
+        if is_inside or (is_above and not each.is_of_a_node):
+            return True
+    return False
+
+
+def uses(pod: Object, volume: Volume) -> bool:
+    """True if a pod has a volume's files while it runs on that volume's host."""
+    return volume.claim in claims_of(pod) or mounts(pod, volume.path)
+
+
+def future_users(stored: Mapping[str, Object], volume: Volume) -> Iterator[Object]:
+    """The pods that workloads would make for a volume, such as a StatefulSet that is scaled to zero."""
+    ordinal = volume.claim.rpartition("-")[2]
+    for key, workload in stored.items():
+        spec = o.spec(workload)
+        template = spec.get("template") or o.dig(spec, "jobTemplate", "spec", "template")
+        if not template or key.startswith(STORED_DAEMON_SETS):
+            continue
+        own = [o.name(each) for each in spec.get("volumeClaimTemplates") or ()]
+        name = f"{o.name(workload)}-{ordinal}" if own else o.name(workload)
+        claims = [{"name": each, "persistentVolumeClaim": {"claimName": f"{each}-{name}"}} for each in own]
+        metadata = {
+            "name": name,
+            "uid": name,
+            "namespace": o.namespace(workload),
+            "labels": o.labels(template),
+        }
+        all_volumes = [*(o.spec(template).get("volumes") or ()), *claims]
+        pod = {"metadata": metadata, "spec": o.spec(template) | {"volumes": all_volumes, "nodeName": ""}}
+        if volume.claim in claims_of(pod):
+            yield pod
 
 
 def some(names: Collection[str]) -> str:

@@ -45,7 +45,7 @@ class Reboot:
         drain.Drain(self.api, self.host.name, self.timeout, self.report.step).run()
         missed = self._restart() or self._await("node Ready", partial(self._node_lacking, _now()))
         if not missed and not closed:
-            self.api.request("PATCH", node, {"spec": {"unschedulable": None}}, drain.MERGE)
+            drain.uncordon(self.api, self.host.name)
         return missed
 
     def _restart(self) -> Sequence[Missed]:

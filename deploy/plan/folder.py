@@ -23,7 +23,8 @@ MARK = "hardway-state.json"
 FORMAT = 1
 RECOVERED = "hardway-recovered.yaml"  # see deploy/bringup/applied.py
 SAVING = "saving"  # the scratch folder of `hardway backup`
-HANDOVER = "handover.json"  # see deploy/bringup/handover.py
+HANDOVER = "handover.json"  # see deploy/bringup/journal.py
+RESTORED = "restored.json"  # see deploy/bringup/recovery.py
 # Every name that a cluster makes directly in its folder. `clean` removes these and no others.
 OWN = frozenset(
     {
@@ -40,6 +41,7 @@ OWN = frozenset(
         "kept",
         "lock",
         "pki",
+        RESTORED,
         "restoring",
         "rootless.lock",
         SAVING,

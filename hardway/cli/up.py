@@ -22,21 +22,23 @@ from deploy.bringup import (
     diagnostics,
     down,
     drain,
-    handover,
     pressure,
+    recovery,
     settlement,
     updates,
 )
 from deploy.bringup.checkresult import render
 from deploy.bringup.crashloop import CannotStart
+from deploy.bringup.formerworkers import FormerWorkers
 from deploy.bringup.plan import Plan
+from deploy.bringup.removal import Removal
 from deploy.bringup.start import UpError
 from deploy.bringup.up import DEFAULT_TIMEOUT, BringUp, default_timeout
 from deploy.gateway import urls
 from deploy.hosts import files
 from deploy.images import stored
 from deploy.images.nodes import Catch
-from deploy.inventory import kept, objects
+from deploy.inventory import objects
 from deploy.inventory.folders import Inventory, former_workers
 from deploy.machines import roster
 from deploy.machines.remote import Machine
@@ -47,12 +49,14 @@ from deploy.system import packages, searchpath, statedir, terminal
 from deploy.topology.fields import IP_FAMILIES
 from deploy.topology.origin import APPLIED
 from hardway.chaos import commands as chaos
+from hardway.cli import workloads
 from hardway.cli.context import Context, use_draft
 from hardway.develop import schema
 from hardway.labs import command as labs
 from hardway.labs import ownstate
 
 WAYS_ON = "`hardway status` shows what runs. `hardway up` goes on from here, and `hardway down` stops it."
+READY_AGAIN = "each workload that was ready is ready again"
 MEMBER_LIST = (
     "etcdctl --cacert=/etc/etcd/ca.pem --cert=/etc/etcd/peer.pem --key=/etc/etcd/peer-key.pem member list"
 )
@@ -117,6 +121,7 @@ def _bring_up(context: Context) -> int:
         )
         print(_advice(context))
         return 1
+    _observe_restored(context, report, timeout)
     _print_how_to_use(
         context,
         report,
@@ -125,6 +130,18 @@ def _bring_up(context: Context) -> int:
         _curl(context),
     )
     return 0
+
+
+def _observe_restored(context: Context, report: Reporter, timeout: float) -> None:
+    """After a restore, wait for the workloads that were ready in the backup, and name those that are not."""
+    if (expected := recovery.after_restore(context.state)) is None:
+        return
+    report.step(f"waiting up to {timeout:g} s for the workloads of the backup")
+    with contextlib.closing(Api.from_kubeconfig(context.admin_kubeconfig)) as api:
+        expected.wait(api, timeout)
+        if workloads.report(api, expected, report.step):
+            report.step(READY_AGAIN)
+    recovery.forget_restore(context.state)
 
 
 def _this_command(context: Context) -> str:
@@ -208,6 +225,7 @@ def up_on_machines(context: Context) -> int:
     if missed:
         report.missed(missed)
         return 1
+    _observe_restored(context, report, timeout)
     _print_how_to_use(context, report)
     return 0
 
@@ -232,7 +250,10 @@ def worker_options(parser: argparse.ArgumentParser) -> None:
     remove.add_argument("worker", help="such as worker-2")
     for action in (add, remove):
         action.add_argument(
-            "--timeout", type=float, default=DEFAULT_TIMEOUT, help="seconds to wait (default: %(default)g)"
+            "--timeout",
+            type=float,
+            default=DEFAULT_TIMEOUT,
+            help="seconds for each wait (default: %(default)g)",
         )
 
 
@@ -255,36 +276,38 @@ def worker(context: Context) -> int:
     topology.parse(document)  # if a host port or a share names the worker, refuse before the drain
     with context.lock():
         api = Api.from_kubeconfig(context.admin_kubeconfig)
-        _take_out(context, api, name, report)
-        changed = _resized(context, document)
-        applied.remove_host(root, name)
-        updates.of_hosts(changed.topology, context.state, changed.topology.hosts)
-        _hand_over(changed, api, name, report)
+        running = [
+            host for host in context.topology.hosts if host.name == name and context.control(host).is_up()
+        ]
+        with _emptied(context, api, name, report, is_up=bool(running)):
+            down.stop_pods(context.state, context.topology, running, None, report.step)  # those of DaemonSets
+            drain.stop_host(context.state, name)
+            changed = _resized(context, document)
+            applied.remove_host(root, name)
+            updates.of_hosts(changed.topology, context.state, changed.topology.hosts)
+            context.state.host(name).mkdir(exist_ok=True)  # one that never started may still have a Node
+            FormerWorkers(changed.topology, context.state, report.step).after_the_start(api)
     report.step(f"{name} has stopped")
     return 0
 
 
-def _take_out(context: Context, api: Api, name: str, report: Reporter) -> None:
-    """Drain a worker if it is up, and stop it."""
-    api.get("/api/v1/nodes")  # without the API, nothing may change
-    running = [host for host in context.topology.hosts if host.name == name and context.control(host).is_up()]
-    if running:
-        drain.Drain(api, name, context.arguments.timeout, report.step).run()
-        down.stop_pods(context.state, context.topology, running, None, report.step)  # those of DaemonSets
-    drain.stop_host(context.state, name)
-
-
-def _hand_over(context: Context, api: Api, name: str, report: Reporter) -> None:
-    """Give a former worker's volumes to another, and keep the rest of its data aside."""
-    drain.forget_with_pods(api, name)
-    handover.Handover(context.topology, context.state, report.step).run(api)
-    inventory = Inventory.of(context.topology, context.state, objects.from_api(api))
-    left = handover.left_behind(inventory, name)
-    if place := kept.keep_worker(inventory, name):
-        for title, part in left:
-            report.step(f"warning: {title}: no other worker has its data of {name}. It is in {place / part}")
-        if not left:
-            report.step(f"the files that were written on {name} are in {place}")
+@contextlib.contextmanager
+def _emptied(context: Context, api: Api, name: str, report: Reporter, *, is_up: bool) -> Iterator[None]:
+    """Print the plan for a worker and drain it. After the block, which removes it, observe the workloads."""
+    timeout = context.arguments.timeout
+    removal = Removal(FormerWorkers(context.topology, context.state, report.step), api, name, timeout)
+    if lines := list(removal.describe()):
+        print(f"The plan for {name}:", *lines, sep="\n  ", flush=True)
+    try:
+        if is_up:
+            removal.run()
+    except drain.DrainError:
+        workloads.report(api, removal.before, report.step)
+        raise
+    yield
+    removal.planned.wait(api, timeout)
+    if workloads.report(api, removal.before, report.step):
+        report.step(READY_AGAIN)
 
 
 def _resized(context: Context, document: sizes.Document) -> Context:
@@ -304,11 +327,11 @@ def worker_on_machines(context: Context) -> int:
         raise ValueError(f"{host.name} is no worker")
     with context.lock():
         Remote(host).run("true")  # a kubelet that stays would register again at its next start
-        drain.Drain(api, host.name, context.arguments.timeout, report.step).run()
-        found = objects.from_api(api)
-        ask(host, "remove")
-        drain.forget(api, host.name)
-        applied.remove_host(context.state.root, host.name)
+        with _emptied(context, api, host.name, report, is_up=True):
+            found = objects.from_api(api)
+            ask(host, "remove")
+            drain.forget(api, host.name)
+            applied.remove_host(context.state.root, host.name)
     for volume in Inventory.of(context.topology, context.state, found).volumes:
         if volume.path and volume.host == host.name:
             report.step(f"warning: {volume.title}: its data stays in {volume.path} on {host.name}")

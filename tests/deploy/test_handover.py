@@ -1,119 +1,207 @@
-"""The volumes of a former worker get to another, even if the command is killed at any request."""
+"""The volumes of a former worker get to another, whichever request or file operation fails."""
 
 from __future__ import annotations
 
 import contextlib
-import copy
 import itertools
+import json
+import shutil
+from functools import partial
 from pathlib import Path
-from typing import Any, cast
 
 import pytest
 
-from apimachinery.objects import Object
 from deploy import topology
-from deploy.access.api import Api, APIError, Unreachable
-from deploy.bringup import clusters, handover
-from deploy.bringup.handover import VOLUMES, Handover
+from deploy.access.api import Unreachable
+from deploy.bringup import clusters, formerworkers, handover, journal
+from deploy.bringup.formerworkers import FormerWorkers
 from deploy.inventory import objects, volumes
-from deploy.plan import sizes
-from deploy.plan.state import State
+from deploy.topology import Topology
+from tests.deploy import filefaults
 from tests.deploy.backup.objects import by_hand, volume
+from tests.deploy.filefaults import Fault, Killed
+from tests.deploy.workers import AFTER, BEFORE, Cluster, node, pod
 
-BEFORE = topology.load(clusters.DEFAULT)
-AFTER = topology.parse(sizes.without_worker(clusters.read(clusters.DEFAULT), "worker-0"))
-FOLDERS = ("var-lib/local-path/pvc-a", "root/mnt/tied", "root/mnt/loose")
-
-
-class Cluster:
-    """An API with PersistentVolumes that have finalizers. It stops responding after `writes` writes."""
-
-    def __init__(self, writes: int = -1) -> None:
-        found = (
-            volume("pvc-a", "worker-0"),
-            by_hand("tied", "/mnt/tied", "worker-0"),
-            by_hand("loose", "/mnt/loose"),
-        )
-        self.volumes = {each["metadata"]["name"]: each for each in found}
-        self.writes = writes
-
-    def get(self, path: str) -> Any:
-        if path == "/api/v1/nodes":
-            return {"items": [{"metadata": {"name": "worker-1"}, "spec": {"unschedulable": True}}]}
-        if not path.startswith(f"{VOLUMES}/"):
-            return {"items": copy.deepcopy(list(self.volumes.values())) if path == VOLUMES else []}
-        if Path(path).name not in self.volumes:
-            raise APIError(404, "not found")
-        return self.volumes[Path(path).name]
-
-    def request(self, method: str, path: str, body: Any = None, kind: str = "") -> None:
-        self.writes -= 1
-        if self.writes == -1:
-            raise Unreachable("killed")
-        if method == "POST":
-            assert self.volumes.setdefault(body["metadata"]["name"], body) is body
-        elif path.startswith(VOLUMES):
-            self._change(self.get(path), method, body)
-
-    def _change(self, found: Object, method: str, body: Any) -> None:
-        if method == "DELETE":
-            assert found["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
-            found["metadata"]["deletionTimestamp"] = "now"
-        elif "spec" in body:
-            found["spec"] |= body["spec"]
-        else:
-            del self.volumes[found["metadata"]["name"]]
+PROVISIONED, TIED = volume("pvc-a", "worker-0"), by_hand("tied", "/mnt/tied", "worker-0")
+MOVED = {"pvc-a": "worker-2", "tied": "worker-2"}
 
 
-def state_with_data(root: Path) -> State:
-    state = State("lab", root)
-    for folder in FOLDERS:
-        (state.host("worker-0") / folder).mkdir(parents=True)
-    return state
+def stopped(root: Path) -> Cluster:
+    """worker-0 is down. It has a database that fits only on worker-2, and a file of a deleted pod."""
+    database = pod("db-0", "pvc-a", "tied", nodeSelector={"disk": "fast"})
+    cluster = Cluster(root, PROVISIONED, TIED, pods=[database], nodes=[node("worker-2", disk="fast")])
+    cluster.up -= {"worker-0"}
+    (cluster.state.host("worker-0") / "root/mnt/orphan").write_text("orphan")
+    return cluster
+
+
+def up(cluster: Cluster, now: Topology = AFTER) -> None:
+    former = FormerWorkers(now, cluster.state, cluster.said.append)
+    former.before_the_start(BEFORE)
+    former.after_the_start(cluster.api)
+
+
+def contents(cluster: Cluster) -> list[str]:
+    return sorted(path.read_text() for name in ("rows", "orphan") for path in cluster.state.root.rglob(name))
+
+
+def die_with(fault: Fault) -> None:
+    if fault.is_dead:
+        raise Killed
+
+
+@pytest.fixture(autouse=True)
+def _without_the_machine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """The real `sync` would wait for the writes of all other tests. No host runs here."""
+    monkeypatch.setattr("deploy.plan.state.running_from", lambda root: None)
+    (tmp_path / "sync").symlink_to(str(shutil.which("true")))
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
 
 
 def test_a_handover_goes_on_after_any_request(tmp_path: Path) -> None:
+    def fail_after(cluster: Cluster, writes: int) -> None:
+        if len(cluster.writes) == writes:
+            raise Unreachable("killed")
+
     for writes in itertools.count():
-        state, cluster, said = state_with_data(tmp_path / str(writes)), Cluster(writes), list[str]()
+        cluster = stopped(tmp_path / str(writes))
+        cluster.before_a_write = partial(fail_after, cluster, writes)
         with contextlib.suppress(Unreachable):
-            Handover(AFTER, state, said.append).run(cast(Api, cluster))
-        was_killed, cluster.writes = handover.is_unfinished(state), -1
-        Handover(AFTER, state, said.append).after_the_start(cast(Api, cluster))
+            up(cluster)
+        was_killed, cluster.before_a_write = len(cluster.writes) == writes, lambda: None
+        up(cluster)
+        assert cluster.hosts() == MOVED
         assert cluster.volumes["pvc-a"]["spec"] == volume("pvc-a", "worker-2")["spec"]
-        assert volumes.host_of(cluster.volumes["tied"]) == "worker-2"
-        assert [(state.host("worker-2") / folder).exists() for folder in FOLDERS] == [True, True, False]
-        assert said[-1].endswith(
-            f"of-loose: its data of worker-0 stays in {state.host('worker-0') / FOLDERS[2]}"
-        )
+        assert cluster.said[-1].endswith(f"written on worker-0 are in {cluster.state.root}/kept/worker-0")
         if not was_killed:
             assert writes > 8
             break
 
 
-def test_the_folder_of_another_volume_is_not_overwritten(tmp_path: Path) -> None:
-    state, cluster, said = state_with_data(tmp_path), Cluster(), list[str]()
-    (state.host("worker-2") / "root/mnt/tied").mkdir(parents=True)
-    Handover(AFTER, state, said.append).after_the_start(cast(Api, cluster))
-    assert volumes.host_of(cluster.volumes["tied"]) == "worker-0"
-    assert any("of-tied: its data of worker-0 stays in" in line for line in said)
+@pytest.mark.parametrize("turn", filefaults.ROUNDS)
+def test_a_handover_goes_on_after_any_file_operation(tmp_path: Path, turn: filefaults.Round) -> None:
+    for number, fault in enumerate(filefaults.in_turn(turn)):
+        cluster = stopped(tmp_path / str(number))
+        cluster.before_a_write = partial(die_with, fault)
+        with fault.in_force(OSError):
+            up(cluster)
+        whole = {"orphan", "pvc-a", "tied"}
+        assert whole <= set(contents(cluster)), fault.site
+        assert fault.is_dead or whole == set(contents(cluster)), "half a copy stays"
+        cluster.before_a_write = lambda: None
+        up(cluster)
+        assert cluster.hosts() == MOVED and contents(cluster) == sorted(whole), fault.site
+        assert cluster.pods["db-0"]["spec"]["nodeName"] == "worker-2"
+        assert sorted(path.name for path in cluster.state.root.iterdir()) == ["hosts", "kept"]
 
 
-def test_a_volume_inside_another_does_not_keep_that_one_from_moving(tmp_path: Path) -> None:
-    state, cluster = state_with_data(tmp_path), Cluster()
-    cluster.volumes = {"inner": by_hand("inner", "/mnt/tied/inner", "worker-0"), **cluster.volumes}
-    for name in ("inner", "outer"):
-        (state.host("worker-0") / "root/mnt/tied" / name).mkdir()
-    Handover(AFTER, state, lambda line: None).run(cast(Api, cluster))
-    assert sorted(path.name for path in state.host("worker-2").glob("root/mnt/tied/*")) == ["inner", "outer"]
+def killed_at(cluster: Cluster, owner: object, name: str) -> None:
+    """Run `up` until it calls this function."""
+
+    def die(*arguments: object) -> None:
+        patch.setattr(handover.Handover, "finish", lambda *_: None)
+        raise Killed
+
+    with pytest.MonkeyPatch.context() as patch, pytest.raises(Killed):
+        patch.setattr(owner, name, die)
+        up(cluster)
 
 
-def test_a_renamed_worker_gets_all_its_volumes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_worker_that_comes_back_during_a_copy_keeps_its_volumes(tmp_path: Path) -> None:
+    cluster = stopped(tmp_path)
+    killed_at(cluster, handover, "_copy")
+    assert not cluster.volumes and formerworkers.is_unfinished(cluster.state), "no pod can start with them"
+    up(cluster, BEFORE)
+    assert cluster.hosts() == dict.fromkeys(MOVED, "worker-0")
+    assert cluster.volumes["pvc-a"]["spec"] == PROVISIONED["spec"]
+
+
+def test_a_copy_that_was_removed_by_hand_is_made_again(tmp_path: Path) -> None:
+    cluster = stopped(tmp_path)
+    killed_at(cluster, handover.Handover, "_put_in_place")
+    shutil.rmtree(cluster.state.host("worker-2") / "root/mnt/.tied.handover")
+    up(cluster)
+    assert cluster.hosts() == MOVED
+
+
+def test_a_journal_of_format_1_is_finished(tmp_path: Path) -> None:
+    cluster = stopped(tmp_path)
+    source, target = map(cluster.state.host, ("worker-0", "worker-2"))
+    (source / "var-lib").rename(target / "var-lib")
+    (target / "root/mnt/.tied.handover/half").mkdir(parents=True)
+    del cluster.volumes["pvc-a"]
+    moves = [
+        {
+            "source": "worker-0",
+            "target": "worker-2",
+            "folder": folder,
+            "volume": volumes.moved(each, "worker-2"),
+        }
+        for folder, each in (("var-lib/local-path/pvc-a", PROVISIONED), ("root/mnt/tied", TIED))
+    ]
+    (tmp_path / "handover.json").write_text(json.dumps({"format": 1, "moves": moves}))
+    up(cluster)
+    assert cluster.hosts() == MOVED and not journal.exists(cluster.state) and not any(target.rglob("half"))
+
+
+def test_an_empty_folder_is_no_obstacle_and_another_is_not_overwritten(tmp_path: Path) -> None:
+    for name, path in (("root/mnt/tied", "/mnt/tied"), ("root/mnt/tied/theirs", "/mnt/tied-worker-0")):
+        cluster = stopped(tmp_path / Path(name).name)
+        (cluster.state.host("worker-2") / name).mkdir(parents=True)
+        up(cluster)
+        assert cluster.hosts() == MOVED and cluster.volumes["tied"]["spec"]["hostPath"]["path"] == path
+        assert (cluster.state.host("worker-2") / name).exists()
+
+
+def test_two_volumes_never_get_the_same_folder(tmp_path: Path) -> None:
+    cluster = stopped(tmp_path)
+    cluster.volumes["spare"] = by_hand("spare", "/mnt/tied", "worker-2")
+    up(cluster)
+    assert cluster.rows("tied").read_text() == "tied" and not cluster.rows("spare").exists()
+
+
+def test_a_volume_inside_another_moves_with_it(tmp_path: Path) -> None:
+    cluster = Cluster(tmp_path, by_hand("inner", "/mnt/tied/inner", "worker-0"), TIED)
+    up(cluster)
+    assert cluster.hosts() == {"inner": "worker-1", "tied": "worker-1"}
+
+
+def test_a_volume_waits_until_a_worker_fits(tmp_path: Path) -> None:
+    cluster = stopped(tmp_path)
+    cluster.nodes["worker-2"] = node("worker-2")
+    (cluster.state.host("worker-0") / "var-lib/containerd").mkdir()
+    up(cluster)
+    assert cluster.hosts() == dict.fromkeys(MOVED, "worker-0")
+    assert "no worker fits (worker-1: node(s) didn't match Pod's node affinity" in cluster.said[0]
+    assert not any(tmp_path.rglob("containerd"))
+    cluster.nodes["worker-2"] = node("worker-2", disk="fast")
+    up(cluster)
+    assert cluster.hosts() == MOVED
+
+
+@pytest.mark.parametrize("turn", filefaults.ROUNDS)
+def test_a_renamed_worker_keeps_its_folder_and_its_labels(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, turn: filefaults.Round
+) -> None:
     document = clusters.read(clusters.DEFAULT)
     next(host for host in document["hosts"] if host["name"] == "worker-0")["name"] = "renamed"
-    state, api = state_with_data(tmp_path), cast(Api, Cluster())
-    monkeypatch.setattr(objects, "from_members", lambda *_: objects.from_api(api))
-    work = Handover(topology.parse(document), state, lambda line: None)
-    work.before_the_start(BEFORE)
-    assert (state.host("renamed") / "root/mnt/loose").exists(), "a pod must not find it empty"
-    work.after_the_start(api)
-    assert all((state.host("renamed") / folder).exists() for folder in FOLDERS)
+    now, taint = topology.parse(document), {"key": "databases", "effect": "NoSchedule"}
+    monkeypatch.setattr(objects, "from_members", lambda *_: {objects.NODES + "worker-0": old})
+    old = node("worker-0", disk="fast")
+    old["spec"]["taints"] = [taint, {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}]
+    for number, fault in enumerate(filefaults.in_turn(turn)):
+        cluster = stopped(tmp_path / str(number))
+        del cluster.nodes["worker-0"]  # as the cloud controller does
+        cluster.nodes["renamed"], cluster.before_a_write = node("renamed"), partial(die_with, fault)
+        with fault.in_force(OSError):
+            up(cluster, now)
+        cluster.before_a_write = lambda: None
+        up(cluster, now)
+        assert cluster.hosts() == dict.fromkeys(MOVED, "renamed"), fault.site
+        assert (cluster.state.host("renamed") / "root/mnt/orphan").exists()
+        assert (
+            cluster.nodes["renamed"]["metadata"]["labels"]
+            == node("renamed", disk="fast")["metadata"]["labels"]
+        )
+        assert cluster.nodes["renamed"]["spec"] == {"taints": [taint]}
+        assert not formerworkers.is_unfinished(cluster.state) and not cluster.state.host("worker-0").exists()

@@ -14,6 +14,7 @@ from deploy.hosts import files, keycopies
 from deploy.inventory import kept, keys, places, volumes
 from deploy.inventory.folders import Inventory
 from deploy.plan.state import State
+from deploy.plan.units import units_for
 from deploy.topology.model import Share
 from tests.deploy.backup.objects import by_hand, volume
 
@@ -100,10 +101,20 @@ def test_each_volume_is_in_a_folder_or_is_named(state: State) -> None:
 
 
 def test_a_removed_worker_loses_only_the_files_of_its_node(state: State) -> None:
-    own = ("var-lib/containerd/a", "var-lib/kubelet/a", "var-log/kubelet.log", "etc/hosts", "systemd/a")
-    data = ("root/mnt/of-a-deleted-pod/a", "var-lib/etcd/member/a", "var-lib/local-path/pvc-orphan/a")
+    own = ("var-lib/containerd/a", "var-lib/kubelet/a", "var-log/kubelet.log", "etc/hostname", "etc-work/a")
+    data = (
+        "etc/of-the-user/a",
+        "root/mnt/of-a-deleted-pod/a",
+        "var-lib/etcd/member/a",
+        "var-lib/local-path/pvc-orphan/a",
+    )
     touch(state.host("worker-0"), *own, *data)
     touch(state.host("worker-1"), *own)
+    files.prepare(
+        state.host("worker-1"),
+        {"/etc/hosts": (b"ours", 0o644)},
+        units_for(TOPOLOGY, TOPOLOGY.nodes[1], cgroup_root="/"),
+    )
     place = kept.keep_worker(inventory_of(state), "worker-0")
     assert place == state.root / "kept/worker-0"
     assert sorted(str(path.relative_to(place)) for path in place.rglob("a")) == list(data)

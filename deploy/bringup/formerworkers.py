@@ -1,0 +1,143 @@
+"""Deals with the folders of workers that the topology no longer has.
+
+Their volumes go to other workers, and the rest of their data to `kept/`. A volume that fits on no worker
+stays in the former worker's folder, so each later `up` tries again.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+
+from apimachinery import atomicfile
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from deploy.access.api import Api
+from deploy.access.control import Control
+from deploy.bringup import drain, journal, renaming
+from deploy.bringup.handover import VOLUMES, Handover
+from deploy.bringup.moveplan import Group, Planner
+from deploy.inventory import kept, objects, places
+from deploy.inventory.folders import Inventory, former_workers
+from deploy.plan.state import State
+from deploy.topology import Topology
+
+SUCCESSOR = "successor"  # in a former worker's folder: the worker that has a part of its volumes already
+WAYS_ON = "`hardway up` moves it once a worker fits, and so does `hardway worker add`"
+
+
+def is_unfinished(state: State) -> bool:
+    """True if a command was interrupted, so that the objects may not say where a volume is."""
+    return journal.exists(state) or renaming.is_unfinished(state)
+
+
+def name_successor(state: State, former: str, successor: str) -> None:
+    """Let the volumes of a former worker go to this one, if they fit there. Raises OSError."""
+    atomicfile.write(state.host(former) / SUCCESSOR, successor.encode())
+
+
+def tie(api: Api, group: Group) -> None:
+    """Give each volume that will move a node affinity for its present worker, if it has none.
+
+    Otherwise its next pod would start elsewhere at once, on an empty folder. Raises Unreachable, APIError.
+    """
+    for volume, move in zip(group.volumes, group.moves, strict=False):
+        if not volume.host:
+            patch = {"spec": {"nodeAffinity": move.before["spec"]["nodeAffinity"]}}
+            api.request("PATCH", f"{VOLUMES}/{o.name(move.before)}", patch, drain.MERGE)
+
+
+@dataclass
+class FormerWorkers:
+    """The former workers of one cluster. Its methods raise Unreachable, APIError and OSError."""
+
+    topology: Topology
+    state: State
+    say: Callable[[str], None]
+
+    @property
+    def handover(self) -> Handover:
+        return Handover(self.state, self.say)
+
+    def before_the_start(self, applied: Topology | None) -> None:
+        """Give workers that have never started their data, before a pod can find a hostPath empty."""
+        renaming.rename_folders(self.topology, applied or self.topology, self.state, self.say)
+        for name in former_workers(self.topology, self.state):
+            successor = self._successor(name)
+            if successor and not (self.state.host(successor) / "etc-work").exists():
+                self._move_host_paths(name, successor)
+
+    def _successor(self, former: str) -> str:
+        """The worker that was chosen for a former one's volumes, if the topology still has it."""
+        file = self.state.host(former) / SUCCESSOR
+        name = file.read_text() if file.exists() else ""
+        return name if any(host.name == name for host in self.topology.by_role("worker")) else ""
+
+    def _move_host_paths(self, source: str, target: str) -> None:
+        """Move the folders that no PersistentVolume ties to the worker. Both workers are down."""
+        inventory = Inventory.of(self.topology, self.state, objects.current(self.topology, self.state))
+        found = list(inventory.on(source))
+        tied = [folder for volume, folder in found if volume.host]
+        has_choice = len(self.topology.by_role("worker")) > 1
+        for volume, folder in found:
+            if volume.claim and has_choice:
+                continue  # its pod could start on another worker, so the handover ties it first
+            old, new = self.state.host(source) / folder, self.state.host(target) / folder
+            overlaps = any(each.is_relative_to(folder) or folder.is_relative_to(each) for each in tied)
+            place = places.find(self.topology, self.state, target, str(places.path_of(folder)))
+            if overlaps or volume.is_of_a_node or place.folder != folder or os.path.lexists(new):
+                continue
+            new.parent.mkdir(parents=True, exist_ok=True)
+            old.rename(new)
+            self.say(f"{volume.title}: its data in {volume.path} has moved from {source} to {target}")
+
+    def finish_interrupted(self, api: Api) -> None:
+        """Bring the objects in line with the folders, which a plan relies on."""
+        self.handover.finish(api)
+        renaming.rename_objects(self.topology, self.handover, api)
+
+    def plan(self, stored: Mapping[str, Object], source: str) -> list[Group]:
+        """The plan for the pods and volumes of one worker, which may still be in the topology."""
+        workers = [host.name for host in self.topology.by_role("worker") if host.name != source]
+        # A Node looks Ready for a while after its host has gone down.
+        running = [name for name in workers if self._is_up(name)]
+        planner = Planner(Inventory.of(self.topology, self.state, stored), stored, source)
+        return planner.plan(running or workers, self._successor(source))
+
+    def _is_up(self, host: str) -> bool:
+        return Control(host, self.state.socket(host)).is_up()
+
+    def after_the_start(self, api: Api) -> None:
+        """Move the volumes of all former workers, delete their Nodes, and say where their other data is."""
+        self.finish_interrupted(api)
+        for name in former_workers(self.topology, self.state):
+            if self._is_up(name):
+                continue
+            groups = self.plan(objects.from_api(api, objects.FOR_PLACEMENT), name)
+            for group in groups:
+                tie(api, group)
+            # The pods go first. Otherwise they could start without their data, if the worker comes back.
+            drain.forget_with_pods(api, name)
+            for group in groups:
+                if group.moves:
+                    self.handover.move(api, group.moves)
+            self._keep(Inventory.of(self.topology, self.state, objects.from_api(api)), name, groups)
+
+    def _keep(self, inventory: Inventory, name: str, groups: Sequence[Group]) -> None:
+        problems = {
+            volume.title: group.problem
+            for group in groups
+            for volume in group.volumes
+            if group.problem and volume.claim and volume.host
+        }
+        left = [(volume.title, folder) for volume, folder in inventory.on(name) if not volume.is_of_a_node]
+        place = kept.trim_worker(inventory, name) if problems else kept.keep_worker(inventory, name)
+        for title, problem in problems.items():
+            self.say(f"warning: {title}: {problem}. {WAYS_ON}")
+        if place is None:
+            return
+        for title, folder in left:
+            self.say(f"warning: {title}: no other worker has its data of {name}. It is in {place / folder}")
+        if not left:
+            self.say(f"the files that were written on {name} are in {place}")

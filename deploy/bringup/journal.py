@@ -1,0 +1,96 @@
+"""The journal of a handover: the moves of volumes that are under way, in `<state>/handover.json`.
+
+A move that is not committed has changed no folder, and the next command takes it back. A committed one has
+all its copies on disk, and the next command finishes it.
+
+Format 1 had no commit. There, the folder moved first, and the object after it.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, replace
+
+from apimachinery import atomicfile
+from apimachinery.objects import Object
+from deploy.inventory import volumes
+from deploy.plan.folder import HANDOVER
+from deploy.plan.state import State
+
+FORMAT = 2
+
+
+@dataclass(frozen=True)
+class Move:
+    """The move of one PersistentVolume. `before` and `volume` are its old and its new object.
+
+    `folder` and `target_folder` are relative to the hosts' folders. They are empty if only the object moves.
+    """
+
+    source: str
+    target: str
+    folder: str
+    volume: Object
+    target_folder: str
+    before: Object
+    is_committed: bool = False
+
+    @classmethod
+    def of(
+        cls,
+        volume: Object,
+        source: str,
+        target: str,
+        folder: str = "",
+        target_folder: str = "",
+        path: str = "",
+    ) -> Move:
+        """The move of a stored PersistentVolume. With `path`, it gets another path on the target."""
+        before, after = volumes.moved(volume, source), volumes.moved(volume, target, path)
+        return cls(source, target, folder, _as_new(after), target_folder, _as_new(before))
+
+
+def _as_new(volume: Object) -> Object:
+    """The object without what the API server sets."""
+    old: Mapping[str, object] = volume["metadata"]
+    metadata = {name: old[name] for name in ("name", "labels", "annotations", "finalizers") if name in old}
+    return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": volume["spec"]}
+
+
+def exists(state: State) -> bool:
+    """True if moves are under way, so that a PersistentVolume may be missing."""
+    return (state.root / HANDOVER).exists()
+
+
+def write(state: State, moves: Sequence[Move]) -> None:
+    """Replace the journal, durably. Raises OSError."""
+    journal = {"format": FORMAT, "moves": [asdict(move) for move in moves]}
+    atomicfile.remove_leftovers(state.root / HANDOVER)
+    atomicfile.write(state.root / HANDOVER, json.dumps(journal).encode(), atomicfile.PRIVATE)
+
+
+def read(state: State) -> list[Move]:
+    """The moves that are under way. Raises ValueError, OSError."""
+    if not exists(state):
+        return []
+    journal = json.loads((state.root / HANDOVER).read_bytes())
+    if journal["format"] == 1:
+        return [_of_format_1(state, move) for move in journal["moves"]]
+    if journal["format"] != FORMAT:
+        raise ValueError(f"{state.root / HANDOVER} is of a later version of Hardway")
+    return [Move(**move) for move in journal["moves"]]
+
+
+def _of_format_1(state: State, old: Object) -> Move:
+    names = old["volume"], old["source"], old["target"]
+    if os.path.lexists(state.host(old["target"]) / old["folder"]):
+        return replace(Move.of(*names), is_committed=True)
+    return Move.of(*names, old["folder"], old["folder"])
+
+
+def end(state: State) -> None:
+    """Remove the journal. It must not come back after a power loss. Raises OSError."""
+    (state.root / HANDOVER).unlink(missing_ok=True)
+    atomicfile.sync_folder_if_possible(state.root)

@@ -1,0 +1,235 @@
+"""Plans where the pods and volumes of a worker go. It changes nothing.
+
+Pods that share a volume, and volumes that share a pod or a folder, form a group. A group moves as one.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path, PurePosixPath
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from deploy.bringup.journal import Move
+from deploy.inventory import hostfiles, objects, places, volumes, workloads
+from deploy.inventory.folders import Inventory
+from deploy.inventory.volumes import Volume
+
+RESERVE = 100_000_000  # bytes that a copy leaves free, since etcd is on the same disk
+
+
+@dataclass
+class Group:
+    """Pods with their volumes. The plan gives it a `target` and `moves`, or a `problem`."""
+
+    pods: list[Object] = field(default_factory=list)
+    volumes: list[Volume] = field(default_factory=list)
+    target: str = ""
+    moves: list[Move] = field(default_factory=list)
+    problem: str = ""
+    lacks_space: bool = False
+
+    @property
+    def persistent(self) -> list[Object]:
+        """Its PersistentVolumes."""
+        return [volume.persistent for volume in self.volumes if volume.persistent is not None]
+
+    def running_on(self, node: str) -> list[Object]:
+        """Its pods on a node. The others wait for a node, or stand for a workload without pods."""
+        return [pod for pod in self.pods if o.spec(pod).get("nodeName") == node]
+
+
+class Planner:
+    """Plans for the worker `source`, which may be down. `stored` has `objects.FOR_PLACEMENT`."""
+
+    def __init__(self, inventory: Inventory, stored: Mapping[str, Object], source: str) -> None:
+        from deploy.bringup.placement import Placement
+
+        self._inventory = inventory
+        self._stored = stored
+        self._source = source
+        self._placement = Placement(stored, source)
+        pods = objects.below(stored, volumes.STORED_PODS)
+        self._pods = [pod for pod in pods if not workloads.has_terminated(pod)]
+        self._folders = {volume.path: folder for volume, folder in inventory.on(source)}
+        self._counts = Counter(volume.host for volume in inventory.volumes)
+
+    def plan(self, workers: Sequence[str], preferred: str = "") -> list[Group]:
+        """The groups in the order of their moves. Those that fit nowhere come last. Raises OSError."""
+        # Volumes go first, since only their node can be chosen. The group with the least choice begins.
+        waiting = sorted(self._groups(), key=lambda each: (not each.volumes, self._choices(each, workers)))
+        placed: list[Group] = []
+        while True:  # a pod may fit only after another, to which it has an affinity
+            for group in waiting:
+                self._place(group, workers if group.volumes else self._placement.nodes, preferred)
+            if not any(group.target for group in waiting):
+                return [*placed, *waiting]
+            placed += [group for group in waiting if group.target]
+            waiting = [group for group in waiting if not group.target]
+
+    # -- groups -------------------------------------------------------------------------------------------
+
+    def _pods_on(self, node: str) -> list[Object]:
+        return [pod for pod in self._pods if o.spec(pod).get("nodeName", "") == node]
+
+    def _groups(self) -> list[Group]:
+        groups: list[Group] = []
+        for volume in filter(self._must_move, self._inventory.volumes):
+            new = Group(self._users(volume), [volume])
+            for other in [each for each in groups if _belong_together(each, new)]:
+                groups.remove(other)
+                new.volumes += other.volumes
+                new.pods += [pod for pod in other.pods if pod not in new.pods]
+            groups.append(new)
+        grouped = {o.key(pod) for group in groups for pod in group.pods}
+        others = filter(workloads.is_evictable, self._pods_on(self._source))
+        return [*groups, *(Group([pod]) for pod in others if o.key(pod) not in grouped)]
+
+    def _must_move(self, volume: Volume) -> bool:
+        persistent = volume.persistent
+        if persistent is None or not volume.path or volumes.is_about_to_go(persistent, self._pods):
+            return False
+        if volume.host == self._source:
+            place = self._inventory.place(volume, self._source)
+            return place.folder is not None or place.is_shared or place.is_in_memory
+        if o.spec(persistent).get("nodeAffinity") or not volume.claim or volume.path not in self._folders:
+            return False
+        # Without a node affinity, each worker may have a folder. The one in use has the claim's data.
+        users = (pod for pod in self._pods if volume.claim in volumes.claims_of(pod))
+        nodes = {o.spec(pod).get("nodeName", "") for pod in users} - {""}
+        others = (host.name for host in self._inventory.topology.nodes if host.name != self._source)
+        is_the_only = all(self._is_free(host, self._folders[volume.path], [volume]) for host in others)
+        return nodes == {self._source} if nodes else is_the_only
+
+    def _users(self, volume: Volume) -> list[Object]:
+        """The pods that must fit beside a volume: those that have it, or else those that will want it."""
+        running = [pod for pod in self._pods_on(self._source) if not o.is_terminating(pod)]
+        for pods in (running, self._pods_on("")):
+            if users := [pod for pod in pods if workloads.is_evictable(pod) and volumes.uses(pod, volume)]:
+                return users
+        return list(volumes.future_users(self._stored, volume))[:1]
+
+    # -- workers ------------------------------------------------------------------------------------------
+
+    def _choices(self, group: Group, workers: Sequence[str]) -> int:
+        count = 0
+        for worker in workers:
+            count += not self._placement.place(group.pods, group.persistent, worker)
+            self._placement.take_back(group.pods, group.persistent)
+        return count
+
+    def _place(self, group: Group, nodes: Sequence[str], preferred: str) -> None:
+        if lack := self._lack_of_space(group):
+            group.problem, group.lacks_space = lack, True
+            return
+        reasons = {}
+        for node in sorted(nodes, key=lambda name: self._rank(group, name, preferred)):
+            try:
+                moves = list(self._moves(group, node))
+                reasons[node] = self._placement.place(group.pods, group.persistent, node)
+            except FileExistsError as error:
+                reasons[node] = str(error)
+            if not reasons[node]:
+                group.target, group.moves, group.problem = node, moves, ""
+                # Volumes without a known pod stay together, since a later one may use several.
+                self._counts[node] += len(group.pods)
+                return
+        listed = "; ".join(f"{node}: {reason}" for node, reason in sorted(reasons.items()))
+        group.problem = f"no worker fits ({listed or 'there is no other'})"
+
+    def _rank(self, group: Group, name: str, preferred: str) -> tuple[bool, bool, bool, int]:
+        """The lowest is best: a worker that takes any pod, has the same paths free, and few volumes."""
+        spec = o.spec(self._stored.get(objects.NODES + name, {}))
+        has_taint = any(taint["effect"] != "PreferNoSchedule" for taint in spec.get("taints") or ())
+        is_closed = has_taint or bool(spec.get("unschedulable"))
+        is_taken = not all(self._is_free(name, folder, group.volumes) for folder in self._tops(group))
+        return name != preferred, is_closed, is_taken, self._counts[name]
+
+    # -- folders ------------------------------------------------------------------------------------------
+
+    def _tops(self, group: Group) -> list[PurePosixPath]:
+        """The folders of a group that lie in no other."""
+        folders = {self._folders[each.path] for each in group.volumes if each.path in self._folders}
+        return sorted(folder for folder in folders if folders.isdisjoint(folder.parents))
+
+    def _lack_of_space(self, group: Group) -> str:
+        base = self._inventory.state.host(self._source)
+        needed = sum(_size(base / folder) for folder in self._tops(group) if places.is_on_overlay(folder))
+        free = shutil.disk_usage(self._inventory.state.root).free if needed else 0
+        if not needed or needed + RESERVE <= free:
+            return ""
+        return f"the copy needs {(needed + RESERVE) / 1e6:.0f} MB of disk, and {free / 1e6:.0f} MB are free"
+
+    def _moves(self, group: Group, target: str) -> Iterator[Move]:
+        """The moves of a group's volumes to one worker. Raises FileExistsError if it has no place."""
+        tops = {top: self._destination(group, top, target) for top in self._tops(group)}
+        unmoved = dict(tops)
+        for volume, persistent in zip(group.volumes, group.persistent, strict=True):
+            folder = self._folders.get(volume.path)
+            if folder is None:  # there are no files to move, as in a shared folder of the machine
+                there, here = (self._inventory.place(volume, host) for host in (target, self._source))
+                if there != here or (there.folder and not self._is_free(target, there.folder, [volume])):
+                    raise FileExistsError(f"its {volume.path} is another folder")
+                yield Move.of(persistent, self._source, target)
+                continue
+            top = next(each for each in tops if folder.is_relative_to(each))
+            path = "" if tops[top] == top else str(places.path_of(tops[top] / folder.relative_to(top)))
+            folders = (str(top), str(unmoved.pop(top))) if folder in unmoved else ("", "")
+            yield Move.of(persistent, self._source, target, *folders, path=path)
+
+    def _destination(self, group: Group, folder: PurePosixPath, target: str) -> PurePosixPath:
+        """The same folder on the target. If another volume has that, a claim gets one beside it."""
+        path = places.path_of(folder)
+        if self._is_free(target, folder, group.volumes):
+            return folder
+        beside = folder.with_name(f"{folder.name}-{self._source}")
+        is_claimed = any(each.claim and not each.is_provisioned for each in group.volumes)
+        is_named = any(volumes.mounts(pod, str(path)) for pod in group.pods)
+        may_change = is_claimed and not is_named and not _has_files_of_the_machine(folder)
+        if may_change and self._is_free(target, beside, group.volumes):
+            return beside
+        raise FileExistsError(f"its {path} is in use")
+
+    def _is_free(self, host: str, folder: PurePosixPath, own: Sequence[Volume]) -> bool:
+        """True if a host has at most an empty folder here, which none of its volumes or pods uses."""
+        topology, state, path = self._inventory.topology, self._inventory.state, str(places.path_of(folder))
+        if places.find(topology, state, host, path).folder != folder:
+            return False  # a link or a share leads elsewhere
+        others = (each for each in self._inventory.volumes if each.persistent and each not in own)
+        if any(each.host == host and volumes.overlap(each.path, path) for each in others):
+            return False
+        if any(volumes.mounts(pod, path) for pod in self._pods_on(host)) or _has_files_of_the_machine(folder):
+            return False
+        there, here = state.host(host) / folder, state.host(self._source) / folder
+        return not os.path.lexists(there) or (_is_empty_folder(there) and not here.is_file())
+
+
+def _belong_together(one: Group, other: Group) -> bool:
+    share_a_pod = any(pod in other.pods for pod in one.pods)
+    return share_a_pod or any(volumes.overlap(a.path, b.path) for a in one.volumes for b in other.volumes)
+
+
+def _is_empty_folder(path: Path) -> bool:
+    return hostfiles.is_real_folder(path) and os.access(path, os.R_OK) and not any(path.iterdir())
+
+
+def _has_files_of_the_machine(folder: PurePosixPath) -> bool:
+    below = Path(places.path_of(folder))
+    return places.is_on_overlay(folder) and os.path.lexists(below) and not _is_empty_folder(below)
+
+
+def _size(top: Path) -> int:
+    """The bytes that a file or a tree takes on disk. Its pod still runs, and may delete files."""
+    blocks = {}
+    files = (Path(folder, name) for folder, _, names in os.walk(top) for name in (".", *names))
+    for path in (top, *files):
+        try:
+            about = path.lstat()
+        except FileNotFoundError:
+            continue
+        blocks[about.st_ino] = about.st_blocks
+    return 512 * sum(blocks.values())

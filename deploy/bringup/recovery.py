@@ -1,0 +1,116 @@
+"""Observes whether the workloads that were ready before a command are ready again."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple
+
+from apimachinery import atomicfile
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from deploy.access.api import Api, APIError, Unreachable
+from deploy.inventory import workloads
+from deploy.inventory.workloads import Workload
+from deploy.plan.folder import RESTORED
+from deploy.plan.state import State
+
+FORMAT = 1
+POLL = 1.0
+STEADY_LOOKS = 3  # a container without a probe is ready for a moment, even if it then fails at once
+SCALED = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet")  # of the group apps
+
+
+class Shortfall(NamedTuple):
+    """A workload that has fewer ready pods than it had."""
+
+    workload: Workload
+    ready: int
+    expected: int
+
+
+@dataclass(frozen=True)
+class Expected:
+    """The number of ready pods that each workload had. The containers `dead` are known to be gone."""
+
+    counts: Mapping[Workload, int]
+    dead: frozenset[str] = frozenset()
+
+    def shortfalls(self, api: Api) -> list[Shortfall]:
+        """Look once. Raises Unreachable, APIError."""
+        pods = api.get("/api/v1/pods")["items"]
+        ready = workloads.ready_counts(pods, self.dead)
+        completed = {workloads.of(pod) for pod in pods if o.status(pod).get("phase") == "Succeeded"}
+        found = []
+        for workload, before in sorted(self.counts.items()):
+            if ready[workload] >= before or (workload.kind == "Pod" and workload in completed):
+                continue
+            expected = min(before, _desired(api, workload, before))
+            if ready[workload] < expected:
+                found.append(Shortfall(workload, ready[workload], expected))
+        return found
+
+    def wait(self, api: Api, timeout: float) -> None:
+        """Wait until no workload lacks a pod, but at most `timeout` seconds."""
+        deadline, steady = time.monotonic() + timeout, 0
+        while self.counts and time.monotonic() < deadline:
+            try:
+                steady = 0 if self.shortfalls(api) else steady + 1
+            except (Unreachable, APIError):  # the caller's own look reports an error that lasts
+                steady = 0
+            if steady == STEADY_LOOKS:
+                return
+            time.sleep(POLL)
+
+
+def _desired(api: Api, workload: Workload, otherwise: int) -> int:
+    """The pods that a workload asks for now. It may have been scaled down, or have lost a node."""
+    if workload.api_version != "apps/v1" or workload.kind not in SCALED:
+        return otherwise
+    collection = f"/apis/apps/v1/namespaces/{workload.namespace}/{workload.kind.lower()}s"
+    try:
+        found = api.get(f"{collection}/{workload.name}")
+    except APIError as error:
+        if error.code == 404:
+            return 0
+        raise
+    if workload.kind == "DaemonSet":
+        # One that no node is left for has stopped all the same.
+        return max(1, int(o.status(found).get("desiredNumberScheduled", otherwise)))
+    return o.replicas(found)
+
+
+# -- from `restore` to the next `up` -----------------------------------------------------------------------
+
+
+def _record(state: State) -> Path:
+    return state.root / RESTORED
+
+
+def expect_after_restore(state: State, pods: Sequence[Object]) -> None:
+    """Record the ready workloads of a backup. Its pods look ready until their kubelets report again."""
+    record = {
+        "format": FORMAT,
+        "ready": list(workloads.ready_counts(pods).items()),
+        "dead": sorted(container for pod in pods for container in workloads.containers(pod)),
+    }
+    atomicfile.write(_record(state), json.dumps(record).encode())
+
+
+def after_restore(state: State) -> Expected | None:
+    """The workloads of the backup, if no `up` has observed them yet. Raises ValueError, OSError."""
+    if not _record(state).exists():
+        return None
+    record = json.loads(_record(state).read_bytes())
+    if record["format"] != FORMAT:
+        raise ValueError(f"{_record(state)} is of a later version of Hardway")
+    counts = {Workload(*names): count for names, count in record["ready"]}
+    return Expected(counts, frozenset(record["dead"]))
+
+
+def forget_restore(state: State) -> None:
+    """Record that the restored workloads have been observed."""
+    _record(state).unlink(missing_ok=True)

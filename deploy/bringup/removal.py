@@ -1,0 +1,200 @@
+"""Empties a worker for `hardway worker remove`: it plans first, and then moves each pod with its volumes."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections import Counter
+from collections.abc import Callable, Iterator
+from pathlib import PurePosixPath
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from deploy.access.api import Api, APIError, Unreachable
+from deploy.bringup import drain
+from deploy.bringup.drain import Drain, DrainError
+from deploy.bringup.formerworkers import FormerWorkers, tie
+from deploy.bringup.moveplan import Group
+from deploy.bringup.recovery import Expected
+from deploy.inventory import mounted, objects, places, volumes, workloads
+from deploy.inventory.folders import Inventory
+from deploy.inventory.workloads import Workload
+from deploy.plan.state import State
+from deploy.topology import Topology
+
+CORDONED = "cordoned"  # in the worker's folder: a removal has cordoned its Node, and not the user
+# These rules count the node and its pods as long as they exist. So such a pod fits only afterwards.
+FITS_LATER = re.compile("topology spread|match pod affinity")
+
+
+def reopen(topology: Topology, state: State, api: Api, say: Callable[[str], None]) -> None:
+    """Uncordon the workers whose removal did not finish. Raises Unreachable, APIError, OSError."""
+    for host in topology.by_role("worker"):
+        if (mark := state.host(host.name) / CORDONED).exists():
+            drain.uncordon(api, host.name)
+            mark.unlink()
+            say(f"{host.name}: its removal did not finish, so it takes pods again")
+
+
+class Removal:
+    """The removal of one worker. Its methods raise DrainError, Unreachable, APIError and OSError."""
+
+    def __init__(self, cluster: FormerWorkers, api: Api, name: str, timeout: float) -> None:
+        """Make the plan. `timeout` is the limit of each wait."""
+        self._cluster = cluster
+        self._api = api
+        self._name = name
+        self._timeout = timeout
+        self._drain = Drain(api, name, timeout, cluster.say)
+        cluster.finish_interrupted(api)
+        self._stored = objects.from_api(api, objects.FOR_PLACEMENT)
+        self._inventory = Inventory.of(cluster.topology, cluster.state, self._stored)
+        self._groups = cluster.plan(self._stored, name)
+        self._ready = workloads.ready_counts(objects.below(self._stored, volumes.STORED_PODS))
+        # The ready pods that will not come back, and those that come back only once the node is gone.
+        self._lost = workloads.ready_counts(pod for group in self._groups for pod in self._lost_pods(group))
+        self._delayed = Counter[Workload]()
+
+    @property
+    def before(self) -> Expected:
+        """The workloads as they were."""
+        return Expected(self._ready)
+
+    @property
+    def planned(self) -> Expected:
+        """The workloads as they are worth waiting for."""
+        return Expected(self._ready - self._lost)
+
+    def _lost_pods(self, group: Group) -> list[Object]:
+        return [pod for pod in group.running_on(self._name) if group.problem or not o.controller_of(pod)]
+
+    # -- the plan -----------------------------------------------------------------------------------------
+
+    def describe(self) -> Iterator[str]:
+        """The lines of the plan."""
+        for group in self._groups:
+            pods = group.running_on(self._name)
+            names = ", ".join([*(f"pod {o.key(pod)}" for pod in pods), *(v.title for v in group.volumes)])
+            unowned = [pod for pod in pods if not o.controller_of(pod)]
+            for pod in unowned:
+                yield f"warning: pod {o.key(pod)}: it has no controller, so nothing will replace it"
+            if unowned and not group.volumes:
+                continue
+            if group.problem:
+                yield f"warning: {names}: {group.problem}" + ("; the data stays" if group.volumes else "")
+            else:
+                yield f"{names}: " + (f"to {group.target}" if group.volumes else f"fits on {group.target}")
+            for volume, move in zip(group.volumes, group.moves, strict=False):
+                if not volume.host:
+                    yield f"{volume.title}: its PersistentVolume gets a node affinity, so its pods follow it"
+                if move.target_folder != move.folder:
+                    path = places.path_of(PurePosixPath(move.target_folder))
+                    yield f"{volume.title}: {volume.path} is in use there, so its path becomes {path}"
+        planned = [volume for group in self._groups for volume in group.volumes]
+        for volume, _ in self._inventory.on(self._name):
+            if volume not in planned and not volume.is_of_a_node and not volume.host:
+                yield f"warning: {volume.title}: its data in {volume.path} will not follow its pods"
+
+    def _obstacles(self) -> Iterator[str]:
+        """The reasons why the drain could never finish."""
+        down: list[Object] = []
+        for group in self._groups:
+            ready = list(filter(workloads.is_ready, group.running_on(self._name)))
+            if group.lacks_space:
+                yield f"{group.volumes[0].title}: {group.problem}"
+            for pod in ready if group.problem else ():
+                if self._needs_replacement(pod):
+                    yield f"nothing could replace pod {o.key(pod)}, since no worker fits it"
+            for budget in objects.below(self._stored, objects.BUDGETS):
+                covered = [o.key(pod) for pod in (*down, *ready) if drain.covers(budget, pod)]
+                status = o.status(budget)
+                allowed = status.get("expectedPods", 0) - status.get("desiredHealthy", 0)
+                # One pod is worth a try: an operator may react to the cordon, and change the budget.
+                if status.get("observedGeneration") and len(covered) > max(allowed, 1):
+                    yield f"{', '.join(covered)} would be down together, against the budget {o.key(budget)}"
+            down += filter(workloads.is_ready, self._lost_pods(group))
+
+    def _needs_replacement(self, pod: Object) -> bool:
+        """True if the worker stays unless this pod runs elsewhere. A volume on the worker excuses it."""
+        tied = {volume.claim for volume in self._inventory.volumes if volume.host == self._name}
+        is_replica = workloads.of(pod).kind in ("Deployment", "ReplicaSet")
+        return is_replica and tied.isdisjoint(volumes.claims_of(pod))
+
+    # -- the moves ----------------------------------------------------------------------------------------
+
+    def run(self) -> None:
+        """Cordon the worker, which must be up, and carry out the plan."""
+        if obstacle := next(self._obstacles(), ""):
+            raise DrainError(f"{self._name}: {obstacle}. The worker stays as it is")
+        node = self._stored.get(objects.NODES + self._name, {})
+        if not o.spec(node).get("unschedulable") and not self._cluster.topology.on_machines:
+            (self._cluster.state.host(self._name) / CORDONED).touch()
+        self._drain.cordon()
+        try:
+            for group in self._groups:
+                self._move(group)
+            self._drain.evict_others()
+        except (DrainError, OSError, Unreachable, APIError) as error:
+            raise DrainError(f"{error}. {self._give_up()}") from None
+
+    def _give_up(self) -> str:
+        """Let evicted pods return to their volumes. Returns a sentence about the worker."""
+        mark = self._cluster.state.host(self._name) / CORDONED
+        with contextlib.suppress(Unreachable, APIError, OSError):
+            if mark.exists():
+                drain.uncordon(self._api, self._name)
+                mark.unlink()
+                return "The worker stays, and takes pods again"
+        return f"The worker stays, closed to new pods until `kubectl uncordon {self._name}`"
+
+    def _move(self, group: Group) -> None:
+        tie(self._api, group)
+        pods, handover = group.running_on(self._name), self._cluster.handover
+        for pod in pods:
+            self._drain.evict(pod)
+        if group.moves and not handover.move(self._api, group.moves, lambda: self._vacate(group)):
+            self._cluster.say(
+                f"{group.volumes[0].title}: is still in use, so it moves after the worker's stop"
+            )
+            self._delayed += workloads.ready_counts(pods)
+        for pod in pods:
+            has_moved = pod not in self._lost_pods(group) and self._await_replacement(pod)
+            self._cluster.say(f"{o.key(pod)} " + ("has moved" if has_moved else "is evicted"))
+
+    def _vacate(self, group: Group) -> bool:
+        """Get all pods off a group's folders. One that tolerates the cordon may have come back."""
+        users = [pod for pod in self._drain.pods() if any(volumes.uses(pod, v) for v in group.volumes)]
+        if not all(map(workloads.is_evictable, users)):
+            return False
+        for pod in users:
+            self._drain.evict(pod)
+        # A pod without a grace period is gone from the API while its containers still run.
+        paths = [places.path_of(PurePosixPath(move.folder)) for move in group.moves if move.folder]
+        state = self._cluster.state
+        if not drain.wait(lambda: not mounted.by_a_container(state, self._name, paths), self._timeout):
+            return False
+        return not any(volumes.uses(pod, v) for pod in self._drain.pods() for v in group.volumes)
+
+    def _await_replacement(self, pod: Object) -> bool:
+        """Wait until the pod's workload is as ready as before. False if that was not observed."""
+        workload = workloads.of(pod)
+        count = self._ready[workload] - self._lost[workload]
+        if not workloads.is_ready(pod) or count <= 0 or self._delayed[workload]:
+            return False
+        expected = Expected({workload: count})
+
+        def is_settled() -> bool:
+            self._delayed[workload] = int(self._fits_later(workload))
+            return bool(self._delayed[workload]) or not expected.shortfalls(self._api)
+
+        if drain.wait(is_settled, self._timeout):
+            return not self._delayed[workload]
+        if self._needs_replacement(pod):
+            raise DrainError(f"{self._name}: nothing replaces pod {o.key(pod)}")
+        self._lost[workload] += 1
+        return False
+
+    def _fits_later(self, workload: Workload) -> bool:
+        pods = self._api.get(f"/api/v1/namespaces/{workload.namespace}/pods")["items"]
+        conditions = (o.condition(pod, "PodScheduled") or {} for pod in pods if workloads.of(pod) == workload)
+        return any(FITS_LATER.search(condition.get("message", "")) for condition in conditions)

@@ -1,0 +1,152 @@
+"""Finds the files that users and pods have written on a simulated host.
+
+These are all files in the host's folder, less those that `up` and the node's daemons can make again. So a
+file that this module does not know is kept. All paths are relative to the host's folder.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import replace
+from fnmatch import fnmatchcase
+from pathlib import Path, PurePosixPath
+
+from deploy import systemd
+from deploy.hosts import programs
+from deploy.hosts.edits import RECORD, Edits
+from deploy.inventory import places
+from deploy.plan import configs
+from deploy.plan.state import State
+from deploy.systemd import services
+from deploy.topology import Topology
+from pki import layout
+
+PARTS = (*places.PARTS.values(), "systemd", "copies")  # the rest of a host's folder is scratch space
+REGISTRY_HEAD = "# From the topology's `registries`, by `hardway up`.\n"
+LOGS = "var-log/*.log*"
+# What the node's daemons keep. In these patterns, a star stands for a part of one name.
+OF_THE_DAEMONS = (
+    *("var-lib/containerd", "var-lib/embedded", "var-lib/cni", "var-lib/hardway", "var-lib/kubelet/*"),
+    *("var-log/pods", "var-log/containers", LOGS),
+    *("etc/hostname", "etc/kubernetes/addons", "copies/opt/cni/bin/work"),
+)
+FOR_THE_KUBELET = ("var-lib/kubelet/seccomp", "var-lib/kubelet/config.json")  # the user puts these there
+CACHES = ("__pycache__", ".kube/cache")  # at any depth
+# The folders that each host gets anyway. Our commands write to them from the machine.
+FOLDERS = (
+    *PARTS,
+    *("etc/kubernetes", "etc/kubernetes/pki", "etc/kubernetes/pki/etcd", "etc/kubernetes/manifests"),
+    *(
+        "etc/etcd",
+        "etc/haproxy",
+        "etc/hardway",
+        "etc/cni",
+        "etc/cni/net.d",
+        "etc/containerd",
+        "etc/containerd/handlers",
+    ),
+    *("etc/containerd/certs.d", "etc/containerd/certs.d/*", "systemd/*.wants", "systemd/*.d"),
+    *("var-lib/kubelet", "var-lib/kube-proxy", "var-lib/local-path", "var-lib/etcd"),
+    *("copies/opt", "copies/opt/cni", "copies/opt/cni/bin", "copies/opt/cni/bin/upper"),
+    *("root/opt/cni", "root/opt/cni/bin", "root/usr/lib/modules", "root/root/.kube"),
+)
+
+
+def _matches(path: PurePosixPath, patterns: Iterable[str]) -> bool:
+    text = str(path)
+    return any(text.count("/") == each.count("/") and fnmatchcase(text, each) for each in patterns)
+
+
+def is_of_the_daemons(path: PurePosixPath) -> bool:
+    """True if the node's daemons keep this file or folder, so that a new node must not get it."""
+    return _matches(path, OF_THE_DAEMONS) and str(path) not in FOR_THE_KUBELET
+
+
+def is_real_folder(path: Path) -> bool:
+    """True for a folder that is no link."""
+    return not path.is_symlink() and path.is_dir()
+
+
+class HostFiles:
+    """The files of one host, which may be down. All methods raise OSError."""
+
+    def __init__(self, topology: Topology, state: State, host: str) -> None:
+        self._base = state.host(host)
+        self._of_up = {*self._unedited(), *self._credentials(topology, state, host), *self._marked()}
+
+    def written(self, without: Collection[PurePosixPath] = ()) -> list[PurePosixPath]:
+        """Each file and folder that cannot be made again. A folder comes before its content."""
+        parts = (PurePosixPath(part) for part in PARTS)
+        return [path for part in parts for path in self._written(part, set(without))]
+
+    def _written(self, path: PurePosixPath, without: set[PurePosixPath]) -> list[PurePosixPath]:
+        place = self._base / path
+        if path in without or place in self._of_up:
+            return []
+        if is_of_the_daemons(path) and not (path.match(LOGS) and is_real_folder(place)):
+            return []
+        if any(path.match(cache) for cache in CACHES):
+            return []
+        try:
+            mode = place.lstat().st_mode
+            if not stat.S_ISDIR(mode):
+                return [] if stat.S_ISSOCK(mode) else [path]
+            names = sorted(entry.name for entry in place.iterdir())
+        except FileNotFoundError:  # the host runs, and may delete files at any time
+            return []
+        content = [each for name in names for each in self._written(path / name, without)]
+        return [path, *content] if content or not _is_there_anyway(path) else []
+
+    def _unedited(self) -> Iterator[Path]:
+        """The configuration and the services that are still as `up` or the labs have them."""
+        edits = Edits(self._base)
+        edited = edits.edited()
+        ours = [path for path in edits.written() if path not in edited]
+        of_the_labs = filter(_is_of_the_labs, edits.place(systemd.DIRECTORY).glob("*.service"))
+        ours += [f"{systemd.DIRECTORY}/{file.name}" for file in of_the_labs]
+        ours += [f"{systemd.WANTS}/{Path(path).name}" for path in ours if path.endswith(".service")]
+        if not edited:  # without the record, `up` would overwrite an edit
+            ours += [RECORD, configs.HOST_ENV]
+        return map(edits.place, ours)
+
+    def _credentials(self, topology: Topology, state: State, host: str) -> Iterator[Path]:
+        """The copies of files in the state's `pki`."""
+        # The topology may no longer have the host, so it gets the files of both roles.
+        names = replace(topology.cluster_names(), controllers={host: ""}, workers={host: ""})
+        for path, source in layout.Inventory(state.root / "pki", names).host_files(host).items():
+            copy = self._base / places.folder_of(path)
+            if copy.is_file() and source.is_file() and copy.read_bytes() == source.read_bytes():
+                yield copy
+
+    def _marked(self) -> Iterator[Path]:
+        """The files that are ours by their content. The user may put others in their place."""
+        links = (self._base / places.folder_of(path) for path in programs.KUBEADM)
+        yield from filter(Path.is_symlink, links)
+        tools = (self._base / places.folder_of(programs.LOCAL_BIN / name) for name in programs.NODE_TOOLS)
+        yield from (tool for tool in tools if _beginning(tool).startswith(programs.WRAPPER))
+        for file in self._base.glob("etc/containerd/certs.d/*/hosts.toml"):
+            if _beginning(file).startswith(REGISTRY_HEAD.encode()):
+                yield file.parent
+        network = self._base / places.folder_of(configs.CNI_CONF)
+        if configs.CNI_LEASES.encode() in _beginning(network):
+            yield network
+
+
+def _is_of_the_labs(service: Path) -> bool:
+    return service.is_file() and service.read_text(errors="replace") == services.of_the_labs(service.stem)
+
+
+def _beginning(path: Path) -> bytes:
+    if path.is_symlink() or not path.is_file():
+        return b""
+    with path.open("rb") as file:
+        return file.read(4096)
+
+
+def _is_there_anyway(folder: PurePosixPath) -> bool:
+    """True if a new host has this folder too: it is one of ours, or the machine's shows through."""
+    if _matches(folder, FOLDERS):
+        return True
+    return places.is_on_overlay(folder) and os.path.isdir(places.path_of(folder))  # noqa: PTH112 - may be closed

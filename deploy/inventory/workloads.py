@@ -1,0 +1,63 @@
+"""Says which workloads have ready pods, and which pods a drain moves. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterable
+from typing import NamedTuple
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+
+MIRROR = "kubernetes.io/config.mirror"
+
+
+class Workload(NamedTuple):
+    """The object that the user has made to run pods. A pod without a controller is its own workload."""
+
+    api_version: str
+    kind: str
+    namespace: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.namespace}/{self.name}"
+
+
+def of(pod: Object) -> Workload:
+    """The workload of a pod."""
+    owner, namespace = o.controller_of(pod), o.namespace(pod)
+    if owner is None:
+        return Workload("v1", "Pod", namespace, o.name(pod))
+    suffix = f"-{o.labels(pod).get('pod-template-hash')}"
+    if owner["kind"] == "ReplicaSet" and owner["name"].endswith(suffix):
+        return Workload("apps/v1", "Deployment", namespace, owner["name"].removesuffix(suffix))
+    return Workload(owner["apiVersion"], owner["kind"], namespace, owner["name"])
+
+
+def has_terminated(pod: Object) -> bool:
+    """True if the pod's containers have exited for good."""
+    return o.status(pod).get("phase") in ("Succeeded", "Failed")
+
+
+def is_evictable(pod: Object) -> bool:
+    """True if a drain evicts the pod: it has not terminated, and is no mirror pod or DaemonSet pod."""
+    stays = any(owner["kind"] == "DaemonSet" for owner in o.owner_references(pod))
+    return not stays and not has_terminated(pod) and MIRROR not in o.annotations_of(pod)
+
+
+def is_ready(pod: Object) -> bool:
+    """True for a ready pod that is not being deleted."""
+    return o.condition_status(pod, "Ready") == "True" and not o.is_terminating(pod)
+
+
+def containers(pod: Object) -> set[str]:
+    """The ids of the containers that the pod's status describes."""
+    statuses = o.status(pod).get("containerStatuses") or ()
+    return {each["containerID"] for each in statuses if each.get("containerID")}
+
+
+def ready_counts(pods: Iterable[Object], dead: Collection[str] = frozenset()) -> Counter[Workload]:
+    """The ready pods of each workload that is meant to go on. A status with a `dead` container is stale."""
+    ready = (of(pod) for pod in pods if is_ready(pod) and containers(pod).isdisjoint(dead))
+    return Counter(workload for workload in ready if workload.kind not in ("Job", "Node"))
