@@ -1,18 +1,21 @@
 """The file of a backup: a tar, whose last member has the checksums of all others.
 
     about.json           the format, the cluster's addresses, its images, and the parts that were left out
-    *.pem, *.yaml        the keys that sign tokens and certificates, and encrypt Secrets
-    keys.json            other such keys that the controllers use: path -> content in base64
+    *.pem, encryption-*  the keys that sign tokens and certificates, and encrypt Secrets
+    pki.json             the other keys and authorities of the state's `pki`: path -> content in base64
+    topology.yaml        the applied topology
     snapshot.db          etcd
     addons.json          the user's add-ons: file name -> content in base64
     volumes/HOST.tar     the volumes of the default class on one host
     hostpaths/HOST.tar   its other volumes, with the paths that they have in the host's folder
+    files/HOST.tar       all other files that were written on it, with such paths
     images/NAME.tar      loaded images, the oldest first
     registry.tar         the storage of the local registry
     SHA256SUMS           as `sha256sum` writes it
 
-Format 2 lacks keys.json and hostpaths/. Format 1 has only about.json, the keys and the snapshot, which has a
-checksum of its own.
+Format 3 lacks pki.json, topology.yaml and files/. It has keys.json, with the signing keys that flags of the
+controllers name. Format 2 lacks that and hostpaths/ too. Format 1 has only about.json, the keys and the
+snapshot, which has a checksum of its own.
 """
 
 from __future__ import annotations
@@ -35,7 +38,7 @@ from deploy.inventory.keys import ENCRYPTION
 from ociimage import streams
 from ociimage.errors import BadImage
 
-FORMAT = 3
+FORMAT = 4
 ABOUT, SNAPSHOT, ADDONS, REGISTRY, SUMS = (
     "about.json",
     "snapshot.db",
@@ -43,12 +46,13 @@ ABOUT, SNAPSHOT, ADDONS, REGISTRY, SUMS = (
     "registry.tar",
     "SHA256SUMS",
 )
-OTHER_KEYS = "keys.json"
-VOLUMES, HOST_PATHS, IMAGES = "volumes", "hostpaths", "images"
+OTHER_KEYS, PKI, TOPOLOGY = "keys.json", "pki.json", "topology.yaml"
+KUBECONFIG = "kubeconfig"  # pki.json has no file with this in its name
+VOLUMES, HOST_PATHS, FILES, IMAGES = "volumes", "hostpaths", "files", "images"
 SIGNING = ("ca.pem", "ca-key.pem", "service-account.pem", "service-account-key.pem")
 KEYS = (*SIGNING, ENCRYPTION)
-SINGLE = (ABOUT, SNAPSHOT, ADDONS, REGISTRY, SUMS, OTHER_KEYS, *KEYS)
-SEVERAL = re.compile(r"(volumes|hostpaths)/[a-z0-9][a-z0-9.-]*\.tar|images/loaded-[0-9a-f]+\.tar")
+SINGLE = (ABOUT, SNAPSHOT, ADDONS, REGISTRY, SUMS, OTHER_KEYS, PKI, TOPOLOGY, *KEYS)
+SEVERAL = re.compile(r"(volumes|hostpaths|files)/[a-z0-9][a-z0-9.-]*\.tar|images/loaded-[0-9a-f]+\.tar")
 
 
 class BackupError(ValueError):
@@ -180,6 +184,16 @@ class Content:
     names: tuple[str, ...]
     addons: Mapping[str, bytes]
     other_keys: Mapping[str, bytes]  # by their path on a controller, without the first slash
+    pki: Mapping[str, bytes]
+
+    @property
+    def topology(self) -> Path | None:
+        """The file with the cluster's topology, if the backup has one."""
+        return self.folder / TOPOLOGY if TOPOLOGY in self.names else None
+
+    def of_host(self, part: str, host: str) -> Path | None:
+        """A host's tar in VOLUMES, HOST_PATHS or FILES, if it has one."""
+        return next((tar for tar in self.below(part) if tar.stem == host), None)
 
     @property
     def snapshot(self) -> Path:
@@ -187,7 +201,7 @@ class Content:
         return self.folder / SNAPSHOT
 
     def below(self, part: str) -> list[Path]:
-        """The files of VOLUMES, HOST_PATHS or IMAGES."""
+        """The files of VOLUMES, HOST_PATHS, FILES or IMAGES."""
         return [self.folder / name for name in self.names if name.startswith(f"{part}/")]
 
 
@@ -200,7 +214,8 @@ def read(path: Path, folder: Path) -> Content:
         if about is None or about.format <= FORMAT:
             _check(sums, folder, has_sums=SUMS in sums or about is None or about.format > 1)
             assert about is not None
-            return Content(about, folder, tuple(sums), _files(folder / ADDONS), _files(folder / OTHER_KEYS))
+            addons, other_keys, pki = (_files(folder / name) for name in (ADDONS, OTHER_KEYS, PKI))
+            return Content(about, folder, tuple(sums), addons, other_keys, pki)
     except (BadImage, ValueError, TypeError, AttributeError, RecursionError) as error:
         cause = error.__cause__ if isinstance(error, BadImage) and error.__cause__ else error
         raise BackupError(f"{path}: is no backup of `hardway backup`, or is damaged ({cause})") from None
@@ -250,7 +265,7 @@ def _check(sums: Mapping[str, str], folder: Path, *, has_sums: bool) -> None:
 
 
 def encoded_files(files: Mapping[str, bytes]) -> bytes:
-    """The content of addons.json or keys.json."""
+    """The content of addons.json or pki.json."""
     return json.dumps({name: base64.b64encode(data).decode() for name, data in files.items()}).encode()
 
 

@@ -75,7 +75,15 @@ def change_volumes(snapshot: Path, changed: Mapping[str, Object], keyring: Keyri
         offline.replace_values(snapshot, stored)
 
 
-def make_member(snapshot: Path, topology: Topology, host: Host, data_dir: Path, *, bump: bool = True) -> None:
+def make_member(
+    snapshot: Path,
+    topology: Topology,
+    host: Host,
+    data_dir: Path,
+    *,
+    bump: bool = True,
+    wal_dir: Path | None = None,
+) -> None:
     """Make the data directory of the etcd member on `host`. Raises BackupError.
 
     Without `bump`, it goes on from the snapshot's revision, as after a plain `etcdutl snapshot restore`.
@@ -89,6 +97,7 @@ def make_member(snapshot: Path, topology: Topology, host: Host, data_dir: Path, 
     wanted = Restore(
         snapshot=snapshot,
         data_dir=data_dir,
+        wal_dir=wal_dir,
         name=unit.flags["name"],
         initial_cluster={name: [url] for name, url in members.items()},
         initial_cluster_token=unit.flags["initial-cluster-token"],

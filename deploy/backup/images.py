@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import os
 import shutil
-import time
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -55,11 +55,23 @@ def save(state: State, writer: Writer) -> None:
             ) from None
 
 
-def bring_back(archives: Sequence[Path], directory: Path) -> None:
-    """Move the archives of loaded images to their place, in their order, and before those that are there."""
+def share(directory: Path, copy: Path) -> None:
+    """Give a new folder the images of another, as hard links. Their files are only ever replaced."""
     with stored.alone(directory, lambda: None):
-        oldest = min([time.time_ns(), *(path.stat().st_mtime_ns for path in directory.glob(stored.PATTERN))])
-        for age, archive in enumerate(reversed(archives), 1):
-            if not (directory / archive.name).exists():
-                stored.take_in(archive, directory, oldest - age * 10**9)
+        shutil.copytree(directory, copy, symlinks=True, copy_function=_link)
+
+
+def _link(source: str, target: str) -> None:
+    try:
+        os.link(source, target)
+    except OSError:  # they lie on two file systems, or the file is another user's
+        shutil.copy2(source, target)
+
+
+def bring_back(archives: Sequence[Path], directory: Path) -> None:
+    """Move the archives of loaded images to their place. They take their names from those that are there."""
+    with stored.alone(directory, lambda: None):
+        for archive in archives:
+            stored.take_in(archive, directory, stored.time_after_all_archives(directory))
             archive.unlink()  # so the disk needs room for only one more image
+        stored.forget_replaced(directory)

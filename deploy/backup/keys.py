@@ -2,21 +2,17 @@
 
 from __future__ import annotations
 
-import contextlib
-import shlex
-import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from deploy.access.control import HostDown
 from deploy.backup import programs
-from deploy.backup.archive import SIGNING, BackupError
-from deploy.backup.programs import Failed, Way
+from deploy.backup.archive import KEYS, KUBECONFIG, BackupError
+from deploy.backup.programs import Way
 from deploy.inventory import keys
 from deploy.inventory.keys import Keyring
 from deploy.plan.state import State
-from deploy.plan.units import PKI
 from deploy.topology import Host, Topology
+from pki import layout
 
 
 @dataclass(frozen=True)
@@ -28,21 +24,12 @@ class Choice:
     unreadable: Sequence[str]
 
 
-def _read(way: Way, host: Host, path: str) -> bytes | None:
-    """The content of a file of a host. None if it cannot be read."""
-    with contextlib.suppress(HostDown, Failed), tempfile.TemporaryFile() as file:
-        programs.append(way(host, f"cat {shlex.quote(path)}"), file)
-        file.seek(0)
-        return file.read()
-    return None
-
-
 def _configurations(topology: Topology, state: State, way: Way, first: Host) -> Iterator[tuple[str, bytes]]:
     """Each encryption configuration with its place: those that the API servers have, then earlier ones."""
     controllers = sorted(topology.by_role("controller"), key=lambda host: host != first)
     for host in controllers:
         for path in keys.encryption_paths(topology, state, host):
-            if (content := _read(way, host, path)) is not None:
+            if (content := programs.read(way, host, path)) is not None:
                 yield f"{host.name}:{path}", content
     for host in controllers:
         yield from ((str(file), file.read_bytes()) for file in keys.encryption_files(topology, state, host))
@@ -68,8 +55,14 @@ def choose(topology: Topology, state: State, way: Way, first: Host, values: Mapp
     return min(choices, key=lambda choice: len(choice.unreadable))
 
 
-def others(topology: Topology, state: State, way: Way, host: Host) -> dict[str, bytes]:
-    """The files for tokens and certificates that a controller uses, and the state's `pki` lacks. By path."""
-    usual = {f"{PKI}/{name}": (state.root / "pki" / name).read_bytes() for name in SIGNING}
-    found = {path: _read(way, host, path) for path in keys.signing_paths(topology, state, host)}
-    return {path: content for path, content in found.items() if content and content != usual.get(path)}
+def of_the_state(topology: Topology, state: State) -> dict[str, bytes]:
+    """The files of the state's `pki` that `up` cannot make again, by their paths there. Raises OSError.
+
+    It could make new keys, but the user may have signed certificates of their own for the old ones.
+    """
+    pki = state.root / "pki"
+    left_out = {*KEYS, *(f"{leaf.stem}.pem" for leaf in layout.leaves(topology.cluster_names()))}
+    names = sorted(str(path.relative_to(pki)) for path in pki.rglob("*") if path.is_file())
+    return {
+        name: (pki / name).read_bytes() for name in names if name not in left_out and KUBECONFIG not in name
+    }

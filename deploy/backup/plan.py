@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from apimachinery import objects as o
@@ -27,20 +27,20 @@ class Placement:
 
 
 def place(
-    stored: Mapping[str, Object], saved: Mapping[str, Collection[str]], workers: Sequence[str]
+    stored: Mapping[str, Object],
+    saved: Mapping[str, Collection[str]],
+    workers: Sequence[str],
+    renamed: Mapping[str, str] | None = None,
+    takes_pods: Callable[[str, str], bool] | None = None,
 ) -> Placement:
-    """`saved` are the volumes in the backup, by host. One host's stay together: a pod may use several."""
+    """Place the volumes of the default class. `saved` are those in the backup, by host."""
     ours = {
         key: each
         for key, each in stored.items()
         if key.startswith(STORED_VOLUMES) and volumes.is_provisioned(each)
     }
     counts = Counter(map(host_of, ours.values()))
-    placement = Placement(hosts={name: name for name in workers})
-    for host in sorted(counts.keys() - set(workers)) if workers else ():
-        placement.hosts[host] = successor = min(workers, key=lambda name: counts[name])
-        counts[successor] += counts[host]
-        placement.moves.append(f"The volumes of {host} are now on {successor}.")
+    placement = _successors(counts, workers, renamed or {}, takes_pods or (lambda host, worker: True))
     for key, volume in ours.items():
         host = host_of(volume)
         if host not in placement.hosts:
@@ -51,10 +51,34 @@ def place(
         if o.name(volume) not in saved.get(host, ()):
             placement.empty.setdefault(placement.hosts[host], []).append(o.name(volume))
             placement.gone.append(f"{title_of(volume)}: its data; the volume is empty")
-    for host in sorted(host for host, names in saved.items() if names and host not in {*workers, *counts}):
+    for host in sorted(
+        host for host, names in saved.items() if names and host not in {*placement.hosts, *counts}
+    ):
         placement.gone.append(
             f"the volumes of {host}: the cluster has no host of this name ({some(saved[host])})"
         )
+    return placement
+
+
+def _successors(
+    counts: Counter[str],
+    workers: Sequence[str],
+    renamed: Mapping[str, str],
+    takes_pods: Callable[[str, str], bool],
+) -> Placement:
+    """One host's volumes stay together, since a pod may use several. `counts` has their number.
+
+    If no worker takes all their pods, the host is its own successor, and `up` moves them one by one.
+    """
+    placement, load = Placement(hosts={name: name for name in workers} | dict(renamed)), counts.copy()
+    for host in sorted(counts.keys() - set(workers)) if workers else ():
+        fitting = (name for name in sorted(workers, key=lambda name: load[name]) if takes_pods(host, name))
+        placement.hosts[host] = successor = renamed.get(host) or next(fitting, host)
+        load[successor] += counts[host]
+        if successor == host:
+            placement.moves.append(f"No worker fits all pods of {host}: `hardway up` places each volume.")
+        else:
+            placement.moves.append(f"The volumes of {host} are now on {successor}.")
     return placement
 
 

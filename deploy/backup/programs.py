@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import os
 import select
+import shlex
 import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Sequence
 from typing import IO
 
+from deploy.access.control import HostDown
 from deploy.topology import Host
 
 SILENCE = 120.0  # seconds without a new byte, after which a program is given up
@@ -54,6 +57,15 @@ def append(
             line for line in lines if "Exiting with failure" not in line and "not recoverable" not in line
         ]
         raise Failed(causes[-1] if causes else f"exit code {code}", code)
+
+
+def read(way: Way, host: Host, path: str) -> bytes | None:
+    """The content of a file of a host. None if it cannot be read."""
+    with contextlib.suppress(HostDown, Failed), tempfile.TemporaryFile() as file:
+        append(way(host, f"cat {shlex.quote(path)}"), file)
+        file.seek(0)
+        return file.read()
+    return None
 
 
 def _copy(source: int, target: IO[bytes], on_progress: Callable[[], None]) -> None:

@@ -10,13 +10,13 @@ from pathlib import Path
 from deploy import addons
 from deploy.access.control import Control
 from deploy.addons.folders import REMOVED, Folders
-from deploy.backup import archive, etcd, images, keys, volumes
+from deploy.backup import archive, etcd, files, images, keys, topologies, volumes
 from deploy.backup.archive import About, BackupError, Writer
 from deploy.backup.programs import Way
 from deploy.bringup import formerworkers
 from deploy.images import stored
 from deploy.inventory import objects
-from deploy.inventory.folders import Inventory
+from deploy.inventory.folders import Inventory, former_workers
 from deploy.inventory.keys import BY_A_PLUGIN, ENCRYPTION
 from deploy.inventory.volumes import some
 from deploy.plan import folder, losses
@@ -37,6 +37,7 @@ class Source:
     way: Way
     workers: Sequence[Host]
     addons: Mapping[str, bytes]
+    topology_file: Path | None = None
 
 
 def local_source(topology: Topology, state: State) -> Source:
@@ -46,10 +47,12 @@ def local_source(topology: Topology, state: State) -> Source:
         return namespaces.inside(Control(host.name, state.socket(host.name)).pid(), ["sh", "-c", script])
 
     holders = Folders(topology, state).where()
-    files = {name: next(iter(paths.values())).read_bytes() for name, paths in holders.items()}
+    contents = {name: next(iter(paths.values())).read_bytes() for name, paths in holders.items()}
     shipped = {path.name for path in addons.DIRECTORY.glob("*.yaml")}
-    own = {name: data for name, data in files.items() if data == REMOVED or name not in shipped}
-    return Source(topology, state, way, topology.nodes, own)
+    own = {name: data for name, data in contents.items() if data == REMOVED or name not in shipped}
+    # A former worker has the volumes that fit on no other yet.
+    former = [Host(name, "worker", "") for name in former_workers(topology, state)]
+    return Source(topology, state, way, [*topology.nodes, *former], own)
 
 
 def addresses(topology: Topology) -> dict[str, str]:
@@ -73,24 +76,39 @@ def save(source: Source, file: Path, without: Collection[str], say: Callable[[st
     topology, state = source.topology, source.state
     if formerworkers.is_unfinished(state) or (state.root / losses.RESTORING / losses.READY).exists():
         raise BackupError("a command was interrupted while it moved data: `hardway up` finishes that")
-    signing = {name: (state.root / "pki" / name).read_bytes() for name in archive.SIGNING}
+    settings = _settings(source)
     with (
         stored.alone(state.images, lambda: say("a load is under way: waiting")),
         archive.writing(file) as writer,
     ):
-        for name, content in {**signing, archive.ADDONS: archive.encoded_files(source.addons)}.items():
+        for name, content in settings.items():
             writer.add(name, content)
         inventory, lacks = _save_objects(source, writer, without, say)
         if archive.VOLUMES not in without:
             lacks += inventory.outside([host.name for host in source.workers])
             for host in source.workers:
                 volumes.save(host, inventory, source.way, writer)
+        for host in dict.fromkeys([*topology.hosts, *source.workers]):
+            if topology.on_machines:
+                files.save_of_a_machine(host, inventory, source.way, writer)
+            else:
+                files.save(host, inventory, writer)
         if archive.IMAGES not in without:
             images.save(state, writer)
         names = images.loaded(state), images.pushed(topology, state)
         about = About(archive.FORMAT, topology.name, addresses(topology), sorted(without), *names, lacks)
         writer.add(archive.ABOUT, about.encoded())
     return about
+
+
+def _settings(source: Source) -> dict[str, bytes]:
+    """The small members that come from the state folder."""
+    found = {name: (source.state.root / "pki" / name).read_bytes() for name in archive.SIGNING}
+    found[archive.PKI] = archive.encoded_files(keys.of_the_state(source.topology, source.state))
+    found[archive.ADDONS] = archive.encoded_files(source.addons)
+    if source.topology_file:
+        found[archive.TOPOLOGY] = topologies.encoded(source.topology_file)
+    return found
 
 
 def _save_objects(
@@ -118,8 +136,6 @@ def _save_objects(
             f"`--without {UNREADABLE}` saves the rest"
         )
     writer.add(ENCRYPTION, choice.keyring.configuration)
-    others = {path.lstrip("/"): content for path, content in keys.others(topology, state, way, host).items()}
-    writer.add(archive.OTHER_KEYS, archive.encoded_files(others))
     lacks = [f"a key that opens {some(choice.unreadable)}"] if choice.unreadable else []
     if any(value.startswith(BY_A_PLUGIN) for value in values.values()):
         lacks.append("the keys of the KMS plugin, which its objects need")

@@ -48,12 +48,17 @@ def _plain(node: Node, *, in_flags: bool = False) -> Any:
     return node.text if in_flags and type(node.value) in (int, float) else node.value
 
 
+def encoded(document: sizes.Document) -> bytes:
+    """The content of the file that a cluster keeps for a topology."""
+    return HEAD + yaml.safe_dump(document, sort_keys=False).encode()
+
+
 def write(root: Path, document: sizes.Document) -> Path:
     """Save a topology in the state directory; return the file. Raises TopologyError, OSError."""
     topology.parse(document)
     folder.claim(root)
     path = root / KEPT
-    atomicfile.write(path, HEAD + yaml.safe_dump(document, sort_keys=False).encode())
+    atomicfile.write(path, encoded(document))
     return path
 
 

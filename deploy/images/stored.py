@@ -116,9 +116,7 @@ def keep(image: Image, directory: Path, on_bytes: Callable[[int], None], modifie
         if not modified_ns:  # what a release has stored is taken as it is
             _check_diff_ids(image, directory)
         with (
-            atomicfile.replacing(
-                path, modified_ns=modified_ns or _time_after_all_archives(directory)
-            ) as file,
+            atomicfile.replacing(path, modified_ns=modified_ns or time_after_all_archives(directory)) as file,
             tarfile.open(fileobj=file, mode="w") as tar,
         ):
             _write(image, tar, on_bytes)
@@ -140,7 +138,7 @@ def _pinned(names: Iterable[str]) -> tuple[str, ...]:
     return tuple(name for name in names if "@" in name)
 
 
-def _time_after_all_archives(directory: Path) -> int:
+def time_after_all_archives(directory: Path) -> int:
     """A later time than all archives have. The clock of files is coarse, and can be set back."""
     just_after = [archive.stat().st_mtime_ns + 1_000_000 for archive in directory.glob(PATTERN)]
     return max([time.time_ns(), *just_after])

@@ -25,14 +25,6 @@ if TYPE_CHECKING:
 
 ENCRYPTION = "encryption-config.yaml"
 ENCRYPTION_FLAG = "encryption-provider-config"
-# The flags whose files sign or check tokens and certificates. `up` can make all other keys anew.
-SIGNING_FLAGS = {
-    "apiserver": ("service-account-key-file", "service-account-signing-key-file", "client-ca-file"),
-    "controllers": (
-        *("service-account-private-key-file", "root-ca-file"),
-        *("cluster-signing-cert-file", "cluster-signing-key-file"),
-    ),
-}
 ENCRYPTED, BY_A_PLUGIN = b"k8s:enc:", b"k8s:enc:kms:"
 
 
@@ -87,16 +79,22 @@ def encryption_paths(topology: Topology, state: State, host: Host) -> list[str]:
     return list(dict.fromkeys([*named, f"{ETC}/{ENCRYPTION}"]))
 
 
-def signing_paths(topology: Topology, state: State, host: Host) -> list[str]:
-    """The paths of a controller's files that sign or check tokens and certificates."""
-    by_unit = (_paths(topology, state, host, unit, flags) for unit, flags in SIGNING_FLAGS.items())
-    return list(dict.fromkeys(path for paths in by_unit for path in paths))
-
-
 def etcd_folder(topology: Topology, state: State, host: Host) -> Path:
     """The data directory of a simulated controller's member."""
     path = next(iter(_paths(topology, state, host, "etcdlite", ["data-dir"])), "/var/lib/etcd")
     return state.host(host.name) / places.folder_of(path)
+
+
+def wal_folder(topology: Topology, state: State, host: Host) -> Path | None:
+    """The folder of that member's log, if it lies outside of the data directory."""
+    paths = _paths(topology, state, host, "etcdlite", ["wal-dir"])
+    return state.host(host.name) / places.folder_of(paths[0]) if paths else None
+
+
+def etcd_files(topology: Topology, state: State, host: Host) -> list[Path]:
+    """All folders in which that member has its data, or would have it without the edits on its host."""
+    paths = _paths(topology, state, host, "etcdlite", ["data-dir", "wal-dir"])
+    return [state.host(host.name) / places.folder_of(path) for path in (*paths, *places.OF_A_CONTROLLER)]
 
 
 def encryption_files(topology: Topology, state: State, host: Host) -> list[Path]:

@@ -10,6 +10,7 @@ import os
 import shutil
 from pathlib import Path
 
+from apimachinery import atomicfile
 from deploy.inventory import kept
 from deploy.plan import folder
 from deploy.plan.losses import READY, RESTORING
@@ -17,6 +18,7 @@ from deploy.plan.state import State
 from deploy.topology.origin import APPLIED
 
 PARTS = ("pki", "hosts")
+TOPOLOGIES = ("topology.yaml", APPLIED)
 OLD = "old"  # in the scratch folder
 
 
@@ -25,6 +27,9 @@ def commit(state: State, built: Path) -> Path | None:
     exported = state.exported_kubeconfig
     if os.path.lexists(exported):  # it may have the user's other clusters; `up` renews our entry
         shutil.copy2(exported, built / exported.relative_to(state.root), follow_symlinks=False)
+    for name in TOPOLOGIES:  # commands must find a topology at any moment, so the old one is only copied
+        if (state.root / name).is_file():
+            atomicfile.write(state.root / RESTORING / OLD / name, (state.root / name).read_bytes())
     os.sync()
     built.rename(state.root / RESTORING / READY)
     return finish(state)
@@ -40,9 +45,10 @@ def finish(state: State) -> Path | None:
     if not ready.exists():
         return None
     _move_aside(state.root / folder.HANDOVER, old)  # it names volumes of the old cluster
-    if (ready / APPLIED).exists():  # the new cluster may have other controllers
-        (ready / APPLIED).replace(state.root / APPLIED)
-    for name in PARTS:
+    for name in TOPOLOGIES:
+        if (ready / name).exists():
+            (ready / name).replace(state.root / name)
+    for name in (*PARTS, "images", folder.RESTORED):
         if (ready / name).exists():
             _move_aside(state.root / name, old)
             (ready / name).rename(state.root / name)
@@ -69,4 +75,5 @@ def settle(state: State) -> str:
 def _move_aside(path: Path, old: Path) -> None:
     if os.path.lexists(path):
         old.mkdir(exist_ok=True)
-        path.rename(old / path.name)
+        # After a kill, another command may have made a folder of this name again.
+        path.rename(kept.free_place(old, path.name))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 import shutil
 import tarfile
@@ -11,17 +12,20 @@ from typing import IO
 
 from deploy.addons import folders
 from deploy.addons.folders import PRIVATE
-from deploy.backup import archive, etcd, images, restore, volumes
+from deploy.backup import archive, building, etcd, files, fitting, images, restore, unpacking, volumes
 from deploy.backup.archive import BackupError
-from deploy.backup.restore import Restoration
+from deploy.backup.fitting import Restoration
 from deploy.backup.save import Source
+from deploy.bringup import recovery
 from deploy.hosts.start import write_files
-from deploy.inventory import kept
+from deploy.inventory import kept, objects, places
+from deploy.inventory.volumes import STORED_PODS
 from deploy.machines import roster
 from deploy.machines.ssh import Remote, command_line
 from deploy.machines.up import Up, ask, authority
 from deploy.plan import folder
 from deploy.plan.state import State
+from deploy.plan.units import PKI
 from deploy.topology import Host, Topology
 
 DATA = "/var/lib/etcd"
@@ -42,23 +46,25 @@ def restore_on_machines(run: Up, file: Path) -> list[str]:
     Raises BackupError, MachineError, OSError.
     """
     topology, state = run.topology, run.state
-    with restore.prepared(file, topology, state) as made:
+    with restore.unpacked(file, state) as content:
+        made = fitting.fitted(content, topology)
         _refuse_used(run)
-        content, controllers = made.content, topology.by_role("controller")
+        controllers = topology.by_role("controller")
         for host in controllers:
             etcd.make_member(content.snapshot, topology, host, content.folder / "members" / host.name)
         folder.claim(state.root, machines=True)
-        restore.write_keys(content, state.root / "pki")  # by them, `clean` knows the machines as ours
+        building.write_keys(content, state.root / "pki")  # by them, `clean` knows the machines as ours
         for host in controllers:
             ask(host, "reserve", authority(state))
             _send(host, content.folder / "members" / host.name)
-            for path, data in restore.keys_of_controller(content, topology, state, host).items():
-                _send_key(host, path, data)
             run.report.step(f"{host.name}: has its etcd data")
+        for host in topology.hosts:
+            _send_files(made, state, host)
         for host in topology.nodes:
             _send_volumes(run, host, made)
         write_files(folders.kept(state), {name: (data, PRIVATE) for name, data in content.addons.items()})
         images.bring_back(content.below(archive.IMAGES), state.images)
+        recovery.expect_after_restore(state, objects.below(made.stored, STORED_PODS))
         return [*made.report(), *_keep_host_paths(made, state)]
 
 
@@ -81,12 +87,32 @@ def _send_key(host: Host, path: str, data: bytes) -> None:
     Remote(host).run(f"install -D -m 600 --backup=numbered /dev/stdin {shlex.quote(path)}", give=give)
 
 
+def _send_files(made: Restoration, state: State, host: Host) -> None:
+    """Give a machine the files that the user's topology names. The backup alone chooses no path there."""
+    named = files.named_by_flags(made.topology, host)
+    found = {}
+    if tar := made.content.of_host(archive.FILES, made.predecessor(host)):
+        base = made.content.folder / "machines" / host.name
+        unpacking.into_host(tar, base, owners=False)
+        copies = {path: base / places.folder_of(path) for path in named}
+        inside = (path for path, copy in copies.items() if copy.resolve().is_relative_to(base))
+        found = {path: copies[path].read_bytes() for path in inside if copies[path].is_file()}
+    if host.role == "controller":
+        found |= building.keys_of_controller(made.content, made.topology, state, host)
+    for path, data in found.items():
+        if path in named or str(Path(path).parent) == PKI:
+            _send_key(host, path, data)
+        else:
+            made.gone.append(f"{path!r} on {host.name}: no flag of the topology names it")
+
+
 def _keep_host_paths(made: Restoration, state: State) -> Iterator[str]:
-    """A hostPath is a folder of the machine itself, so we do not write there."""
-    for tar in made.content.below(archive.HOST_PATHS):
-        place = kept.new_place(state, tar.stem)
-        restore.unpack_host_paths(tar, place)
-        yield f"The hostPath volumes of {tar.stem} are in {place}: copy them to a machine."
+    """These belong into folders of the machine itself, so we do not write there."""
+    for part, title in ((archive.HOST_PATHS, "hostPath volumes"), (archive.FILES, "other files")):
+        for tar in made.content.below(part):
+            place = kept.new_place(state, tar.stem)
+            unpacking.into_host(tar, place, owners=os.geteuid() == 0)
+            yield f"The {title} of {tar.stem} are in {place}: copy what a machine lacks."
 
 
 def _send(host: Host, data_dir: Path) -> None:

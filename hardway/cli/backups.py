@@ -5,17 +5,21 @@ from __future__ import annotations
 import argparse
 import contextlib
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from apimachinery import atomicfile
+from deploy import topology
 from deploy.access.goals import Reporter
-from deploy.backup import archive, restore, save
-from deploy.bringup import applied, down
-from deploy.hosts import keycopies
-from deploy.hosts.edits import Edits
+from deploy.backup import archive, restore, save, topologies
+from deploy.bringup import applied, clusters, down
+from deploy.hosts import started
 from deploy.machines import backup as on_machines
 from deploy.machines.up import Up
-from deploy.system import invoker
+from deploy.plan import folder, sizes
+from deploy.system import invoker, statedir
+from deploy.topology import DEFAULT_NAME, Topology
 from hardway.chaos import commands as chaos
 from hardway.cli import checks
 from hardway.cli.context import Context
@@ -46,12 +50,20 @@ def restore_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--replace", action="store_true", help="stop and replace the cluster that is there; its data is kept"
     )
+    parser.add_argument(
+        "--trust-topology",
+        action="store_true",
+        help="use the folders and programs of this machine that the backup's topology names",
+    )
     for role in ("controllers", "workers"):
-        parser.add_argument(f"--{role}", type=int, help=f"how many {role} (default: 3)")
+        parser.add_argument(f"--{role}", type=int, help=f"how many {role} (default: as in the backup)")
 
 
 def _save(context: Context, source: save.Source) -> int:
     file, without = context.arguments.file, set(context.arguments.without or ())
+    described = Path(context.arguments.topology)
+    if described.is_file() and described.name != folder.RECOVERED:  # that one lacks most fields
+        source = replace(source, topology_file=described)
     with context.lock():  # `worker remove` would move volumes behind its back
         try:
             about = save.save(source, file, without, print)
@@ -60,7 +72,7 @@ def _save(context: Context, source: save.Source) -> int:
                 raise archive.BackupError(f"backup: {problem.detail}. {problem.remedy}") from None
             raise
     invoker.give_to_sudoer(file)
-    parts = ", ".join(["objects", *(part for part in save.PARTS if part not in without)])
+    parts = ", ".join(["objects", *(part for part in save.PARTS if part not in without), "files"])
     size = file.stat().st_size / 1e6
     but = ", except for those below" if about.lacks else ""
     print(f"{file} ({size:.0f} MB) has the cluster's {parts} and keys{but}: let nobody else read it.")
@@ -70,10 +82,6 @@ def _save(context: Context, source: save.Source) -> int:
 
 
 def run_backup(context: Context) -> int:
-    for host in context.topology.hosts:
-        edited = Edits(context.state.host(host.name)).edited()
-        if lost := [path for path in edited if not keycopies.holds_key(path)]:
-            print(f"{host.name}: a backup does not have your edits of {', '.join(lost)}")
     return _save(context, save.local_source(context.topology, context.state))
 
 
@@ -91,21 +99,95 @@ def _old_cluster_stopped(context: Context) -> Iterator[None]:
         yield
 
 
+class _TopologyChoice:
+    """Chooses the topology of a restored local cluster: the user's, or else that of the backup."""
+
+    def __init__(self, context: Context) -> None:
+        self.context = context
+        self.notes: list[str] = []
+        self._record_applied = context.recorder()
+        self._own_file = b""  # the cluster's new topology.yaml, if it gets one
+        self._exists = restore.has_cluster(context.state.root)
+
+    def choose(self, content: archive.Content) -> Topology:
+        """The topology for this backup. Raises BackupError, TopologyError, OSError."""
+        arguments = self.context.arguments
+        is_refused = self._exists and not arguments.replace
+        document = None if arguments.gives_topology or is_refused else self._document(content)
+        if document is None or (chosen := topology.parse(document)) == topology.opened(arguments.topology)[0]:
+            return self.context.topology
+        self._refuse_untrusted(chosen)
+        file = self.context.state.root / clusters.KEPT
+        if self._exists:
+            self.notes.append(f"Its topology is the backup's, not the old cluster's. It is now in {file}.")
+        if named := applied.named_file(file.parent):
+            self.notes.append(f"`up` no longer reads {named}, unless you give that as --topology.")
+        self._own_file = clusters.encoded(document)
+        self._record_applied = partial(applied.Snapshot(file, self._own_file.decode()).record, file.parent)
+        self.context, arguments.topology = replace(self.context, topology=chosen), file
+        return chosen
+
+    def _document(self, content: archive.Content) -> sizes.Document | None:
+        arguments, old = self.context.arguments, self.context.topology
+        document = clusters.read(content.topology) if content.topology else None
+        if document and topology.parse(document).on_machines:
+            machines = ", ".join(host.machine for host in topology.parse(document).hosts)
+            self.notes.append(f"This is a local cluster. Only --topology restores to machines: {machines}.")
+            document = None
+        if self._exists:  # it keeps its name and its address, which the user's kubeconfigs have
+            address = {"outside": ":".join(map(str, old.outside))}
+            return topologies.renamed(document, old.name) | address if document else None
+        document = document or topologies.with_addresses(
+            clusters.read(clusters.DEFAULT), content.about.network
+        )
+        named = topologies.renamed(document, arguments.name or self._free_name(topology.parse(document)))
+        return sizes.sized(named, arguments.controllers, arguments.workers)
+
+    def _free_name(self, saved: Topology) -> str:
+        """The backup's name, unless the folder is that of the default cluster, or the original runs."""
+        taken = [
+            started.api_address(cluster.run) for cluster in started.clusters() if cluster.name == saved.name
+        ]
+        is_default = self.context.state.root == statedir.state(DEFAULT_NAME).resolve()
+        return DEFAULT_NAME if is_default or ":".join(map(str, saved.outside)) in taken else saved.name
+
+    def _refuse_untrusted(self, chosen: Topology) -> None:
+        """What the cluster has already, the user has asked for before."""
+        known = set(topologies.of_the_machine(self.context.topology))
+        lines = [f"  {line}" for line in topologies.of_the_machine(chosen) if line not in known]
+        head = "The backup's topology names folders, programs or addresses of this machine:"
+        if lines and not self.context.arguments.trust_topology:
+            advice = "Nothing was restored. Add --trust-topology to use them, or give your own --topology"
+            raise archive.BackupError("\n".join([head, *lines, advice]))
+        self.notes += [head, *lines] if lines else []
+
+    def record(self, into: Path) -> None:
+        """Write the files of the chosen topology into a folder. Raises OSError."""
+        if self._own_file:
+            atomicfile.write_if_changed(into / clusters.KEPT, self._own_file)
+        self._record_applied(into)
+
+
 def run_restore(context: Context) -> int:
     arguments, state = context.arguments, context.state
     if arguments.replace and restore.has_cluster(state.root) and (arguments.controllers or arguments.workers):
-        raise ValueError("restore: with --replace, the cluster keeps its size. --name makes one beside it")
-    record = context.recorder()
+        raise ValueError("restore: --replace takes no size. --name makes a cluster of another size beside it")
+    choice = _TopologyChoice(context)
     stop_old = partial(_old_cluster_stopped, context) if arguments.replace else None
     try:
         with context.lock():
             lines = restore.into_local_cluster(
-                arguments.file, context.topology, state, stop_old=stop_old, record=record
+                arguments.file,
+                context.topology,
+                state,
+                stop_old=stop_old,
+                choose=choice.choose,
+                record=choice.record,
             )
-            record()
+            choice.record(state.root)
     except restore.ClusterExists as error:
         raise archive.BackupError(context.for_this_cluster(str(error))) from None
-    print(context.for_this_cluster("\n".join(lines)))
+    print(choice.context.for_this_cluster("\n".join(lines)), *choice.notes, sep="\n")
     return 0
 
 

@@ -12,7 +12,10 @@ from deploy.backup import restore
 from deploy.bare import installed, layout, up
 from deploy.bringup import applied, clusters, privileges, selection
 from deploy.bringup.selection import Selection
+from deploy.inventory import replacement
+from deploy.plan import losses
 from deploy.plan.state import State
+from deploy.system import rootless
 from deploy.topology import Topology
 from hardway.cli import output
 from hardway.cli.command import Command
@@ -29,6 +32,12 @@ def _wanted_file(
     given = chosen.wanted_file(root)
     name = None if given else arguments.name
     is_refused = command.name == "restore" and restore.has_cluster(root)  # so its size must stay
+    if command.name == "restore":
+        # A file in a folder without a cluster is as much the user's choice as one on the command line.
+        is_prepared = not is_refused and (given is not None or (root / clusters.KEPT).exists())
+        arguments.gives_topology = chosen.file is not None or is_prepared
+        if not arguments.gives_topology and not is_refused:
+            return clusters.DEFAULT  # until the backup is read
     if command.creates and not is_refused:
         size = (arguments.controllers, arguments.workers)
         tracing, ip_family = (getattr(arguments, option, None) for option in ("tracing", "ip_family"))
@@ -53,6 +62,7 @@ def locate(command: Command, arguments: argparse.Namespace) -> tuple[Topology, S
         return _bare_hosts(command, State(name, root))
     _refuse_bare(root)
     if command.creates or command.applies(arguments):
+        _finish_restore(root)
         wanted = _wanted_file(command, arguments, chosen, root)
         if isinstance(wanted, clusters.Draft):
             loaded = use_draft(arguments, wanted)
@@ -63,6 +73,15 @@ def locate(command: Command, arguments: argparse.Namespace) -> tuple[Topology, S
     state = State(loaded.name, folder)
     selection.provide_kubeconfig(loaded, state)
     return loaded, state
+
+
+def _finish_restore(root: Path) -> None:
+    """Finish an interrupted restore before the topology is read, since it may bring another one."""
+    # Without root, the lock is inside the cluster, where the whole command runs again.
+    if (root / losses.RESTORING / losses.READY).exists() and not rootless.wanted():
+        state = State(applied.name_of(root), root)
+        with state.lock():
+            print(replacement.settle(state))
 
 
 def _bare_hosts(command: Command, state: State) -> tuple[Topology, State]:

@@ -69,7 +69,7 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
         Command("pki", "show or renew certificates",
                 credentials.pki_options, credentials.pki, credentials.pki, reads=("status",),
                 applies=lambda arguments: arguments.action == "generate"),
-        Command("backup", "save objects, volumes, images and keys in one file",
+        Command("backup", "save the whole cluster in one file",
                 backups.save_options, backups.run_backup, backups.save_on_machines),
         Command("restore", "create a new cluster from a backup",
                 backups.restore_options, backups.run_restore, backups.restore_on_machines, creates=True),

@@ -70,6 +70,8 @@ def _fill(state: State, folder: Path) -> None:
         os.chown(data, 999, 998)
     (state.host("worker-2") / "root/mnt/rows").mkdir(parents=True)
     (state.host("worker-2") / "root/mnt/rows/table").write_text("rows of a hostPath")
+    (state.host("worker-0") / "etc").mkdir()
+    (state.host("worker-0") / "etc/notes").write_text("of the user")
     for text in (b"old", b"new"):
         names = ("docker.io/library/web:1", f"docker.io/library/web:{text.decode()}")
         Loader(state.images, (), embedded=True).run(

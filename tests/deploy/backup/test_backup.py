@@ -11,6 +11,7 @@ import subprocess
 import tarfile
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from datetime import timedelta
 from ipaddress import IPv4Network
 from pathlib import Path
 from random import Random
@@ -27,6 +28,7 @@ from deploy.topology import Host
 from etcdlite.tools.dump import dump_database
 from hardway.cli.app import main
 from pki import layout
+from pki.ca import utc_now
 from tests.deploy import archives
 from tests.deploy.backup.oldcluster import TOPOLOGY, Old, volumes_of
 from tests.ociimage.making import described
@@ -159,8 +161,8 @@ def test_objects_that_do_not_fit_to_the_network_are_refused(old: Old, tmp_path: 
             lambda data: data.replace(b"aescbc", b"aescbd").replace(b"secretbox", b"secretboy"),
             "encryption-config",
         ),
-        (lambda data: data.replace(b'"format": 3', b'"format": 9'), "has format 9, and only those up to 3"),
-        (lambda data: data.replace(b'"format": 3', b'"format": 1'), "'about.json' has another checksum"),
+        (lambda data: data.replace(b'"format": 4', b'"format": 9'), "has format 9, and only those up to 4"),
+        (lambda data: data.replace(b'"format": 4', b'"format": 1'), "'about.json' has another checksum"),
         (lambda data: changed(data, lambda files: files.pop("ca-key.pem")), "lacks ca-key.pem"),
         (lambda data: changed(data, lambda files: files.pop("registry.tar")), "lacks 'registry.tar'"),
         (lambda data: changed(data, lambda files: files.pop("SHA256SUMS")), "lacks SHA256SUMS"),
@@ -235,3 +237,17 @@ def test_a_member_that_hangs_is_passed_over(
     monkeypatch.setattr(programs, "LOOK", 0.02)
     content = archive.read(old.save(tmp_path / "lab.tar", way=way), tmp_path)
     assert content.snapshot.read_bytes() == old.snapshot.read_bytes()
+
+
+@pytest.mark.parametrize(("days", "words"), [(0, "no etcd member gives"), (9999, "It renews them")])
+def test_expired_certificates_are_named_as_the_cause(
+    old: Old,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    days: int,
+    words: str,
+) -> None:
+    monkeypatch.setattr("hardway.status.report.utc_now", lambda: utc_now() + timedelta(days))
+    assert main(["--state", str(old.state.root), "backup", str(tmp_path / "lab.tar")]) == 1
+    assert words in capsys.readouterr().err

@@ -46,7 +46,8 @@ def saved(old: Old, file: Path, topology: Topology, files: Mapping[str, str], *w
 def test_keys_at_other_paths_are_saved_and_come_back(old: Old, tmp_path: Path) -> None:
     signing = "/etc/kubernetes/sa.key"
     topology = with_flags({"encryption-provider-config": MOVED, "service-account-signing-key-file": signing})
-    files = {f"controller-2:{MOVED}": MINE, f"controller-2:{signing}": "my key"}
+    files = {f"controller-2:{MOVED}": MINE}
+    (old.state.host("controller-0") / signing[1:]).write_text("my key")
     assert saved(old, tmp_path / "b.tar", topology, files).lacks == []
     new = State("lab", tmp_path / "new")
     restore.into_local_cluster(tmp_path / "b.tar", topology, new)

@@ -3,21 +3,41 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from deploy.access.goals import Reporter
-from deploy.backup import volumes
+from deploy.backup import archive, files, volumes
 from deploy.images import stored
+from deploy.inventory.folders import Inventory
 from deploy.machines import backup, ssh
 from deploy.machines.up import Up
 from deploy.plan import folder
 from deploy.plan.state import State
-from deploy.topology import Host
+from deploy.topology import Host, Topology, UnitOverride
 from tests.deploy.backup.oldcluster import TOPOLOGY, Old
 
 pytestmark = pytest.mark.needs("root", "etcdctl")
+
+
+def with_flags(*names: str) -> Topology:
+    return replace(
+        TOPOLOGY, units={"apiserver": UnitOverride(flags={name: f"/var/lib/{name}" for name in names})}
+    )
+
+
+def with_files(old: Old, scratch: Path) -> Path:
+    """The old cluster's backup, with two files that flags have named on a machine."""
+    content = archive.read(old.file, scratch / "unpacked")
+    inventory = Inventory(with_flags("tokens.csv", "other"), old.state, [])
+    with archive.writing(scratch / "backup.tar") as writer:
+        for name in content.names[:-1]:
+            writer.add(name, (content.folder / name).read_bytes())
+        host = TOPOLOGY.host("controller-1")
+        files.save_of_a_machine(host, inventory, lambda _, script: ["printf", Path(script).name], writer)
+    return scratch / "backup.tar"
 
 
 def test_machines_get_their_parts_and_keep_older_volumes(
@@ -33,7 +53,11 @@ def test_machines_get_their_parts_and_keep_older_volumes(
     older.mkdir(parents=True)
     (older / "later").write_text("after the backup")
     state = State("lab", tmp_path / "state")
-    said = backup.restore_on_machines(Up(TOPOLOGY, state, Reporter()), old.file)
+    file = with_files(old, tmp_path)
+    said = backup.restore_on_machines(Up(with_flags("tokens.csv"), state, Reporter()), file)
+    assert (tmp_path / "controller-1/tokens.csv").read_text() == "tokens.csv"
+    assert not (tmp_path / "controller-1/other").exists(), "only the user's topology chooses a path there"
+    assert (state.root / "kept/controller-1/var-lib/other").read_text() == "other"
     assert [path.name for path in older.iterdir()] == ["data"]
     [kept] = (tmp_path / "worker-0").glob("local-path-replaced/*/pvc-a/later")
     assert kept.read_text() == "after the backup"

@@ -56,3 +56,12 @@ def test_pods_still_find_pushed_images_under_the_old_port() -> None:
     assert plan.former_registries(about, {}, "localhost:5000") == []
     assert plan.former_registries(about, objects, "") == []
     assert list(plan.losses(about, objects, "")) == ["pushed images: localhost:5000/a:1"]
+
+
+def test_volumes_go_only_where_their_pods_fit() -> None:
+    stored = {
+        f"/registry/persistentvolumes/{name}": volume(name, f"old-{name}") for name in ("pvc-a", "pvc-b")
+    }
+    placement = plan.place(stored, {}, ["one", "two"], {}, lambda *pair: pair == ("old-pvc-a", "two"))
+    assert (placement.hosts["old-pvc-a"], placement.hosts["old-pvc-b"]) == ("two", "old-pvc-b")
+    assert list(placement.changed) == ["/registry/persistentvolumes/pvc-a"]

@@ -1,0 +1,136 @@
+"""Builds the state folder of a local cluster from a backup, as far as `up` cannot make it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from apimachinery import atomicfile
+from deploy.addons.folders import PRIVATE
+from deploy.backup import archive, etcd, images, unpacking, volumes
+from deploy.backup.archive import Content
+from deploy.backup.fitting import Restoration
+from deploy.bringup import formerworkers, recovery, renaming
+from deploy.bringup.registries import CERTS_D
+from deploy.gateway.plan import REGISTRY_PORT
+from deploy.hosts import files, keycopies
+from deploy.hosts.edits import SET_ASIDE, Edits, refuse_way_out
+from deploy.hosts.start import write_files
+from deploy.inventory import keys, objects, places
+from deploy.inventory.volumes import STORED_PODS
+from deploy.plan.state import State
+from deploy.plan.units import ADDONS, ETC, units_for
+from deploy.topology import ROUTER, Host, Topology
+
+USUAL_ENCRYPTION = f"{ETC}/{keys.ENCRYPTION}"
+
+
+def build(made: Restoration, new: State) -> None:
+    """Fill the hosts' folders and `pki`. It adds to `made.gone`. Raises BackupError, OSError."""
+    content, topology = made.content, made.topology
+    for host in topology.hosts:
+        _fill(made, new, host.name, made.predecessor(host))
+        _settle_edits(made, new, host)
+    for host in topology.by_role("controller"):
+        _fill_controller(made, new, host)
+    way = f'server = "http://{topology.network.router.ip}:{REGISTRY_PORT}"\n[host]\n'.encode()
+    registries = {f"{CERTS_D}/{name}/hosts.toml": (way, 0o644) for name in made.former_registries}
+    for host in topology.nodes:
+        write_files(new.host(host.name), registries)
+    for name, new_name in made.renamed.items():
+        renaming.remember(new.host(new_name), name, made.stored)
+    _add_former_workers(made, new)
+    used = {*map(made.predecessor, topology.hosts), *made.former_workers()}
+    unused = (tar.stem for tar in content.below(archive.FILES) if tar.stem not in used)
+    made.gone.extend(f"the files of {name}: the cluster has no such host" for name in unused)
+    if archive.REGISTRY in content.names:
+        below = str(images.storage(new).relative_to(new.host(ROUTER)))
+        unpacking.into_host(content.folder / archive.REGISTRY, new.host(ROUTER), below, owners=False)
+    write_keys(content, new.root / "pki")
+    recovery.expect_after_restore(new, objects.below(made.stored, STORED_PODS))
+
+
+def _fill(made: Restoration, new: State, name: str, predecessor: str) -> None:
+    """Give a host the files of its predecessor, and the volumes that were placed on it."""
+    base = new.host(name)
+    parts = {
+        archive.FILES: predecessor,
+        archive.HOST_PATHS: predecessor if predecessor in made.renamed else name,
+    }
+    for part, old in parts.items():
+        if tar := made.content.of_host(part, old):
+            left_out = unpacking.into_host(tar, base)
+            made.gone.extend(f"{path!r} of {old}: it could lead out of the state folder" for path in left_out)
+    for tar in made.tars(name):
+        unpacking.into_host(tar, base, places.folder_of(places.PROVISIONED))
+    if empty := made.placement.empty.get(name):
+        unpacking.run(volumes.empty_script(str(places.provisioned(new, name)), empty))
+
+
+def _add_former_workers(made: Restoration, new: State) -> None:
+    """A worker that the topology lacks gets its folder too, so that `up` hands its data and pods over."""
+    workers = [host.name for host in made.topology.by_role("worker")]
+    for name in made.former_workers():
+        new.host(name).mkdir(parents=True, exist_ok=True)
+        _fill(made, new, name, name)
+        chosen = made.placement.hosts.get(name, "")
+        if workers:
+            formerworkers.name_successor(new, name, chosen if chosen in workers else workers[0])
+
+
+def _settle_edits(made: Restoration, new: State, host: Host) -> None:
+    """Keep the edits of files that `up` writes, if the names and addresses in them still hold."""
+    edits = Edits(new.host(host.name))
+    # `up` writes the configuration that the backup has tried on the snapshot.
+    keycopies.keep(edits.place(USUAL_ENCRYPTION), (made.content.folder / keys.ENCRYPTION).read_bytes())
+    edits.place(USUAL_ENCRYPTION).unlink(missing_ok=True)
+    if not edits.services():  # only a host with edits has brought its record
+        return
+    edited = edits.edited()
+    if (
+        edited
+        and made.original
+        and _identity(made.original, host.name) != _identity(made.topology, host.name)
+    ):
+        edits.set_aside(edited)
+        made.gone.append(
+            f"your edits of {', '.join(edited)} on {host.name}: they were made for other hosts. "
+            f"They are in its {SET_ASIDE}"
+        )
+    # A drop-in may move etcd's folder or the keys. It can be read only with its service.
+    files.prepare(edits.root, {}, units_for(made.topology, host, cgroup_root="/"))
+
+
+def _identity(topology: Topology, name: str) -> object:
+    """The parts of a topology that the services and the configuration of a host repeat."""
+    own = [host for host in topology.hosts if host.name == name]
+    peers = () if any(host.role == "worker" for host in own) else topology.by_role("controller")
+    return [(host.name, host.address, topology.change_of(host, "etcdlite").exec) for host in (*own, *peers)]
+
+
+def _fill_controller(made: Restoration, new: State, host: Host) -> None:
+    content, topology, base = made.content, made.topology, new.host(host.name)
+    data_dir, wal_dir = keys.etcd_folder(topology, new, host), keys.wal_folder(topology, new, host)
+    for each in filter(None, (data_dir, wal_dir)):
+        refuse_way_out(base, each / "member")
+    etcd.make_member(content.snapshot, topology, host, data_dir, wal_dir=wal_dir)
+    write_files(base, {f"{ADDONS}/{name}": (data, PRIVATE) for name, data in content.addons.items()})
+    for path, data in keys_of_controller(content, topology, new, host).items():
+        write_files(base, {str(places.folder_of(path)): (data, PRIVATE)})
+
+
+def keys_of_controller(content: Content, topology: Topology, new: State, host: Host) -> dict[str, bytes]:
+    """The keys at paths that `up` does not know, by those paths."""
+    configuration = (content.folder / keys.ENCRYPTION).read_bytes()
+    paths = keys.encryption_paths(topology, new, host)
+    found = {path: configuration for path in paths if path != USUAL_ENCRYPTION}
+    return found | {f"/{path}": data for path, data in content.other_keys.items()}
+
+
+def write_keys(content: Content, pki: Path) -> None:
+    """Write the keys, with which `up` makes the certificates of the new cluster."""
+    pki.mkdir(mode=0o700, parents=True, exist_ok=True)
+    for name, data in content.pki.items():
+        if archive.KUBECONFIG not in name:  # `backup` takes none, and one can name a program to run
+            atomicfile.write(pki / name, data, PRIVATE)
+    for name in archive.KEYS:
+        atomicfile.write(pki / name, (content.folder / name).read_bytes(), PRIVATE)

@@ -1,0 +1,87 @@
+"""The files in a backup that users and pods have written on hosts, besides volumes.
+
+Nothing is paused for them. Each host has a tar, with the paths that the files have in its folder.
+"""
+
+from __future__ import annotations
+
+import io
+import os
+import shlex
+import tarfile
+import tempfile
+from pathlib import PurePosixPath
+
+from deploy.backup import programs, volumes
+from deploy.backup.archive import FILES, SIGNING, BackupError, Writer
+from deploy.backup.programs import Failed, Way
+from deploy.inventory import keys, places
+from deploy.inventory.folders import Inventory
+from deploy.inventory.hostfiles import HostFiles
+from deploy.plan.units import PKI, unit_names
+from deploy.topology import Host, Topology
+
+
+def save(host: Host, inventory: Inventory, writer: Writer) -> None:
+    """Add the files of a simulated host, if it has any. Raises BackupError, OSError."""
+    for attempts_left in reversed(range(volumes.ATTEMPTS)):  # a file may vanish between list and copy
+        try:
+            _save_once(host, inventory, writer)
+            return
+        except Failed as error:
+            if not attempts_left:
+                raise BackupError(f"{host.name}: its files cannot be copied: {error}") from None
+
+
+def _save_once(host: Host, inventory: Inventory, writer: Writer) -> None:
+    topology, state = inventory.topology, inventory.state
+    paths = HostFiles(topology, state, host.name).written(_in_other_parts(host, inventory))
+    if not paths:
+        return
+    with tempfile.NamedTemporaryFile() as listing, writer.member(f"{FILES}/{host.name}.tar") as file:
+        listing.write(b"".join(os.fsencode(path) + b"\0" for path in paths))
+        listing.flush()
+        command = ["tar", "-c", "-f", "-", "--format=posix", "--sparse", *shlex.split(volumes.OPTIONS)]
+        command += ["-C", str(state.host(host.name)), "--no-recursion", "--null", "-T", listing.name]
+        programs.append(command, file, exit_codes=(0, volumes.CHANGED))
+
+
+def _in_other_parts(host: Host, inventory: Inventory) -> list[PurePosixPath]:
+    """The host's volumes, and the data of its etcd member."""
+    topology, state, base = inventory.topology, inventory.state, inventory.state.host(host.name)
+    found = list(places.provisioned(state, host.name).glob("pvc-*"))
+    if topology.runs_pods(host):
+        found += [base / folder for folder in inventory.host_paths(host.name)]
+    if host.role == "controller":
+        found += keys.etcd_files(topology, state, host)
+    return [PurePosixPath(path.relative_to(base)) for path in found]
+
+
+def named_by_flags(topology: Topology, host: Host) -> list[str]:
+    """The paths in the flags that the topology sets on a host, but for those of logs."""
+    changes = (topology.change_of(host, unit) for unit in unit_names(topology, host))
+    values = {value or "" for change in changes for value in change.flags.values()}
+    return sorted(value for value in values if value.startswith("/") and not _is_passing(value))
+
+
+def _is_passing(path: str) -> bool:
+    return path.startswith(("/var/log/", "/dev/", "/proc/", "/sys/")) or path.endswith(".log")
+
+
+def save_of_a_machine(host: Host, inventory: Inventory, way: Way, writer: Writer) -> None:
+    """Add the files that flags name, and signing keys that differ from the state's. Raises OSError.
+
+    A machine does not tell the cluster's other files from its own.
+    """
+    signing = SIGNING if host.role == "controller" else ()
+    usual = {f"{PKI}/{name}": (inventory.state.root / "pki" / name).read_bytes() for name in signing}
+    paths = (*usual, *named_by_flags(inventory.topology, host))
+    contents = {path: programs.read(way, host, path) for path in paths}
+    own = {path: data for path, data in contents.items() if data is not None and data != usual.get(path)}
+    if not own:
+        return
+    with writer.member(f"{FILES}/{host.name}.tar") as file, tarfile.open(fileobj=file, mode="w|") as tar:
+        for path, content in own.items():
+            info = tarfile.TarInfo(str(places.folder_of(path)))
+            info.size, info.mode = len(content), 0o600
+            tar.addfile(info, io.BytesIO(content))

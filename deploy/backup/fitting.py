@@ -1,0 +1,138 @@
+"""Fits a backup to the topology of a new cluster: it decides which host gets whose data."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from apimachinery import objects as o
+from apimachinery.objects import Object
+from deploy import topology as topologies
+from deploy.backup import archive, etcd, plan
+from deploy.backup.archive import BackupError, Content
+from deploy.backup.save import addresses
+from deploy.backup.volumes import names as names_in
+from deploy.bringup import renaming
+from deploy.hosts import staticpods
+from deploy.inventory import keys, objects, volumes, workloads
+from deploy.inventory.keys import Keyring
+from deploy.topology import Host, Topology
+from deploy.topology.fields import HOST_NAME
+
+
+@dataclass(frozen=True)
+class Restoration:
+    """A backup that is checked, and fitted to the cluster with `topology`."""
+
+    content: Content
+    topology: Topology
+    original: Topology | None  # that of the backup
+    stored: Mapping[str, Object]
+    renamed: Mapping[str, str]  # the new name of each old worker that has one
+    placement: plan.Placement
+    saved: Mapping[Path, set[str]]  # the volumes of the default class, by their tar
+    gone: list[str]
+    former_registries: list[str]
+
+    def tars(self, host: str) -> list[Path]:
+        """The tars with the volumes for a host."""
+        return [
+            tar for tar, names in self.saved.items() if names and self.placement.hosts.get(tar.stem) == host
+        ]
+
+    def predecessor(self, host: Host) -> str:
+        """The name of the old host whose files a host gets. A new controller needs those of the others."""
+        if host.role == "worker" or self.original is None:
+            return next((old for old, new in self.renamed.items() if new == host.name), host.name)
+        names = [each.name for each in self.original.by_role(host.role)]
+        return host.name if host.name in names else names[0]
+
+    def former_workers(self) -> list[str]:
+        """The old workers that the new cluster has under no name."""
+        tars = (*self.saved, *self.content.below(archive.HOST_PATHS))
+        waiting = (old for old, new in self.placement.hosts.items() if old == new)
+        old = {*_old_workers(self.original, self.stored), *(tar.stem for tar in tars), *waiting}
+        return sorted(old - {topologies.ROUTER, *self.renamed, *(host.name for host in self.topology.hosts)})
+
+    def report(self) -> list[str]:
+        """The lines for the user."""
+        done = "The new cluster has the content of the backup. `hardway up` starts it."
+        gone = ["These are gone:", *(f"  {line}" for line in self.gone)] if self.gone else []
+        names = [f"Its workers know the local registry as {name} too." for name in self.former_registries]
+        return [done, *self.placement.moves, *names, *gone]
+
+
+def fitted(content: Content, topology: Topology) -> Restoration:
+    """Decide, and tie the volumes in the snapshot to their new workers. Raises BackupError, OSError."""
+    _check_network(content.about, topology)
+    original = topologies.load(content.topology) if content.topology else None
+    values, keyring = etcd.values(content.snapshot), Keyring((content.folder / keys.ENCRYPTION).read_bytes())
+    stored = objects.decoded(values, keyring, tuple(objects.FOR_PLACEMENT))
+    saved = {tar: names_in(tar) for tar in content.below(archive.VOLUMES)}
+    renamed = _renamed(_old_workers(original, stored), topology)
+    placement = plan.place(
+        stored,
+        {tar.stem: names for tar, names in saved.items()},
+        [host.name for host in topology.nodes],
+        renamed,
+        None if topology.on_machines else _takes_pods(stored),
+    )
+    etcd.change_volumes(content.snapshot, placement.changed, keyring)
+    registry = "" if topology.on_machines else topology.local_registry_name or ""
+    gone = [*placement.gone, *plan.losses(content.about, stored, registry)]
+    if content.about.format < 3 and (closed := keyring.unreadable(values)):  # later ones name them
+        gone.append(f"a key that opens {volumes.some(closed)}")
+    registries = plan.former_registries(content.about, stored, registry)
+    return Restoration(content, topology, original, stored, renamed, placement, saved, gone, registries)
+
+
+def _check_network(about: archive.About, topology: Topology) -> None:
+    now = addresses(topology)
+    for name, value in about.network.items():
+        if now.get(name) != value:
+            setting = "that" if name in now else "network.ipFamily: dual"
+            raise BackupError(
+                f"the backup's objects need network.{name}: {value}, but the topology has "
+                f"{now.get(name, 'none')}. Set {setting} there, or give a new --name and no --topology"
+            )
+
+
+def _old_workers(original: Topology | None, stored: Mapping[str, Object]) -> dict[str, str]:
+    """The address of each worker of the backup. Those that joined, and older formats, have only a Node."""
+    found = {host.name: host.address for host in original.by_role("worker")} if original else {}
+    for node in objects.below(stored, objects.NODES):
+        is_worker = staticpods.NODE_LABELS.keys().isdisjoint(o.labels(node))
+        may_count = original is None or original.on_machines  # a local cluster's other Nodes are simulated
+        if may_count and is_worker and HOST_NAME.fullmatch(o.name(node)):
+            first = next(iter(o.status(node).get("addresses") or ()), {})
+            found.setdefault(o.name(node), first.get("address", ""))
+    return found
+
+
+def _renamed(old: Mapping[str, str], topology: Topology) -> dict[str, str]:
+    present = {host.name for host in topology.hosts}
+    lacking = {name: address for name, address in old.items() if name not in present}
+    return renaming.pairs(lacking, [host for host in topology.by_role("worker") if host.name not in old])
+
+
+def _takes_pods(stored: Mapping[str, Object]) -> Callable[[str, str], bool]:
+    """A function that places the pods of an old host's volumes on a worker, and says whether they fit."""
+    from deploy.bringup.placement import Placement
+
+    placement, found = Placement(stored, source=""), volumes.find(stored)
+    pods = list(filter(workloads.is_evictable, objects.below(stored, volumes.STORED_PODS)))
+
+    def takes(host: str, worker: str) -> bool:
+        tied = [volume for volume in found if volume.host == host]
+        users = {}
+        for volume in tied:
+            present = [pod for pod in pods if volume.claim in volumes.claims_of(pod)]
+            users |= {o.key(pod): pod for pod in present or volumes.future_users(stored, volume)}
+        if not users or not HOST_NAME.fullmatch(host):  # such a name must not become that of a folder
+            return True
+        moving = [volume.persistent for volume in tied if volume.persistent]
+        placement.take_back(list(users.values()), moving)
+        return not placement.place(list(users.values()), moving, worker)
+
+    return takes

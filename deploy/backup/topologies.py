@@ -1,0 +1,71 @@
+"""The topology in a backup, and the one that a restored cluster gets from it."""
+
+from __future__ import annotations
+
+import ipaddress
+import zlib
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+import yaml
+
+from deploy import topology
+from deploy.bringup import clusters
+from deploy.plan import sizes
+from deploy.plan.sizes import Document
+from deploy.topology import API_PORT, DEFAULT_NAME, Topology, loopback_of
+
+PORTS_OF_COPIES = range(16000, 19000)
+
+
+def encoded(file: Path) -> bytes:
+    """A topology file in a form that means the same in any folder. Raises TopologyError, OSError."""
+    document = clusters.read(file)
+    if entries := document.get("shares"):
+        for entry, share in zip(entries, topology.load(file).shares, strict=True):
+            entry["folder"] = str(share.folder)
+    return yaml.safe_dump(document, sort_keys=False).encode()
+
+
+def with_addresses(document: Document, addresses: Mapping[str, str]) -> Document:
+    """The document with the address plan of a backup. That is all that the formats before 4 have."""
+    network = dict(document["network"])
+    for name in ("pods", "services", "clusterDNS", "clusterDomain"):
+        network[name] = addresses.get(name, network[name])
+    if "ipv6.pods" in addresses:
+        ranges = {name: addresses.get(f"ipv6.{name}") for name in ("pods", "services")}
+        network |= {"ipFamily": "dual", "ipv6": ranges}
+    return document | {"network": network}
+
+
+def renamed(document: Document, name: str) -> Document:
+    """The topology of a copy with another name. It opens none of the original's ports on the machine."""
+    if name == document["name"]:
+        return document
+    original, copy = topology.parse(document), sizes.named(document, name)
+    if name == DEFAULT_NAME:
+        copy["outside"] = f"127.0.0.1:{API_PORT}"
+    if any("tls-cert-file" in original.change_of(host, "apiserver").flags for host in original.hosts):
+        # The user's own certificate has only the original's address, so the port must differ.
+        port = PORTS_OF_COPIES[zlib.crc32(name.encode()) % len(PORTS_OF_COPIES)]
+        copy["outside"] = f"{original.outside[0]}:{port}"
+    if original.local_registry:
+        copy["localRegistry"] = "auto"
+    if original.host_ports:
+        copy["hostPorts"] = [each | {"listenAddress": f"{loopback_of(name)}.1"} for each in copy["hostPorts"]]
+    return copy
+
+
+def of_the_machine(found: Topology) -> Iterator[str]:
+    """A line for each setting that gives the cluster folders, programs or services of the machine."""
+    for share in found.shares:
+        yield f"shares: {str(share.folder)!r} at {share.at!r}" + (", writable" if share.writable else "")
+    places = {"units": found.units} | {f"hosts[{host.name}].units": host.units for host in found.hosts}
+    for where, units in places.items():
+        yield from (f"{where}.{name}.exec: {unit.exec!r}" for name, unit in units.items() if unit.exec)
+    for name, handler in found.handlers.items():
+        yield f"runtimeClasses.{name}: {[handler.program or handler.shim, *handler.flags]!r}"
+    yield from (f"registries.{name}.ca: {each.ca!r}" for name, each in found.registries.items() if each.ca)
+    yield from (f"network.outsideAllow: {name}" for name in found.network.outside_allow)
+    if not ipaddress.ip_address(found.outside[0]).is_loopback:
+        yield f"outside: {found.outside[0]}:{found.outside[1]}"
