@@ -11,11 +11,12 @@ from tests.e2e.owner.commands import new_cluster, play
 parser = argparse.ArgumentParser(prog="python -m tests.e2e.owner")
 parser.add_argument("--seed", type=int, default=0, help="the first seed")
 parser.add_argument("--seeds", type=int, default=1, help="how many seeds")
+parser.add_argument("--without-root", action="store_true", help="the owner is a user without root")
 arguments = parser.parse_args()
 seeds, failed = list(range(arguments.seed, arguments.seed + arguments.seeds)), []
 while seeds:
     try:
-        with new_cluster() as owner:
+        with new_cluster(without_root=arguments.without_root) as owner:
             while seeds:
                 play(owner, seeds[0])
                 print(f"seed {seeds.pop(0)}: passed", flush=True)

@@ -6,10 +6,12 @@ import base64
 import json
 from contextlib import closing
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
 from deploy.access.api import Api, Unreachable
 from tests.e2e.cluster import Cluster, eventually
+from tests.e2e.owner.recipes import Recipe
 
 # It counts in two volumes, one after the other. A copy of several moments has counts that are further apart.
 # Like Redis, it keeps /cache only in its container, and saves that when it is asked to stop.
@@ -58,6 +60,44 @@ spec:
       accessModes: [ReadWriteOnce]
       resources: {{requests: {{storage: 1Mi}}}}
 """
+# Two replicas on a loaded image. They never share a worker, and only one may be down.
+REPLICATED = """
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: shop}
+spec:
+  replicas: 2
+  selector: {matchLabels: {app: shop}}
+  template:
+    metadata: {labels: {app: shop}}
+    spec:
+      terminationGracePeriodSeconds: 1
+      nodeSelector: {disk: fast}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: shop}}}
+      containers:
+      - name: shop
+        image: shop:1
+        command: [sh, -c, "touch /data/rows; exec httpd -f -p 8080 -h /"]
+        volumeMounts: [{name: data, mountPath: /data}]
+  volumeClaimTemplates:
+  - metadata: {name: data}
+    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: shop}
+spec: {maxUnavailable: 1, selector: {matchLabels: {app: shop}}}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: shop}
+spec: {selector: {app: shop}, ports: [{port: 8080}]}
+"""
+REPLICAS = ("shop-0", "shop-1")
+ASK = "for at; do echo $(wget -q -T 10 -O - http://$at:8080/app/build http://$at:8080/data/rows); done"
 LOOK = """
 before=$(wc -l < /data/count); sleep 0.7
 echo $before $(wc -l < /data/count); echo $(cat /data/rows); echo $(cat /data/saved /cache)
@@ -79,12 +119,23 @@ class Seen:
 
 
 @dataclass(frozen=True)
+class Settings:
+    """What the owner has set up: the image's build, the number of IP families, and recipes by their names."""
+
+    build: str = ""
+    families: int = 1
+    recipes: dict[str, Recipe] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
 class Moment:
     """A backup's content. The count has grown during the command, from `earliest` to `latest`."""
 
     written: list[str]
     earliest: Seen
     latest: Seen
+    settings: Settings
+    topology: dict
 
 
 @dataclass
@@ -92,8 +143,9 @@ class Application:
     state: Path
     written: list[str] = field(default_factory=list)
     serial: int = 0
+    settings: Settings = field(default_factory=Settings)
 
-    def _kubectl(self, *words: str, stdin: str | None = None) -> str:
+    def kubectl(self, *words: str, stdin: str | None = None) -> str:
         return Cluster(Path(), self.state).kubectl(*words, stdin=stdin)
 
     def _request(self, method: str, path: str, body: dict | None = None) -> dict:
@@ -103,14 +155,16 @@ class Application:
             return api.request(method, path, body)
 
     def install(self) -> None:
-        self._kubectl("apply", "-f", "-", stdin=MANIFESTS)
-        self.look()
+        self.kubectl("apply", "-f", "-", stdin=f"{MANIFESTS}---{REPLICATED}")
+        self.check(has_saved=False)
 
     def write(self) -> None:
         """One more row, one more entry in the cache, and one more Secret."""
         self.serial += 1
         name = f"w{self.serial}"
-        self._kubectl("exec", "db-0", "--", "sh", "-c", f"echo {name} | tee -a /cache >> /data/rows")
+        self.kubectl("exec", "db-0", "--", "sh", "-c", f"echo {name} | tee -a /cache >> /data/rows")
+        for pod in REPLICAS:
+            self.kubectl("exec", pod, "--", "sh", "-c", f"echo {name} >> /data/rows")
         self._request("POST", SECRETS, {"metadata": {"name": name}, "stringData": {"word": name}})
         self.written.append(name)
 
@@ -140,7 +194,7 @@ class Application:
         found: list[Seen] = []
 
         def writes() -> bool:
-            counts, rows, cached, starts, torn = self._kubectl(
+            counts, rows, cached, starts, torn = self.kubectl(
                 "exec", "db-0", "--", "sh", "-c", LOOK
             ).splitlines()
             before, after = map(int, counts.split())
@@ -158,9 +212,24 @@ class Application:
         assert not has_saved or self.written[-1] in seen.cached, "the database had no time to save"
         words = {each["metadata"]["name"]: base64.b64decode(each["data"]["word"]) for each in self.secrets()}
         assert words == {name: name.encode() for name in self.written}
+        eventually("both replicas serve their data", self._replicas_serve, RECOVERY, pause=3.0)
+        for name, recipe in self.settings.recipes.items():
+            eventually(f"the recipe {name} works", partial(recipe.works, self.state), RECOVERY, pause=3.0)
         return seen
 
+    def _replicas_serve(self) -> bool:
+        """Ask from another pod: each replica in each IP family, and their Service."""
+        *pods, service = Cluster(Path(), self.state).get(*(f"pod/{pod}" for pod in REPLICAS), "service/shop")[
+            "items"
+        ]
+        addresses = [each["ip"] for pod in pods for each in pod["status"].get("podIPs", ())]
+        assert len(addresses) == len(REPLICAS) * self.settings.families, addresses
+        hosts = [f"[{each}]" if ":" in each else each for each in (*addresses, service["spec"]["clusterIP"])]
+        answers = self.kubectl("exec", "db-0", "--", "sh", "-c", ASK, "sh", *hosts).splitlines()
+        assert answers == [" ".join([self.settings.build, *self.written])] * len(hosts), answers
+        return True
+
     def check_restored(self, moment: Moment) -> None:
-        self.written = list(moment.written)
+        self.written, self.settings = list(moment.written), moment.settings
         found = self.check(has_saved=False).starts[len(moment.earliest.starts)]
         assert moment.earliest.count <= found <= moment.latest.count

@@ -22,6 +22,7 @@ KILLS = 0.25  # the share of commands that are killed
 TIMEOUT = 600.0
 FIRST_GUESS = 6.0  # seconds that a command takes
 ADVICE = re.compile(r"`hardway (?:--state \S+ )?([^`]+)`")
+NOTABLE = re.compile("ready again|has moved|fits|is evicted|are in|gone")
 
 
 @dataclass
@@ -29,11 +30,13 @@ class Terminal:
     state: Path
     random: Random
     backup: Path  # what FILE in a message means
+    front: Sequence[str] = ()  # the prefix that runs a command as another user
+    said: str = ""  # the output of the last command
     durations: dict[str, float] = field(default_factory=dict)
 
     def run(self, *words: str, kill_after: float | None = None) -> tuple[int | None, str]:
         """The exit code, which is None if it was killed, and the output."""
-        command = [sys.executable, "-m", "hardway", "--state", str(self.state), *words]
+        command = [*self.front, sys.executable, "-m", "hardway", "--state", str(self.state), *words]
         began = time.monotonic()
         with tempfile.TemporaryFile("w+") as output:
             process = subprocess.Popen(
@@ -46,12 +49,13 @@ class Terminal:
                 os.killpg(process.pid, signal.SIGKILL)  # as `kill -9 %1` does
                 process.wait()
             output.seek(0)
-            said = output.read()
+            said = self.said = output.read()
         took = time.monotonic() - began
         if code == 0:
             self.durations[words[0]] = took
         result = "killed" if code is None else f"exit code {code}"
         print(f"  hardway {shlex.join(words[:3])}: {result} after {took:.1f} s", flush=True)
+        print(*(f"    {line}\n" for line in said.splitlines() if NOTABLE.search(line)), sep="", end="")
         assert "Traceback" not in said and (code is not None or kill_after), said
         return code, said
 
