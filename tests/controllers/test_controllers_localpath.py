@@ -67,7 +67,6 @@ KEEP = {"persistentVolumeReclaimPolicy": "Retain"}
         (called(), None, {p.MAKE: helper(p.MAKE, "Failed", **GOING)}, Step.WAIT),
         (called(), None, REMOVED, Step.CLEAN),
         (called(volumeName="other"), None, MADE, Step.START_REMOVE),
-        (called(volumeName=p.volume_name(called())), None, MADE, Step.CLEAN),  # its object is made again
         (None, None, MAKING, Step.WAIT),  # the claim went away: never beside each other
         (None, None, MADE, Step.START_REMOVE),
         (None, None, {**MADE, **REMOVING}, Step.WAIT),
@@ -258,6 +257,12 @@ def test_a_volume_that_is_not_ours_is_left_alone() -> None:
 )
 def test_steps_of_half_deleted_objects(wanting: Object, volume: Object, helpers: Object, step: Step) -> None:
     assert p.next_step(p.View(wanting, CLASS, volume, helpers), SETTINGS) == step
+
+
+def test_a_bound_claim_keeps_its_data_while_its_volume_is_made_again() -> None:
+    bound = called()
+    bound["spec"]["volumeName"] = p.volume_name(bound)
+    assert p.next_step(p.View(bound, CLASS, None, MADE), SETTINGS) is Step.CLEAN
 
 
 def test_a_helper_touches_only_its_own_directory() -> None:
