@@ -225,7 +225,7 @@ class DisruptionController(Controller):
     # -- the pods and their controllers ----------------------------------------------------------------------
 
     def _selected(self, pdb: PodDisruptionBudget) -> list[Pod]:
-        """An empty selector selects all pods of the namespace, a missing one none."""
+        """The pods of a budget. An empty selector selects all of the namespace, a missing one none."""
         selector = selectors.label_selector_from(o.spec(pdb).get("selector"))
         everyone = in_namespace(self.pods, o.namespace(pdb))
         return [pod for pod in everyone if selector.matches(o.labels(pod))]

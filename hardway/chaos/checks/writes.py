@@ -95,7 +95,10 @@ def _may_have_slow_leader(run: Run, window: Period) -> bool:
 
 
 def no_quorum_no_write(run: Run, timeline: Timeline) -> Outcome:
-    """A write needs a majority only at some time between its request and its response."""
+    """Find writes that were acknowledged without a quorum.
+
+    A write needs a majority only at some time between its request and its response.
+    """
     hosts = timeline.hosts
     outages = [period for period in timeline.periods if not period.certain.can_commit(hosts)]
     violations = []
@@ -125,7 +128,7 @@ def _begins_in(moment: float, periods: Sequence[Period]) -> bool:
 
 
 def backups_complete(run: Run, timeline: Timeline) -> Outcome:
-    """Without a quorum, a backup may fail. It may never lack a write."""
+    """Judge each backup. Without a quorum it may fail, but it may never lack a write."""
     judged, violations, late = 0, [], {}
     for backup in run.backups:
         if backup.refused and not _had_leader(backup, timeline):
