@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from deploy.topology import TOPOLOGIES, load
-from hardway.labs import pattern, samples, text
+from hardway.labs import course, pattern, samples, text
 
 HOSTS = [{"host": host.name, "address": host.address} for host in load(TOPOLOGIES / "lab.yaml").hosts]
 COMMANDS = "```sh workstation verify\nkubectl get pods\n```\n"
@@ -45,3 +45,10 @@ def test_each_sample_matches_its_pattern(path: Path) -> None:
         if block.pattern is not None:
             differences = [pattern.compare(block.pattern, block.text, facts) for facts in HOSTS]
             assert None in differences, f"{path.name}:{block.line}: {differences[0]}"
+
+
+@pytest.mark.parametrize("part", [course.BUILD, course.USE])
+def test_readers_see_no_pattern(part: str) -> None:
+    for lab in text.select(part):
+        for block in text.blocks(lab.path.read_text(), lab.path.name):
+            assert not samples.lacks_sample(block), f"{lab.path.name}:{block.line}: see {samples.__name__}"
