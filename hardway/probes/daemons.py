@@ -21,6 +21,7 @@ COMPLAINT = re.compile(r"^[EFW]\d{4} |error|fail|fatal|invalid|unknown|refused|d
 OUR_NAMES = {real: ours for ours, real in systemd.REAL_NAMES.items()}
 LOG_END = 1 << 15  # bytes
 LAST_LINES = 3
+LINES_OF_A_START = 200
 STARTING = 5.0  # seconds in which a daemon opens its first port
 Units = Mapping[str, Mapping[str, Any]]
 """The units of a simulated host by their names, as its supervisor reports them."""
@@ -35,7 +36,7 @@ def complaint(lines: Sequence[str], *, has_exited: bool = True) -> str:
     return "".join(complaints[-1:])[:400]
 
 
-def last_complaint(log: Path) -> str:
+def last_complaint(log: Path, count: int = LAST_LINES) -> str:
     """Read why a daemon has exited. Only the last lines count: an earlier error may be of an earlier run."""
     try:
         with log.open("rb") as file:
@@ -43,7 +44,7 @@ def last_complaint(log: Path) -> str:
             lines = file.read().decode(errors="replace").splitlines()
     except OSError:
         return ""
-    return complaint([line for line in lines if line[:1].strip()][-LAST_LINES:])
+    return complaint([line for line in lines if line[:1].strip()][-count:])
 
 
 def real_name(unit: str) -> str:
@@ -80,7 +81,9 @@ def problems(state: State, host: str, units: Units, facts: HostFacts | None) -> 
             yield Finding(Topic.DAEMON, host, f"{real_name(name)} {RESERVED}", unit=name, fatal=False)
         elif unit["state"] != "running" or is_crashing:
             has_failed = unit["state"] != "stopped" or unit.get("failed")
-            last_words = last_complaint(state.log(host, name)) if has_failed else ""
+            # In a crash loop, the next run may already have logged its start.
+            count = LINES_OF_A_START if unit.get("failures", 0) >= 2 else LAST_LINES
+            last_words = last_complaint(state.log(host, name), count) if has_failed else ""
             shown = "restarting" if unit["state"] == "running" else unit["state"]
             yield not_running(host, name, shown, last_words)
         elif facts is not None and (finding := _idle(state, facts, name, unit)):

@@ -112,7 +112,7 @@ class Observation:
         """Check the way from a host to a pod."""
         family = of_address(end.address)
         pods = self._range(end.host, family)
-        if not pods or not end.pod or not end.address:
+        if not pods or not end.pod or not end.address or end.host not in self.facts:
             return
         if ip_address(end.address) not in pods:
             yield from self.pod_range(end.host, family)

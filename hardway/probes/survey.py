@@ -122,7 +122,8 @@ def survey(
         yield from seen.daemons
         for host in seen.facts:
             yield from of_host(seen, host)
-        yield from failures(seen, tried)
+        # The API may show pods that no host has: those of simulated nodes, or of a node that has just booted.
+        yield from failures(seen, [each for each in tried if not each.target.pod or seen.inside(each.target)])
         for rules in seen.rules.values() if seen.has_our_network and not topology.on_machines else ():
             yield from rules.firewalls()
 
@@ -173,7 +174,9 @@ def between_pods(topology: Topology, objects: Snapshot) -> Iterator[Connection]:
 
 
 def is_dns_open(topology: Topology, objects: Snapshot) -> bool:
-    """False if a policy limits who may ask the DNS pods."""
+    """True if DNS must work for every pod. A policy may limit that, or the user may have to bring a proxy."""
+    if not topology.network.has_proxy:
+        return False
     services = objects.services_at(topology.network.cluster_dns)
     return not any(
         objects.isolating(pod, "Ingress") for each in services for pod in objects.pods_behind(each)

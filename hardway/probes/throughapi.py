@@ -9,6 +9,7 @@ from typing import Any
 
 from apimachinery import objects as o
 from apimachinery.objects import AnyObject
+from componentbase.log import one_line
 from deploy.access.api import Api, APIError, Unreachable
 from hardway.probes.facts import Finding, Topic
 from hardway.probes.hosts import AT_ONCE
@@ -47,15 +48,14 @@ def is_dns_pod(pod: AnyObject) -> bool:
     return o.namespace(pod) == SYSTEM and o.labels(pod).get("k8s-app") == "kube-dns"
 
 
-def corefile(api: Api, pods: Iterable[AnyObject]) -> Iterator[Finding]:
-    """Ask the DNS pods if they have refused their configuration. The real CoreDNS does not tell."""
+def corefile(api: Api, pods: Iterable[AnyObject]) -> list[Finding] | None:
+    """Ask the DNS pods if they have refused their configuration. Returns None if none tells, as CoreDNS."""
     names = [o.name(pod) for pod in pods if is_dns_pod(pod) and o.condition_status(pod, "Ready") == "True"]
     paths = [f"/api/v1/namespaces/{SYSTEM}/pods/{name}:{DNS_READY_PORT}/proxy/corefile" for name in names]
-    for response in _get_all(api, paths):
-        if isinstance(response, dict) and response.get("error"):
-            in_force = f"the {response.get('inForce')} one is in force"
-            text = f"the Corefile is refused, and {in_force}: {response['error']}"
-            yield Finding(
-                Topic.DNS, "", text, f"Correct it: `kubectl -n {SYSTEM} edit configmap {COREFILE}`."
-            )
-            return
+    responses = [each for each in _get_all(api, paths) if isinstance(each, dict)]
+    for each in responses:
+        if error := each.get("error"):
+            text = f"the Corefile is refused, and the {each.get('inForce')} one is in force: {error}"
+            cure = f"Correct it: `kubectl -n {SYSTEM} edit configmap {COREFILE}`."
+            return [Finding(Topic.DNS, "", one_line(text), cure)]
+    return [] if responses else None

@@ -429,9 +429,10 @@ class Inspector:
         # Where a host or the network is known to fail, these calls would only wait.
         failing = {each.host for each in found.findings if each.fatal and each.topic is not Topic.DNS}
         working = set() if failing & {"", ROUTER} else set(found.seen.facts) - failing
+        reachable = [pod for pod in pods if o.spec(pod).get("nodeName") in working]
         asked = [
             *throughapi.kubelets(api, [node for node in nodes if o.name(node) in working]),
-            *throughapi.corefile(api, [pod for pod in pods if o.spec(pod).get("nodeName") in working]),
+            *(throughapi.corefile(api, reachable) or ()),
         ]
         report.problems += [each.as_result() for each in asked]
 

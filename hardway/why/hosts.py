@@ -47,8 +47,10 @@ def check(inspector: Inspector, api: Api, explanation: Explanation, examined: Se
     obj, chain = explanation.obj, explanation.chain
     if Ref.to(obj) == COREFILE:
         pods = api.get(f"/api/v1/namespaces/{throughapi.SYSTEM}/pods")["items"]
-        refusals = [_step(obj, each) for each in throughapi.corefile(api, pods)]
-        return replace(explanation, chain=refusals or chain)
+        refusals = throughapi.corefile(api, pods)
+        if refusals is None:
+            return replace(explanation, notes=[*explanation.notes, "No DNS pod tells if it has loaded this."])
+        return replace(explanation, chain=[_step(obj, each) for each in refusals])  # an event may be outdated
     # From the API, the rules can only infer that a port is wrong, or closed by a policy.
     is_inferred = chain and chain[-1].by in (by.PROXY, by.NETWORK_POLICY)
     if chain and not is_inferred:
@@ -110,12 +112,18 @@ def _of_node(inspector: Inspector, api: Api, node: Object) -> survey.Survey:
     return survey.Survey(own, seen)
 
 
+def _silences(finding: Finding, daemon: str) -> bool:
+    if finding.topic is Topic.DAEMON:
+        return finding.unit == daemon
+    return not finding.unit and finding.topic in (Topic.HOST, Topic.CONNECTION)
+
+
 def _deepen(inspector: Inspector, api: Api, explanation: Explanation) -> Explanation:
     """Look for a deeper cause on the node, if the chain ends at a silent node or a pod that cannot start."""
     last = explanation.chain[-1]
     if _is(last.obj, "Node") and last.silent:
         findings, seen = _of_node(inspector, api, last.obj)
-        causes = [each for each in findings if not each.unit and each.topic in (Topic.HOST, Topic.CONNECTION)]
+        causes = [each for each in findings if _silences(each, last.silent)]
     elif _is(last.obj, "Pod") and last.by == by.STARTING and not last.field:
         node = o.spec(last.obj).get("nodeName", "")
         findings, seen = survey.survey(inspector.topology, inspector.state, api, [node])
@@ -141,7 +149,7 @@ def _of_traffic(
     seen = survey.observe(topology, inspector.state, objects, tried, inspector.only, inspector.unsupervised())
     findings = survey.confirmed(api, seen, lambda seen: judge(seen, obj, names, tried))
     if not findings:
-        findings += throughapi.corefile(api, _pods(objects, obj, names))
+        findings += throughapi.corefile(api, _pods(objects, obj, names)) or ()
     if explanation.chain and explanation.chain[-1].by == by.NETWORK_POLICY:
         findings = [each for each in findings if each.topic is Topic.POLICY_RULES]
     elif explanation.chain:
