@@ -49,7 +49,7 @@ class Edits:
 
     def place(self, path: str) -> Path:
         """Where a file below the host's /etc is."""
-        if not self.runs and Path(path).is_relative_to(systemd.DIRECTORY):
+        if not self.runs and f"{path}/".startswith(f"{systemd.DIRECTORY}/"):
             return self.root / "systemd" / Path(path).relative_to(systemd.DIRECTORY)
         return self.root / path.lstrip("/")
 

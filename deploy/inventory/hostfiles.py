@@ -33,7 +33,7 @@ OF_THE_DAEMONS = (
     *("etc/hostname", "etc/kubernetes/addons", "copies/opt/cni/bin/work"),
 )
 FOR_THE_KUBELET = ("var-lib/kubelet/seccomp", "var-lib/kubelet/config.json")  # the user puts these there
-CACHES = ("__pycache__", ".kube/cache")  # at any depth
+CACHES = ("/__pycache__", "/.kube/cache")  # at any depth
 # The folders that each host gets anyway. Our commands write to them from the machine.
 FOLDERS = (
     *PARTS,
@@ -87,7 +87,7 @@ class HostFiles:
             return []
         if is_of_the_daemons(path) and not (path.match(LOGS) and is_real_folder(place)):
             return []
-        if any(path.match(cache) for cache in CACHES):
+        if str(path).endswith(CACHES):
             return []
         try:
             mode = place.lstat().st_mode

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass
+from functools import lru_cache
 from pathlib import Path, PurePosixPath
 
 from componentbase import wellknown
@@ -35,6 +36,7 @@ class Place:
     is_shared: bool = False
 
 
+@lru_cache(maxsize=1024)  # each host is asked for the same hundred paths
 def folder_of(path: str | PurePosixPath) -> PurePosixPath:
     """The place for a host's writes to a path without links, relative to the host's folder."""
     plain = PurePosixPath(os.path.normpath("/" + str(path).lstrip("/")))  # `..` ends at the host's root
