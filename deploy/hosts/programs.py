@@ -7,12 +7,12 @@ import os
 import shlex
 import shutil
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from apimachinery import atomicfile
 from deploy.hosts import storage
-from deploy.plan.units import ETC, PKI, Unit
+from deploy.plan.units import ETC, PKI
 from deploy.system.namespaces import PROGRAMS
 
 MODULES = {"systemctl": "deploy.systemd.systemctl", "journalctl": "deploy.systemd.journalctl"}
@@ -75,9 +75,8 @@ def _module(name: str, module: str, *words: str) -> None:
     _script(name, f'#!/bin/sh\nexec {shlex.join([sys.executable, "-P", "-m", module, *words])} "$@"\n')
 
 
-def install(units: Iterable[Unit], *, is_controller: bool, runs_pods: bool) -> None:
-    """Write the programs of this host. One of the labs has no units, and its reader sets etcdctl up."""
-    units = list(units)
+def install(*, is_controller: bool, runs_pods: bool) -> None:
+    """Write the programs of this host."""
     for name, module in MODULES.items():
         _module(name, module)
     if runs_pods:
@@ -91,7 +90,7 @@ def install(units: Iterable[Unit], *, is_controller: bool, runs_pods: bool) -> N
         os.environ["PATH"] = os.pathsep.join([str(FOR_UNITS), *os.get_exec_path()])
     if is_controller and not shutil.which("etcdutl"):
         _module("etcdutl", "etcdlite.etcdutl")
-    if units and is_controller and (etcdctl := shutil.which("etcdctl")):
+    if is_controller and (etcdctl := shutil.which("etcdctl")):
         _script("etcdctl", ETCDCTL % shlex.quote(etcdctl))
 
 

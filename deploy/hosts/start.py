@@ -144,7 +144,7 @@ def _install_programs(plan: HostPlan, tree: Tree) -> None:
     is_own = tree.keeps_writes(programs.LOCAL_BIN)
     if is_own:
         programs.remove_wrappers()  # `install` would take them for the real programs
-    programs.install(plan.units, is_controller=plan.host.role == "controller", runs_pods=plan.runs_pods)
+    programs.install(is_controller=plan.host.role == "controller", runs_pods=plan.runs_pods)
     if is_own and plan.runs_pods:
         programs.add_wrappers([Path(namespaces.PROGRAMS), *searchpath.folders()])
 
