@@ -5,6 +5,8 @@ needs: [evictions]
 symptom: The node $WORKER is NotReady since someone has tuned it. They have restarted its kubelet twice, in vain.
 break:
   worker: |
+    # The service file of the labs does not pass this variable on.
+    systemctl cat kubelet | grep KUBELET_EXTRA_ARGS || sed -i 's/-m kubelet /&$KUBELET_EXTRA_ARGS /' /etc/systemd/system/kubelet.service
     mkdir -p /etc/systemd/system/kubelet.service.d
     cd /etc/systemd/system/kubelet.service.d
     echo KUBELET_EXTRA_ARGS=--max-pod=200 > tuning.env
