@@ -15,12 +15,12 @@ from deploy import systemd
 from deploy.access.control import Refused
 from deploy.access.goals import Goal, Missed, Reporter, pursue
 from deploy.bringup import doctor, imagegoals
+from deploy.bringup.barestart import BareStart
 from deploy.bringup.goals import Goals, now
 from deploy.bringup.imagegoals import Images
 from deploy.bringup.plan import Files, Plan
-from deploy.bringup.start import Start, UpError
+from deploy.bringup.start import UpError
 from deploy.hosts import start as hosts
-from deploy.hosts.start import HostPlan
 from deploy.plan import configs
 from deploy.plan.steps import ENCRYPTION, HOSTS
 from deploy.plan.units import Unit
@@ -29,17 +29,6 @@ from deploy.topology import Host
 from hardway.labs import commandlines, given
 
 ENCRYPTION_CONFIG = ENCRYPTION.files[0]
-# Files that every new machine has. The reader makes or copies the others.
-PRESENT = ("/etc/hostname", "/etc/machine-id", "/etc/resolv.conf")
-
-
-class BareStart(Start):
-    """Starts hosts without units, and with the files of PRESENT only."""
-
-    def host_plan(self, host: Host, machine: configs.Machine) -> HostPlan:
-        rendered = configs.files_for(self.plan.topology, host, machine)
-        present = {path: (rendered[path].encode(), 0o644) for path in PRESENT}
-        return replace(super().host_plan(host, machine), units=(), files=present)
 
 
 def states(plan: Plan, host: Host) -> Mapping[str, Mapping[str, Any]]:

@@ -1,6 +1,7 @@
 """`python -m hardway.chaos.faults.poweron TOPOLOGY STATE HOST...`: starts hosts of a running cluster.
 
-It starts them as `up` does, but waits only for their pid 1.
+It starts them as `up` does, but waits only for their pid 1. A host of the labs starts as with `lab hosts`,
+since `up` would replace the files that the reader has written.
 """
 
 from __future__ import annotations
@@ -10,8 +11,10 @@ import time
 from pathlib import Path
 
 from deploy.access.goals import Reporter
+from deploy.bringup.barestart import BareStart
 from deploy.bringup.plan import Plan
 from deploy.bringup.start import Start
+from deploy.hosts.edits import Edits
 from deploy.plan.state import Busy
 from hardway.chaos.cluster import Cluster
 
@@ -28,7 +31,9 @@ def main(argv: list[str]) -> int:
             with cluster.state.lock():
                 wanted = [cluster.topology.host(name) for name in argv[2:]]
                 down = [host for host in wanted if not plan.control(host).is_up()]
-                if down:
+                if any(Edits(cluster.state.host(host.name)).is_of_the_labs() for host in down):
+                    BareStart(Plan(cluster.topology, cluster.state, steps=()), report).fork(down)
+                elif down:
                     plan.make_certificates(report)
                     Start(plan, report).run(down)
                 return 0

@@ -19,6 +19,7 @@ import yaml
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from deploy.bringup.barestart import PRESENT
 from deploy.bringup.plan import Plan
 from deploy.plan import configs, steps
 from deploy.plan.configs import Machine
@@ -27,7 +28,6 @@ from deploy.topology import TOPOLOGIES, load
 from hardway.labs import given, shell, text
 from hardway.labs.check import credentials
 from hardway.labs.check.work import Work
-from hardway.labs.prepare import PRESENT
 from pki import kubeconfig, layout
 from pki.ca import in_traditional_form, load_certificate
 from pki.layout import Inventory

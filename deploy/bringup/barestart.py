@@ -1,0 +1,22 @@
+"""Starts the hosts of the labs, whose files and services are the reader's."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from deploy.bringup.start import Start
+from deploy.hosts.start import HostPlan
+from deploy.plan import configs
+from deploy.topology import Host
+
+# Files that every new machine has. The reader makes or copies the others.
+PRESENT = ("/etc/hostname", "/etc/machine-id", "/etc/resolv.conf")
+
+
+class BareStart(Start):
+    """Starts hosts without units, and with the files of PRESENT only."""
+
+    def host_plan(self, host: Host, machine: configs.Machine) -> HostPlan:
+        rendered = configs.files_for(self.plan.topology, host, machine)
+        present = {path: (rendered[path].encode(), 0o644) for path in PRESENT}
+        return replace(super().host_plan(host, machine), units=(), files=present)
