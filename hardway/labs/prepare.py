@@ -14,12 +14,13 @@ from typing import Any
 from deploy import systemd
 from deploy.access.control import Refused
 from deploy.access.goals import Goal, Missed, Reporter, pursue
-from deploy.bringup import doctor, imagegoals
+from deploy.bringup import doctor, imagegoals, registries
 from deploy.bringup.barestart import BareStart
 from deploy.bringup.goals import Goals, now
 from deploy.bringup.imagegoals import Images
 from deploy.bringup.plan import Files, Plan
 from deploy.bringup.start import UpError
+from deploy.gateway.plan import OWN_REGISTRY
 from deploy.hosts import start as hosts
 from deploy.plan import configs
 from deploy.plan.steps import ENCRYPTION, HOSTS
@@ -84,6 +85,15 @@ class Prepare:
             if _content(root, configs.HOST_ENV) is None:
                 files[configs.HOST_ENV] = naming.files(host, machine)[configs.HOST_ENV]
             hosts.write_files(root, files)
+            if host.role == "worker":
+                self._give_own_registry(root)
+
+    def _give_own_registry(self, root: Path) -> None:
+        """Tell containerd where the image of the Ingress proxy is. The reader's archives do not have it."""
+        way = registries.of_the_gateway(self.plan.topology).get(OWN_REGISTRY)
+        if way and not registries.by_hand(OWN_REGISTRY, [root]):
+            path = f"{registries.CERTS_D}/{OWN_REGISTRY}/hosts.toml"
+            hosts.write_files(root, {path: (way.encode(), 0o644)})
 
     def _pursue(self, goals: Sequence[Goal]) -> Sequence[Missed]:
         return pursue(goals, timeout=self.timeout, on_reached=lambda goal: self.report.step(goal.name))
