@@ -57,9 +57,11 @@ smoke: $(READY) ## Test each daemon of the running cluster from outside
 chaos: $(READY) ## Inject faults under load, and check that no acknowledged write is lost (15 minutes)
 	@$(BIN)/hardway chaos
 
+# The state is one folder deeper than a user's, since those share the progress in drills.
 labs: $(TESTS) ## Run every command of every lab on new hosts, and compare the output
-	@$(BIN)/hardway --state .state/labs-test clean > /dev/null
-	@$(BIN)/hardway --state .state/labs-test lab run; code=$$?; $(BIN)/hardway --state .state/labs-test clean > /dev/null; exit $$code
+	@$(BIN)/hardway --state .state/tests/labs clean > /dev/null
+	@$(BIN)/hardway --state .state/tests/labs lab run; code=$$?; \
+		for state in .state/tests/labs .state/tests/labs-second; do $(BIN)/hardway --state $$state clean > /dev/null; done; exit $$code
 
 LISTED := $(if $(SKIPS),--skips="$(SKIPS)")
 PYTEST := $(BIN)/pytest -q $(LISTED)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from deploy import ROOT
-from docs.drawings import maps, network, onehour, raft, shop, trust
+from docs.drawings import maps, network, onehour, operate, raft, shop, trust
 
 FOLDER = ROOT / "docs/images/labs"
 
@@ -14,6 +14,7 @@ def draw_all() -> dict[str, str]:
         **{f"hour-{step}": onehour.host(step) for step in onehour.STEPS},
         "objects": onehour.objects(),
         **{f"map-{lab:02}": maps.Map(lab).draw() for lab in maps.LABS},
+        **operate.pictures(),
         "network": network.network(),
         "packet": network.packet(),
         "raft-write": raft.raft_write(),

@@ -84,8 +84,8 @@ def lab(context: Context) -> int:
     if context.arguments.action == "list":
         return _list_labs(context.arguments)
     _refuse_output(context.arguments)
-    if chosen := labs.lab_that_changes_code(context.arguments.action):
-        return labs.prepare_copy(chosen)
+    if chosen := labs.lab_without_hosts(context.arguments.action):
+        return labs.prepare_without_hosts(chosen)
     if not _checks_a_later_lab(context.arguments):
         _refuse_other_hosts(context)
     return labs.run(context.topology, context.state, context.arguments.topology, context.arguments)

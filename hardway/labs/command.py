@@ -112,20 +112,24 @@ def prepare(topology: Topology, state: State, lab: Lab, topology_file: Path | No
     return 0
 
 
-def lab_that_changes_code(word: str) -> Lab | None:
-    """Return the lab that a word names, if it works on a copy of the source."""
+def lab_without_hosts(word: str) -> Lab | None:
+    """Return the lab that a word names, if it does not need the cluster of the labs."""
     if len(course.named(word)) != 1:
         return None
     lab = text.find(word)
-    return lab if lab.changes_code else None
+    return None if lab.needs_hosts else lab
 
 
-def prepare_copy(lab: Lab) -> int:
-    """Make the reader's copy of the source; return the exit code."""
+def prepare_without_hosts(lab: Lab) -> int:
+    """Make the reader's copy of the source, if the lab needs one; return the exit code."""
+    ready = f"Ready for lab {lab.label}: {lab.path}"
+    if not lab.changes_code:
+        print(ready)
+        return 0
     copy = sourcecopy.make()
     if user := invoker.sudoer():  # whose editor must be able to save
         invoker.give([*copy.root.rglob("*"), copy.root], user)
-    print(f"Ready for lab {lab.label}: {lab.path}")
+    print(ready)
     print(f"Enter your copy of the source with:\n\n    source {shlex.quote(str(copy.activate))}")
     return 0
 
@@ -148,7 +152,7 @@ def run_labs(
     topology: Topology, state: State, labs: Sequence[Lab], topology_file: Path, patience: float
 ) -> int:
     """Run labs and print the table; return the exit code."""
-    on_hosts = [lab for lab in labs if not lab.changes_code]
+    on_hosts = [lab for lab in labs if lab.needs_hosts]
     if on_hosts:
         ownstate.refuse_change(state.root)
         first = on_hosts[0]
@@ -177,8 +181,9 @@ def run(topology: Topology, state: State, topology_file: Path, given: argparse.N
         return start_hosts(topology, state)
     if what == "run":
         named = [lab for word in words for lab in text.select(word)] or labs
-        others = [lab for lab in named if lab != labs[onehour.NUMBER]]
-        if len(others) < len(named) and onehour.run(labs[onehour.NUMBER], given.patience) != 0:
+        # The order is that of the course, since a lab may delete the cluster that earlier ones need.
+        others = [lab for lab in labs[1:] if lab in named]
+        if labs[onehour.NUMBER] in named and onehour.run(labs[onehour.NUMBER], given.patience) != 0:
             return 1
         return run_labs(topology, state, others, topology_file, given.patience)
     if what == "check" and len(words) != 1:

@@ -20,6 +20,7 @@ class Entry:
 
     name: str
     numbers: tuple[int, ...] = ()
+    is_simulated: bool = False  # such a lab needs neither hosts nor root
 
 
 PARTS: dict[str, tuple[Entry, ...]] = {
@@ -34,19 +35,19 @@ PARTS: dict[str, tuple[Entry, ...]] = {
         Entry("access"),
     ),
     OPERATE: (
-        Entry("certificates", (13,)),
+        Entry("worker"),
         Entry("members", (14,)),
+        Entry("backup", (17, 18)),
+        Entry("drain"),
         Entry("join", (15,)),
-        Entry("upgrade", (16,)),
-        Entry("backup", (17,)),
-        Entry("etcd", (18,)),
-        Entry("swap", (19,)),
+        Entry("certificates", (13,)),
+        Entry("upgrade", (16, 19)),
+        Entry("static", (23,)),
         Entry("overlay", (20,)),
         Entry("csi", (21,)),
-        Entry("cleanup", (22,)),
-        Entry("static", (23,)),
         Entry("ingress", (24,)),
-        Entry("requests", (42,)),
+        Entry("requests", (42,), is_simulated=True),
+        Entry("chaos", (22,)),
     ),
     WRITE: (
         Entry("breakpoints", (26,)),

@@ -24,7 +24,7 @@ from pki.layout import COMMANDS_KUBECONFIG
 TIMEOUT = 180.0
 POLL = 0.5
 ROUTER = "router"
-IN_ONE_TERMINAL = (course.USE,)  # the labs of other parts each get new shells
+IN_ONE_TERMINAL = (course.USE, course.OPERATE)  # the labs of other parts each get new shells
 # The address in the labs' text, that of deploy/topologies/lab.yaml. It is replaced by the address of this
 # cluster.
 OUTSIDE = "127.0.0.1:6443"

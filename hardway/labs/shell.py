@@ -43,7 +43,7 @@ put() {  # HOSTS FILE [MODE]: writes its input into a file on each host
 send() {  # HOSTS FOLDER FILE...: like scp. The files keep their modes.
     local host
     for host in $(lab_hosts "$1"); do
-        (set -o pipefail; tar -c --owner=root --group=root --transform 's,.*/,,' "${@:3}" |
+        (set -o pipefail; tar -cP --owner=root --group=root --transform 's,.*/,,' "${@:3}" |
             lab_exec "$host" bash -ec 'mkdir -p "$0"; tar -x -C "$0"' "$2") || return
     done
 }

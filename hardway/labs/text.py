@@ -91,6 +91,11 @@ class Lab:
         return f"{self.name}, {self.title}"
 
     @property
+    def needs_hosts(self) -> bool:
+        """Tell whether the lab works on the cluster of the labs."""
+        return not self.changes_code and not any(entry.is_simulated for entry in course.named(self.name))
+
+    @property
     def changes_code(self) -> bool:
         """True if the reader works on the source.
 

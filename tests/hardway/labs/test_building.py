@@ -9,8 +9,7 @@ import pytest
 from deploy.topology import TOPOLOGIES, load
 from hardway.labs import ownstate, text
 
-ON_ONE_CLUSTER = [lab for lab in text.load() if any(1 <= number <= 22 for number in lab.numbers)]
-LABS = ON_ONE_CLUSTER[:12]
+LABS = text.select("01-12")
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 MOST_PASTES = 120
 each_lab = pytest.mark.parametrize("lab", LABS, ids=lambda lab: lab.path.stem)
@@ -57,7 +56,7 @@ def test_one_paste_is_enough(lab: text.Lab) -> None:
     assert [command.line for command in lab.commands if command.within] == []
 
 
-@pytest.mark.parametrize("lab", ON_ONE_CLUSTER, ids=lambda lab: lab.path.stem)
+@each_lab
 def test_a_lab_enters_its_own_cluster_first(lab: text.Lab) -> None:
     first = next(command for command in lab.commands if not command.manual)
     assert first.text.startswith(ownstate.ENTER)

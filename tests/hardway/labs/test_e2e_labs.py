@@ -102,6 +102,13 @@ def test_a_mistake_is_said_in_a_sentence_and_mended(
     assert "everything is as it must be" in cluster.hardway("lab", "check", number, timeout=200)
 
 
+def test_a_power_failure_keeps_the_readers_files(cluster: Cluster) -> None:
+    file = "/etc/kubernetes/kubelet-config.yaml"
+    cluster.on_host("worker-2", "sh", "-c", f"echo '# mine' >> {file}")
+    cluster.hardway("chaos", "power-off", "worker-2", "--for", "1s", timeout=200)
+    assert "# mine" in cluster.on_host("worker-2", "cat", file)
+
+
 def test_a_key_that_the_reader_has_added_stays(cluster: Cluster) -> None:
     file, key = "/etc/kubernetes/encryption-config.yaml", base64.b64encode(bytes(range(32))).decode()
     cluster.on_host(
