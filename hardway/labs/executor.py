@@ -7,23 +7,22 @@ import os
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from deploy import ROOT
 from deploy.plan.state import State
-from deploy.topology import Topology, TopologyError
+from deploy.topology import Topology
 from hardway.labs import course, ownstate, samples, sourcecopy
 from hardway.labs.exercises import workspace
 from hardway.labs.pattern import compare, excerpt
 from hardway.labs.session import Outcome, Session, SessionLost
-from hardway.labs.text import COPY, EXERCISES, GROUPS, WORKSTATION, Command, Lab
+from hardway.labs.text import COPY, EXERCISES, WORKSTATION, Command, Lab
 from pki.layout import COMMANDS_KUBECONFIG
 
 TIMEOUT = 180.0
 POLL = 0.5
-ROUTER = "router"
 IN_ONE_TERMINAL = (course.USE, course.OPERATE)  # the labs of other parts each get new shells
 # The address in the labs' text, that of deploy/topologies/lab.yaml. It is replaced by the address of this
 # cluster.
@@ -87,21 +86,6 @@ class Terminal:
             "HARDWAY_TOPOLOGY": str(self._file),
         }
 
-    def hosts(self, where: str) -> Sequence[str]:
-        """The hosts that a mark names."""
-        if where in (WORKSTATION, ROUTER):
-            return (where,)
-        if where in GROUPS:
-            return [host.name for role in GROUPS[where] for host in self._topology.by_role(role)]
-        return tuple(where.split(","))
-
-    def facts(self, host: str) -> Mapping[str, str]:
-        """The values of `<host>` and `<address>` in expected output."""
-        try:
-            return {"host": host, "address": self._topology.host(host).address}
-        except TopologyError:
-            return {"host": host}
-
     def localized(self, host: str, text: str) -> str:
         """The text with this cluster's address. On the workstation, the balancer may have another port."""
         address, port = self._topology.outside
@@ -146,7 +130,7 @@ class Terminal:
         self._home.cleanup()
 
 
-def mismatch(command: Command, expected: str, outcome: Outcome, facts: Mapping[str, str]) -> str | None:
+def mismatch(command: Command, expected: str, outcome: Outcome) -> str | None:
     """Describe the problem of an outcome, or return None.
 
     `expected` is only used for commands whose output is compared.
@@ -157,7 +141,7 @@ def mismatch(command: Command, expected: str, outcome: Outcome, facts: Mapping[s
         return f"`{what.strip()}` exited with {code}; it printed {' / '.join(printed[-3:])!r}"
     if command.expected is None:
         return None
-    difference = compare(expected, outcome.output, facts)
+    difference = compare(expected, outcome.output)
     return None if difference is None else str(difference)
 
 
@@ -174,9 +158,9 @@ def perform(terminal: Terminal, command: Command, host: str) -> str | None:
             outcome = terminal.type(host, solution + command.text)
         except SessionLost as error:
             return str(error)
-        reason = mismatch(command, expected, outcome, terminal.facts(host))
+        reason = mismatch(command, expected, outcome)
         if reason is None and expected:
-            samples.record(command, excerpt(expected, outcome.output, terminal.facts(host)))
+            samples.record(command, excerpt(expected, outcome.output))
         if reason is None or time.monotonic() >= deadline:
             return reason
         time.sleep(POLL)
@@ -189,12 +173,11 @@ def faults(terminal: Terminal, lab: Lab, record: Record) -> Iterator[Fault]:
     for command in lab.commands:
         if command.manual:
             continue
-        for host in terminal.hosts(command.where):
-            record.commands += 1
-            record.compared += command.expected is not None
-            reason = perform(terminal, command, host)
-            if reason is not None:
-                yield Fault(lab, command, host, reason)
+        record.commands += 1
+        record.compared += command.expected is not None
+        reason = perform(terminal, command, command.where)
+        if reason is not None:
+            yield Fault(lab, command, command.where, reason)
     if lab.part not in IN_ONE_TERMINAL:
         terminal.leave()
 

@@ -1,15 +1,14 @@
 """Compares output with the patterns in the pages of the labs (text.py). Pure.
 
 Text stands for itself, with these exceptions. A line `...` matches any number of lines. `<any>`, `<word>`,
-`<number>`, `<hex>`, `<time>` and `<age>` match changing values. `<host>` and `<address>` are those of the
-host on which the command ran. Any other `<...>` is literal. Several blanks count as one. Blanks at the ends
-of a line and empty lines are ignored.
+`<number>`, `<hex>`, `<time>` and `<age>` match changing values. Any other `<...>` is literal. Several
+blanks count as one. Blanks at the ends of a line and empty lines are ignored.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 GAP = "..."
@@ -50,34 +49,34 @@ def lines_of(text: str) -> list[str]:
     return [line for line in lines if line]
 
 
-def line_matches(expected: str, found: str, facts: Mapping[str, str]) -> bool:
-    """True if a line of output matches. Both lines come from `lines_of`; `facts` has `host` and `address`."""
+def line_matches(expected: str, found: str) -> bool:
+    """True if a line of output matches. Both lines come from `lines_of`."""
     pieces: list[str] = []
     end = 0
     for token in TOKEN.finditer(expected):
         name = token[1]
-        if name not in KINDS and name not in facts:
+        if name not in KINDS:
             continue
         pieces.append(re.escape(expected[end : token.start()]))
-        pieces.append(f"(?:{KINDS[name]})" if name in KINDS else re.escape(facts[name]))
+        pieces.append(f"(?:{KINDS[name]})")
         end = token.end()
     pieces.append(re.escape(expected[end:]))
     return re.fullmatch("".join(pieces), found) is not None
 
 
-def compare(expected: str, found: str, facts: Mapping[str, str] | None = None) -> Difference | None:
+def compare(expected: str, found: str) -> Difference | None:
     """The first difference, or None if `found` matches."""
-    aligned = _align(_runs(expected), lines_of(found), facts or {})
+    aligned = _align(_runs(expected), lines_of(found))
     return aligned if isinstance(aligned, Difference) else None
 
 
-def excerpt(expected: str, found: str, facts: Mapping[str, str] | None = None) -> str:
+def excerpt(expected: str, found: str) -> str:
     """The lines of `found` that the pattern describes, as they were printed, with the pattern's gaps.
 
     Raises ValueError if `found` does not match.
     """
     runs = _runs(expected)
-    starts = _align(runs, lines_of(found), facts or {})
+    starts = _align(runs, lines_of(found))
     if isinstance(starts, Difference):
         raise ValueError(str(starts))  # noqa: TRY004 (the output is wrong, not its type)
     printed = [line.rstrip() + "\n" for line in found.splitlines() if line.strip()]
@@ -96,9 +95,7 @@ def _runs(expected: str) -> list[list[str]]:
     return runs
 
 
-def _align(
-    runs: Sequence[Sequence[str]], found: Sequence[str], facts: Mapping[str, str]
-) -> list[int] | Difference:
+def _align(runs: Sequence[Sequence[str]], found: Sequence[str]) -> list[int] | Difference:
     """The index in `found` at which each run begins, or the first difference.
 
     The first run must begin the output, and the last must end it. The others may begin anywhere, and their
@@ -111,11 +108,11 @@ def _align(
             start = 0
         elif number == len(runs) - 1:
             start = max(position, len(found) - len(run))
-        elif (place := _find(run, found, position, facts)) is not None:
+        elif (place := _find(run, found, position)) is not None:
             start = place
         else:
             return Difference(run[0], None)
-        if (difference := _run_differs(run, found, start, facts)) is not None:
+        if (difference := _run_differs(run, found, start)) is not None:
             return difference
         starts.append(start)
         position = start + len(run)
@@ -124,17 +121,15 @@ def _align(
     return starts
 
 
-def _run_differs(
-    run: Sequence[str], found: Sequence[str], start: int, facts: Mapping[str, str]
-) -> Difference | None:
+def _run_differs(run: Sequence[str], found: Sequence[str], start: int) -> Difference | None:
     for offset, line in enumerate(run):
         if start + offset >= len(found):
             return Difference(line, None)
-        if not line_matches(line, found[start + offset], facts):
+        if not line_matches(line, found[start + offset]):
             return Difference(line, found[start + offset])
     return None
 
 
-def _find(run: Sequence[str], found: Sequence[str], start: int, facts: Mapping[str, str]) -> int | None:
+def _find(run: Sequence[str], found: Sequence[str], start: int) -> int | None:
     places = range(start, len(found) - len(run) + 1)
-    return next((place for place in places if _run_differs(run, found, place, facts) is None), None)
+    return next((place for place in places if _run_differs(run, found, place) is None), None)

@@ -6,7 +6,6 @@ The info string of a command block begins with `sh` and the host:
     ```sh copy                            typed on the workstation, in a copy of the source
     ```sh exercises                       likewise, in the copy for the exercises
     ```sh exercises solved                needs the learner's code; `make labs` puts ours back first
-    ```sh workers                         typed on each worker; likewise `controllers` and `hosts`
     ```sh worker-1 verify                 the next block, `text expected`, is the expected output
     ```sh worker-1 verify within=30       repeated until the output matches, for at most 30 seconds
     ```sh workstation verify check="..."  also part of `hardway lab check`; the sentence names the problem
@@ -39,12 +38,6 @@ PATTERN_START, PATTERN_END = "<!-- pattern", "-->"
 WORKSTATION = "workstation"
 COPY = "copy"
 EXERCISES = "exercises"
-GROUPS = {
-    "controllers": ("controller",),
-    "workers": ("worker",),
-    "hosts": ("controller", "worker", "balancer"),
-}
-EACH = {"controllers": "each controller", "workers": "each worker", "hosts": "each host"}
 
 
 class LabError(ValueError):
@@ -151,7 +144,7 @@ def blocks(text: str, name: str) -> Iterator[Block]:
 
 def heading(where: str) -> str:
     """The line above a block of commands that names its host."""
-    return f"**{EACH.get(where, where.replace(',', ', '))}**"
+    return f"**{where}**"
 
 
 def _command(block: Block, name: str) -> tuple[Command, bool]:

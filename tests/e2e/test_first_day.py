@@ -133,7 +133,7 @@ def follow_the_readme(terminal: Session) -> None:
 def follow(terminal: Session, lab: text.Lab, block: text.Command) -> None:
     """Paste a block. A reader repeats it only where the page says so."""
     deadline = time.monotonic() + block.within
-    while problem := executor.mismatch(block, block.expected or "", paste(terminal, block.text), {}):
+    while problem := executor.mismatch(block, block.expected or "", paste(terminal, block.text)):
         assert time.monotonic() < deadline, f"{lab.path.name}:{block.line}: {problem}"
         time.sleep(executor.POLL)
 

@@ -38,11 +38,9 @@ def examine(terminal: executor.Terminal, mark: Mark, host: str = WORKSTATION) ->
     if mark.block is None:
         yield _hidden(terminal, mark, host)
         return
-    for each in terminal.hosts(mark.block.where):
-        reason = executor.perform(terminal, replace(mark.block, within=0), each)
-        where = "" if each == host else f"{each}: "
-        may_pass = mark.block.within > 0
-        yield Problem(f"{where}{mark.sentence} ({reason})", may_pass=may_pass) if reason else None
+    reason = executor.perform(terminal, replace(mark.block, within=0), mark.block.where)
+    may_pass = mark.block.within > 0
+    yield Problem(f"{mark.sentence} ({reason})", may_pass=may_pass) if reason else None
 
 
 def _hidden(terminal: executor.Terminal, mark: Mark, host: str) -> Problem | None:

@@ -6,8 +6,6 @@ import pytest
 
 from hardway.labs.pattern import Difference, compare
 
-FACTS = {"host": "worker-1", "address": "10.240.0.21"}
-
 
 @pytest.mark.parametrize(
     ("expected", "found"),
@@ -19,7 +17,6 @@ FACTS = {"host": "worker-1", "address": "10.240.0.21"}
         ("id <hex>", "id 0aF9"),
         ("at <time>", "at 2026-01-02T03:04:05.678Z"),
         ("pod 1/1 <age>", "pod 1/1 2m31s"),
-        ("I am <host> at <address>", "I am worker-1 at 10.240.0.21"),
         ("EXTERNAL-IP <none>", "EXTERNAL-IP <none>"),
         ("...", ""),
         ("a\n...\nd", "a\nb\nc\nd"),
@@ -30,7 +27,7 @@ FACTS = {"host": "worker-1", "address": "10.240.0.21"}
     ],
 )
 def test_matches(expected: str, found: str) -> None:
-    assert compare(expected, found, FACTS) is None
+    assert compare(expected, found) is None
 
 
 @pytest.mark.parametrize(
@@ -42,7 +39,6 @@ def test_matches(expected: str, found: str) -> None:
         ("a", "a\nb", Difference(None, "b")),
         ("took <number> ms", "took long ms", Difference("took <number> ms", "took long ms")),
         ("<word>", "two words", Difference("<word>", "two words")),
-        ("I am <host>", "I am worker-2", Difference("I am <host>", "I am worker-2")),
         (
             "EXTERNAL-IP <none>",
             "EXTERNAL-IP 1.2.3.4",
@@ -55,7 +51,7 @@ def test_matches(expected: str, found: str) -> None:
     ],
 )
 def test_differences_are_named(expected: str, found: str, difference: Difference) -> None:
-    assert compare(expected, found, FACTS) == difference
+    assert compare(expected, found) == difference
 
 
 def test_a_last_run_does_not_overlap_what_a_gap_has_passed() -> None:

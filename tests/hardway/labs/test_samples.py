@@ -6,10 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from deploy.topology import TOPOLOGIES, load
 from hardway.labs import course, pattern, samples, text
 
-HOSTS = [{"host": host.name, "address": host.address} for host in load(TOPOLOGIES / "lab.yaml").hosts]
 COMMANDS = "```sh workstation verify\nkubectl get pods\n```\n"
 WRITTEN = COMMANDS + "```text expected\n...\nweb-<word> Running\n```\nMore words.\n"
 FILLED = COMMANDS + (
@@ -43,8 +41,8 @@ def test_output_that_differs_is_no_sample() -> None:
 def test_each_sample_matches_its_pattern(path: Path) -> None:
     for block in text.blocks(path.read_text(), path.name):
         if block.pattern is not None:
-            differences = [pattern.compare(block.pattern, block.text, facts) for facts in HOSTS]
-            assert None in differences, f"{path.name}:{block.line}: {differences[0]}"
+            difference = pattern.compare(block.pattern, block.text)
+            assert difference is None, f"{path.name}:{block.line}: {difference}"
 
 
 @pytest.mark.parametrize("part", [course.BUILD, course.USE])

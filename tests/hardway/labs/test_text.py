@@ -6,12 +6,10 @@ import re
 
 import pytest
 
-from deploy.topology import TOPOLOGIES, load
 from hardway.labs import solo, text
 from hardway.labs.text import Command, LabError
 
 LABS = text.load()
-TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 SECTIONS = re.compile(r"^## (.+)$", re.MULTILINE)
 
 
@@ -77,18 +75,9 @@ def test_every_lab_has_the_parts_of_a_lab(lab: text.Lab) -> None:
 
 @pytest.mark.parametrize("lab", LABS, ids=lambda lab: lab.path.stem)
 def test_every_command_names_a_host_there_is(lab: text.Lab) -> None:
-    known = {
-        text.WORKSTATION,
-        text.COPY,
-        text.EXERCISES,
-        "router",
-        *text.GROUPS,
-        *(host.name for host in TOPOLOGY.hosts),
-    }
+    known = {text.WORKSTATION, text.COPY, text.EXERCISES, solo.NAME}
     for command in lab.commands:
-        assert set(command.where.split(",")) <= known | {"worker-3", solo.NAME}, (
-            f"{lab.path.name}:{command.line}"
-        )
+        assert command.where in known, f"{lab.path.name}:{command.line}"
 
 
 @pytest.mark.parametrize("lab", LABS, ids=lambda lab: lab.path.stem)
