@@ -107,3 +107,8 @@ def test_each_part_of_the_bring_up_is_a_result_of_its_lab() -> None:
             if steps.of_file(path) is not steps.HOSTS:
                 wanted.add((steps.of_file(path).lab, "file", Path(path).name))
     assert {each for each in named if each[1] in ("applied", "daemon", "file")} == wanted
+
+
+@pytest.mark.parametrize("lab", [lab for lab in LABS[12:] if not lab.changes_code], ids=lambda lab: lab.name)
+def test_a_lab_that_builds_nothing_can_tell_that_it_is_not_begun(lab: text.Lab) -> None:
+    assert marks.DONE in [mark.kind for mark in marks.of(lab)]
