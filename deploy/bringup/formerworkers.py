@@ -60,6 +60,10 @@ class FormerWorkers:
     def handover(self) -> Handover:
         return Handover(self.state, self.say)
 
+    def has_work(self) -> bool:
+        """True if there is a former worker, or a move or a rename to finish."""
+        return is_unfinished(self.state) or bool(former_workers(self.topology, self.state))
+
     def before_the_start(self, applied: Topology | None) -> None:
         """Give workers that have never started their data, before a pod can find a hostPath empty."""
         renaming.rename_folders(self.topology, applied or self.topology, self.state, self.say)

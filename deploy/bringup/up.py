@@ -19,7 +19,7 @@ from deploy.bringup import apiclients, applied, imagegoals, podnetwork, pressure
 from deploy.bringup.crashloop import Watch
 from deploy.bringup.down import finish_shutdowns
 from deploy.bringup.formerworkers import FormerWorkers
-from deploy.bringup.goals import Goals, now
+from deploy.bringup.goals import DNS_READY, Goals, now
 from deploy.bringup.plan import Plan
 from deploy.bringup.progress import Progress
 from deploy.bringup.start import Start, UpError
@@ -95,11 +95,15 @@ class BringUp:
         topology, state = self.plan.topology, self.plan.state
         controls = [*map(self.plan.control, topology.hosts), router.control(state)]
         watch = Watch(state, controls, self.report.step)
-        if not (missed := self.pursue(goals.all(), (watch.check, goals.images.check))):
-            watch.settle()
-            former.after_the_start(goals.api)
-            removal.reopen(topology, state, goals.api, self.report.step)
-        return missed
+        checks, wanted = (watch.check, goals.images.check), goals.all()
+        # The pods of cluster DNS may be bound to a worker that is gone. They move once its Node is deleted.
+        last = [goal for goal in wanted if DNS_READY in (goal.name, goal.after)] if former.has_work() else []
+        if missed := self.pursue([goal for goal in wanted if goal not in last], checks):
+            return missed
+        watch.settle()
+        former.after_the_start(goals.api)
+        removal.reopen(topology, state, goals.api, self.report.step)
+        return self.pursue(last, checks) if last else ()
 
     def pursue(self, goals: Sequence[Goal], checks: Sequence[Callable[[], None]] = ()) -> Sequence[Missed]:
         """Pursue all goals, and return those that were missed.
