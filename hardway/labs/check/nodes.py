@@ -116,6 +116,8 @@ def confirmed(work: Work) -> Observations:
 def _own_pod(work: Work, host: Host) -> Any:
     """Read the check's pod on a node. The first call creates it."""
     if host.name not in work.pods:
+        if not work.has_bridge(host):
+            work.without_bridge.add(host)
         # As process 1, the server itself would ignore SIGTERM.
         script = f"trap exit TERM; httpd -f -p {PORT} -h /etc & wait"
         spec = {

@@ -8,19 +8,22 @@ from functools import cached_property
 from pathlib import Path
 
 from deploy.access.api import Api, APIError, Unreachable
+from deploy.access.control import HostDown
 from deploy.bringup import doctor
 from deploy.bringup.plan import Plan
 from deploy.plan import configs
 from deploy.plan.units import unit_names
 from deploy.topology import Host
+from hardway.probes.network import POD_BRIDGE
 
 
 @dataclass
 class Work:
-    """Holds the cluster that is checked. `pods` has the API paths of the check's own pods, by node."""
+    """Holds the cluster that is checked, and what the check must remove from it again."""
 
     plan: Plan
-    pods: dict[str, str] = field(default_factory=dict)
+    pods: dict[str, str] = field(default_factory=dict)  # the API paths of the check's pods, by node
+    without_bridge: set[Host] = field(default_factory=set)  # the nodes whose first pod is the check's
 
     @cached_property
     def api(self) -> Api:
@@ -44,8 +47,24 @@ class Work:
         hosts = [host for host in topology.hosts if unit in unit_names(topology, host)]
         return [host for host in hosts if only in ("", host.name)]
 
+    def has_bridge(self, host: Host) -> bool:
+        return f"{POD_BRIDGE}:" in Path(f"/proc/{self.plan.control(host).pid()}/net/dev").read_text()
+
+    def _remove_bridge(self, host: Host) -> None:
+        """Remove the bridge that the check's pod has caused, unless the node has another pod by now.
+
+        The bridge keeps the range of its first pod, and the reader may still change that range.
+        """
+        pods = self.api.get(f"/api/v1/pods?fieldSelector=spec.nodeName={host.name}")["items"]
+        own = self.pods.get(host.name, "").rpartition("/")[2]
+        if [pod["metadata"]["name"] for pod in pods] == [own]:
+            self.plan.control(host).start(["timeout", "10", "ip", "link", "delete", POD_BRIDGE]).communicate()
+
     def close(self) -> None:
         """Delete the check's pods. If that fails, their deadline ends them."""
+        for host in self.without_bridge:
+            with contextlib.suppress(Unreachable, APIError, HostDown):
+                self._remove_bridge(host)
         for path in self.pods.values():
             with contextlib.suppress(Unreachable, APIError):
                 self.api.request("DELETE", f"{path}?gracePeriodSeconds=0")

@@ -87,7 +87,12 @@ def test_labs_01_to_08_as_written(cluster: Cluster) -> None:
         ("03", "worker-1", "rm /etc/kubernetes/pki/kubelet.pem", "/etc/kubernetes/pki/kubelet.pem is absent"),
         ("06", "controller-1", "systemctl stop etcdlite", "controller-1: etcdlite is stopped"),
         ("08", "worker-2", "sed -i s/10.200/RANGE/ /etc/cni/net.d/*", "worker-2: 10-bridge.conflist"),
-        ("08", "worker-1", "ip address add 10.200.9.1/24 dev cni0", "worker-1: cni0 has the address"),
+        (
+            "08",
+            "worker-1",
+            "ip link add cni0 type bridge; ip address add 10.200.9.1/24 dev cni0",
+            "worker-1: cni0 has the address",
+        ),
     ],
 )
 def test_a_mistake_is_said_in_a_sentence_and_mended(
@@ -133,3 +138,10 @@ def test_up_starts_a_half_built_cluster_and_does_no_lab(cluster: Cluster) -> Non
     assert "not complete yet" in cluster.hardway("up")
     assert cluster.hardway("lab", "check", "12", code=1).startswith("Lab 07 is not begun")
     cluster.hardway("lab", "hosts")
+
+
+def test_the_check_leaves_neither_a_pod_nor_its_bridge(cluster: Cluster) -> None:
+    cluster.hardway("lab", "09", timeout=400)
+    assert "everything is as it must be" in cluster.hardway("lab", "check", "08", timeout=200)
+    assert "lab-check" not in cluster.kubectl("get", "pods", "--all-namespaces")
+    assert "cni0" not in cluster.on_host("worker-1", "ip", "link")
