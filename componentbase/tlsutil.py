@@ -53,7 +53,7 @@ def server_context(
     report_unverified: bool = False,
     http2: bool = False,
 ) -> ssl.SSLContext:
-    """A context for a listener. With `http2`, it prefers that to HTTP/1.1.
+    """Make a context for a listener. With `http2`, it prefers that to HTTP/1.1.
 
     With `client_ca`, the server requests client certificates. They may connect without one, unless
     `require_client` is set.
@@ -80,7 +80,10 @@ def server_context(
 
 
 def peer(connection: ssl.SSLObject) -> dict[str, bytes | str | None]:
-    """The client's certificate as `peer_cert_der`. If it is not valid, `peer_cert_error` has the reason."""
+    """Return the client's certificate as `peer_cert_der`.
+
+    If it is not valid, `peer_cert_error` has the reason.
+    """
     der = connection.getpeercert(binary_form=True)
     verifier = getattr(connection.context, "verifier", None)
     if der is not None and verifier is not None and (reason := verifier.reason(der)):
@@ -101,7 +104,7 @@ def _with_issuers(der: bytes, connection: ssl.SSLObject) -> PeerCertificate:
 
 @lru_cache(1024)
 def _last_issuers(der: bytes) -> list[bytes]:
-    """The place for the chain of a certificate's last full handshake. A resumed session has none."""
+    """Return the place for the chain of a certificate's last full handshake. A resumed session has none."""
     return []
 
 
@@ -126,7 +129,7 @@ def client_context(
     server_name: str = "",
     http2: bool = False,
 ) -> ssl.SSLContext:
-    """The context of every client. It verifies as Go does, with each version of Python.
+    """Make the context of every client. It verifies as Go does, with each version of Python.
 
     Without `ca`, the system's CAs are trusted. With `insecure`, nothing is verified. With `server_name`, the
     certificate must be valid for that name instead of the host. Raises OSError; ssl.SSLError is one.
@@ -197,7 +200,7 @@ class ReloadingContext(ssl.SSLContext):
 
 
 def in_force(context: ssl.SSLContext | None) -> ssl.SSLContext | None:
-    """The context that a new connection would get. It is another object after each reload.
+    """Return the context that a new connection would get. It is another object after each reload.
 
     A server checks a client's certificate at each request. So a client must give up its old connections then.
     """
@@ -205,7 +208,7 @@ def in_force(context: ssl.SSLContext | None) -> ssl.SSLContext | None:
 
 
 def read_files(files: Iterable[str | Path]) -> list[bytes]:
-    """The content of those files that can be read, to notice a change."""
+    """Read the content of those files that can be read, to notice a change."""
     found = []
     for name in files:
         with contextlib.suppress(OSError):
@@ -214,7 +217,7 @@ def read_files(files: Iterable[str | Path]) -> list[bytes]:
 
 
 def identity(der: bytes) -> Identity:
-    """The identity in a DER certificate. Raises ValueError if it is invalid."""
+    """Read the identity in a DER certificate. Raises ValueError if it is invalid."""
     # Imported here, because agents inside pods do not have this library and need no identities.
     from cryptography import x509
     from cryptography.x509.oid import NameOID
@@ -230,7 +233,7 @@ def identity(der: bytes) -> Identity:
 
 
 def read_authority(file: str) -> bytes:
-    """The certificates in a file. Raises OSError, also if it has none or a damaged one."""
+    """Read the certificates in a file. Raises OSError, also if it has none or a damaged one."""
     content = Path(file).read_bytes()
     try:
         client_context(content)
@@ -240,7 +243,7 @@ def read_authority(file: str) -> bytes:
 
 
 def check_ca_file(path: str) -> None:
-    """Raises OSError, or ValueError for a file without a certificate."""
+    """Check the file of an authority. Raises OSError, or ValueError for a file without a certificate."""
     if not _CERTIFICATE.search(Path(path).read_bytes()):
         raise ValueError(f"{path}: data does not contain any valid RSA or ECDSA certificates")
 
@@ -289,7 +292,7 @@ def _named(error: OSError, what: object) -> OSError:
 
 @contextlib.contextmanager
 def _as_file(pem: PemSource | None) -> Iterator[str | None]:
-    """The path of a PEM source.
+    """Return the path of a PEM source.
 
     The ssl module reads chains only from files, so bytes get a file for this moment.
     """

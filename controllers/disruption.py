@@ -53,7 +53,7 @@ class Need:
 
 
 def compute_need(spec: PodDisruptionBudgetSpec, selected: int, scale: int) -> Need:
-    """The number of pods that a budget expects, and how many of them must be healthy.
+    """Compute the number of pods that a budget expects, and how many of them must be healthy.
 
     `selected` is the number of matching pods, `scale` the sum of their controllers' replicas.
 
@@ -70,7 +70,7 @@ def compute_need(spec: PodDisruptionBudgetSpec, selected: int, scale: int) -> Ne
 
 
 def needs_scale(spec: PodDisruptionBudgetSpec) -> bool:
-    """True unless minAvailable is an integer: only then the controllers' replicas do not matter."""
+    """Tell whether the controllers' replicas matter. They do unless minAvailable is an integer."""
     return spec.get("maxUnavailable") is not None or isinstance(spec.get("minAvailable"), str)
 
 
@@ -102,6 +102,7 @@ def compute_disrupted(pdb: PodDisruptionBudget, selected: Sequence[Pod], now: fl
 def compute_status(
     pdb: PodDisruptionBudget, selected: Sequence[Pod], need: Need, disrupted: Disrupted, now: float
 ) -> Object:
+    """Count the healthy pods of a budget, and how many of them may be evicted."""
     healthy = sum(
         pods.is_ready(pod) and not o.is_terminating(pod) and o.name(pod) not in disrupted.pods
         for pod in selected
@@ -122,7 +123,7 @@ def compute_status(
 
 
 def failed_status(pdb: PodDisruptionBudget, message: str, now: float) -> Object:
-    """The status while the numbers are unknown: nothing may be evicted."""
+    """Make the status while the numbers are unknown: nothing may be evicted."""
     observed = int(o.status(pdb).get("observedGeneration") or 0)
     conditions = _conditions(pdb, observed, "SyncFailed", message, now)
     return {**o.status(pdb), "disruptionsAllowed": 0, "conditions": conditions}
@@ -225,13 +226,13 @@ class DisruptionController(Controller):
     # -- the pods and their controllers ----------------------------------------------------------------------
 
     def _selected(self, pdb: PodDisruptionBudget) -> list[Pod]:
-        """The pods of a budget. An empty selector selects all of the namespace, a missing one none."""
+        """List the pods of a budget. An empty selector selects all of the namespace, a missing one none."""
         selector = selectors.label_selector_from(o.spec(pdb).get("selector"))
         everyone = in_namespace(self.pods, o.namespace(pdb))
         return [pod for pod in everyone if selector.matches(o.labels(pod))]
 
     async def _scale(self, pdb: PodDisruptionBudget, selected: Sequence[Pod]) -> int:
-        """The sum of the replicas of the pods' controllers. Raises NoScale."""
+        """Compute the sum of the replicas of the pods' controllers. Raises NoScale."""
         sizes: dict[str, int] = {}
         unmanaged = False
         for pod in selected:
@@ -258,7 +259,10 @@ class DisruptionController(Controller):
         return o.uid(owner), o.replicas(owner)
 
     def _cached(self, namespace: str, reference: OwnerReference) -> HasMetadata | None:
-        """The owner, if it has a built-in kind. A custom kind may have the same name in another group."""
+        """Return the owner, if it has a built-in kind.
+
+        A custom kind may have the same name in another group.
+        """
         informer = self.owners.get((reference["apiVersion"].rpartition("/")[0], reference["kind"]))
         owner = informer.store.get(f"{namespace}/{reference['name']}") if informer else None
         return owner if owner is not None and o.uid(owner) == reference["uid"] else None

@@ -74,12 +74,12 @@ class Observation:
         return str(self.spec.get("holderIdentity") or "")
 
     def expired(self, now: float) -> bool:
-        """True if the holder has given no sign of life for the duration of the lease."""
+        """Tell whether the holder has given no sign of life for the duration of the lease."""
         duration = float(self.spec.get("leaseDurationSeconds") or 0)
         return not self.holder or self.seen_at + duration <= now
 
     def claim(self, identity: str, duration: int, wall: str) -> LeaseSpec:
-        """The spec that makes `identity` the holder, or keeps it."""
+        """Make the spec that makes `identity` the holder, or keeps it."""
         transitions = int(self.spec.get("leaseTransitions") or 0)
         acquired = self.spec.get("acquireTime") or wall
         if self.holder != identity:
@@ -158,7 +158,7 @@ class LeaderElector:
 
     @property
     def leader(self) -> str:
-        """The holder of the lease, as last seen."""
+        """Return the holder of the lease, as last seen."""
         return self._observed.holder
 
     async def run(self, lead: Callable[[], Awaitable[None]]) -> None:
@@ -237,7 +237,7 @@ class LeaderElector:
         return self._stalls.seconds - stalled_before > _STALLED * self._renew_deadline
 
     def _taken_by_other(self) -> bool:
-        """True if another candidate holds the lease, or may have held it.
+        """Tell whether another candidate holds the lease, or may have held it.
 
         A leader whose lease has run out and has no holder must assume that a successor came and went.
         """

@@ -41,6 +41,7 @@ class BootstrapTokens:
         self._log_refusal = refusal_log()
 
     def user(self, token: str) -> User | None:
+        """Return the user of a bootstrap token, or None if the token is not valid."""
         parts = BOOTSTRAP_TOKEN.fullmatch(token)
         if parts is None:
             return None
@@ -88,7 +89,7 @@ def _text(value: str) -> str:
 
 
 def load(path: str) -> Mapping[str, User]:
-    """The users by token. Each line is `token,user,uid,"group1,group2"`.
+    """Read the users by token. Each line is `token,user,uid,"group1,group2"`.
     Raises TokenFileError and OSError.
     """
     import csv

@@ -101,7 +101,7 @@ class Evictions(VirtualResource):
         await self._registry.delete(replace(call, subresource="", options=chosen), chosen)
 
     def _budget_of(self, pod: Object) -> Object | None:
-        """The budget that selects a pod, None if there is none. Raises 500 if there are several."""
+        """Find the budget that selects a pod, None if there is none. Raises 500 if there are several."""
         kind = self._scheme.resource("policy", "v1", "poddisruptionbudgets")
         assert kind is not None
         found = []
@@ -140,12 +140,12 @@ def phase_of(pod: Object) -> str:
 
 
 def is_exempt_from_budgets(pod: Object) -> bool:
-    """True if no budget applies: the pod is pending, finished or already being deleted."""
+    """Tell whether no budget applies: the pod is pending, finished or already being deleted."""
     return phase_of(pod) in ("Succeeded", "Failed", "Pending") or o.is_terminating(pod)
 
 
 def counts(pod: Object, budget: Object) -> bool:
-    """True if the eviction uses one disruption of the budget.
+    """Tell whether the eviction uses one disruption of the budget.
     A pod that is not ready uses none if the budget always allows its eviction, or if
     enough other pods are healthy.
     """
@@ -160,7 +160,7 @@ def counts(pod: Object, budget: Object) -> bool:
 
 
 def spend(pod: str, now: float) -> Callable[[Object], Awaitable[Object]]:
-    """The update of a budget for one eviction. It raises 429 if no disruption is allowed."""
+    """Make the update of a budget for one eviction. It raises 429 if no disruption is allowed."""
 
     async def change(budget: Object) -> Object:
         fields, status = budget["metadata"], budget.setdefault("status", {})
@@ -187,7 +187,7 @@ def spend(pod: str, now: float) -> Callable[[Object], Awaitable[Object]]:
 
 
 def refused(cause: str, seconds: int = 0) -> StatusError:
-    """A 429 with the budget's reason as its cause."""
+    """Make a 429 with the budget's reason as its cause."""
     details = {"causes": [{"reason": "DisruptionBudget", "message": cause}]}
     return errors.status(429, "TooManyRequests", REFUSED, details=details, retry_after=seconds)
 

@@ -109,6 +109,7 @@ class CSRSigner(Controller):
         self.requests = self.watch(CERTIFICATESIGNINGREQUESTS, self.enqueue)
 
     async def sync(self, key: str) -> float | None:
+        """Sign an approved request, and write the certificate into its status."""
         csr = self.requests.store.get(key)
         if csr is None or not has(csr, "Approved") or has(csr, "Denied") or has(csr, "Failed"):
             return None
@@ -127,7 +128,7 @@ class CSRSigner(Controller):
 
 
 def is_due(csr: CertificateSigningRequest, now: float) -> bool:
-    """True if the request can be deleted.
+    """Tell whether the request can be deleted.
 
     That is one hour after the decision, one day without a decision, or when its certificate has expired. An
     approved request waits one day for its certificate.

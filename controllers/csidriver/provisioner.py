@@ -57,6 +57,7 @@ class ProvisionerController(Controller):
             self.queue.add(shared.volume_name(claim))
 
     async def sync(self, key: str) -> float | None:
+        """Create the volume of a claim that waits for this driver, or delete one that is no longer needed."""
         volume = self.volumes.get(key)
         if volume is not None:
             self._in_progress.discard(key)

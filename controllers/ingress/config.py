@@ -116,7 +116,7 @@ class Config:
 
     @property
     def text(self) -> str:
-        """The content of the configuration file."""
+        """Write the content of the configuration file."""
         return self.head + "".join(
             each.text
             + "".join(f"    server {_name_of(server)} {server}{each.options}\n" for server in each.servers)
@@ -124,13 +124,13 @@ class Config:
         )
 
     def commands_after(self, old: Config) -> list[str] | None:
-        """The commands that turn a running `old` into this. None if more than servers has changed."""
+        """Write the commands that turn a running `old` into this. None if more than servers has changed."""
         if self.head != old.head:  # it names all backends, and their names cover all but their servers
             return None
         return self.server_commands(old)
 
     def server_commands(self, old: Config) -> list[str]:
-        """The commands that give the backends of `old` the servers that they have here."""
+        """Write the commands that give the backends of `old` the servers that they have here."""
         added, gone = [], []
         for name, section in self.backends.items():
             before, now = set(old.backends.get(name, section).servers), set(section.servers)
@@ -153,7 +153,7 @@ def _name_of(server: str) -> str:
 def render(
     frontends: Sequence[Frontend], endpoints: Mapping[Upstream, tuple[str, ...]], settings: Settings
 ) -> Config:
-    """The configuration that serves these frontends."""
+    """Write the configuration that serves these frontends."""
     used = (choice.backend for frontend in frontends for rule in frontend.rules for choice in rule.choices)
     names = {backend: backends.name_of(backend) for backend in dict.fromkeys((NOT_FOUND, *used))}
     files = Files(settings.folder)

@@ -80,7 +80,7 @@ class Hosts:
         return list(dict.fromkeys(notice for ingress in self._ingresses for notice in ingress.notices))
 
     def rules(self, scheme: str) -> tuple[Rule, ...]:
-        """The rules of the frontend for http or https, in their order."""
+        """List the rules of the frontend for http or https, in their order."""
         defaults = _served_with(scheme, self._defaults)
         catch_all = _choose_catch_all(defaults)
         paths = self._winners[scheme] + [path for path in defaults if path.rule.host.name]
@@ -101,7 +101,7 @@ class Hosts:
         return tuple(_complete_redirects(rule, scheme) for rule in rules)
 
     def _sort_into_hosts(self, paths: Sequence[Path]) -> dict[Host, list[Path]]:
-        """The paths of each host, in the order in which a request tries them."""
+        """Return the paths of each host, in the order in which a request tries them."""
         precedence = guards.Precedence(paths, self._canaries)
 
         def expression_text(path: Path) -> str:
@@ -121,7 +121,7 @@ class Hosts:
     # -- from paths to rules ---------------------------------------------------------------------------------
 
     def _rules_of_host(self, paths: Sequence[Path], scheme: str, spellings: Spellings) -> Iterator[Rule]:
-        """The rules for the paths of one host, in their order.
+        """List the rules for the paths of one host, in their order.
 
         `spellings` collects each restriction that we pass, and applies it to the rules that follow.
         """
@@ -156,7 +156,7 @@ class Hosts:
     # -- rules for a whole host ------------------------------------------------------------------------------
 
     def _not_found_paths(self) -> Iterator[Path]:
-        """The 404 that keeps the requests for a host of the class nginx from the rules of broader hosts."""
+        """Make the 404 that keeps requests for a host of the class nginx from broader hosts' rules."""
         owners: dict[str, Ingress] = {}
         for ingress in self._ingresses:
             if ingress.is_nginx and not ingress.canary:
@@ -167,7 +167,7 @@ class Hosts:
             yield Path(owner, rule, service="", invalid=True)
 
     def _snippet_rules(self) -> dict[Host, list[Rule]]:
-        """The locations of server snippets. They precede the paths of all Ingresses of their host."""
+        """List the locations of server snippets. They precede the paths of all Ingresses of their host."""
         rules: dict[Host, list[Rule]] = {}
         for ingress in self._ingresses:
             for match, backend in ingress.server_snippet.locations:
@@ -209,7 +209,7 @@ def _limit_hashes(ingresses: list[Ingress]) -> None:
 
 
 def _assign_aliases(ingresses: list[Ingress]) -> dict[str, list[str]]:
-    """The other names of each host.
+    """Assign the other names of each host.
 
     The oldest Ingress decides, and a name with rules of its own is no alias.
     """
@@ -266,7 +266,7 @@ def _choose_catch_all(defaults: Sequence[Path]) -> list[Path]:
 
 
 def _app_root_redirect(paths: Sequence[Path]) -> list[Rule]:
-    """The redirect of a host's `/`, from the first path whose Ingress asks for one."""
+    """Make the redirect of a host's `/`, from the first path whose Ingress asks for one."""
     for path in paths:
         redirect = path.ingress.options.app_root
         if redirect and not path.ingress.closed:
@@ -276,7 +276,7 @@ def _app_root_redirect(paths: Sequence[Path]) -> list[Rule]:
 
 
 def _redirects_to_https(path: Path) -> Iterator[Rule]:
-    """The rules that redirect a path from http to https.
+    """Make the rules that redirect a path from http to https.
 
     If the machine has opened http on a higher port, it has done the same for https.
     """

@@ -34,7 +34,7 @@ from kubeclient.resources import NODES, PODS
 
 
 def tolerated_for(pod: Pod, taints: Sequence[Taint]) -> float:
-    """The seconds for which a pod may stay on a node with these taints; infinite if it may stay for ever.
+    """Compute the seconds for which a pod may stay on a node with these taints. They may be infinite.
 
     For each taint the first matching toleration counts, and of those the shortest (`getMinTolerationTime`).
     """
@@ -51,7 +51,7 @@ def tolerated_for(pod: Pod, taints: Sequence[Taint]) -> float:
 
 
 def tainted_since(pod: Pod, taints: Sequence[Taint], now: float) -> float:
-    """The start of a pod's wait: the time since which it has been on the node with all these taints.
+    """Find the start of a pod's wait: the time since which it has been on the node with all these taints.
 
     It comes from the objects, so a restarted manager does not start over. A taint without a time is new.
     """

@@ -41,7 +41,7 @@ class GracePeriods:
 def observe_heartbeats(
     node: Node, lease: Lease | None, before: NodeHealth | None, monotonic: float, periods: GracePeriods
 ) -> NodeHealth:
-    """The new record of a node. One that we see for the first time gets a whole grace period."""
+    """Compute the new record of a node. One that we see for the first time gets a whole grace period."""
     ready = objects.condition(node, "Ready")
     grace = periods.startup if ready is None else periods.running
     status_heartbeat = ""
@@ -58,6 +58,7 @@ def observe_heartbeats(
 
 
 def is_silent(health: NodeHealth, monotonic: float) -> bool:
+    """Tell whether a node's last heartbeat is older than its grace period."""
     return monotonic > health.heard_at + health.grace
 
 
@@ -66,7 +67,7 @@ def is_ready(node: Node) -> bool:
 
 
 def compute_unknown_conditions(node: Node, now: float) -> list[NodeCondition] | None:
-    """The conditions of a silent node; None if it has them already."""
+    """Compute the conditions of a silent node; None if it has them already."""
     stored = objects.status(node).get("conditions") or []
     conditions = stored
     for kind in _KUBELET_CONDITIONS:

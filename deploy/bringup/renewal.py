@@ -18,7 +18,7 @@ from deploy.plan.units import Unit
 
 
 def outdated(root: Path, files: Mapping[str, Path]) -> dict[str, tuple[bytes, int]]:
-    """The files of the PKI that differ from those in a host's tree, as path -> (content, mode).
+    """List the files of the PKI that differ from those in a host's tree, as path -> (content, mode).
 
     Files that the host does not have are left out: on a host of the labs, the reader makes them.
     """
@@ -31,7 +31,7 @@ def outdated(root: Path, files: Mapping[str, Path]) -> dict[str, tuple[bytes, in
 
 
 def users(root: Path, units: Iterable[Unit], files: Collection[str]) -> list[str]:
-    """The units that use one of the files: a flag names it, or a configuration that a flag names."""
+    """List the units that use one of the files: a flag names it, or a configuration that a flag names."""
     found = []
     for unit in units:
         words = [word.rpartition("=")[2] for word in unit.argv]

@@ -75,12 +75,12 @@ COMPONENTS: Mapping[str, Component] = {
 
 
 def manifest_path(unit: str) -> str:
-    """The path of a unit's manifest on its host."""
+    """Return the path of a unit's manifest on its host."""
     return f"{MANIFESTS}/{COMPONENTS[unit].name}.yaml"
 
 
 def _folders(unit: Unit) -> list[str]:
-    """The folders of FOLDERS that the unit's flags name. Raises TopologyError for files elsewhere."""
+    """List the folders of FOLDERS that the unit's flags name. Raises TopologyError for files elsewhere."""
     found: set[str] = set()
     for flag, value in unit.flags.items():
         for path in value.split(","):
@@ -94,7 +94,7 @@ def _folders(unit: Unit) -> list[str]:
 
 
 def _probes(component: Component, host: Host) -> dict[str, Any]:
-    """The startup, liveness and readiness probes, with the limits of kubeadm."""
+    """Make the startup, liveness and readiness probes, with the limits of kubeadm."""
     if not component.port:
         return {}
 
@@ -113,7 +113,7 @@ def _probes(component: Component, host: Host) -> dict[str, Any]:
 
 
 def manifest(unit: Unit, host: Host, image: str, *, seccomp: bool) -> dict[str, Any]:
-    """The static pod of one unit. Raises TopologyError."""
+    """Make the static pod of one unit. Raises TopologyError."""
     component = COMPONENTS[unit.name]
     volumes, mounts = [], []
     for path in _folders(unit):
@@ -153,7 +153,7 @@ def manifest(unit: Unit, host: Host, image: str, *, seccomp: bool) -> dict[str, 
 def manifests(
     topology: Topology, host: Host, image: str, machine: configs.Machine
 ) -> dict[str, tuple[bytes, int]]:
-    """The manifests of a host: path -> (content, mode). Raises TopologyError."""
+    """Make the manifests of a host: path -> (content, mode). Raises TopologyError."""
     found = {}
     for unit in static_units(topology, host):
         document = manifest(unit, host, image, seccomp=machine.seccomp)
@@ -205,7 +205,7 @@ def restart(root: Path, units: Iterable[str], reason: str, image: str = "") -> N
 
 
 def names(topology: Topology, host: Host) -> tuple[str, ...]:
-    """The names of the units that are static pods on this host."""
+    """List the names of the units that are static pods on this host."""
     return tuple(unit.name for unit in static_units(topology, host))
 
 
@@ -219,7 +219,7 @@ def refuse(topology: Topology, host: Host, name: str) -> None:
 
 
 def log_of(state: State, host: Host, unit: str) -> Path | None:
-    """The newest log of a unit's container, or None if it has none."""
+    """Find the newest log of a unit's container, or None if it has none."""
     name = COMPONENTS[unit].name if unit in COMPONENTS else unit
     folder = state.host(host.name) / "var-log" / "pods"
     logs = folder.glob(f"kube-system_{name}-{host.name}_*/{name}/*.log")
@@ -227,7 +227,7 @@ def log_of(state: State, host: Host, unit: str) -> Path | None:
 
 
 def processes(pid: int, units: Iterable[Unit]) -> Iterator[tuple[str, int]]:
-    """The running daemons of `units` on the host whose pid 1 is `pid`: (unit, process).
+    """List the running daemons of `units` on the host whose pid 1 is `pid`: (unit, process).
 
     Pods with `hostNetwork` are in the host's network namespace, which no other host shares. A daemon has
     the name of its component, or is `python3 -m PACKAGE` if its manifest is from an earlier version.

@@ -114,7 +114,7 @@ async def from_peers(config: ConsensusConfig, seconds: float, *, founding: bool 
 
 
 async def members_at_start(config: ConsensusConfig, found: Bootstrapped, in_log: Membership) -> Membership:
-    """The newest members that can be known without a leader."""
+    """Find the newest members that can be known without a leader."""
     own_id = found.identity.member_id
     if own_id in in_log.members or own_id in in_log.removed:
         return in_log
@@ -209,7 +209,7 @@ def check_members(config: ConsensusConfig, own_id: NodeId, in_log: Membership) -
 
 
 def respond(question: pb.Hello, engine: Engine | None, identity: Identity) -> pb.Welcome:
-    """The response to a peer that asks for the members, or if a learner may be promoted."""
+    """Make the response to a peer that asks for the members, or if a learner may be promoted."""
     if engine is None:
         return pb.Welcome(refused=NOT_RUNNING)
     if question.ask_members:
@@ -225,7 +225,7 @@ def respond(question: pb.Hello, engine: Engine | None, identity: Identity) -> pb
 
 
 def is_ready(engine: Engine, learner: int) -> bool:
-    """True if a learner's log has more than nine tenths of this leader's, so that it may be promoted."""
+    """Tell whether a learner's log has more than nine tenths of this leader's, so that it may be promoted."""
     progress = engine.node.raft.progress
     own, theirs = progress.get(engine.config.raft.id), progress.get(NodeId(learner))
     return own is not None and theirs is not None and theirs.match * 100 > own.match * READY_PERCENT

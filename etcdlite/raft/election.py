@@ -70,7 +70,7 @@ def campaign(raft: Raft, *, transfer: bool = False) -> None:
 
 
 def _may_campaign(raft: Raft) -> bool:
-    """True if this member is a voter that does not lead, and knows who the other voters are."""
+    """Tell whether this member is a voter that does not lead, and knows who the other voters are."""
     if raft.role is Role.LEADER or not raft.is_voter():
         return False
     if raft.pending_snapshot is not None:
@@ -176,7 +176,7 @@ def handle_vote(raft: Raft, request: m.VoteRequest) -> None:
 
 
 def is_free_to_vote_for(raft: Raft, candidate: NodeId) -> bool:
-    """True if this member has not voted for another one in this term, and knows no winner of it.
+    """Tell whether this member has not voted for another one in this term, and knows no winner of it.
 
     Safety rule "one vote per term" (§5.2): any two majorities share a member. That member votes only once,
     so two candidates cannot both win a term.
@@ -187,14 +187,16 @@ def is_free_to_vote_for(raft: Raft, candidate: NodeId) -> bool:
 
 
 def _candidate_log_suffices(raft: Raft, request: m.PreVoteRequest | m.VoteRequest) -> bool:
-    """True if the candidate lacks no entry that this member may have helped to commit (§5.4.1)."""
+    """Tell whether the candidate lacks no entry that this member may have helped to commit (§5.4.1)."""
     if raft.removed:
         return _candidate_log_suffices_after_removal(raft, request)
     return raft.log.is_up_to_date(request.last_index, request.last_term)
 
 
 def _candidate_log_suffices_after_removal(raft: Raft, request: m.PreVoteRequest | m.VoteRequest) -> bool:
-    """The election restriction for a voter that was removed from the cluster. It ignores its log's tail.
+    """Apply the election restriction for a voter that was removed from the cluster.
+
+    It ignores its log's tail.
 
     A candidate that does not know yet that the removal is committed still needs this vote. But the removed
     member may have later entries that nobody else has, and it cannot lead. If those entries stood in the way,
@@ -222,7 +224,7 @@ def _record_decision(raft: Raft, request: m.PreVoteRequest | m.VoteRequest, *, g
 
 
 def heard_leader_recently(raft: Raft) -> bool:
-    """True if this member leads, or has heard its leader within the shortest election timeout."""
+    """Tell whether this member leads, or has heard its leader within the shortest election timeout."""
     return raft.leader != NOBODY and raft.election_elapsed < raft.config.election_ticks
 
 
@@ -247,7 +249,7 @@ def tick_leader(raft: Raft) -> None:
 
 
 def _check_quorum(raft: Raft) -> bool:
-    """True if a majority has replied since the last check. The next check starts from nothing.
+    """Tell whether a majority has replied since the last check. The next check starts from nothing.
 
     A leader that is cut off sees no newer term. Without this check, it would keep its clients waiting for
     commits that never come (thesis 6.2).
@@ -279,6 +281,6 @@ def start_transfer(raft: Raft, target: NodeId) -> None:
 
 
 def handle_timeout_now(raft: Raft, message: m.TimeoutNow) -> None:
-    """The target of a transfer: campaign at once, because the leader hands over."""
+    """Campaign at once, because the leader hands over to this member."""
     if message.sender == raft.leader:
         campaign(raft, transfer=True)

@@ -33,7 +33,7 @@ class Cluster:
         self._requests = member.requests
 
     async def member_list(self, request: rpc.MemberListRequest) -> bytes:
-        """All members."""
+        """List all members."""
         if request.linearizable:
             await self._requests.confirm()
         members = _members(self._requests.consensus.status().members)
@@ -226,7 +226,7 @@ class Maintenance:
         ).SerializeToString()
 
     async def snapshot(self, request: rpc.SnapshotRequest) -> AsyncIterator[bytes]:
-        """The whole database at this moment in etcd's format, then its SHA-256."""
+        """Send the whole database at this moment in etcd's format, then its SHA-256."""
         async with self._state_machine.saving():
             await self._state_machine.flush()
             self._warn_of_scrypt()

@@ -63,7 +63,7 @@ CLIENT = Purpose(
 
 
 def serving(node: str, addresses: Sequence[str]) -> Purpose:
-    """The purpose of the server certificate.
+    """Return the purpose of the server certificate.
 
     An administrator must approve these requests, because no controller knows the node's addresses.
     """
@@ -78,7 +78,7 @@ class CertificateRefused(Exception):
 
 
 def rotation_moment(certificate: x509.Certificate, share: float) -> float:
-    """The time at which to renew, in epoch seconds.
+    """Compute the time at which to renew, in epoch seconds.
 
     `share` in [0, 1) is random, so that nodes renew at different times between 70 % and 90 % of the lifetime.
     Example: a certificate of 100 days and `share` 0.5 give day 80.
@@ -89,7 +89,10 @@ def rotation_moment(certificate: x509.Certificate, share: float) -> float:
 
 
 def signing_request(key: ec.EllipticCurvePrivateKey, node: str, purpose: Purpose = CLIENT) -> dict[str, Any]:
-    """The CertificateSigningRequest for this node. The same key and content always give the same name."""
+    """Make the CertificateSigningRequest for this node.
+
+    The same key and content always give the same name.
+    """
     subject = x509.Name(
         [
             x509.NameAttribute(NameOID.ORGANIZATION_NAME, "system:nodes"),
@@ -121,7 +124,7 @@ def signing_request(key: ec.EllipticCurvePrivateKey, node: str, purpose: Purpose
 
 
 def decision(request: CertificateSigningRequest) -> bytes | None:
-    """The issued certificate chain, None if the request is undecided. Raises `CertificateRefused`."""
+    """Return the issued certificate chain, None if the request is undecided. Raises `CertificateRefused`."""
     status = request.get("status") or {}
     for condition in status.get("conditions") or []:
         if condition["type"] in ("Denied", "Failed"):
@@ -140,7 +143,7 @@ class CertificateStore:
         self._pending = directory / f"{purpose.prefix}.key.tmp"
 
     def certificate(self, now: float) -> x509.Certificate | None:
-        """The current certificate; None if there is none, or if it is expired or not yet valid."""
+        """Read the current certificate; None if there is none, or if it is expired or not yet valid."""
         try:
             found = x509.load_pem_x509_certificate(self.current.read_bytes())
         except (OSError, ValueError):
@@ -149,7 +152,7 @@ class CertificateStore:
         return found if found.not_valid_before_utc <= moment < found.not_valid_after_utc else None
 
     def seconds_left(self, now: float) -> float:
-        """The time until the certificate expires: negative afterwards, and infinite if there is none."""
+        """Compute the time until the certificate expires: negative afterwards, and infinite without one."""
         try:
             current = x509.load_pem_x509_certificate(self.current.read_bytes())
         except (OSError, ValueError):
@@ -157,7 +160,7 @@ class CertificateStore:
         return math.trunc(current.not_valid_after_utc.timestamp() - now)
 
     def pending_key(self) -> ec.EllipticCurvePrivateKey:
-        """The private key of the pending request. It is created if there is none."""
+        """Return the private key of the pending request. It is created if there is none."""
         try:
             key = serialization.load_pem_private_key(self._pending.read_bytes(), None)
             if isinstance(key, ec.EllipticCurvePrivateKey):
@@ -197,7 +200,7 @@ def _private_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
 
 
 def kubeconfig_for(bootstrap: dict[str, Any], current: Path) -> dict[str, Any]:
-    """A kubeconfig for the bootstrap kubeconfig's cluster that uses the current certificate."""
+    """Make a kubeconfig for the bootstrap kubeconfig's cluster that uses the current certificate."""
     context = next(c for c in bootstrap["contexts"] if c["name"] == bootstrap["current-context"])
     cluster = next(c for c in bootstrap["clusters"] if c["name"] == context["context"]["cluster"])
     user = {"client-certificate": str(current), "client-key": str(current)}

@@ -80,7 +80,7 @@ class Manifests:
         self.scanned = not directory and url is None
 
     def address(self, pod: Pod) -> Pod | None:
-        """The API object of this pod: for a static pod its mirror, if it exists; otherwise the pod itself."""
+        """Return the API object of this pod: its mirror if it has one, and otherwise the pod itself."""
         if not is_static(pod):
             return pod
         mirror = self._mirrors.get(_name(pod))
@@ -141,7 +141,7 @@ class Manifests:
                 self._stop(pod)
 
     def _read(self) -> dict[Name, Pod]:
-        """The pods of all manifests. Invalid files are skipped and logged once. Blocking."""
+        """Read the pods of all manifests. Invalid files are skipped and logged once. Blocking."""
         found: dict[Name, Pod] = {}
         before, self._files = self._files, {}
         root = Path(self._directory)
@@ -161,7 +161,7 @@ class Manifests:
         return found
 
     def _pod_in(self, path: Path, content: bytes | str) -> Pod | None:
-        """The pod of a file, or None. `content` is a text if the file cannot be read."""
+        """Read the pod of a file, or None. `content` is a text if the file cannot be read."""
         try:
             if isinstance(content, str):
                 raise ManifestError(content)

@@ -40,18 +40,18 @@ class Tables:
 
 
 def hardware_address(address: str) -> str:
-    """The hardware address of the VXLAN device on the host with this IPv4 address."""
+    """Compute the hardware address of the VXLAN device on the host with this IPv4 address."""
     return ":".join(f"{byte:02x}" for byte in b"\x02\x00" + ipaddress.IPv4Address(address).packed)
 
 
 def place(node: Node) -> tuple[str, tuple[str, ...]]:
-    """The IPv4 address of a node ("" if it has none yet), and the ranges of its pods."""
+    """Return the IPv4 address of a node ("" if it has none yet), and the ranges of its pods."""
     ranges = tuple(str(network) for network in nodenetwork.pod_networks(node) if network.version == 4)
     return nodenetwork.internal_ip(node, 4) or "", ranges
 
 
 def compute_tables(nodes: Iterable[Node], own: str, present: Tables) -> Tables:
-    """The tables for the host with the address `own`.
+    """Compute the tables for the host with the address `own`.
 
     A node that reports no address at the moment keeps its present route.
     """
@@ -66,7 +66,7 @@ def compute_tables(nodes: Iterable[Node], own: str, present: Tables) -> Tables:
 
 
 def changes(present: Tables, wanted: Tables, own: str) -> tuple[list[str], list[str]]:
-    """The lines for `bridge -batch` and then for `ip -batch` that turn one into the other."""
+    """Write the lines for `bridge -batch` and then for `ip -batch` that turn one into the other."""
     forwarding = [
         f"fdb replace {hardware} dev {DEVICE} dst {target} self permanent"
         for hardware, target in _new(present.forwarding, wanted.forwarding)
@@ -91,7 +91,7 @@ def changes(present: Tables, wanted: Tables, own: str) -> tuple[list[str], list[
 
 
 def guard(interface: str, hosts: Sequence[str]) -> str:
-    """The rules for `nft -f` that keep pods out of the tunnels.
+    """Write the rules for `nft -f` that keep pods out of the tunnels.
 
     A pod could otherwise send a UDP packet to a host that contains a packet with the address of another pod,
     and so evade NetworkPolicies. `hosts` are the networks and addresses of all hosts. `interface` is that of

@@ -80,7 +80,7 @@ def _patience(window: Period, timeline: Timeline) -> float:
 
 
 def _may_have_slow_leader(run: Run, window: Period) -> bool:
-    """True if a slow member may have led. Raft replaces a leader that is gone, but not one that is slow.
+    """Tell whether a slow member may have led. Raft replaces a leader that is gone, but not one that is slow.
 
     A slow member may not tell its status in time. So a term whose leader nobody has seen may be its term.
     """
@@ -144,7 +144,7 @@ def backups_complete(run: Run, timeline: Timeline) -> Outcome:
 
 
 def _had_leader(backup: Backup, timeline: Timeline) -> bool:
-    """True if the same members had a quorum since the time of an election before the backup."""
+    """Tell whether the same members had a quorum since the time of an election before the backup."""
     hosts, since = timeline.hosts, backup.began - ELECTION
     lost = timeline.during(since, max(backup.began, backup.ended)).possible
     is_steady = lost.quorum(hosts) == timeline.during(since, since).possible.quorum(hosts)

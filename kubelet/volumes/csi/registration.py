@@ -62,7 +62,7 @@ class Drivers:
         self._publishing = asyncio.Lock()
 
     def get(self, name: str) -> Driver:
-        """A registered driver. Raises `VolumeError`."""
+        """Return a registered driver. Raises `VolumeError`."""
         for plugin in reversed(self._plugins.values()):
             if plugin.driver.name == name:
                 return plugin.driver
@@ -113,6 +113,7 @@ class Drivers:
         await driver.close()
 
     async def register(self, about: rpb.PluginInfo, socket: Path) -> None:
+        """Ask a new driver about this node, and record it as a driver of the node."""
         check(about)
         driver = Driver(about.name, about.endpoint or str(socket))
         try:

@@ -64,7 +64,7 @@ class Losses:
         """The moments at which the last ready pod went."""
 
     def last_ready(self) -> list[PodHistory]:
-        """The pods that went while no other was ready."""
+        """List the pods that went while no other was ready."""
         return [pod for pod in self._pods if pod.deleted in self.without_ready_pod]
 
     def _ready_pods(self, at: float) -> list[PodHistory]:
@@ -83,7 +83,7 @@ class Losses:
     # -- a struck worker
 
     def worker_fault(self, at: float) -> Strike | None:
-        """The fault that had struck the worker of a pod. A request that was on its way is lost too."""
+        """Find the fault that had struck the worker of a pod. A request that was on its way is lost too."""
         for strike in reversed(self._run.strikes):
             if (
                 strike.fault in MAINTENANCE
@@ -96,7 +96,7 @@ class Losses:
         return None
 
     def cause_in_worker_fault(self, strike: Strike) -> Cause | None:
-        """The flaw by which a worker's fault lost requests; None if no manifest could have prevented that."""
+        """Find the flaw by which a worker's fault lost requests; None if no manifest could prevent that."""
         present = [pod for pod in self._pods if pod.scheduled <= strike.asked < pod.deleted]
         nodes = {pod.node for pod in present}
         if not nodes or not nodes <= strike.hosts or strike.hosts.issuperset(self._run.workers):
@@ -116,7 +116,7 @@ class Losses:
     # -- all else
 
     def cause(self, at: float) -> Cause | None:
-        """The cause of a request that was lost at this time; None if the pods show none.
+        """Find the cause of a request that was lost at this time; None if the pods show none.
 
         A busy kube-proxy is assumed only if nothing else explains it.
         """
@@ -125,7 +125,7 @@ class Losses:
         return next(filter(None, (self._cause_within(at, delay) for delay in delays)), None)
 
     def _cause_within(self, at: float, delay: float) -> Cause | None:
-        """The first cause that fits, if kube-proxy takes at most `delay` to follow a change."""
+        """Find the first cause that fits, if kube-proxy takes at most `delay` to follow a change."""
         return (
             self._mismatch(at)
             or self._no_ready_pod(at, delay)
@@ -218,7 +218,7 @@ class Losses:
         return self._single_pods[key]
 
     def _mismatch(self, at: float) -> Cause | None:
-        """The cause of a loss while a changed Service did not fit its pods, or None.
+        """Find the cause of a loss while a changed Service did not fit its pods, or None.
 
         A Service changes at once, and its pods one by one.
         """
@@ -326,7 +326,7 @@ class Losses:
         )
 
     def _serves_on(self, history: PodHistory, sleep: float) -> bool:
-        """True if a deleted pod has served until every kube-proxy knew."""
+        """Tell whether a deleted pod has served until every kube-proxy knew."""
         if self._run.simulated:
             behaviour = workloads.behaviour_of(history.pod, self._container(history), self._observed.objects)
             return sleep + behaviour.stop_seconds >= PROXY_DELAY
@@ -353,7 +353,7 @@ class Losses:
         return None
 
     def _unless_cured(self, cause: Cause, history: PodHistory) -> Cause:
-        """The cause, with other advice if the new version has the cure already.
+        """Return the cause, with other advice if the new version has the cure already.
 
         No change of the new version can repair the pods of the old one.
         """
@@ -380,7 +380,7 @@ class Losses:
         return None
 
     def hint(self, during: Interval) -> tuple[str, str]:
-        """The reason, if any, and a likely cause for the losses that the pods do not explain."""
+        """Return the reason, if any, and a likely cause for the losses that the pods do not explain."""
         if shortage := cpu.shortage(self._run, during):
             return "", f"The machine was too slow: {shortage}."
         if not self._run.simulated:
@@ -401,5 +401,5 @@ def _selector_of(service: AnyObject) -> str:
 
 
 def _sequence(values: Iterable[str]) -> str:
-    """The values that a field has had. A rollback brings no new one."""
+    """List the values that a field has had. A rollback brings no new one."""
     return " to ".join(dict.fromkeys(values))
