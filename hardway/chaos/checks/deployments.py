@@ -18,6 +18,7 @@ class Look:
     ready: int
     nodes: dict[str, str] | None
     restarts: dict[str, int] = field(default_factory=dict)  # of the containers on each node
+    ready_since: dict[str, str] = field(default_factory=dict)  # `lastTransitionTime` of each ready pod
 
 
 @dataclass

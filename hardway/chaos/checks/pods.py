@@ -94,6 +94,11 @@ def pods_ready(run: Run, timeline: Timeline) -> Outcome:
     if too_few:
         ready, at = min(too_few)
         late[f"at {at - run.start:.1f} s, only {ready} pods were Ready"] = Interval(run.start, at)
+    # A pod may fail and recover between two looks. The time in its condition shows that.
+    for uid, since in sorted(whole[0].ready_since.items()):
+        changed = (look.at for look in whole if look.ready_since.get(uid, since) != since)
+        if (at := next(changed, math.inf)) < until[uid]:
+            late[f"pod {uid} was not Ready shortly before {at - run.start:.1f} s"] = Interval(run.start, at)
     return Outcome.of_deadlines(late, sum(moment == math.inf for moment in until.values()), DISTURBED)
 
 

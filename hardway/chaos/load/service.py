@@ -155,9 +155,15 @@ class Load:
         for pod in listed["items"]:
             for each in (pod.get("status") or {}).get("containerStatuses") or ():
                 restarts[pod["spec"]["nodeName"]] += each["restartCount"]
-        return Look(
-            time.monotonic(), int((found.get("status") or {}).get("readyReplicas", 0)), nodes, restarts
-        )
+        ready_since = {
+            pod["metadata"]["uid"]: condition.get("lastTransitionTime", "")
+            for pod in listed["items"]
+            if is_ready(pod)
+            for condition in pod["status"]["conditions"]
+            if condition["type"] == "Ready"
+        }
+        ready = int((found.get("status") or {}).get("readyReplicas", 0))
+        return Look(time.monotonic(), ready, nodes, restarts, ready_since)
 
     async def _keep_probing(self, worker: str) -> None:
         while True:

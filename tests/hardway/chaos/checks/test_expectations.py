@@ -118,6 +118,11 @@ def was_not_ready(run: Run) -> None:
     run.service.looks.insert(3, Look(2.5, 2, {"p0": "w0", "p1": "w1"}))
 
 
+def was_not_ready_between_two_looks(run: Run) -> None:
+    for look in run.service.looks:
+        look.ready_since["p0"] = "earlier" if look.at < 7 else "later"
+
+
 def backup_is_old(run: Run) -> None:
     run.backups = [Backup("partition c0", 7.5, {"w0-k0": 6})]
 
@@ -145,6 +150,7 @@ def backup_fails(run: Run) -> None:
         (service_stands_still, "service-continues", "no response from the Service on w0"),
         (was_evicted, "pods-stay", "pod p2 was replaced"),
         (was_not_ready, "pods-ready", "only 2 pods were Ready"),
+        (was_not_ready_between_two_looks, "pods-ready", "p0 was not Ready shortly before 6.5 s"),
         (backup_is_old, "backups-complete", "w0-k0 had 7, the backup has 6"),
         (backup_fails, "backups-complete", "partition c0: no member"),
     ],
