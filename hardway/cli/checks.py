@@ -46,7 +46,7 @@ def inspector(context: Context) -> Inspector:
     topology, state = context.topology, context.state
     if topology.on_machines:
         return MachineInspector(topology, state)
-    if solo.HOST in topology.hosts and topology.name == solo.CLUSTER:
+    if solo.is_its_topology(topology):
         return SoloInspector(topology, state)
     return bare.inspector(topology, state)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Sequence
 from pathlib import Path
@@ -86,13 +87,19 @@ def test_the_folder_of_another_cluster_is_refused(tmp_path: Path, name: str) -> 
     assert file.read_bytes() == before
 
 
-@pytest.mark.parametrize("line", ["status", "why pod/web"])
+@pytest.mark.parametrize("line", ["smoke", "why pod/web"])
 def test_commands_for_a_whole_cluster_lead_to_the_check(
     tmp_path: Path, line: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     clusters.write(tmp_path, solo.DOCUMENT)
     assert app.main(["--state", str(tmp_path), *line.split()]) != 0
-    assert "`hardway lab check 00` examines them" in capsys.readouterr().err
+    assert "`hardway lab check 00`" in capsys.readouterr().err
+
+
+def test_status_lists_only_the_host_of_the_lab(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    clusters.write(tmp_path, solo.DOCUMENT)
+    assert app.main(["--state", str(tmp_path), "status", "-o", "json"]) == 3
+    assert [row["host"] for row in json.loads(capsys.readouterr().out)["units"]] == [solo.NAME]
 
 
 def said(folder: Path, typed: int, dead: Sequence[str] = (), failing: str = "nothing") -> str:
