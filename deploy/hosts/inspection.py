@@ -206,12 +206,15 @@ def _attempt_all(attempts: list[Any], networks: dict[str, list[Path]]) -> list[s
 
 
 def _iptables(nftables: str | None) -> str | None:
-    """List the rules of iptables in both families. A program runs only if the kernel has tables for it."""
+    """List the rules of iptables. A proxy in a pod may use another of its two backends than the host."""
     texts = []
     for family in ("ip", "ip6"):
-        in_nftables = re.search(rf"(?m)^table {family} (nat|filter|raw|mangle) ", nftables or "")
-        if in_nftables or nftables is None or _text(OWN / f"net/{family}_tables_names"):
-            text = _output(f"{family}tables-save")
+        has_tables = {
+            "nft": nftables is None or re.search(rf"(?m)^table {family} (nat|filter|raw|mangle) ", nftables),
+            "legacy": _text(OWN / f"net/{family}_tables_names"),
+        }
+        for backend in filter(has_tables.get, has_tables):
+            text = _output(f"{family}tables-{backend}-save")
             if text is None:
                 return None
             texts.append(text)

@@ -22,7 +22,8 @@ OUR_NAMES = {real: ours for ours, real in systemd.REAL_NAMES.items()}
 LOG_END = 1 << 15  # bytes
 LAST_LINES = 3
 LINES_OF_A_START = 200
-STARTING = 5.0  # seconds in which a daemon opens its first port
+STARTING = 5.0  # seconds in which a unit has executed its program
+SLOW_START = 120.0  # seconds in which a daemon opens its first port, also on a busy machine
 Units = Mapping[str, Mapping[str, Any]]
 """The units of a simulated host by their names, as its supervisor reports them."""
 
@@ -98,7 +99,10 @@ def _idle(state: State, facts: HostFacts, name: str, unit: Mapping[str, Any]) ->
         cure = f"Run `hardway chaos undo`, or `hardway exec {host} -- kill -CONT {unit['pid']}`."
         return Finding(Topic.DAEMON, host, f"{real_name(name)} is paused by a signal", cure, name)
     is_silent = processes and not any(each.ports for each in processes)
-    if name not in health.CHECKS or unit["seconds"] < STARTING or not is_silent:
+    # The kernel cuts the name of a process. Ours take theirs only after their imports.
+    is_its_program = any(real_name(name).startswith(each.name) or "python" in each.name for each in processes)
+    patience = SLOW_START if is_its_program else STARTING
+    if name not in health.CHECKS or unit["seconds"] < patience or not is_silent:
         return None
     if {"--secure-port=0", "--policies-only", "--policies-only=true"} & set(arguments(state, host, name)):
         return None

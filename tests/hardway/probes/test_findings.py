@@ -202,7 +202,8 @@ def test_damaged_texts_concern_only_their_host(data: st.DataObject) -> None:
     ("unit", "process", "words"),
     [
         ({}, Process(7, 7, "kube-proxy", ports=[10256]), []),
-        ({"seconds": 1}, Process(7, 7, "kube-proxy"), []),
+        ({}, Process(7, 7, "kube-proxy"), []),
+        ({"seconds": 200}, Process(7, 7, "python"), ["listens on no port; its unit runs the program python"]),
         ({}, Process(7, 7, "sleep"), ["listens on no port; its unit runs the program sleep"]),
         ({}, Process(7, 7, "kube-proxy", is_stopped=True), ["is paused by a signal"]),
         ({"state": "stopped"}, Process(1, 1, "init"), ["does not run (its state is stopped)"]),
