@@ -9,6 +9,7 @@ from __future__ import annotations
 import stat
 from collections.abc import Callable
 from fnmatch import fnmatchcase
+from functools import partial
 from pathlib import Path
 
 from cryptography import x509
@@ -25,6 +26,11 @@ from pki.layout import Inventory, Leaf
 
 ENCRYPTION = "encryption-config.yaml"
 PUBLIC_KEY = "service-account.pem"
+FIELDS_WITH_FILES = (
+    ("cluster", "certificate-authority"),
+    ("user", "client-certificate"),
+    ("user", "client-key"),
+)
 MASTERS = "system:masters"
 GROUPS_WITH_RIGHTS = {MASTERS, "system:nodes"}
 
@@ -70,7 +76,7 @@ def sent(work: Work, pattern: str) -> Observations:
                 continue
             if not copy.is_file():
                 yield Problem(f"{host.name}: {path} is absent", "Send it", is_absent=True)
-            elif flaw := _flaw(inventory, name, copy) or _mode_flaw(name, copy):
+            elif flaw := _flaw(inventory, name, copy, work.file(host, "/")) or _mode_flaw(name, copy):
                 warning = ". First save any key of it that Secrets need" if name == ENCRYPTION else ""
                 yield Problem(f"{host.name}: {path}: {flaw}", cure + warning)
             else:
@@ -102,12 +108,12 @@ def _mode_flaw(name: str, file: Path) -> str | None:
     return None
 
 
-def _flaw(inventory: Inventory, name: str, file: Path) -> str | None:
-    """Say why `file` cannot serve as the PKI's file `name`, or return None."""
+def _flaw(inventory: Inventory, name: str, file: Path, root: Path = Path("/")) -> str | None:
+    """Say why `file` cannot serve as the PKI's file `name`, or return None. `root` is its host's tree."""
     judges: dict[str, Callable[[Inventory, str, Path], str | None]] = {
         ENCRYPTION: _encryption_flaw,
         PUBLIC_KEY: _public_key_flaw,
-        ".kubeconfig": _kubeconfig_flaw,
+        ".kubeconfig": partial(_kubeconfig_flaw, root),
         "-key.pem": _key_flaw,
         ".pem": _certificate_flaw,
     }
@@ -173,9 +179,20 @@ def _subject_flaw(leaf: Leaf, subject: x509.Name) -> str | None:
     return f"subject is {subject.rfc4514_string()}, must be {profile.subject.rfc4514_string()}"
 
 
-def _kubeconfig_flaw(inventory: Inventory, name: str, file: Path) -> str | None:
+def _load_kubeconfig(root: Path, file: Path) -> kubeconfig.Kubeconfig:
+    """Read a kubeconfig as a daemon on its host does. The files that it names are below `root`."""
+    document = kubeconfig.read_all(file)
+    for part, field in FIELDS_WITH_FILES:
+        for entry in document.get(f"{part}s") or ():
+            settings = (entry or {}).get(part)
+            if isinstance(settings, dict) and str(settings.get(field)).startswith("/"):
+                settings[field] = str(root / settings[field].lstrip("/"))
+    return kubeconfig.parse(document, file.parent)
+
+
+def _kubeconfig_flaw(root: Path, inventory: Inventory, name: str, file: Path) -> str | None:
     _, stem, _, server = next(row for row in layout.kubeconfigs(inventory.names) if row[0] == name)
-    found = kubeconfig.load(file)
+    found = _load_kubeconfig(root, file)
     is_exported = name == layout.EXPORTED_KUBECONFIG
     if is_exported and len(kubeconfig.read_all(file).get("contexts") or ()) > 1:
         found = kubeconfig.load(file, inventory.names.name)  # the reader may have switched to another

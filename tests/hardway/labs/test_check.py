@@ -124,6 +124,16 @@ def test_nothing_is_wrong_with_what_the_bring_up_does(work: Work) -> None:
     assert work.said(12) == ""
 
 
+def test_a_kubeconfig_may_name_a_file_of_its_host(work: Work) -> None:
+    file = work.on("worker-0", "/etc/kubernetes/kubelet.kubeconfig")
+    file.write_text(
+        re.sub(r"certificate-authority-data: \S+", "certificate-authority: /etc/own.pem", file.read_text())
+    )
+    assert "cannot be read" in work.said(4)
+    shutil.copy(work.pki("ca.pem"), work.on("worker-0", "/etc/own.pem"))
+    assert work.said(4) == ""
+
+
 def edit(path: Path, old: str, new: str) -> None:
     text = path.read_text()
     assert old in text
