@@ -156,14 +156,14 @@ def execute(context: Context) -> str:
 
 
 def cluster_ip(context: Context) -> str:
-    """Ask from a node that runs none of the replicas, so that the packet must cross hosts."""
+    """Ask from a node without a replica, if there is one, so that the packet must cross hosts."""
     away = sorted(set(context.workers) - {pod["spec"]["nodeName"] for pod in context.pods})
     node = away[0] if away else context.workers[0]
     context.client.create(f"{context.base}/pods", manifests.client_pod(context.namespace, node))
     context.until("pod client Ready", lambda: _ready(context.client.get(f"{context.base}/pods/client")))
     ip = context.client.get(f"{context.base}/services/web")["spec"]["clusterIP"]
     _reliably(context, "client", _fetching(ip))
-    return f"{node} -> {ip}"
+    return f"{node} -> {ip}, served by {'another node' if away else 'any node'}"
 
 
 def _fetching(server: str) -> str:
@@ -312,7 +312,7 @@ CHECKS: tuple[tuple[str, Callable[[Context], str]], ...] = (
     ("deployment runs", deployment_runs),
     ("logs", logs),
     ("exec", execute),
-    ("ClusterIP from a pod on another node", cluster_ip),
+    ("ClusterIP from a pod", cluster_ip),
     ("NodePort from every host", node_port),
     ("DNS name resolves", dns),
     ("Service and DNS within a node", within_a_node),
