@@ -9,7 +9,6 @@ import pty
 import shlex
 import subprocess
 import sys
-import time
 import uuid
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -20,6 +19,7 @@ from deploy.bare import isolation, selftest
 from deploy.bare.access import BareHost
 from deploy.system import cgroups
 from tests.bare.hosts import Hosts, raised
+from tests.support.polling import poll
 
 pytestmark = [pytest.mark.bare, pytest.mark.needs("root"), pytest.mark.timeout(600)]
 
@@ -55,10 +55,7 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hosts]:
 
 
 def until(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 120
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.5)
+    poll(condition, 120, pause=0.5)
 
 
 def test_only_the_listed_services_run(hosts: Hosts) -> None:

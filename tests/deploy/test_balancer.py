@@ -15,6 +15,7 @@ from componentbase.tasks import run
 from deploy.plan.balancer import haproxy_config
 from deploy.topology import TOPOLOGIES, load
 from pki import layout
+from tests.support.polling import poll_async
 from tests.support.ports import free_port
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
@@ -119,9 +120,7 @@ async def balanced(directory: Path, machine: str = "") -> AsyncIterator[Cluster]
 
 async def until(check: Callable[[], Awaitable[bool]]) -> None:
     """Repeat the check until it holds. It costs six TLS handshakes, and haproxy needs seconds to react."""
-    async with asyncio.timeout(WAIT_TIMEOUT):
-        while not await check():  # noqa: ASYNC110
-            await asyncio.sleep(0.4)
+    await poll_async(check, WAIT_TIMEOUT, pause=0.4)
 
 
 @pytest.mark.slow

@@ -8,7 +8,6 @@ import re
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -20,6 +19,7 @@ from deploy.access.control import Control, HostDown
 from deploy.plan.state import State
 from deploy.system import namespaces
 from deploy.topology import TOPOLOGIES
+from tests.support.polling import poll
 from tests.support.ports import free_port
 
 # Where this run's API is reached; chosen anew, so that two runs on one machine do not meet.
@@ -136,13 +136,4 @@ def run(
 
 def eventually(what: str, probe: Callable[[], object], timeout: float = 60, pause: float = 0.2) -> None:
     """Wait until the probe is true. A failing assertion inside it means "not yet"."""
-    deadline = time.monotonic() + timeout
-    last = ""
-    while time.monotonic() < deadline:
-        try:
-            if probe():
-                return
-        except (AssertionError, KeyError, IndexError, ValueError) as error:
-            last = f"\nlast: {error}"
-        time.sleep(pause)
-    raise AssertionError(f"{what}: not within {timeout:g} s{last}")
+    poll(probe, timeout, what=what, pause=pause, ignoring=(AssertionError, KeyError, IndexError, ValueError))

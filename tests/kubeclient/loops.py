@@ -7,6 +7,8 @@ from collections.abc import Awaitable, Callable
 
 import uvloop
 
+from tests.support.polling import poll_async
+
 
 def on_loop(test: Callable[[], Awaitable[None]], seconds: float = 30) -> None:
     async def bounded() -> None:
@@ -19,6 +21,4 @@ def on_loop(test: Callable[[], Awaitable[None]], seconds: float = 30) -> None:
 
 async def eventually(condition: Callable[[], bool], seconds: float = 5.0) -> None:
     """Poll until `condition` is true. For events behind a socket, which cannot be awaited."""
-    async with asyncio.timeout(seconds):
-        while not condition():  # noqa: ASYNC110
-            await asyncio.sleep(0.005)
+    await poll_async(condition, seconds, pause=0.005)

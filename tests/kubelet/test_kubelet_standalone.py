@@ -18,13 +18,9 @@ from kubelet.server.auth import Denied, Guard
 from kubelet.standalone import client_without_server
 from tests.kubelet.staticpods import MANIFEST, write
 from tests.kubelet.world import NODE, World
+from tests.support.polling import poll_async
 
 NO_WEBHOOKS = "authentication: {webhook: {enabled: false}}\nauthorization: {mode: AlwaysAllow}\n"
-
-
-async def until(condition: Callable[[], object]) -> None:
-    while not condition():  # noqa: ASYNC110
-        await asyncio.sleep(0.02)
 
 
 async def go_standalone(world: World) -> None:
@@ -44,16 +40,16 @@ def test_a_static_pod_runs_changes_and_leaves_nothing(play: Callable[..., None])
     async def scenario(world: World) -> None:
         await go_standalone(world)
         write(world, MANIFEST)
-        await until(lambda: [status.get("phase") for status in statuses(world)] == ["Running"])
+        await poll_async(lambda: [status.get("phase") for status in statuses(world)] == ["Running"])
         assert statuses(world)[0]["podIP"]
         first = world.running("c")
 
         write(world, MANIFEST + "# changed")
-        await until(lambda: world.running("c") not in ("", first))
+        await poll_async(lambda: world.running("c") not in ("", first))
         assert len(world.living()) == 1
 
         (world.root / "manifests" / "web.yaml").unlink()
-        await until(lambda: not world.runtime._containers and not any((world.root / "pods").iterdir()))
+        await poll_async(lambda: not world.runtime._containers and not any((world.root / "pods").iterdir()))
         assert not [path for _, path, _ in world.api.history if "/pods/" in path]
 
     play(scenario)
@@ -63,10 +59,10 @@ def test_only_static_pods_outlive_the_change_to_standalone_mode(play: Callable[.
     async def scenario(world: World) -> None:
         write(world, MANIFEST.replace("name: c", "name: static"))
         await world.pod("bound")
-        await until(lambda: world.running("static") and world.running("c"))
+        await poll_async(lambda: world.running("static") and world.running("c"))
         static = world.running("static")
         await go_standalone(world)
-        await until(lambda: world.living() == [static])
+        await poll_async(lambda: world.living() == [static])
 
     play(scenario)
 
@@ -79,7 +75,7 @@ def test_a_node_selector_counts_without_a_node(play: Callable[..., None], system
             world,
             MANIFEST.replace("containers:", f"nodeSelector: {{kubernetes.io/os: {system}}}, containers:"),
         )
-        await until(lambda: [status.get("phase") for status in statuses(world)] == [phase])
+        await poll_async(lambda: [status.get("phase") for status in statuses(world)] == [phase])
 
     play(scenario)
 
@@ -162,6 +158,6 @@ def test_the_runtime_learns_the_configured_pod_range_and_then_the_nodes(play: Ca
         await world.api.write(NODE, {**world.api.objects[NODE], "spec": {"podCIDRs": ["10.2.0.0/24"]}})
         world.standalone = False
         await world.start()
-        await until(lambda: world.runtime.pod_cidrs[-1] == "10.2.0.0/24")
+        await poll_async(lambda: world.runtime.pod_cidrs[-1] == "10.2.0.0/24")
 
     play(scenario)

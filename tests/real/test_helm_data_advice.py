@@ -12,7 +12,6 @@ import os
 import re
 import shlex
 import subprocess
-import time
 import uuid
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -41,6 +40,7 @@ from tests.hardway.chaos.application.flaws import manifest
 from tests.real import servers
 from tests.support import needs
 from tests.support.launcher import Daemon
+from tests.support.polling import poll
 
 pytestmark = [
     pytest.mark.needs("kube-apiserver", "kube-controller-manager", "kubectl"),
@@ -215,10 +215,7 @@ def kubeconfig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 
 def wait_until(what: str, is_true: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + SECONDS
-    while not is_true():
-        assert time.monotonic() < deadline, f"waited in vain for {what}"
-        time.sleep(0.2)
+    poll(is_true, SECONDS, what=what, pause=0.2)
 
 
 class Team:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import Any
 
 from apimachinery.objects import Object
+from tests.support.polling import poll_async
 
 SERVICES = "/apis/apiregistration.k8s.io/v1/apiservices"
 
@@ -28,7 +28,4 @@ def api_service(version: str = "v1alpha1", group: str = "sample.example.com", **
 
 
 async def eventually(probe: Any) -> Any:
-    async with asyncio.timeout(60):
-        while not (found := await probe()):  # noqa: ASYNC110 - what it looks at is behind a server
-            await asyncio.sleep(0.01)
-    return found
+    return await poll_async(probe)

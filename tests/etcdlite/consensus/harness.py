@@ -16,6 +16,7 @@ from etcdlite.consensus.config import ConsensusConfig
 from etcdlite.consensus.node import Consensus
 from etcdlite.consensus.statemachine import Entry, SnapshotSource
 from etcdlite.steps import Steps
+from tests.support.polling import poll_async
 from tests.support.ports import free_port
 
 FAST = {"heartbeat_interval": 0.02, "election_timeout": 0.2}
@@ -147,9 +148,7 @@ class Harness:
 
     async def until(self, condition: Callable[[], bool], seconds: float = 10) -> None:
         """Wait until `condition` is true."""
-        async with asyncio.timeout(seconds):
-            while not condition():  # noqa: ASYNC110 -- what is waited for is another member's inside
-                await asyncio.sleep(0.01)
+        await poll_async(condition, seconds)
 
     async def settled(self) -> None:
         """True if all running members have applied the same entries."""

@@ -6,13 +6,13 @@ import http.client
 import json
 import re
 import ssl
-import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from apimachinery.objects import Object
 from tests.apiserver.devserver import Running
+from tests.support.polling import poll
 
 TIMEOUT_SECONDS = 30.0
 REVIEWS = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
@@ -122,11 +122,8 @@ class Client:
 
 def wait_for(*conditions: Callable[[], object]) -> None:
     """Wait until the caches of the server have caught up, which the conditions show."""
-    deadline = time.monotonic() + TIMEOUT_SECONDS
     for condition in conditions:
-        while not condition():
-            assert time.monotonic() < deadline, "the server did not catch up"
-            time.sleep(0.02)
+        poll(condition, TIMEOUT_SECONDS, what="the server catches up")
 
 
 def rule(verbs: str, groups: str, resources: str, names: Sequence[str] = ()) -> Object:

@@ -1,0 +1,43 @@
+"""Waits for a condition that no event announces."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import time
+from collections.abc import Callable
+from typing import Any
+
+
+def poll(
+    probe: Callable[[], Any],
+    timeout: float = 60,
+    *,
+    what: str = "the condition",
+    pause: float = 0.02,
+    ignoring: tuple[type[Exception], ...] = (),
+) -> Any:
+    """Repeat `probe` until its result is true, and return it. An error in `ignoring` means "not yet"."""
+    deadline = time.monotonic() + timeout
+    last_error = ""
+    while True:
+        try:
+            if result := probe():
+                return result
+        except ignoring as error:
+            last_error = f"\nlast: {type(error).__name__}: {error}"
+        if time.monotonic() >= deadline:
+            raise AssertionError(f"{what}: not within {timeout:g} s{last_error}")
+        time.sleep(pause)
+
+
+async def poll_async(probe: Callable[[], Any], timeout: float = 60, *, pause: float = 0.01) -> Any:
+    """Poll on an event loop. `probe` may be a coroutine function. Raises TimeoutError."""
+    async with asyncio.timeout(timeout):
+        while True:
+            result = probe()
+            if inspect.iscoroutine(result):
+                result = await result
+            if result:
+                return result
+            await asyncio.sleep(pause)
