@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        runner: [ubuntu-22.04, ubuntu-24.04, ubuntu-24.04-arm]
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 30
     defaults:
@@ -19,8 +19,6 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {path: My Projects/größe, persist-credentials: false}
-      - if: matrix.runner == 'ubuntu-22.04'
-        run: sudo add-apt-repository --yes ppa:deadsnakes/ppa
       - run: sudo apt-get update && sudo apt-get install --yes make python3.12-venv
       - run: sudo make up
       - run: make smoke
