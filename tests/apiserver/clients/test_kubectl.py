@@ -36,8 +36,11 @@ spec: {type: NodePort, selector: {app: web}, ports: [{port: 80}]}
 """
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(
+    scope="module", params=["provided", pytest.param("newest", marks=pytest.mark.needs("kubectl>=1.36"))]
+)
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
+    """A new server for each kubectl: the one that set-up provides, and the newest packaged one."""
     with running(tmp_path_factory.mktemp("dev")) as started:
         yield started
 
