@@ -120,10 +120,10 @@ def _flaw(inventory: Inventory, name: str, file: Path, root: Path = Path("/")) -
     judge = next(judge for ending, judge in judges.items() if name.endswith(ending))
     try:
         return judge(inventory, name, file)
-    except OSError as error:
-        return f"{error.filename}: {error.strerror}"
     except (PKIError, kubeconfig.KubeconfigError, ValueError) as error:
         return str(error).removeprefix(str(file)).lstrip(":, ")
+    except OSError as error:
+        return f"{error.filename}: {error.strerror}"
 
 
 def _key_flaw(inventory: Inventory, name: str, file: Path) -> str | None:
