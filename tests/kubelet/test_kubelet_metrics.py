@@ -181,7 +181,7 @@ print(metrics.render().decode())
 def test_the_summary_has_the_figures_of_cgroups(
     play: Callable[..., None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    account = {"cpu": 1.0, "working_set": 30, "limit": 100, "page_faults": 7}
+    account = {"cpu": 1.0, "working_set": 30 << 30, "limit": 100 << 30, "page_faults": 7}
     monkeypatch.setattr(accounting, "of_group", lambda *_: account)
     monkeypatch.setattr(accounting, "processes_of_pod", lambda _: ["self", "self"])
 
@@ -194,7 +194,7 @@ def test_the_summary_has_the_figures_of_cgroups(
         faults = {each["name"]: each["memory"]["pageFaults"] for each in found["node"]["systemContainers"]}
         assert faults == {"kubelet": 7, "pods": 7} and "pageFaults" in found["node"]["memory"]
         (pod,) = found["pods"]
-        assert (pod["memory"]["availableBytes"], pod["process_stats"]["process_count"]) == (70, 2)
+        assert (pod["memory"]["availableBytes"], pod["process_stats"]["process_count"]) == (70 << 30, 2)
         assert pod["ephemeral-storage"]["inodesUsed"] == 2 + pod["containers"][0]["logs"]["inodesUsed"]
 
     play(scenario)

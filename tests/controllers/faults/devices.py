@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from apimachinery import objects as o
+from controllers.devicetainteviction import DeviceTaintEvictionController
 from controllers.resourceclaims import ResourceClaimController
 from controllers.resourceclaims import plan as rc
 from kubeclient import resources as r
@@ -57,10 +58,27 @@ async def bound(on: Stage) -> None:
         await on.bind(pod)
 
 
+async def taint(api: Admin) -> None:
+    device = {"name": RESULT["device"], "taints": [{"key": "hot", "effect": "NoExecute"}]}
+    pool = {"name": RESULT["pool"], "resourceSliceCount": 1}
+    spec = {"driver": RESULT["driver"], "nodeName": "n1", "pool": pool, "devices": [device]}
+    await api.create(r.RESOURCESLICES, {"metadata": {"name": "n1"}, "spec": spec})
+
+
+async def evicted(api: Admin) -> bool:
+    pod = await api.get(r.PODS, "p")
+    return o.is_terminating(pod) and o.condition_status(pod, "DisruptionTarget") == "True"
+
+
 STORIES = {
+    "device-taints": Story(
+        [ResourceClaimController, DeviceTaintEvictionController],
+        [Phase(pod_with_a_template, claimed), Phase(allocate, reserved), Phase(taint, evicted)],
+        play=bound,
+    ),
     "devices": Story(
         [ResourceClaimController],
         [Phase(pod_with_a_template, claimed), Phase(allocate, reserved), Phase(end, released)],
         play=bound,
-    )
+    ),
 }
