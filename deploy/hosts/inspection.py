@@ -17,6 +17,7 @@ import errno
 import json
 import os
 import re
+import shutil
 import socket
 import struct
 import subprocess
@@ -214,7 +215,7 @@ def _iptables(nftables: str | None) -> str | None:
             "legacy": _text(OWN / f"net/{family}_tables_names"),
         }
         for backend in filter(has_tables.get, has_tables):
-            text = _output(f"{family}tables-{backend}-save")
+            text = _output(shutil.which(f"{family}tables-{backend}-save") or f"{family}tables-save")
             if text is None:
                 return None
             texts.append(text)

@@ -51,6 +51,9 @@ def check(inspector: Inspector, api: Api, explanation: Explanation, examined: Se
         if refusals is None:
             return replace(explanation, notes=[*explanation.notes, "No DNS pod tells if it has loaded this."])
         return replace(explanation, chain=[_step(obj, each) for each in refusals])  # an event may be outdated
+    services = [each for each in examined if each[:2] == ("v1", "Service")]
+    if _is(obj, "Service") and chain and _is(chain[-1].obj, "Node") and chain[-1].silent:
+        return _behind_silent_node(inspector, api, explanation, services)
     # From the API, the rules can only infer that a port is wrong, or closed by a policy.
     is_inferred = chain and chain[-1].by in (by.PROXY, by.NETWORK_POLICY)
     if chain and not is_inferred:
@@ -58,7 +61,6 @@ def check(inspector: Inspector, api: Api, explanation: Explanation, examined: Se
     if _is(obj, "Node"):
         findings, seen = _of_node(inspector, api, obj)
         return _conclude(explanation, findings, seen)
-    services = [each for each in examined if each[:2] == ("v1", "Service")]
     if services or _is(obj, "Pod", "NetworkPolicy", *WORKLOADS):
         return _of_traffic(inspector, api, explanation, services)
     return explanation
@@ -124,6 +126,10 @@ def _deepen(inspector: Inspector, api: Api, explanation: Explanation) -> Explana
     if _is(last.obj, "Node") and last.silent:
         findings, seen = _of_node(inspector, api, last.obj)
         causes = [each for each in findings if _silences(each, last.silent)]
+        if not causes and last.silent == by.KUBELET and not seen.missed:
+            # It also cannot renew its lease if etcd takes no writes.
+            alarms = (each for each in inspector.api_problems() if "alarm:" in each.detail)
+            causes = [Finding(Topic.DAEMON, "", each.detail, each.remedy, "etcdlite") for each in alarms]
     elif _is(last.obj, "Pod") and last.by == by.STARTING and not last.field:
         node = o.spec(last.obj).get("nodeName", "")
         findings, seen = survey.survey(inspector.topology, inspector.state, api, [node])
@@ -134,6 +140,18 @@ def _deepen(inspector: Inspector, api: Api, explanation: Explanation) -> Explana
         return explanation
     steps = [_step(last.obj, each) for each in causes if each.fatal]
     return replace(explanation, chain=[*explanation.chain, *steps[:1]], inspected=list(seen.facts))
+
+
+def _behind_silent_node(
+    inspector: Inspector, api: Api, explanation: Explanation, names: Sequence[Ref]
+) -> Explanation:
+    """Try a Service whose pod is on a silent node. Pods serve on, until that node counts as NotReady."""
+    tried = _of_traffic(inspector, api, explanation, names)
+    if tried.chain == explanation.chain:
+        return _deepen(inspector, api, explanation)
+    last = explanation.chain[-1]
+    note = f"It may soon lose its pods on {o.name(last.obj)}; see `hardway why node/{o.name(last.obj)}`."
+    return replace(tried, notes=[*tried.notes, note])
 
 
 # -- pods, Services and policies -----------------------------------------------------------------------------
@@ -153,7 +171,7 @@ def _of_traffic(
     if explanation.chain and explanation.chain[-1].by == by.NETWORK_POLICY:
         findings = [each for each in findings if each.topic is Topic.POLICY_RULES]
     elif explanation.chain:
-        # A program may listen on a port that its pod does not declare.
+        # Real connections outrank the chain. For example, a pod need not declare the port of its program.
         if direct and all(each.outcome(seen) == OK for each in direct) and _all_tcp(unseen, names):
             explanation = replace(explanation, chain=[])
         else:

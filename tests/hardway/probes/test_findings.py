@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from deploy.bringup.checkresult import CheckResult
 from deploy.hosts.inspection import NOT_TRIED, OK, REFUSED, TIMED_OUT
 from deploy.plan.configs import cni_conflist
 from deploy.plan.state import State
@@ -24,7 +25,8 @@ from hardway.trace import observed
 from hardway.trace.hops import Trace
 from hardway.trace.packet import follow
 from hardway.why import hosts as why
-from hardway.why.chain import Ref
+from hardway.why.chain import Explanation, Ref, Step
+from hardway.why.components import NODE_HEALTH
 from tests.hardway.probes.objects import CLIENT, FAR, NODE_0, NODE_1, TOPOLOGY, deny, endpoints, world
 
 WORLD = replace(world(), now=100)
@@ -229,3 +231,20 @@ def test_a_refused_corefile_is_named_once(error: str, count: int) -> None:
     pod = {"metadata": metadata, "status": {"conditions": [{"type": "Ready", "status": "True"}]}}
     api = Mock(**{"another.return_value.get.return_value": {"error": error, "inForce": "last good"}})
     assert [each.text.endswith(error) for each in throughapi.corefile(api, [pod, pod])] == [True] * count
+
+
+@pytest.mark.parametrize(("outcome", "state"), [(OK, "healthy"), (NOT_TRIED, "unhealthy")])
+def test_a_service_may_work_behind_a_silent_kubelet(
+    monkeypatch: pytest.MonkeyPatch, outcome: str, state: str
+) -> None:
+    seen = observation()
+    monkeypatch.setattr(why, "snapshot", lambda api: WORLD)
+    monkeypatch.setattr(survey, "observe", Mock(return_value=seen))
+    monkeypatch.setattr(Observation, "outcome", Mock(return_value=outcome))
+    alarm = CheckResult("etcd", False, "etcd has alarm:NOSPACE")
+    inspector = Mock(topology=TOPOLOGY, survey=lambda api: ([], seen), api_problems=lambda: [alarm])
+    service = {"apiVersion": "v1", "kind": "Service", **WORLD.services[1]}
+    silent = Step({"apiVersion": "v1", "kind": "Node", **WORLD.nodes[1]}, "", NODE_HEALTH, silent="kubelet")
+    found = why.check(inspector, Mock(), Explanation(service, [silent], []), [Ref.to(service)])
+    assert found.state == state
+    assert "NOSPACE" in found.chain[-1].title if found.chain else "may soon lose" in found.notes[-1]
