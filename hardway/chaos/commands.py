@@ -130,10 +130,13 @@ def _clean_up_killed_runs(cluster: Cluster) -> bool:
     """Remove what they have left. False if something stays."""
     if not runfiles.unfinished(cluster):
         return True
+    if not network.is_namespace(cluster.state.router_netns):
+        print("A killed run has left objects. They are removed after `hardway up`.", file=sys.stderr)
+        return False
     # Imported here, because it loads the API's client.
     from hardway.chaos.real import cleanup
 
-    return network.is_namespace(cluster.state.router_netns) and cleanup.after_killed_runs(cluster)
+    return cleanup.after_killed_runs(cluster)
 
 
 def _refuse_static_pods(topology: Topology) -> None:
@@ -144,7 +147,7 @@ def _refuse_static_pods(topology: Topology) -> None:
 
 
 def check_runnable(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> None:
-    """Raises ValueError unless the cluster is up, and all faults of the scenarios can strike it."""
+    """Clean up after killed runs. Raises ValueError unless the cluster is up, and all faults fit it."""
     _refuse_static_pods(cluster.topology)
     _clean_up_killed_runs(cluster)  # their faults and objects would be in the way
     down = [host.name for host in cluster.topology.hosts if not cluster.is_up(host.name)]

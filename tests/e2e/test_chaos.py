@@ -19,6 +19,7 @@ import pytest
 from deploy import ROOT, topology
 from deploy.access.control import Control
 from deploy.plan.state import State
+from hardway.chaos import active
 from hardway.chaos.cluster import Cluster as ChaosCluster
 from hardway.chaos.faults import disks
 from tests.e2e.cluster import Cluster, eventually, run
@@ -224,8 +225,10 @@ def test_nothing_outlives_a_run(cluster: Cluster, tmp_path: Path, number: int) -
 
 
 def test_a_cut_that_no_fault_explains_is_charged_to_the_test_bed(cluster: Cluster, tmp_path: Path) -> None:
+    chaos = ChaosCluster.open(state=cluster.state, topology=cluster.topology)
     with paused_proxy(cluster, tmp_path, 20) as process:
-        cluster.hardway("chaos", "partition", "worker-1", "--from", "worker-2", "--for", "5s")
+        # On a busy machine, a command might start only after the run.
+        active.inject(chaos, "partition", "worker-1", 8, **{"from": "worker-2"})
         output, _ = process.communicate(timeout=300)
     assert re.search("NO VERDICT  the test bed failed: a pod on worker-[12] .* on worker-[12] ", output)
     assert process.returncode == 1

@@ -57,9 +57,13 @@ async def clean_up(cluster: Cluster, run: RunFile, warn: Warn) -> bool:
     try:
         async with RestClient.from_kubeconfig(cluster.kubeconfig, user_agent="hardway-chaos") as client:
             async with asyncio.timeout(API_TIMEOUT):
-                await _uncordon(client, run.id)
+                nodes = await api.list_all(client, NODES, "")
+            # The application goes next, since one of its webhooks may refuse the other writes.
             for ref in await Owned.from_entries(client, run.id, entries).remove_all():
                 warn(Remark(ref, NOT_GONE))
+            for node in nodes:
+                if o.annotations_of(node).get(CORDONED_BY) == run.id:
+                    await set_cordon(client, run.id, o.name(node), cordoned=False)
             await _delete_namespaces(client, run, warn)
     except FAILURES as error:
         cause = str(error) or "the API does not respond"
@@ -76,12 +80,6 @@ def _undo_faults(cluster: Cluster, run: RunFile, warn: Warn) -> None:
     for record, error in active.undo_each(cluster, own):
         if error is not None:
             warn(Remark(None, f"`{record}` is still in force ({error}). Run `hardway chaos undo`."))
-
-
-async def _uncordon(client: RestClient, run_id: str) -> None:
-    for node in await api.list_all(client, NODES, ""):
-        if o.annotations_of(node).get(CORDONED_BY) == run_id:
-            await set_cordon(client, run_id, o.name(node), cordoned=False)
 
 
 async def _delete_namespaces(client: RestClient, run: RunFile, warn: Warn) -> None:
