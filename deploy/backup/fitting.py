@@ -105,7 +105,7 @@ def _old_workers(original: Topology | None, stored: Mapping[str, Object]) -> dic
         is_worker = staticpods.NODE_LABELS.keys().isdisjoint(o.labels(node))
         may_count = original is None or original.on_machines  # a local cluster's other Nodes are simulated
         if may_count and is_worker and HOST_NAME.fullmatch(o.name(node)):
-            first = next(iter(o.status(node).get("addresses") or ()), {})
+            first: Object = next(iter(o.status(node).get("addresses") or ()), {})
             found.setdefault(o.name(node), first.get("address", ""))
     return found
 
@@ -125,7 +125,7 @@ def _takes_pods(stored: Mapping[str, Object]) -> Callable[[str, str], bool]:
 
     def takes(host: str, worker: str) -> bool:
         tied = [volume for volume in found if volume.host == host]
-        users = {}
+        users: dict[str, Object] = {}
         for volume in tied:
             present = [pod for pod in pods if volume.claim in volumes.claims_of(pod)]
             users |= {o.key(pod): pod for pod in present or volumes.future_users(stored, volume)}

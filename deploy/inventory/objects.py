@@ -46,7 +46,7 @@ def below(stored: Mapping[str, Object], prefix: str) -> list[Any]:
 
 def from_api(api: Api, collections: Mapping[str, str] = COLLECTIONS) -> dict[str, Object]:
     """The objects by their keys in etcd. Raises Unreachable, APIError."""
-    found = {}
+    found: dict[str, Object] = {}
     for prefix, path in collections.items():
         try:
             found |= {prefix + o.key(each): each for each in api.get(path)["items"]}

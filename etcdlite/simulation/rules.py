@@ -2,16 +2,24 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import Protocol
 
-from etcdlite.consensus.engine import WAL_FOLDER
+from etcdlite.consensus.engine import WAL_FOLDER, Engine
 from etcdlite.consensus.statemachine import Entry as Applied
 from etcdlite.raft import messages as m
 from etcdlite.raft.node import Write
-from etcdlite.raft.types import Entry, Role
+from etcdlite.raft.types import Entry, NodeId, Role
+from etcdlite.simulation.statemachine import SimMachine
+from etcdlite.wal.memory import MemoryDisk
 
-if TYPE_CHECKING:
-    from etcdlite.simulation.world import SimMember
+
+class Member(Protocol):
+    """What the rules read of a simulated member."""
+
+    id: NodeId
+    disk: MemoryDisk
+    state_machine: SimMachine
+    engine: Engine | None
 
 
 class Violation(AssertionError):
@@ -32,7 +40,7 @@ class Rules:
         self.acknowledged_index = 0
         self.reads = 0
 
-    def check(self, member: SimMember) -> None:
+    def check(self, member: Member) -> None:
         """Check the state of `member` after a step."""
         assert member.engine is not None
         raft = member.engine.node.raft
@@ -43,7 +51,7 @@ class Rules:
         if raft.role is Role.LEADER and self.leaders.get(raft.term) != member.id:
             self._new_leader(member)
 
-    def _new_leader(self, member: SimMember) -> None:
+    def _new_leader(self, member: Member) -> None:
         """Check Election Safety and Leader Completeness."""
         assert member.engine is not None
         raft = member.engine.node.raft
@@ -56,7 +64,7 @@ class Rules:
             if index >= raft.log.base and raft.log.term(index) != term:  # type: ignore[arg-type]
                 raise Violation(f"leader {member.id} of term {raft.term} lacks committed entry {index}")
 
-    def written(self, member: SimMember, write: Write) -> None:
+    def written(self, member: Member, write: Write) -> None:
         """Check Log Matching for everything that is written to disk."""
         assert member.engine is not None
         log = member.engine.node.raft.log
@@ -64,13 +72,13 @@ class Rules:
             before = log.term(entry.index - 1)  # type: ignore[arg-type]
             self._match(entry, before)
 
-    def synced(self, member: SimMember, write: Write) -> None:
+    def synced(self, member: Member, write: Write) -> None:
         """Check that a member votes once in a term. A vote that was lost before its sync does not count."""
         hard = write.hard_state
         if hard.vote and self.votes.setdefault((member.id, hard.term), hard.vote) != hard.vote:
             raise Violation(f"member {member.id} votes twice in term {hard.term}")
 
-    def sent(self, member: SimMember, message: m.Message) -> None:
+    def sent(self, member: Member, message: m.Message) -> None:
         """Check that a vote leaves only when the disk rules out a second one in its term."""
         assert member.engine is not None
         if type(message) is m.VoteReply and not message.rejected:
@@ -83,7 +91,7 @@ class Rules:
         if known[0] != entry.data or (None not in (known[1], before) and known[1] != before):
             raise Violation(f"two logs differ at or before index {entry.index} of term {entry.term}")
 
-    def opened(self, member: SimMember) -> None:
+    def opened(self, member: Member) -> None:
         """Check the log that a member has read at its start. It must be correct, and it must be synced.
 
         The member acknowledges these entries without writing them again.
@@ -95,7 +103,7 @@ class Rules:
         for entry in log.slice(log.base + 1, log.last):  # type: ignore[arg-type]
             self._match(entry, log.term(entry.index - 1))  # type: ignore[arg-type]
 
-    def applied(self, member: SimMember, entry: Applied, *, acknowledged: bool) -> None:
+    def applied(self, member: Member, entry: Applied, *, acknowledged: bool) -> None:
         """Check State Machine Safety, and that no proposal is applied twice. Record acknowledged writes."""
         assert member.engine is not None
         self.known_in.setdefault(entry.index, member.engine.node.raft.term)
@@ -110,7 +118,7 @@ class Rules:
             self.acknowledged[entry.data] = entry.index
             self.acknowledged_index = max(self.acknowledged_index, entry.index)
 
-    def read_returned(self, member: SimMember, context: int, index: int, required: int) -> None:
+    def read_returned(self, member: Member, context: int, index: int, required: int) -> None:
         """Check that a read sees every write that was acknowledged before the read began."""
         self.reads += 1
         if index < required:
@@ -118,7 +126,7 @@ class Rules:
                 f"read {context} at member {member.id}: index {index}, acknowledged was {required}"
             )
 
-    def complete(self, member: SimMember) -> None:
+    def complete(self, member: Member) -> None:
         """Check at the end that no acknowledged write is missing."""
         present = {data: index for index, _, data in member.state_machine.history}
         for data, index in self.acknowledged.items():

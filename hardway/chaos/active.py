@@ -25,9 +25,9 @@ from random import Random
 from typing import Any
 
 from apimachinery import atomicfile
-from hardway.chaos import catalogue, locks
+from hardway.chaos import catalogue
 from hardway.chaos.cluster import Cluster
-from hardway.chaos.faults import daemons, disks
+from hardway.chaos.faults import daemons, disks, locks
 from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.targets import Choice, Target, needs_leaders, resolve, resolve_peers
 

@@ -16,8 +16,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from componentbase.backoff import Backoff
-from hardway.chaos import active, locks
+from hardway.chaos import active
 from hardway.chaos.cluster import Cluster
+from hardway.chaos.faults import locks
 from hardway.chaos.real import runfiles
 
 INTERVAL = 0.5

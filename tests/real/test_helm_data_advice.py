@@ -24,13 +24,13 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from hardway.chaos.application.inputs import manifests
 from hardway.chaos.application.inputs.manifests import Application
-from hardway.chaos.application.release.owned import Owned
 from hardway.chaos.application.release.release import Release
 from hardway.chaos.application.run.tracker import Tracker
 from hardway.chaos.application.verdict import data
 from hardway.chaos.application.verdict.verdict import decide
 from hardway.chaos.checks.observed import Observed
 from hardway.chaos.checks.record import Run
+from hardway.chaos.owned import Owned
 from hardway.chaos.running.maintenance.observer import Observer
 from hardway.chaos.scenarios import schema
 from kubeclient.rest import RestClient

@@ -13,10 +13,10 @@ import yaml
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from hardway.chaos.application.inputs import manifests
-from hardway.chaos.application.objects import merge
-from hardway.chaos.application.release.owned import Owned
 from hardway.chaos.application.release.release import Release
 from hardway.chaos.checks.observed import Observed
+from hardway.chaos.objects import merge
+from hardway.chaos.owned import Owned
 from hardway.testing import Namespace
 from kubeclient.rest import RestClient
 from kubeclient.transport import from_kubeconfig

@@ -15,12 +15,12 @@ from componentbase import tasks
 from deploy.access.control import HostDown
 from deploy.system import namespaces
 from hardway.chaos.application.inputs.subject import Subject
-from hardway.chaos.application.release.owned import Owned
 from hardway.chaos.application.run import traffic
 from hardway.chaos.application.run.runner import Execution
 from hardway.chaos.checks.observed import Observed, Requests
 from hardway.chaos.checks.record import Run
 from hardway.chaos.cluster import Cluster
+from hardway.chaos.owned import Owned
 from hardway.chaos.real import session
 from hardway.chaos.real.testbed import RealTestbed
 from hardway.chaos.running.schedule import Say

@@ -22,9 +22,8 @@ from typing import NamedTuple, TypeVar
 
 from apimachinery import atomicfile
 from componentbase import wellknown
-from hardway.chaos import locks
 from hardway.chaos.cluster import Cluster
-from hardway.chaos.faults import daemons, disks
+from hardway.chaos.faults import daemons, disks, locks
 from hardway.chaos.faults.disks import UNIT
 from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.targets import Target

@@ -18,15 +18,15 @@ from collections.abc import Callable
 
 from apimachinery import errors
 from apimachinery import objects as o
-from hardway.chaos import active, locks
-from hardway.chaos.application.release.owned import REMOVE_TIMEOUT, Owned
+from hardway.chaos import active
 from hardway.chaos.checks.observed import Remark
 from hardway.chaos.cluster import Cluster
-from hardway.chaos.faults import members
+from hardway.chaos.faults import locks, members
 from hardway.chaos.faults.fault import FaultError
 from hardway.chaos.load import etcd
 from hardway.chaos.load.service import FAILURES
 from hardway.chaos.load.setup import insist
+from hardway.chaos.owned import REMOVE_TIMEOUT, Owned
 from hardway.chaos.real import runfiles
 from hardway.chaos.real.runfiles import RunFile
 from hardway.chaos.running.maintenance import api

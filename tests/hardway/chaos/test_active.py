@@ -18,11 +18,11 @@ import pytest
 from deploy import topology
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES
-from hardway.chaos import active, catalogue, locks, watchdog
+from hardway.chaos import active, catalogue, watchdog
 from hardway.chaos.active import Record
 from hardway.chaos.catalogue import CatalogueError, Entry, Values
 from hardway.chaos.cluster import Cluster
-from hardway.chaos.faults import disks
+from hardway.chaos.faults import disks, locks
 from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.targets import Target
 

@@ -16,7 +16,7 @@ from apimachinery.objects import AnyObject
 from apimachinery.userfiles.nodes import Invalid, Node, reading
 from apimachinery.userfiles.shapes import Choice, Field, ListOf, Parsed, Record, Text, Whole, suggestion
 from hardway.chaos.application import reasons
-from hardway.chaos.application.objects import references
+from hardway.chaos.objects import references
 from hardway.chaos.running.maintenance import workloads
 from hardway.chaos.scenarios.schema import NAME, SECONDS
 from hardway.why.chain import Ref

@@ -17,9 +17,9 @@ from apimachinery.objects import Object
 from apimachinery.userfiles import manifests as schema
 from apimachinery.userfiles import nodes
 from apimachinery.userfiles.nodes import Invalid, Node
-from hardway.chaos.application.objects import helm
-from hardway.chaos.application.objects.references import MADE_BY_CLUSTER
 from hardway.chaos.checks.observed import Remark
+from hardway.chaos.objects import helm
+from hardway.chaos.objects.references import MADE_BY_CLUSTER
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 from hardway.why.kinds import BUILT_IN

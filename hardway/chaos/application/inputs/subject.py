@@ -9,8 +9,8 @@ from fnmatch import fnmatchcase
 from apimachinery.objects import Object
 from hardway.chaos.application.inputs.config import Config, Entry, Times
 from hardway.chaos.application.inputs.manifests import Application, Manifest
-from hardway.chaos.application.objects import claims, pods, references, timing
 from hardway.chaos.checks.observed import Remark
+from hardway.chaos.objects import claims, pods, references, timing
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 from kubeclient.resources import SERVICES

@@ -10,7 +10,7 @@ from apimachinery import objects as o
 from apimachinery.errors import StatusError
 from apimachinery.objects import Object
 from componentbase import tasks
-from hardway.chaos.application.objects import helm
+from hardway.chaos.objects import helm
 from hardway.chaos.running.testbed import READY_TIMEOUT
 from kubeclient.informer import InformerFactory
 from kubeclient.resources import JOBS, PODS

@@ -10,7 +10,7 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from controllers.volumes import matching, model
 from hardway.chaos.application.inputs.manifests import Manifest
-from hardway.chaos.application.objects import claims, references
+from hardway.chaos.objects import claims, references
 from hardway.chaos.running.maintenance import api, workloads
 from hardway.why import kinds
 from hardway.why.chain import Ref

@@ -22,10 +22,10 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from componentbase.tasks import deadline
 from hardway.chaos.application.inputs.manifests import Application, Manifest
-from hardway.chaos.application.objects import argocd, helm, references
 from hardway.chaos.application.release import jobs, preflight
-from hardway.chaos.application.release.owned import POLL, Owned, identity
 from hardway.chaos.checks.observed import FailedHook, Observed, Refusal, Remark, Remedy, Update
+from hardway.chaos.objects import argocd, helm, references
+from hardway.chaos.owned import POLL, Owned, identity
 from hardway.chaos.running.maintenance import api, workloads
 from hardway.why.chain import Ref
 from kubeclient import resources as r

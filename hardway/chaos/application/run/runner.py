@@ -11,8 +11,6 @@ import time
 
 from hardway.chaos.application.inputs.manifests import ManifestError
 from hardway.chaos.application.inputs.subject import Subject
-from hardway.chaos.application.objects import helm
-from hardway.chaos.application.release.owned import Owned
 from hardway.chaos.application.release.release import Release
 from hardway.chaos.application.run import traffic, workerloss
 from hardway.chaos.application.run.tracker import Tracker
@@ -21,6 +19,8 @@ from hardway.chaos.application.verdict import refusals, scope
 from hardway.chaos.application.verdict.findings import describe_chain
 from hardway.chaos.checks.observed import Remark
 from hardway.chaos.checks.record import Run, Strike
+from hardway.chaos.objects import helm
+from hardway.chaos.owned import Owned
 from hardway.chaos.running.maintenance import api
 from hardway.chaos.running.maintenance.observer import POLL, Observer
 from hardway.chaos.running.runner import describe_error

@@ -11,11 +11,11 @@ from typing import cast
 from apimachinery import objects as o
 from apimachinery.api import Service
 from apimachinery.objects import Object
-from hardway.chaos.application.objects import helm
 from hardway.chaos.application.options import ZONE
 from hardway.chaos.application.release import jobs
 from hardway.chaos.application.release.release import Release
 from hardway.chaos.checks.observed import NEVER, Remark, Requests, ServiceVersion, Snapshot, Stall
+from hardway.chaos.objects import helm
 from hardway.chaos.running.maintenance import api, workloads
 from hardway.chaos.running.maintenance.observer import Observer
 from hardway.why.chain import Ref

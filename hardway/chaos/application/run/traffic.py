@@ -14,7 +14,6 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple, Protocol
 
-from hardway.chaos.application.objects import pods, services
 from hardway.chaos.catalogue import MAINTENANCE
 from hardway.chaos.checks.observed import (
     BALANCER_DELAY,
@@ -25,6 +24,7 @@ from hardway.chaos.checks.observed import (
     Via,
 )
 from hardway.chaos.checks.record import Run
+from hardway.chaos.objects import pods, services
 from hardway.chaos.running.maintenance import workloads
 from hardway.chaos.running.maintenance.observer import LONGEST_WAIT, POLL
 

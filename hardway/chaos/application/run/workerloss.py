@@ -20,12 +20,12 @@ from apimachinery.api import Pod
 from componentbase.tasks import deadline
 from controllers.runtime import ignore_not_found
 from controllers.taints import OUT_OF_SERVICE, UNREACHABLE
-from hardway.chaos.application.objects import claims
 from hardway.chaos.application.run.tracker import Tracker
 from hardway.chaos.application.run.traffic import Traffic
 from hardway.chaos.checks.observed import NEVER, PROXY_DELAY, PodHistory, Remark, Stall
 from hardway.chaos.checks.record import Run, Strike
 from hardway.chaos.faults.fault import FaultError
+from hardway.chaos.objects import claims
 from hardway.chaos.running.maintenance import api
 from hardway.chaos.running.maintenance.observer import LONGEST_WAIT, POLL, Observer
 from hardway.chaos.running.schedule import Schedule

@@ -14,9 +14,7 @@ from controllers.options import Options
 from controllers.simulated.loadbalancers import SimulatedLoadBalancers
 from hardway.chaos import targets
 from hardway.chaos.application.inputs.subject import Subject
-from hardway.chaos.application.objects import timing
 from hardway.chaos.application.options import Workers
-from hardway.chaos.application.release.owned import Owned
 from hardway.chaos.application.run import workerloss
 from hardway.chaos.application.run.runner import Execution
 from hardway.chaos.application.simulated.requests import RATE, RATE_IN_LONG_RUNS, SimulatedSender
@@ -25,6 +23,8 @@ from hardway.chaos.application.simulated.webhooks import Webhooks
 from hardway.chaos.catalogue import MAINTENANCE
 from hardway.chaos.checks.observed import Observed
 from hardway.chaos.checks.record import Run, Simulated
+from hardway.chaos.objects import timing
+from hardway.chaos.owned import Owned
 from hardway.chaos.running.runner import describe_error
 from hardway.chaos.running.schedule import Say
 from hardway.chaos.running.testbed import Undo

@@ -8,10 +8,10 @@ from typing import NamedTuple
 
 from apimachinery import objects as o
 from apimachinery.objects import AnyObject
-from hardway.chaos.application.objects import pods
 from hardway.chaos.application.run.traffic import Request
 from hardway.chaos.application.verdict.policies import OUTSIDE
 from hardway.chaos.checks.observed import Observed, Requests, Via
+from hardway.chaos.objects import pods
 from hardway.chaos.running.maintenance import workloads
 from hardway.chaos.simulation.cluster import SimulatedCluster
 from kubeproxy.rules import RuleSet

@@ -13,8 +13,8 @@ from apimachinery.userfiles.nodes import Node
 from controllers.volumes import model
 from hardway.chaos.application.inputs.manifests import Application, Manifest, drop_cluster_ip
 from hardway.chaos.application.inputs.subject import Subject
-from hardway.chaos.application.objects import claims, pods, timing
 from hardway.chaos.checks.observed import Observed, Remark
+from hardway.chaos.objects import claims, pods, timing
 from hardway.chaos.running.maintenance import workloads
 from hardway.chaos.simulation.storage import objects as disks
 from hardway.why.chain import Ref

@@ -20,10 +20,10 @@ from apimachinery.api import Service
 from apimachinery.objects import Object
 from componentbase import tlsutil
 from componentbase.http import server
-from hardway.chaos.application.objects import helm, pods
 from hardway.chaos.application.run.traffic import Request
 from hardway.chaos.application.simulated.requests import SimulatedSender
 from hardway.chaos.checks.observed import Observed, Remark, Requests
+from hardway.chaos.objects import helm, pods
 from hardway.chaos.running.maintenance import workloads
 from hardway.chaos.simulation.cluster import SimulatedCluster
 from hardway.chaos.simulation.machine.processes import USER

@@ -10,10 +10,10 @@ import math
 import shlex
 
 from apimachinery.objects import Object
-from hardway.chaos.application.objects import claims, helm, pods, timing
 from hardway.chaos.application.verdict.findings import Cause
 from hardway.chaos.checks.observed import Observed, PodHistory, Requests
 from hardway.chaos.checks.record import Run
+from hardway.chaos.objects import claims, helm, pods, timing
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 

@@ -6,11 +6,11 @@ from typing import NamedTuple
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.chaos.application.objects import claims, pods
 from hardway.chaos.application.verdict import advice, scope
 from hardway.chaos.application.verdict.findings import Cause, Judgement, describe_chain
 from hardway.chaos.checks.observed import Observed, Stall
 from hardway.chaos.checks.record import Run
+from hardway.chaos.objects import claims, pods
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref, count
 from kubeclient.resources import PODDISRUPTIONBUDGETS

@@ -9,11 +9,11 @@ from typing import cast
 from apimachinery import objects as o
 from apimachinery.api import Container, Pod
 from apimachinery.objects import Object
-from hardway.chaos.application.objects import pods, timing
 from hardway.chaos.application.verdict import advice
 from hardway.chaos.application.verdict.findings import Cause, Judgement
 from hardway.chaos.catalogue import MAINTENANCE
 from hardway.chaos.checks.observed import PROXY_DELAY, PodHistory
+from hardway.chaos.objects import pods, timing
 from hardway.chaos.running.maintenance import workloads
 from kubeclient.resources import SERVICES
 from kubelet.pods.behaviour import serving_container

@@ -8,11 +8,11 @@ from collections import defaultdict
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.chaos.application.objects import claims, helm
-from hardway.chaos.application.objects.claims import Mount
 from hardway.chaos.application.verdict import advice
 from hardway.chaos.application.verdict.findings import Cause, Judgement
 from hardway.chaos.checks.observed import NEVER, PodHistory, Snapshot
+from hardway.chaos.objects import claims, helm
+from hardway.chaos.objects.claims import Mount
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 from kubeclient.resources import CUSTOMRESOURCEDEFINITIONS

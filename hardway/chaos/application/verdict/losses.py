@@ -19,7 +19,6 @@ from typing import cast
 from apimachinery import objects as o
 from apimachinery.api import Container, Pod
 from apimachinery.objects import AnyObject, Object
-from hardway.chaos.application.objects import claims, helm, pods, timing
 from hardway.chaos.application.options import ZONE
 from hardway.chaos.application.verdict import advice
 from hardway.chaos.application.verdict.advice import BUDGET, SLEEP
@@ -37,6 +36,7 @@ from hardway.chaos.checks.observed import (
     Via,
 )
 from hardway.chaos.checks.record import Run, Strike
+from hardway.chaos.objects import claims, helm, pods, timing
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 from kubelet.pods.behaviour import serving_container

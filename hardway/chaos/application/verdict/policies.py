@@ -14,9 +14,9 @@ from typing import Any, cast
 from apimachinery import objects as o
 from apimachinery.api import Service
 from apimachinery.objects import Object
-from hardway.chaos.application.objects import pods, references, services
 from hardway.chaos.application.verdict.findings import Cause, Judgement
 from hardway.chaos.checks.observed import Snapshot
+from hardway.chaos.objects import pods, references, services
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 from kubeclient.resources import SERVICES

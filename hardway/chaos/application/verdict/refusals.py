@@ -13,10 +13,10 @@ from typing import Any, NamedTuple
 
 from apimachinery import objects as o
 from hardway.chaos.application.inputs.config import Config
-from hardway.chaos.application.objects import helm, merge, pods
 from hardway.chaos.application.verdict import advice, stalls
 from hardway.chaos.application.verdict.findings import Cause, Judgement
 from hardway.chaos.checks.observed import Refusal, Remedy
+from hardway.chaos.objects import helm, merge, pods
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 

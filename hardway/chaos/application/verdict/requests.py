@@ -9,13 +9,13 @@ from typing import NamedTuple
 
 from hardway.chaos.application import reasons
 from hardway.chaos.application.inputs.config import Outage
-from hardway.chaos.application.objects import helm, pods
 from hardway.chaos.application.verdict import advice, secrets
 from hardway.chaos.application.verdict.findings import Cause, Judgement
 from hardway.chaos.application.verdict.losses import Losses
 from hardway.chaos.catalogue import RELEASES
 from hardway.chaos.checks.gaps import Interval
 from hardway.chaos.checks.observed import NEVER, OUTAGE_GAP, Requests
+from hardway.chaos.objects import helm, pods
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import count
 

@@ -8,10 +8,10 @@ from typing import cast
 from apimachinery.api import Service
 from apimachinery.objects import Object
 from hardway.chaos.application.inputs.config import Config
-from hardway.chaos.application.objects import argocd, pods, references, services
 from hardway.chaos.application.verdict.findings import Cause, Judgement
 from hardway.chaos.checks.observed import DNS_DELAY, Remark, Requests, Snapshot, Via
 from hardway.chaos.checks.record import Run
+from hardway.chaos.objects import argocd, pods, references, services
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 from kubeclient.resources import SERVICES

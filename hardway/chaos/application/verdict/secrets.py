@@ -10,9 +10,9 @@ import re
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.chaos.application.objects import claims, references
 from hardway.chaos.application.verdict.findings import Judgement
 from hardway.chaos.checks.observed import Observed
+from hardway.chaos.objects import claims, references
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 from kubeclient.resources import SECRETS

@@ -6,11 +6,11 @@ import re
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.chaos.application.objects import claims, helm, pods, references
 from hardway.chaos.application.verdict import advice, budgets
 from hardway.chaos.application.verdict.findings import Cause, Judgement, describe_chain
 from hardway.chaos.catalogue import MAINTENANCE, RELEASES
 from hardway.chaos.checks.observed import Observed, Stall
+from hardway.chaos.objects import claims, helm, pods, references
 from hardway.chaos.running.maintenance import workloads
 from hardway.why import components as by
 from hardway.why.chain import Chain, Ref

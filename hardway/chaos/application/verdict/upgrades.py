@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from apimachinery import objects as o
-from hardway.chaos.application.objects import helm, merge, references
 from hardway.chaos.application.verdict import advice, stalls
 from hardway.chaos.application.verdict.findings import Cause, Judgement, describe_chain
 from hardway.chaos.checks.observed import FailedHook, Update
+from hardway.chaos.objects import helm, merge, references
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 

@@ -12,9 +12,9 @@ import yaml
 
 from apimachinery import objects as o
 from hardway.chaos.application.inputs import manifests
-from hardway.chaos.application.release.owned import Owned
 from hardway.chaos.application.release.release import Release
 from hardway.chaos.checks.observed import Observed
+from hardway.chaos.owned import Owned
 from hardway.chaos.simulation.cluster import ApiRequest, SimulatedCluster, simulate
 from kubeclient.resources import GVR, NAMESPACES, PERSISTENTVOLUMECLAIMS, PODS, SERVICES
 from kubeclient.rest import RestClient

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from apimachinery.objects import Object
-from hardway.chaos.application.objects import merge
 from hardway.chaos.application.release import preflight
+from hardway.chaos.objects import merge
 from tests.hardway.chaos.application import flaws
 from tests.hardway.chaos.application.flaws import manifest
 

@@ -8,8 +8,8 @@ import socket
 import pytest
 
 from componentbase import tasks
-from hardway.chaos.application.objects.services import address_for
 from hardway.chaos.application.real import RealSender
+from hardway.chaos.objects.services import address_for
 
 
 async def open_socket(worker: str, family: socket.AddressFamily) -> socket.socket:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.chaos.application.objects.pods import all_containers, items, makes_pods
+from hardway.chaos.objects.pods import all_containers, items, makes_pods
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 from kubeclient import resources as r

@@ -7,7 +7,7 @@ import re
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.chaos.application.objects.pods import makes_pods
+from hardway.chaos.objects.pods import makes_pods
 from hardway.chaos.running.maintenance import workloads
 from kubeclient import resources as r
 

@@ -16,11 +16,11 @@ from dataclasses import dataclass
 from apimachinery import errors
 from apimachinery import objects as o
 from apimachinery.objects import Object
-from hardway.chaos.application.objects import claims, merge
-from hardway.chaos.application.objects.helm import FIELD_MANAGER, Stage, stage
 from hardway.chaos.checks.observed import Update
 from hardway.chaos.load.service import FAILURES
 from hardway.chaos.load.setup import insist
+from hardway.chaos.objects import claims, merge
+from hardway.chaos.objects.helm import FIELD_MANAGER, Stage, stage
 from hardway.chaos.running.maintenance import api
 from hardway.why.chain import Ref
 from kubeclient import resources as r
