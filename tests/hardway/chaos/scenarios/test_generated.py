@@ -44,9 +44,9 @@ def test_a_healthy_cluster_is_not_accused(seeds: str) -> None:
 @pytest.mark.parametrize(
     ("options", "check"),
     [
-        ("12 --bug stale-reads --clients-only", "linearizable"),
+        ("190 --bug stale-reads --clients-only", "linearizable"),
         ("11 --bug no-quorum", "Raft commits"),
-        ("11 --bug old-logs", "Raft elections"),
+        ("137 --bug old-logs", "Raft elections"),
     ],
 )
 def test_a_broken_etcd_is_found(options: str, check: str) -> None:
