@@ -9,6 +9,7 @@ import pytest
 import apimachinery.kinds
 import apiserver
 import componentbase
+import kubelet
 import scheduler
 from componentbase import features, gates
 from pki.selfsigned import serving_pair
@@ -129,6 +130,7 @@ def test_each_gate_that_users_can_switch_is_read() -> None:
         *apiserver.__path__,
         *apimachinery.kinds.__path__,
         *scheduler.__path__,
+        *kubelet.__path__,
         *componentbase.__path__,
     )
     files = (path for folder in folders for path in Path(folder).rglob("*.py") if path.name != "gates.py")

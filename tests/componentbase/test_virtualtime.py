@@ -86,5 +86,6 @@ def test_a_test_that_hangs_fails() -> None:
         while True:  # noqa: ASYNC110
             await asyncio.sleep(1)
 
-    with pytest.raises(TimeoutError, match="still runs"):
-        virtualtime.run(hang(), real_timeout=0.01)
+    # On a busy machine the time is over before the coroutine has begun, so nobody else closes it.
+    with contextlib.closing(hang()) as main, pytest.raises(TimeoutError, match="still runs"):
+        virtualtime.run(main, real_timeout=0.01)

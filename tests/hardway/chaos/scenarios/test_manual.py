@@ -16,7 +16,7 @@ from hardway.chaos.simulation import faults
 from tests.support.launcher import ROOT
 
 # From its `name` to the end of its block, which is fenced, indented, or a here-document.
-FILE = re.compile(r"(?m)^( *)name: \S+.*\n\1title: .*\n(?:\1(?!```|END$).+\n)+")
+FILE = re.compile(r"(?m)^( *)name: \S+.*\n\1title: .*\n(?:\1(?!```|END$|EOF$).+\n)+")
 PAGES = {page: page.read_text() for page in sorted((ROOT / "docs").rglob("*.md"))}
 FILES = {
     f"{page.stem}-{number}": textwrap.dedent(found[0])
