@@ -22,6 +22,7 @@ from etcdlite.raft import messages as m
 from etcdlite.raft.types import Index, NodeId, SnapshotMeta, Term
 from tests.etcdlite.consensus.harness import run, running
 from tests.etcdlite.consensus.tls import contexts
+from tests.support.polling import poll_async
 from tests.support.ports import free_port
 
 
@@ -201,6 +202,20 @@ def test_a_slow_sender_gets_signs_of_life_and_a_silent_one_is_dropped() -> None:
                 assert await asyncio.wait_for(reader.read(), 5) == b""
             writer.close()
             assert pair.other_inbox.lost == [], "silence is no sign of death"
+
+    run(test)
+
+
+def test_a_peer_that_closes_its_connection_is_reported() -> None:
+    async def test() -> None:
+        async with up(Pair(ME, YOU)) as pair:
+            await pair.deliver()
+            port = int(pair.urls[NodeId(2)][0].rpartition(":")[2])
+            reader, writer = await asyncio.open_connection("127.0.0.1", port)
+            writer.write(frame(pb.Hello(version=1, cluster_id=5, sender=3, to=2).SerializeToString()))
+            await reader.read(100)
+            writer.close()
+            assert await poll_async(lambda: pair.other_inbox.lost, 10) == [3]
 
     run(test)
 
