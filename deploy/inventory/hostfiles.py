@@ -26,7 +26,7 @@ from pki import layout
 PARTS = (*places.PARTS.values(), "systemd", "copies")  # the rest of a host's folder is scratch space
 REGISTRY_HEAD = "# From the topology's `registries`, by `hardway up`.\n"
 LOGS = "var-log/*.log*"
-# What the node's daemons keep. In these patterns, a star stands for a part of one name.
+# The node's daemons keep these files. In a pattern, a star stands for a part of one name.
 OF_THE_DAEMONS = (
     *("var-lib/containerd", "var-lib/embedded", "var-lib/cni", "var-lib/hardway", "var-lib/kubelet/*"),
     *("var-log/pods", "var-log/containers", LOGS),

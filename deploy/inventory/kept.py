@@ -21,7 +21,7 @@ KEPT = "kept"
 # The runtimes' copies of images take most of a host's space, and can be made anew.
 _IMAGES = ("var-lib/containerd", "var-lib/embedded")
 _TOPS = {PurePosixPath(part) for part in places.PARTS.values()}
-# What a host has beside its file tree: the work folders of overlays, and the notes of our commands.
+# A host has these beside its file tree: the work folders of overlays, and the notes of our commands.
 _SCRATCH = ("etc-work", "root-work", "successor", "cordoned", "old-node.json")
 
 
