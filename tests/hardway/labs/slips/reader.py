@@ -170,9 +170,13 @@ class Reader:
             return
         if not harm or lab not in ("00", "06"):
             self._undo(before, (DAEMON, FILE) if harm else ())
-            self.paste(stretch, [], gives_up=True)  # a failure that the page shows may be cured by now
-            if not self.compare(stretch, SETTLES)[0]:
+            # This paste may fail without harm: a failure that the page shows may be cured by now.
+            if failure := self.paste(stretch, [], gives_up=True):
+                self._raise_if_kept_slip_is_named(stretch, failure, self.check(stretch))
+            differs, _ = self.compare(stretch, SETTLES)
+            if not differs:
                 return
+            print(f"The cluster is built anew, since these still differ: {differs}")
         self.begin_anew(stretch)  # jobs of a shell, and the data of etcd, cannot be undone
         self.follow(stretch)
 
@@ -181,10 +185,8 @@ class Reader:
         failure = self.paste(stretch, [slip], gives_up=slip.kind != REPEATED)
         said = self.check(stretch)
         differs, now = self.compare(stretch, 0 if failure or stretch[0].lab in WITHOUT_DAEMONS else 3)
-        if failure and self.kept and self.kept[-1].slip.step not in stretch:
-            earlier = replace(self.kept[-1], said=said)
-            if earlier.names_the_step:
-                raise Stuck(failure)  # this slip is then made again, without the earlier one
+        if failure:
+            self._raise_if_kept_slip_is_named(stretch, failure, said)
         result = self.results[slip] = Result(slip, differs, "", said)
         if absent := [key for key in differs if key not in now]:
             result.harm = f"absent: {absent[0]}"
@@ -196,6 +198,13 @@ class Reader:
             self.kept.append(result)
         print(result)
         return not (result.harm or failure or slip.kind == SKIPPED)
+
+    def _raise_if_kept_slip_is_named(self, stretch: Stretch, failure: str, said: str) -> None:
+        """Raise `Stuck` if the check blames an earlier slip. The stretch then runs again without that one."""
+        if not self.kept or self.kept[-1].slip.step in stretch:
+            return
+        if replace(self.kept[-1], said=said).names_the_step:
+            raise Stuck(failure)
 
     def _undo(self, before: Snapshot, kinds: Sequence[str]) -> None:
         """Remove the new things of these kinds, and the reader's new objects in any case."""
