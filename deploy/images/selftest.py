@@ -10,13 +10,13 @@ import os
 import shutil
 import subprocess
 import sys
-import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
 from deploy.images import oci
 from deploy.images.oci import Entry, Image
 from deploy.images.python import PackingError
+from deploy.system import unfinished
 
 TIMEOUT = 300.0  # seconds; an emulated processor is slow
 # Every container has this device, and Debian 13's dig aborts without it. A plain file needs no privilege.
@@ -37,7 +37,7 @@ def write_tested(images: Sequence[Image], archive: Path) -> None:
         print(f"warning: the self-test of {names} is left out: {reason}", file=sys.stderr)
     else:
         for image in images:
-            with tempfile.TemporaryDirectory(prefix="unfinished-", dir=archive.parent) as root:
+            with unfinished.folder_in(archive.parent) as root:
                 _unpack(image, root)
                 _run_test(image, [*unshare, f"--root={root}"])
     oci.write_archive(images, archive)

@@ -10,7 +10,6 @@ import hashlib
 import platform
 import re
 import subprocess
-import tempfile
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -18,7 +17,7 @@ from pathlib import Path
 from deploy.images import python, selftest, standard
 from deploy.images.errors import ImageError
 from deploy.images.oci import Entry, Image
-from deploy.system import debs
+from deploy.system import debs, unfinished
 
 NGINX = Path(__file__).parent / "nginx"
 PROXY_REFERENCE = "hardway.internal/haproxy:1"
@@ -182,7 +181,7 @@ def _fingerprint() -> str:
 def _write(image: Image, archive: Path) -> None:
     archive.parent.mkdir(parents=True, exist_ok=True)
     # Two processes may build one image at once, so each keeps its layers in a folder of its own.
-    with tempfile.TemporaryDirectory(prefix="unfinished-", dir=archive.parent) as folder:
+    with unfinished.folder_in(archive.parent) as folder:
         made = Path(folder) / archive.name
         selftest.write_tested([image], made)
         made.replace(archive)

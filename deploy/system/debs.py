@@ -21,7 +21,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from pathlib import Path
 
-from deploy.system import invoker
+from deploy.system import invoker, unfinished
 
 WANTED = ("docker-registry", "nginx", "nginx-common", "bind9-dnsutils", "netcat-openbsd")
 SHARED = Path(sys.prefix) / "share/hardway/debs"
@@ -168,7 +168,7 @@ def workshop(places: Sequence[Path]) -> Iterator[Path]:
     for place in places:
         try:
             invoker.make_folders(place)
-            folder = tempfile.TemporaryDirectory(prefix="unfinished-", dir=place)
+            folder = unfinished.folder_in(place)
         except OSError:
             continue
         with folder as name:
