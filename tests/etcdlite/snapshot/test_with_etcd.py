@@ -23,6 +23,8 @@ from tests.support.ports import free_port
 pytestmark = pytest.mark.needs("etcdctl", "etcd")
 OLD = [pytest.mark.slow]
 NEW = [pytest.mark.real, pytest.mark.needs("etcd>=3.5")]
+# etcd's own builds draw tables in ASCII. Debian 14 builds it with a newer tablewriter, which does not.
+ASCII_BORDERS = str.maketrans("┌┬┐├┼┤└┴┘─│", "+++++++++-|")
 
 
 @contextlib.contextmanager
@@ -105,7 +107,7 @@ def test_status(tool: str, keys: int, form: str, tmp_path: Path, capsys: pytest.
     snapshot = write_snapshot(tmp_path / "snapshot", keys, value_bytes=9000)
     words = [f"--write-out={form}", "snapshot", "status", str(snapshot)]
     assert our_etcdutl(words) == 0
-    assert capsys.readouterr().out == run(tool, *words)
+    assert capsys.readouterr().out == run(tool, *words).translate(ASCII_BORDERS)
 
 
 @pytest.mark.real
