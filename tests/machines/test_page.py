@@ -103,6 +103,17 @@ def _check_ingresses(far: World, folder: Path) -> None:
     assert "hostPort" in traced, traced
 
 
+def _check_worker_removal(far: World, folder: Path) -> None:
+    """The application of `_check_ingresses` leaves a worker, and is ready when the command returns."""
+    enter = "export HARDWAY_TOPOLOGY=far.yaml; export KUBECONFIG=$(hardway kubeconfig)"
+    list_nodes = f"{enter}; kubectl get pods -l app=app -o jsonpath='{{.items[*].spec.nodeName}}'"
+    worker = _sh(far, folder, list_nodes).split()[0]
+    said = _sh(far, folder, f"{enter}; hardway worker remove {worker} --timeout 300")
+    assert f"The plan for {worker}:" in said and "is ready again" in said, said
+    assert worker not in _sh(far, folder, list_nodes).split()
+    assert _sh(far, folder, f"{enter}; kubectl get deploy app -o jsonpath={{.status.readyReplicas}}") == "2"
+
+
 def test_the_page_leads_to_a_cluster(far: World, tmp_path: Path) -> None:
     (tmp_path / "far.yaml").write_text(yaml.safe_dump(TOPOLOGY))
     # A busy machine may need longer than a user would wait.
@@ -116,3 +127,4 @@ def test_the_page_leads_to_a_cluster(far: World, tmp_path: Path) -> None:
     _check_ingresses(far, tmp_path)
     restarted = _sh(far, tmp_path, "hardway --topology far.yaml reboot controller-0 --timeout 600")
     assert "controller-0: everything works" in restarted
+    _check_worker_removal(far, tmp_path)
