@@ -90,6 +90,7 @@ bootstrap_policy:
         - [namespace, kube-system]
   1.36 authorizes the parts of a claim's status:
     clusterroles /system:kube-scheduler resourceclaims/binding.resource.k8s.io: {verbs: patch update}
+    clusterroles /system:controller:resource-claim-controller resourceclaims/binding.resource.k8s.io: {verbs: patch update}
   1.36 turns these endpoints on:
     clusterroles /system:monitoring /flagz: {verbs: get}
     clusterroles /system:monitoring /statusz: {verbs: get}
