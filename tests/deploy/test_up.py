@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from deploy.access.goals import Reporter, pursue
+from deploy.access.goals import Goal, Reporter, pursue
 from deploy.addons import table
 from deploy.addons.folders import REMOVED, Folders
 from deploy.bringup import apiclients
@@ -143,3 +143,13 @@ def test_a_goal_waits_only_for_goals_of_its_own_run(goals: Goals, control_plane:
     names = [goal.name for goal in found]
     assert len(set(names)) == len(names)
     assert {name for goal in found for name in (goal.after, *goal.prefers) if name} <= set(names)
+
+
+def test_volumes_of_former_workers_are_tied_although_another_goal_is_missed(tmp_path: Path) -> None:
+    wanted = [Goal("API", lambda: None), Goal("node", lambda: "it is not Ready")]
+    goals = Mock(all=lambda: wanted, api_responds="API")
+    former = Mock(has_work=lambda: True)
+    run = BringUp(Plan(TOPOLOGY, State("lab", tmp_path)), Reporter(), timeout=0)
+    assert [missed.goal.name for missed in run._finish(goals, former)] == ["node"]
+    former.tie_volumes.assert_called_once_with(goals.api)
+    former.after_the_start.assert_not_called()
