@@ -158,6 +158,10 @@
 
 # -- Our choices.
 
+- why: Our scheduler lacks the features of these fields, so a write warns of them (docs/devices.md).
+  where: ResourceSlice warning
+  real: none
+  ours: ((bindingConditions|bindsToNode|sharedCounters|consumesCounters|perDeviceNodeSelection|allowMultipleAllocations)(, )?)+
 - why: This annotation is deprecated, even if the field says the same.
   where: Pod warning
   real: none
