@@ -159,9 +159,9 @@
 # -- Our choices.
 
 - why: Our scheduler lacks the features of these fields, so a write warns of them (docs/devices.md).
-  where: ResourceSlice warning
+  where: (ResourceSlice|DeviceClass) warning
   real: none
-  ours: ((bindingConditions|bindsToNode|sharedCounters|consumesCounters|perDeviceNodeSelection|allowMultipleAllocations)(, )?)+
+  ours: ((extendedResourceName|bindingConditions|bindsToNode|sharedCounters|consumesCounters|perDeviceNodeSelection|allowMultipleAllocations)(, )?)+
 - why: This annotation is deprecated, even if the field says the same.
   where: Pod warning
   real: none
