@@ -245,7 +245,7 @@ def test_writes_fail_in_time_without_etcd_and_go_on_after(tmp_path: Path) -> Non
             assert response.status_code in (503, 504) and response.json()["kind"] == "Status"
             assert time.monotonic() - begun < 30
             assert client.get(f"{url}?resourceVersion=0").status_code == 200
-            assert client.get(url).status_code in (503, 504)
+            assert client.get(f"{url}?timeout=5s").status_code in (503, 504)  # a read waits that long
             etcd.send_signal(18)
             deadline = time.monotonic() + 20
             while client.get(url).status_code != 200:
