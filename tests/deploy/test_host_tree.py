@@ -1,6 +1,7 @@
 """A host reads the machine's files and keeps its writes to itself, with root and without.
 
-The machine is a mount namespace with a /srv of its own. It has the user's home, the state and other mounts.
+The machine is a mount namespace with a folder TOP of its own. That has the user's home, the state and
+other mounts.
 """
 
 from __future__ import annotations
@@ -20,8 +21,10 @@ from tests.deploy.waiting import eventually
 from tests.support import elsewhere
 
 pytestmark = [pytest.mark.needs("root", "ip"), pytest.mark.slow]
-MACHINE = """
-mount --bind "$0" /srv && mount --make-shared /srv && cd /srv
+# The mount must not hide the checkout.
+TOP = "/media" if any(path.is_relative_to("/srv") for path in elsewhere.interpreter()) else "/srv"
+MACHINE = f"""
+mount --bind "$0" {TOP} && mount --make-shared {TOP} && cd {TOP}
 mkdir -p home/project home/out 'home/usb, disk' closed && chmod 700 closed && ln -s home/project link
 mount -t tmpfs usb 'home/usb, disk' && echo photo > 'home/usb, disk/photo'
 mkdir home/project/inner && mount -t tmpfs inner home/project/inner
@@ -34,8 +37,8 @@ PLACES = (
     "/usr/local/bin",
     "/var/tmp",
     "/dev/shm",
-    "/srv/home/plain",
-    "/srv/home/.kube",
+    f"{TOP}/home/plain",
+    f"{TOP}/home/.kube",
 )
 
 
@@ -51,11 +54,11 @@ class Machine:
         return elsewhere.run([*self.owner, "sh", "-ec", script])
 
     def bare(self, *words: str) -> None:
-        where = ["/srv/lab.yaml", "/srv/home/state"]
+        where = [f"{TOP}/lab.yaml", f"{TOP}/home/state"]
         elsewhere.run([*self.owner, sys.executable, "-m", "tests.deploy.bare", *where, *words])
 
     def hardway(self, *words: str) -> subprocess.CompletedProcess[str]:
-        where = ["--topology", "/srv/lab.yaml", "--state", "/srv/home/state"]
+        where = ["--topology", f"{TOP}/lab.yaml", "--state", f"{TOP}/home/state"]
         argv = [*self.owner, sys.executable, "-m", "hardway", *where, *words]
         return subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False)
 
@@ -69,7 +72,7 @@ class Machine:
         (self.folder / "lab.yaml").write_text(yaml.safe_dump({**document, "shares": list(shares)}))
 
     def files(self) -> str:
-        listing = "find /srv -path /srv/home/state -prune -o -type f -exec md5sum {} + | sort"
+        listing = f"find {TOP} -path {TOP}/home/state -prune -o -type f -exec md5sum {{}} + | sort"
         return elsewhere.run([*self.front, "sh", "-c", f"{listing}; grep -v ' /run/' /proc/self/mounts"])
 
 
@@ -80,7 +83,7 @@ def machine(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Machine]
     tmp_path.chmod(0o755)
     with elsewhere.machine(reachable=[tmp_path]) as front:
         elsewhere.run([*front, "sh", "-ec", MACHINE, str(tmp_path), str(request.param)])
-        user = elsewhere.as_user(Path("/srv/home")) if request.param else ["env", "HOME=/srv/home"]
+        user = elsewhere.as_user(Path(f"{TOP}/home")) if request.param else ["env", f"HOME={TOP}/home"]
         made = Machine(front, [*front, *user, "HARDWAY_OUTSIDE=none"], tmp_path)
         try:
             yield made
@@ -93,24 +96,24 @@ def test_writes_stay_on_the_host_until_clean(machine: Machine) -> None:
     machine.bare("up", "worker-0", "worker-1")
     files = [f"{place}/{name}" for place in PLACES]
     write = f"mkdir -p {' '.join(PLACES)}; echo x | tee {' '.join(files)}"
-    machine.on("worker-0", f"{write}; cd /srv/home; rm usb*/photo; echo more >> plain/file")
+    machine.on("worker-0", f"{write}; cd {TOP}/home; rm usb*/photo; echo more >> plain/file")
     anywhere = f"for file in {' '.join(files)}; do test ! -e $file || echo $file; done"
     assert machine.sh(anywhere) == "" and machine.files() == before
-    seen = machine.on("worker-1", f"{anywhere}; cat /srv/link/file /srv/home/usb*/photo /srv/home/.rc")
+    seen = machine.on("worker-1", f"{anywhere}; cat {TOP}/link/file {TOP}/home/usb*/photo {TOP}/home/.rc")
     assert seen == "first\nphoto\nrc\n"
     machine.bare("down")
     machine.bare("up", "worker-0")
-    seen = machine.on("worker-0", f"{anywhere}; cat /srv/home/plain/file; ls /srv/home/usb*")
+    seen = machine.on("worker-0", f"{anywhere}; cat {TOP}/home/plain/file; ls {TOP}/home/usb*")
     assert seen.split() == [*(file for file in files if "/shm/" not in file), "first", "more"]
     assert machine.hardway("clean").returncode == 0
-    assert machine.sh("ls /srv/home").count("state") == 0 and machine.files() == before
+    assert machine.sh(f"ls {TOP}/home").count("state") == 0 and machine.files() == before
 
 
 def test_a_host_follows_the_machine(machine: Machine) -> None:
     machine.bare("up", "worker-0")
-    look = "cd /srv/home/plain; cat file; test ! -e new || cat new"
+    look = f"cd {TOP}/home/plain; cat file; test ! -e new || cat new"
     assert machine.on("worker-0", look) == "first\n"
-    machine.sh("cd /srv/home/plain; echo second > saved; mv saved file; echo new > new")  # as editors save
+    machine.sh(f"cd {TOP}/home/plain; echo second > saved; mv saved file; echo new > new")  # as editors save
     assert machine.on("worker-0", look) == "second\nnew\n"
     table = [
         line.split(" - ")[0].split() for line in machine.on("worker-0", "cat /proc/1/mountinfo").splitlines()
@@ -118,9 +121,9 @@ def test_a_host_follows_the_machine(machine: Machine) -> None:
     assert all(any(word.startswith("shared:") for word in words) for words in table)
     assert any("usb" in words[4] for words in table)
     before = machine.files()
-    machine.on("worker-0", "mount -t tmpfs own /srv/home/plain; find /srv/home > /dev/null")
+    machine.on("worker-0", f"mount -t tmpfs own {TOP}/home/plain; find {TOP}/home > /dev/null")
     assert machine.files() == before
-    elsewhere.run([*machine.front, "umount", "/srv/home/usb, disk"])
+    elsewhere.run([*machine.front, "umount", f"{TOP}/home/usb, disk"])
     eventually(lambda: "usb" not in machine.on("worker-0", "cat /proc/1/mountinfo"))
 
 
@@ -134,10 +137,10 @@ def test_a_share_is_read_only_unless_the_topology_says_otherwise(machine: Machin
     assert machine.on("worker-1", f"{attempts}; test ! -e /var/lib/out") == "first\n2\n"
     machine.on("worker-0", "echo result > /var/lib/out/file")
     machine.share({"folder": "absent"})
-    with pytest.raises(AssertionError, match="shares: /srv/absent is no folder"):
+    with pytest.raises(AssertionError, match=f"shares: {TOP}/absent is no folder"):
         machine.bare("up", "controller-0")
     assert machine.hardway("clean").returncode == 0
-    assert machine.sh("cat /srv/home/out/file") == "result\n"
+    assert machine.sh(f"cat {TOP}/home/out/file") == "result\n"
 
 
 def test_sysfs_has_the_interfaces_of_the_host(machine: Machine) -> None:
@@ -152,4 +155,4 @@ def test_the_tools_of_a_node_are_not_written_to_a_share(machine: Machine) -> Non
     machine.share({"folder": "~/out", "at": "/usr/local/bin", "writable": True})
     machine.bare("up", "worker-0")
     machine.on("worker-0", "touch /usr/local/bin/mine")
-    assert machine.sh("ls /srv/home/out") == "mine\n"
+    assert machine.sh(f"ls {TOP}/home/out") == "mine\n"
