@@ -27,6 +27,7 @@ from kubelet.volumes import claims
 from kubelet.volumes.mounts import PodVolumes, mounts
 from tests.kubelet.builders import EXITED, NOW, RUNNING, sandbox, seen, view
 from tests.kubelet.validpods import valid_pod
+from tests.support.seeds import seeds
 
 NODE = config.NodeFacts("n", ("10.240.0.20",), ("10.32.0.10",))
 ALLOCATABLE = {"cpu": "2", "memory": "1Gi", "pods": "110"}
@@ -80,14 +81,9 @@ def plan(pod: Any) -> None:
     assert resize.same_sizes(resize.sizes(resize.with_sizes(pod, sizes)["spec"]), sizes)
 
 
-@pytest.mark.parametrize(
-    "seeds", [range(15), pytest.param(range(15, 500), marks=pytest.mark.slow)], ids=["few", "many"]
-)
-def test_the_kubelet_can_read_every_valid_pod(seeds: range) -> None:
-    for seed in seeds:
-        pod = valid_pod(seed)
-        try:
-            for step in (admit, configure, plan):
-                step(pod)
-        except Exception as error:
-            raise AssertionError(f"seed {seed}: {pod['spec']}") from error
+@pytest.mark.parametrize("seed", seeds(500, quick=15))
+def test_the_kubelet_can_read_every_valid_pod(seed: int) -> None:
+    pod = valid_pod(seed)
+    print(pod["spec"])  # shown after a failure
+    for step in (admit, configure, plan):
+        step(pod)
