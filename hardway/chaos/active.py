@@ -349,6 +349,15 @@ def farewell(cluster: Cluster) -> Path:
 
 def ensure_watchdog(cluster: Cluster) -> None:
     """Start a watchdog unless one runs. It is a process of its own, so it outlives the caller."""
+    _start_watchdog(cluster, waits=False)
+
+
+def keep(cluster: Cluster) -> None:
+    """Start a watchdog unless one runs, and wait until it has no more work. Released programs call this."""
+    _start_watchdog(cluster, waits=True)
+
+
+def _start_watchdog(cluster: Cluster, *, waits: bool) -> None:
     cluster.folder.mkdir(parents=True, exist_ok=True)
     with _watchdog_lock(cluster).open("a+") as lock:
         if not locks.try_lock(lock):
@@ -359,7 +368,7 @@ def ensure_watchdog(cluster: Cluster) -> None:
         with (cluster.folder / "keeper.log").open("ab") as log:
             # `setsid` exits at once, so that no process has to wait for the watchdog.
             subprocess.run(
-                ["setsid", "--fork", *argv],
+                argv if waits else ["setsid", "--fork", *argv],
                 check=True,
                 stdin=lock,  # so it has the lock from its first moment
                 stdout=log,

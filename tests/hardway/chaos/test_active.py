@@ -272,6 +272,14 @@ def test_one_watchdog_a_cluster(cluster: Cluster, monkeypatch: pytest.MonkeyPatc
         os.close(inherited.pop())  # it exits
 
 
+@pytest.mark.slow
+def test_keep_returns_when_its_watchdog_has_exited(cluster: Cluster) -> None:
+    active.keep(cluster)  # the cluster is down, so there is no work
+    assert (cluster.folder / "keeper.log").read_text() == ""
+    with (cluster.folder / "keeper.lock").open() as lock:
+        assert locks.try_lock(lock)
+
+
 @pytest.mark.parametrize(
     ("fault", "targets", "params", "words"),
     [
