@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shlex
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -105,10 +106,10 @@ def runs_containerd(cluster: Cluster, program: str | Path) -> bool:
 def run_its_blocks(release: Version, cluster: Cluster) -> None:
     blocks = dict(pages.RUN.findall(release.page("README.md") + release.page("docs/clients.md")))
     server = cluster.kubectl("config", "view", "--minify", "-o", "jsonpath={.clusters[0].cluster.server}")
+    # Later pages expect the command on the PATH.
+    function = f'hardway() {{ {shlex.join([sys.executable, "-m", "deploy", *where(cluster)])} "$@"; }}\n'
     for name in ("kubectl", "curl", "etcdctl"):
-        script = blocks[name].replace(
-            ".venv/bin/hardway", " ".join([sys.executable, "-m deploy", *where(cluster)])
-        )
+        script = function + blocks[name].replace(".venv/bin/hardway", "hardway")
         script = script.replace("https://127.0.0.1:6443", server)
         run(["env", f"HOME={cluster.state.parent}", "bash", "-euo", "pipefail", "-c", script], timeout=400)
 

@@ -156,6 +156,7 @@ def test_its_units_keep_their_names(release: Version) -> None:
         ("e8a527a5", 3),
         ("9974761b", 3),
         ("cf0b0b43", 3),
+        ("7f042231", 3),
     ],
     indirect=["release"],
 )
