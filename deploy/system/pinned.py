@@ -6,6 +6,7 @@ archive, by default the one that the machine's apt uses.
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import os
 import platform
@@ -14,10 +15,10 @@ import tarfile
 import tempfile
 import time
 import zipfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, ClassVar
+from typing import IO, TYPE_CHECKING, ClassVar
 
 from componentbase import installed
 from deploy.system import debs
@@ -44,6 +45,11 @@ class Conda:
 
     file: str
     sha256: str
+
+    @property
+    def format(self) -> str:
+        """The file's ending: `conda`, or the older `tar.bz2`."""
+        return "conda" if self.file.endswith(".conda") else "tar.bz2"
 
 
 @dataclass(frozen=True)
@@ -139,10 +145,8 @@ def _from_conda(source: Conda, scratch: Path, root: Path) -> None:
         raise FetchError(f"{source.file} is not pinned for {platform.machine()}")
     archive = scratch / source.file
     _download(conda_url(source), source.sha256, archive)
-    # The package is a zip file with two compressed tars: one has its description, and one its files.
     with (
-        zipfile.ZipFile(archive) as package,
-        package.open(f"pkg-{archive.stem}.tar.zst") as compressed,
+        _compressed_tar(source, archive) as compressed,
         streams.uncompressed(compressed, source.file) as content,
         tarfile.open(fileobj=content, mode="r|") as tar,
     ):
@@ -154,16 +158,28 @@ def _from_conda(source: Conda, scratch: Path, root: Path) -> None:
             tar.extract(member, root, numeric_owner=True)
 
 
+@contextlib.contextmanager
+def _compressed_tar(source: Conda, archive: Path) -> Iterator[IO[bytes]]:
+    """Open the compressed tar that has the files of a downloaded package."""
+    if source.format == "tar.bz2":
+        with archive.open("rb") as compressed:
+            yield compressed
+        return
+    # The package is a zip file with two compressed tars: one has its description, and one its files.
+    with zipfile.ZipFile(archive) as package, package.open(f"pkg-{archive.stem}.tar.zst") as member:
+        yield member
+
+
 def conda_url(source: Conda) -> str:
     """The address of a package at the user's mirror, or else at conda-forge."""
     if mirror := os.environ.get("HARDWAY_CONDA_CHANNEL"):
         return f"{mirror.rstrip('/')}/{CONDA_SUBDIR}/{source.file}"
     from packageurl.contrib import purl2url
 
-    name, version, build = source.file.removesuffix(".conda").rsplit("-", 2)
-    purl = f"pkg:conda/{name}@{version}?build={build}&channel=conda-forge&subdir={CONDA_SUBDIR}&type=conda"
+    name, version, build = source.file.removesuffix(f".{source.format}").rsplit("-", 2)
+    qualifiers = f"build={build}&channel=conda-forge&subdir={CONDA_SUBDIR}&type={source.format}"
     resolve: Callable[[str], str] = purl2url.get_download_url
-    return resolve(purl)
+    return resolve(f"pkg:conda/{name}@{version}?{qualifiers}")
 
 
 def _client() -> httpx.Client:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import bz2
 import contextlib
 import functools
 import hashlib
@@ -27,11 +28,12 @@ from tests.programs import pins
 from tests.support import needs, skips, zstd
 
 FILE = "sample-1.0-0.conda"
+IN_OLDER_FORMAT = "sample-1.0-0.tar.bz2"
 
 
 @pytest.fixture(scope="module")
-def channel(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, str]]:
-    """The URL of a channel with one package, and that package's SHA-256."""
+def channel(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, dict[str, str]]]:
+    """The URL of a channel with one package in both formats, and the SHA-256 of each file."""
     folder, script = tmp_path_factory.mktemp("channel"), b"#!/bin/sh\necho fetched\n"
     (folder / "linux-64").mkdir()
     files = io.BytesIO()
@@ -40,18 +42,22 @@ def channel(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, str
             member = tarfile.TarInfo(name)
             member.size, member.mode, member.uid = len(script), 0o775, 4321
             archive.addfile(member, io.BytesIO(script))
-    with zipfile.ZipFile(file := folder / "linux-64" / FILE, "w") as package:
+    with zipfile.ZipFile(folder / "linux-64" / FILE, "w") as package:
         package.writestr("pkg-sample-1.0-0.tar.zst", zstd.compress(files.getvalue()))
+    (folder / "linux-64" / IN_OLDER_FORMAT).write_bytes(bz2.compress(files.getvalue()))
+    hashes = {file.name: hashlib.sha256(file.read_bytes()).hexdigest() for file in folder.glob("linux-64/*")}
     handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=str(folder))
     with http.server.HTTPServer(("127.0.0.1", 0), handler) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
-        yield f"http://127.0.0.1:{server.server_port}/", hashlib.sha256(file.read_bytes()).hexdigest()
+        yield f"http://127.0.0.1:{server.server_port}/", hashes
         server.shutdown()
 
 
 @pytest.fixture
-def pinned(channel: tuple[str, str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Conda]:
-    source = Conda(FILE, channel[1])
+def pinned(
+    channel: tuple[str, dict[str, str]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[Conda]:
+    source = Conda(FILE, channel[1][FILE])
     monkeypatch.setenv("HARDWAY_CONDA_CHANNEL", channel[0])
     monkeypatch.setenv("NO_PROXY", "127.0.0.1")
     monkeypatch.setattr(debs, "SHARED", tmp_path / "debs")
@@ -80,11 +86,25 @@ def test_no_other_account_can_change_a_fetched_program(pinned: Conda) -> None:
     assert (status.st_uid, status.st_mode & 0o777) == (os.geteuid(), 0o755)
 
 
-def test_without_a_mirror_a_package_comes_from_conda_forge(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.needs("x86-64")
+@pytest.mark.usefixtures("pinned")
+def test_a_package_may_have_the_older_format(channel: tuple[str, dict[str, str]]) -> None:
+    root = fetch(Conda(IN_OLDER_FORMAT, channel[1][IN_OLDER_FORMAT]))
+    assert subprocess.check_output([root / "bin/sample"], text=True) == "fetched\n"
+
+
+@pytest.mark.parametrize(
+    "source",
+    [each for each in (CLIENT, *pins.SOURCES) if isinstance(each, Conda)],
+    ids=lambda each: each.file,
+)
+def test_without_a_mirror_a_package_comes_from_conda_forge(
+    source: Conda, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.delenv("HARDWAY_CONDA_CHANNEL", raising=False)
-    url = conda_url(CLIENT)
+    url = conda_url(source)
     assert url.startswith("https://")
-    assert url.endswith(f"/conda-forge/linux-64/{CLIENT.file}")
+    assert url.endswith(f"/conda-forge/linux-64/{source.file}")
 
 
 @pytest.mark.needs("x86-64")
