@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 import contextlib
-import re
 import shutil
 import tempfile
 import time
 from pathlib import Path
 
 PREFIX = "unfinished-"
-NAME = re.compile(rf"{PREFIX}[a-z0-9_]{{8}}")  # as `tempfile` makes it
+MARKER = ".made-by-hardway"  # a folder without this file is not ours, whatever its name is
 # Other checkouts and releases share the cache, and may be at work in a younger folder.
 ABANDONED_AFTER = 24 * 3600  # seconds
 
 
 def folder_in(cache: Path) -> tempfile.TemporaryDirectory[str]:
     """Make a temporary folder in one of our caches. Raises OSError."""
-    for folder in cache.iterdir():
+    for marker in cache.glob(f"{PREFIX}*/{MARKER}"):
         with contextlib.suppress(FileNotFoundError):
-            if NAME.fullmatch(folder.name) and time.time() - folder.lstat().st_mtime > ABANDONED_AFTER:
-                shutil.rmtree(folder, ignore_errors=True)
-    return tempfile.TemporaryDirectory(prefix=PREFIX, dir=cache)
+            if time.time() - marker.stat().st_mtime > ABANDONED_AFTER:
+                shutil.rmtree(marker.parent, ignore_errors=True)
+    folder = tempfile.TemporaryDirectory(prefix=PREFIX, dir=cache)
+    Path(folder.name, MARKER).touch()
+    return folder
