@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 from pathlib import Path
 
 from kubelet.cri.interface import Runtime
 from kubelet.cri.pb import api_pb2 as pb
 from tests.kubelet import containerd
 from tests.support import forks
+from tests.support.polling import poll_async
 
 
 def cgroup_name() -> str:
@@ -39,6 +39,8 @@ def container_config(*command: str) -> pb.ContainerConfig:
 
 
 async def until_exited(runtime: Runtime, container_id: str) -> pb.ContainerStatus:
-    while (status := await runtime.container_status(container_id)).state != pb.CONTAINER_EXITED:  # noqa: ASYNC110
-        await asyncio.sleep(0.02)
-    return status
+    async def final_status() -> pb.ContainerStatus | None:
+        status = await runtime.container_status(container_id)
+        return status if status.state == pb.CONTAINER_EXITED else None
+
+    return await poll_async(final_status, pause=0.02)

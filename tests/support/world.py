@@ -13,13 +13,13 @@ import os
 import shutil
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import linux
 from tests.support import elsewhere
+from tests.support.polling import poll
 
 DNS = "198.51.100.53"
 MACHINE, INTERNET = "203.0.113.2", "203.0.113.1"
@@ -141,14 +141,11 @@ def _connect(machine: int, internet: int) -> None:
 def _wait_for_carrier(machine: int) -> None:
     """Wait until wan0 is up. The kernel reports it late, and tests compare its state."""
     show = ["nsenter", f"--net=/proc/{machine}/ns/net", "ip", "-o", "link", "show", "wan0"]
-    for _ in range(200):
-        if (
-            " state UP "
-            in subprocess.run(show, capture_output=True, text=True, check=True, timeout=30).stdout
-        ):
-            return
-        time.sleep(0.05)
-    raise TimeoutError("wan0 has no carrier")
+
+    def is_up() -> bool:
+        return " state UP " in subprocess.check_output(show, text=True, timeout=30)
+
+    poll(is_up, 10, what="the carrier of wan0", pause=0.05)
 
 
 @contextlib.contextmanager

@@ -13,6 +13,7 @@ from etcdlite.client import EtcdClient
 from etcdlite.tools.dump import dump_database
 from tests.support import commandlines
 from tests.support.launcher import START_SECONDS, Daemon, is_listening
+from tests.support.polling import poll_async
 from tests.support.ports import free_port
 
 FLUSH_SECONDS = 60.0
@@ -36,9 +37,11 @@ class MemberProcess(Daemon):
     async def until_flushed(self, text: str) -> None:
         """Wait until the dump of an etcdlite member's database file has this text."""
         data = self.log.with_suffix("")
-        async with asyncio.timeout(FLUSH_SECONDS):
-            while text not in await asyncio.to_thread("\n".join, dump_database(data)):  # noqa: ASYNC110
-                await asyncio.sleep(0.05)
+
+        async def is_flushed() -> bool:
+            return text in await asyncio.to_thread("\n".join, dump_database(data))
+
+        await poll_async(is_flushed, FLUSH_SECONDS, pause=0.05)
 
 
 def member(
