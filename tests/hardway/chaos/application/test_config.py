@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 from pathlib import Path
 from typing import Any
@@ -10,6 +11,7 @@ from xml.etree import ElementTree
 
 import pytest
 
+from apimachinery.userfiles import nodes
 from hardway.chaos.application import reasons
 from hardway.chaos.application.inputs import config, manifests
 from hardway.chaos.application.inputs.config import Config, ConfigError, Pattern
@@ -18,10 +20,10 @@ from hardway.chaos.application.output import baseline, junit, sarif, summary, te
 from hardway.chaos.application.verdict.findings import Cause, Finding
 from hardway.chaos.application.verdict.verdict import INCONCLUSIVE, PASSED, decide, warnings
 from hardway.chaos.checks.observed import Remark, ServiceVersion, Stall
-from hardway.chaos.checks.record import Run
+from hardway.chaos.checks.record import Run, Strike
 from hardway.chaos.running.maintenance import workloads
 from hardway.why import components
-from hardway.why.chain import Step
+from hardway.why.chain import Ref, Step
 from tests.hardway.chaos.application.records import WEB, record
 from tests.hardway.chaos.application.samples import Sample, text_of
 
@@ -108,6 +110,32 @@ def test_the_gate(tmp_path: Path, text: str, found: list[str], unused: int) -> N
     assert len(warnings([verdict], tested)) == unused
 
 
+@pytest.mark.parametrize(
+    ("lost", "result"), [([16, 34, 35.5], PASSED), ([16, 40], INCONCLUSIVE), ([40], INCONCLUSIVE)]
+)
+def test_a_loss_without_a_cause_passes_only_as_part_of_an_allowed_outage(
+    tmp_path: Path, lost: list[float], result: str
+) -> None:
+    run = record(Sample(replicas=1), "drain", lost)  # its only pod explains the losses until second 35
+    allowing = load(tmp_path, "outages: [{object: Service web, upTo: 4s, findings: one-replica}]")
+    assert decide(run, allowing).result == result
+
+
+@pytest.mark.parametrize(
+    ("has_service", "text", "unjudged"),
+    [(True, "", [WEB]), (False, "", []), (False, "minReady: [{object: Deployment web, pods: 1}]", [WEB])],
+)
+def test_only_a_workload_that_must_stay_ready_needs_a_budget(
+    tmp_path: Path, has_service: bool, text: str, unjudged: list[Ref]
+) -> None:
+    run = record(Sample(), "drain", [])
+    run.strikes.append(Strike(1, "drain", ("worker-1",), 39.9, 40.0, 50.0))
+    if not has_service:
+        del run.application.newest.objects[run.application.requests.pop().ref]
+    remarks = decide(run, load(tmp_path, text)).unjudged
+    assert [remark.about for remark in remarks if remark.reason == "no-budget"] == unjudged
+
+
 def test_times_become_annotations(tmp_path: Path) -> None:
     tested = subject(tmp_path, "times: [{object: '*', start: 1m}, {object: '*', container: other, stop: 1s}]")
     pod = tested.with_times().new.manifests[WEB].obj["spec"]["template"]
@@ -144,6 +172,17 @@ def test_junit_and_sarif_keep_names_as_text(tmp_path: Path) -> None:
     assert r"\[x\](1){{0}}" in unjudged["message"]["text"]
     assert len({each["partialFingerprints"]["primaryLocationLineHash"] for each in (unjudged, again)}) == 2
     assert all(rule["fullDescription"] and rule["help"] for rule in sarif_run["tool"]["driver"]["rules"])
+
+
+@pytest.mark.parametrize(
+    ("reason", "advice"), [("custom-resource", "under `accept`"), ("", "No configuration can accept it.")]
+)
+def test_sarif_says_whether_a_warning_can_be_accepted(tmp_path: Path, reason: str, advice: str) -> None:
+    run = record(Sample(), "rollout", [])
+    run.application.unjudged.append(Remark(WEB, "It was not tested.", reason))
+    (sarif_run,) = json.loads(sarif.document([decide(run)], subject(tmp_path)))["runs"]
+    (rule,) = sarif_run["tool"]["driver"]["rules"]
+    assert advice in rule["help"]["text"]
 
 
 TEMPLATE = """\
@@ -192,6 +231,12 @@ def test_sarif_has_the_line_of_the_template(tmp_path: Path) -> None:
     assert result["locations"][0]["physicalLocation"]["region"] == {"startLine": 18}
 
 
+def test_a_pipe_is_not_read_as_a_template(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    os.mkfifo(tmp_path / "web.yaml")
+    monkeypatch.setattr(nodes, "content_of", lambda path: pytest.fail("this read would never end"))
+    assert templates.line_in(tmp_path / "web.yaml", WEB, "spec.replicas") == 1
+
+
 def test_a_misspelt_scenario_gets_a_warning(tmp_path: Path) -> None:
     loaded = load(tmp_path, "minReady:\n- {object: '*', pods: 2, scenarios: [upgrade, maintenace]}")
     (warning,) = loaded.unknown_scenarios(["upgrade", "maintenance"])
@@ -218,12 +263,13 @@ def test_an_allowed_outage_does_not_cover_a_wrong_service(tmp_path: Path) -> Non
     assert (finding.cause.reason, finding.cause.diff) == ("service-mismatch", "app=web to app=other")
 
 
-def test_an_accepted_stall_does_not_pass_an_upgrade(tmp_path: Path) -> None:
-    run = record(Sample(), "upgrade", [])
+@pytest.mark.parametrize(("step", "result"), [("upgrade", INCONCLUSIVE), ("rollout", PASSED)])
+def test_an_accepted_stall_passes_a_rollout_but_no_upgrade(tmp_path: Path, step: str, result: str) -> None:
+    run = record(Sample(), step, [])
     chain = [Step(run.application.objects[WEB], "It waits", components.SCHEDULING)]
-    run.application.stalls.append(Stall("upgrade", 29.0, WEB, chain))
-    verdict = decide(run, load(tmp_path, "accept: [{finding: upgrade-stuck, object: '*', reason: a}]"))
-    assert (verdict.result, len(verdict.accepted)) == (INCONCLUSIVE, 1)
+    run.application.stalls.append(Stall(step, 29.0, WEB, chain))
+    verdict = decide(run, load(tmp_path, f"accept: [{{finding: {step}-stuck, object: '*', reason: a}}]"))
+    assert (verdict.result, len(verdict.accepted)) == (result, 1)
 
 
 def test_the_last_lines_name_a_danger_to_data(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""The three-way merge, and what a run may not take over."""
+"""The three-way merge, Argo CD's annotations, and what a run may not take over."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 
 from apimachinery.objects import Object
 from hardway.chaos.application.release import preflight
-from hardway.chaos.objects import merge
+from hardway.chaos.objects import argocd, merge
 from tests.hardway.chaos.application import flaws
 from tests.hardway.chaos.application.flaws import manifest
 
@@ -78,6 +78,21 @@ def test_the_volumes_that_a_claim_could_get(fields: Object, binds: bool) -> None
     spec = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "storageClassName": "usual"}
     volume = manifest("v1", "PersistentVolume", "orders", spec=spec | fields)
     assert preflight.could_bind(flaws.MEMBERS.objects("shop")[0], volume, {"usual"}) == binds
+
+
+@pytest.mark.parametrize(
+    ("annotations", "is_made_anew"),
+    [
+        ({}, False),
+        ({"argocd.argoproj.io/hook": "PreSync"}, True),
+        ({"argocd.argoproj.io/sync-options": "Force=true, Replace=true"}, True),
+        ({"argocd.argoproj.io/sync-options": "Prune=false"}, False),
+    ],
+)
+def test_argo_cd_makes_a_job_anew_if_it_is_a_hook_or_forced(annotations: Object, is_made_anew: bool) -> None:
+    job = flaws.job("migrate", {})
+    job["metadata"]["annotations"] = annotations
+    assert argocd.is_made_anew(job) == is_made_anew
 
 
 def test_no_pod_may_mount_an_existing_claim() -> None:

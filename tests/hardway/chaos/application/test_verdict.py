@@ -39,6 +39,8 @@ def reasons(run: Run) -> list[str]:
         # A busy kube-proxy learns late of the new pod.
         (UNSOUND["max-unavailable"], "rollout", True, 26, "max-unavailable"),
         (Sample(replicas=1), "drain", False, 26, "one-replica"),
+        # A request may be on its way when the first fault begins.
+        (Sample(replicas=1), "drain", False, 9.7, "one-replica"),
         (Sample(), "drain", True, 17, "evicted-together"),
         (Sample(), "power-off", True, 17, "one-node"),
     ],
