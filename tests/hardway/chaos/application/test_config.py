@@ -223,6 +223,12 @@ def test_the_line_of_a_field_in_a_template(field: str, line: int, newline: str) 
     assert templates.line_of(TEMPLATE.replace("\n", newline), WEB, field) == line
 
 
+def test_the_line_is_that_of_the_object_with_the_kind_and_the_name() -> None:
+    objects = [("Service", "web"), ("Deployment", "api"), ("Deployment", "web")]
+    text = "---\n".join(f"kind: {kind}\nmetadata:\n  name: {name}\n" for kind, name in objects)
+    assert templates.line_of(text, WEB, "metadata.name") == 11
+
+
 def test_sarif_has_the_line_of_the_template(tmp_path: Path) -> None:
     tested = subject(tmp_path)
     (tmp_path / "templates").mkdir()
