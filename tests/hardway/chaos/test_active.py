@@ -231,6 +231,16 @@ def test_before_down_everything_is_undone_but_power(
     assert active.active(cluster) == []
 
 
+def test_down_names_only_the_faults_that_it_could_not_undo(
+    cluster: Cluster, done: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    define("delay", undo=Mock(side_effect=FaultError("no luck")))
+    active.inject(cluster, "pause", STORE)
+    stuck = active.inject(cluster, "delay", WORKER)
+    active.undo_all(cluster)
+    assert capsys.readouterr().err == f"{stuck.record}: no luck\n"
+
+
 def at_once(work: Callable[..., bool], *arguments: object) -> Future[bool]:
     result: Future[bool] = Future()
     try:
@@ -270,6 +280,25 @@ def test_one_watchdog_a_cluster(cluster: Cluster, monkeypatch: pytest.MonkeyPatc
         active.ensure_watchdog(cluster)
         assert len(inherited) == 1
         os.close(inherited.pop())  # it exits
+
+
+@pytest.mark.parametrize(("has_successor", "rounds"), [(False, 2), (True, 1)])
+def test_a_leaving_watchdog_takes_late_work_unless_another_has_started(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, has_successor: bool, rounds: int
+) -> None:
+    def has_work(_: Cluster) -> bool:
+        if has_successor:
+            assert locks.try_lock(of_successor)
+        return watching.run_until_idle.call_count == 1
+
+    watching = Mock(cluster=cluster)
+    monkeypatch.setattr(watchdog, "Watchdog", lambda *_: watching)
+    monkeypatch.setattr(watchdog, "has_work", has_work)
+    with (tmp_path / "lock").open("a") as own, (tmp_path / "lock").open("a") as of_successor:
+        assert locks.try_lock(own)
+        monkeypatch.setattr(sys, "stdin", own)
+        assert watchdog.main([str(FILE), str(tmp_path)]) == 0
+    assert watching.run_until_idle.call_count == rounds
 
 
 @pytest.mark.slow

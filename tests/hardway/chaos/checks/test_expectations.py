@@ -177,6 +177,7 @@ def test_a_write_without_a_quorum() -> None:
     [
         ("kill", "", ("kill", "c1/etcdlite"), True),
         ("kill", "", ("kill", "w0"), False),  # two members should have had a leader
+        ("kill", "", ("starve", "c0 c1 c2 w0 w1 lb"), True),  # starved members may elect nobody
         ("pause", "w0/kubelet", ("power-off", "w0"), True),
         ("pause", "w0/kubelet", ("power-off", "w1"), False),
         ("delay", "c2", ("delay", "c2"), True),

@@ -8,7 +8,7 @@ import pytest
 
 from hardway.chaos.catalogue import SCHEDULABLE
 from hardway.chaos.checks import pods, service, writes
-from hardway.chaos.checks.deployments import Look
+from hardway.chaos.checks.deployments import Look, Rollout
 from hardway.chaos.checks.losses import EFFECTS
 from hardway.chaos.checks.outages import RETURN, timeline
 from hardway.chaos.checks.record import Backup, Outcome, Run, Sample
@@ -214,6 +214,21 @@ def test_when_pods_must_move(faults: list[Fault], expected: str) -> None:
         assert verdict(pods.pods_moved(run, timeline(run))) == expected
 
 
+@pytest.mark.parametrize(
+    ("fault", "expected"),
+    [
+        (("kill", "w0/kubeproxy", 1, 100), "violated"),
+        (("kill", "w0/kubelet", 1, 100), "held"),  # a new pod may wait on that worker
+        (("drain", "w0", 1, 100), "held"),
+    ],
+)
+def test_a_rollout_must_end_during_a_fault_only_if_all_workers_work(fault: Fault, expected: str) -> None:
+    run = runs.quiet()
+    runs.fault(run, *fault, until="rolled-out").met = False
+    run.rollout = Rollout(110.0, 120.0, began=1.0)
+    assert verdict(pods.rolls_out(run, timeline(run))) == expected
+
+
 def test_pods_that_have_moved_and_a_node_that_had_none() -> None:
     run = with_faults(("power-off", "w0", 1, 60))
     run.service.looks = [Look(0.0, 3, PODS), Look(59.9, 3, MOVED)]
@@ -237,6 +252,14 @@ def test_when_the_service_owes_a_response(fault: Fault, expected: str) -> None:
     run.service.looks = [Look(0.0, 3, PODS)]
     run.start, run.end = 1, run.healed + RETURN
     run.service.responses = [(tick / 2, worker, False) for tick in range(600) for worker in run.workers]
+    assert verdict(service.service_continues(run, timeline(run))) == expected
+
+
+@pytest.mark.parametrize(("drained", "expected"), [("w0", "held"), ("w0 w1", "not judged")])
+def test_a_response_proves_something_only_if_a_pod_had_to_stay(drained: str, expected: str) -> None:
+    run = with_faults(("drain", drained, 1, 20))
+    run.service.looks = [Look(0.0, 3, PODS)]
+    run.service.responses = [(second + 0.5, "w0", True) for second in range(30)]
     assert verdict(service.service_continues(run, timeline(run))) == expected
 
 

@@ -53,6 +53,16 @@ def test_whose_gap_it_is(fault: str, targets: str, values: dict, lost: PathGap, 
     assert bool(paths.why_testbed_failed(run)) is is_test_beds
 
 
+@pytest.mark.parametrize(
+    ("second", "ending"),
+    [(("w1", "w0"), "touched that path"), (("w0", "w2"), "that path (2 pairs of workers had such a gap)")],
+)
+def test_the_pairs_with_a_gap_are_counted_if_there_are_several(second: tuple[str, str], ending: str) -> None:
+    run = replace(runs.quiet(), start=1.0, workers=("w0", "w1", "w2"))
+    run.path_gaps += [gap(10, 20), gap(10, 20, second)]
+    assert paths.why_testbed_failed(run).endswith(ending)
+
+
 def test_a_fault_that_could_not_be_undone_explains_the_rest() -> None:
     run = replace(runs.quiet(), start=1.0)
     runs.fault(run, "partition", "w0", 10, 30).error = NOT_UNDONE

@@ -5,6 +5,7 @@ from __future__ import annotations
 import datetime
 from collections.abc import Callable
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from cryptography import x509
@@ -50,6 +51,25 @@ def test_everyone_includes_the_router_and_not_oneself(cluster: Cluster) -> None:
     found = links.addresses(cluster, far, router=True)
     assert "10.240.0.1" in found
     assert "10.240.0.10" not in found
+
+
+@pytest.mark.parametrize(("fault", "rules"), [("partition", "partitioned"), ("loss", "lossy")])
+@pytest.mark.parametrize(("wanted", "hits_the_router"), [("everyone", True), ("workers", False)])
+def test_the_router_is_cut_off_only_with_everyone(
+    cluster: Cluster,
+    monkeypatch: pytest.MonkeyPatch,
+    fault: str,
+    rules: str,
+    wanted: str,
+    hits_the_router: bool,
+) -> None:
+    made = Mock()
+    monkeypatch.setattr(f"hardway.chaos.faults.linux.network.{rules}", made)
+    entry = FAULTS[fault]
+    entry.build(cluster, (Target("controller-0"),), entry.values({"from": wanted}), "key").apply()
+    peers = made.call_args.kwargs["peers"]
+    assert cluster.address("worker-0") in peers
+    assert ("10.240.0.1" in peers) is hits_the_router
 
 
 def test_a_partition_from_nobody_is_refused(cluster: Cluster) -> None:

@@ -93,6 +93,13 @@ def test_a_refused_change_is_tried_again(etcd: Etcd, lost: bool) -> None:
     assert (etcd.changes, etcd.member, etcd.runs) == (["remove", "add"], "joined", True)
 
 
+def test_a_finished_replacement_leaves_nothing_to_undo(etcd: Etcd) -> None:
+    fault = etcd.fault()
+    fault.apply()
+    fault.undo()
+    assert (etcd.changes, etcd.member, fault.applied) == (["remove", "add"], "joined", False)
+
+
 @pytest.mark.parametrize(("has_quorum", "cause"), [(True, "unhealthy cluster"), (False, "with a quorum")])
 def test_a_member_that_stays_keeps_its_data(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, has_quorum: bool, cause: str

@@ -12,13 +12,13 @@ from hardway.chaos.simulation.faults import PlannedCluster
 CLUSTER = PlannedCluster.with_workers()
 
 
-def problem(fields: str) -> str:
+def problem(fields: str, cluster: PlannedCluster = CLUSTER) -> str:
     document = {"name": "x", "title": "x", "length": "60s", **yaml.safe_load(fields)}
     document.setdefault("faults", [{"fault": "kill", "target": "leader"}])
     document["faults"] = [{"at": "1s", "for": "5s", **step} for step in document["faults"]]
     scenario = schema.parse(document)
     checks = (preflight.why_unfit, preflight.why_no_load, preflight.why_destructive)
-    return next(filter(None, (check(scenario, CLUSTER) for check in checks)), "")
+    return next(filter(None, (check(scenario, cluster) for check in checks)), "")
 
 
 @pytest.mark.parametrize(
@@ -63,6 +63,11 @@ def test_accepted(fields: str) -> None:
 )
 def test_refused(fields: str, words: str) -> None:
     assert words in problem(fields)
+
+
+@pytest.mark.parametrize(("workers", "said"), [(1, "faults[0]: a drain needs a second worker"), (2, "")])
+def test_a_drain_needs_a_second_worker(workers: int, said: str) -> None:
+    assert problem("faults: [{fault: drain, target: worker-0}]", PlannedCluster.with_workers(workers)) == said
 
 
 def test_no_shipped_scenario_would_destroy_data() -> None:
