@@ -20,7 +20,7 @@ from hardway.probes.survey import Survey
 from hardway.status import report
 from pki import layout
 from pki.ca import utc_now
-from tests.hardway.why.cluster import conditions
+from tests.hardway.why.cluster import NOW, conditions, lease
 
 LAB = load(Path(__file__).parents[2] / "deploy/topologies/lab.yaml")
 UNITS = {
@@ -146,6 +146,12 @@ def test_a_lost_quorum_is_named_with_the_way_back(roles: tuple[str, ...], cause:
     assert way_back in problem.remedy
 
 
+def test_no_command_of_ours_is_advised_for_an_etcd_that_the_user_starts() -> None:
+    problem = report.lost_quorum(members("no leader", "-", "-"), [])
+    assert problem is not None
+    assert "Start etcd on c1" in problem.remedy and "hardway logs" not in problem.remedy
+
+
 def test_a_leader_shows_that_there_is_a_quorum() -> None:
     assert report.lost_quorum(members("-", "follower", "leader"), []) is None
     assert report.lost_quorum(members("leader", "-", "-"), []) is None  # after --force-new-cluster
@@ -195,6 +201,28 @@ def test_a_ready_api_server_points_to_the_balancer(running: report.Inspector) ->
     report.probes.get.side_effect = ConnectionRefusedError()
     (problem,) = running.api_problems()
     assert "no quorum" in problem.detail
+
+
+@pytest.mark.parametrize(("host", "is_named"), [("controller-0", True), ("worker-0", False)])
+def test_a_worker_that_is_down_does_not_explain_a_silent_api(
+    running: report.Inspector, host: str, is_named: bool
+) -> None:
+    report.survey.return_value.findings.append(Finding(Topic.HOST, host, "the host is down"))
+    assert (f"{host}: the host is down" in [each.detail for each in running.api_problems()]) == is_named
+
+
+@pytest.mark.parametrize(
+    ("silence", "flags", "is_named"),
+    [(600, [], True), (2, [], False), (600, ["--leader-elect=false"], False)],
+)
+def test_an_old_lease_is_a_problem_only_for_a_daemon_that_elects(
+    monkeypatch: pytest.MonkeyPatch, silence: int, flags: list[str], is_named: bool
+) -> None:
+    monkeypatch.setattr(report.daemons, "arguments", Mock(return_value=["kube-scheduler", *flags]))
+    api = Mock(date=NOW, get=lambda path: {"items": [lease("kube-scheduler", silence)]})
+    found = report.daemons.leaderless(Mock(), api, [("c0", "", "scheduler", "running", "900s")])
+    detail = "c0: kube-scheduler runs, but nobody has renewed its lease for 600 s"
+    assert [each.detail for each in found] == [detail] * is_named
 
 
 def test_the_first_line_has_the_cause_and_not_its_effect(running: report.Inspector) -> None:

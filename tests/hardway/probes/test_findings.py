@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -12,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from deploy.bringup.checkresult import CheckResult
-from deploy.hosts.inspection import NOT_TRIED, OK, REFUSED, TIMED_OUT
+from deploy.hosts.inspection import NO_SUCH_NAME, NOT_TRIED, OK, REFUSED, TIMED_OUT
 from deploy.plan.configs import cni_conflist
 from deploy.plan.state import State
 from hardway.probes import daemons, survey, throughapi
@@ -26,8 +27,19 @@ from hardway.trace.hops import Trace
 from hardway.trace.packet import follow
 from hardway.why import hosts as why
 from hardway.why.chain import Explanation, Ref, Step
-from hardway.why.components import NODE_HEALTH
-from tests.hardway.probes.objects import CLIENT, FAR, NODE_0, NODE_1, TOPOLOGY, deny, endpoints, world
+from hardway.why.components import DNS, NODE_HEALTH, PROXY
+from tests.hardway.probes.objects import (
+    ADDRESS,
+    CLIENT,
+    FAR,
+    NEAR,
+    NODE_0,
+    NODE_1,
+    TOPOLOGY,
+    deny,
+    endpoints,
+    world,
+)
 
 WORLD = replace(world(), now=100)
 DENIED = replace(WORLD, policies=[deny("far")])
@@ -110,6 +122,9 @@ def test_all_three_name_a_slip(seen: Observation, service: str, cause: str, hop:
         observation(sysctls=NO_FILTER, cni_text=cni_conflist("10.200.0.0/24", routed=True)),
         observation(iptables=None),  # rules that cannot be read are not missing
         observation(NODE_1, DENIED, nftables=ISOLATING),
+        observation(
+            objects=replace(WORLD, nodes=[{**each, "spec": {}} for each in WORLD.nodes])
+        ),  # no podCIDR
     ],
 )
 def test_nothing_is_found_on_sound_hosts(seen: Observation) -> None:
@@ -120,6 +135,29 @@ def test_nothing_is_found_on_sound_hosts(seen: Observation) -> None:
 def test_a_node_gets_time_to_follow_a_change() -> None:
     seen = observation(objects=replace(DENIED, now=1), iptables="")
     assert [*survey.of_service(seen, NODE_0, WORLD.services[0]), *survey.of_policies(seen, FAR)] == []
+
+
+def test_a_stopped_proxy_gets_no_time_to_follow_a_change() -> None:
+    seen = observation(objects=replace(WORLD, now=1), iptables="")
+    seen = replace(seen, daemons=[daemons.not_running(NODE_0, "kubeproxy", "stopped")])
+    (found,) = survey.of_service(seen, NODE_0, WORLD.services[0])
+    assert found.text.startswith("kube-proxy does not run")
+
+
+@pytest.mark.parametrize(
+    ("host", "unit", "is_blamed"),
+    [(NODE_0, "kubeproxy", True), (NODE_0, "kubelet", False), (NODE_1, "kubeproxy", False)],
+)
+def test_only_its_own_proxy_is_blamed_for_the_rules_of_a_node(host: str, unit: str, is_blamed: bool) -> None:
+    seen = replace(observation(iptables=""), daemons=[daemons.not_running(host, unit, "stopped")])
+    (found,) = survey.of_service(seen, NODE_0, WORLD.services[0])
+    assert ("does not run" in found.text, "hardway start" in found.cure) == (is_blamed, is_blamed)
+
+
+@pytest.mark.parametrize(("name", "found"), [("cni0", ["worker-0: the link cni0 is down"]), ("tunl0", [])])
+def test_only_a_link_that_pods_need_must_be_up(name: str, found: list[str]) -> None:
+    links = [link("eth0", ADDRESS[NODE_0]), {"ifname": name, "flags": [], "addr_info": []}]
+    assert surveyed(observation(links=links)) == found
 
 
 def test_a_pod_that_has_gone_meanwhile_is_no_problem(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -161,6 +199,12 @@ def test_a_policy_in_force_is_no_difference() -> None:
 def test_the_cause_of_a_failed_connection(changes: dict[str, Any], outcome: str, cause: str) -> None:
     trace = traced(observation(NODE_1, **changes), "pod/far", outcome)
     assert not trace.arrived and cause in trace.cause
+
+
+def test_a_closed_port_of_a_host_names_no_pod() -> None:
+    seen = observation(NODE_1, pods={ADDRESS[NODE_1]: PodNetwork([("0.0.0.0", 10250)])})
+    trace = traced(seen, f"host/{NODE_1}", REFUSED)
+    assert trace.cause == f"{NODE_1}: nothing listens on {ADDRESS[NODE_1]}:80"
 
 
 def test_a_lucky_connection_does_not_hide_a_dead_endpoint() -> None:
@@ -248,3 +292,92 @@ def test_a_service_may_work_behind_a_silent_kubelet(
     found = why.check(inspector, Mock(), Explanation(service, [silent], []), [Ref.to(service)])
     assert found.state == state
     assert "NOSPACE" in found.chain[-1].title if found.chain else "may soon lose" in found.notes[-1]
+
+
+def let_hosts_respond(
+    monkeypatch: pytest.MonkeyPatch, objects: Snapshot, outcome: Callable[[Connection], str]
+) -> None:
+    """The API has these objects. The hosts show no rules, so `outcome` alone judges a connection."""
+
+    def observe(
+        topology: object, state: object, _: object, tried: list[Connection], *more: object
+    ) -> Observation:
+        seen, outcomes = observation(objects=objects), {each.attempt: outcome(each) for each in tried}
+        facts = {name: replace(each, iptables=None, outcomes=outcomes) for name, each in seen.facts.items()}
+        return replace(seen, facts=facts)
+
+    monkeypatch.setattr(survey, "observe", observe)
+    for module in (why, survey):
+        monkeypatch.setattr(module, "snapshot", lambda api: objects)
+
+
+def state_of_far(objects: Snapshot, *, is_suspected: bool) -> str:
+    """Ask `why` for the Service `far`. If it `is_suspected`, the rules have inferred a wrong port."""
+    service = {"apiVersion": "v1", "kind": "Service", **objects.service("default", "far")}
+    chain = [Step(service, "No container declares its port", PROXY)] if is_suspected else []
+    return why.check(
+        Mock(topology=TOPOLOGY), Mock(), Explanation(service, chain, []), [Ref.to(service)]
+    ).state
+
+
+def with_far(objects: Snapshot, **spec: Any) -> Snapshot:
+    far = WORLD.services[1]
+    return replace(objects, services=[{**far, "spec": far["spec"] | spec}])
+
+
+@pytest.mark.parametrize(("count", "state"), [(why.MAX_PORTS, "healthy"), (why.MAX_PORTS + 1, "unhealthy")])
+def test_connections_clear_a_service_only_if_they_try_all_its_ports(
+    monkeypatch: pytest.MonkeyPatch, count: int, state: str
+) -> None:
+    ports = [{"name": f"p{number}", "port": 8000 + number, "protocol": "TCP"} for number in range(count)]
+    slices = [endpoints("far", ("10.200.1.4", NODE_1)) | {"ports": ports}]
+    objects = with_far(replace(WORLD, endpoint_slices=slices), ports=ports)
+    let_hosts_respond(monkeypatch, objects, lambda _: OK)
+    assert state_of_far(objects, is_suspected=True) == state
+
+
+def test_a_pod_need_not_listen_in_the_second_family_of_its_service(monkeypatch: pytest.MonkeyPatch) -> None:
+    far = {**FAR, "status": FAR["status"] | {"podIPs": [{"ip": "10.200.1.4"}, {"ip": "fd00::4"}]}}
+    second = endpoints("far", ("fd00::4", NODE_1)) | {"addressType": "IPv6"}
+    objects = replace(WORLD, pods=[CLIENT, NEAR, far], endpoint_slices=[*WORLD.endpoint_slices, second])
+    objects = with_far(objects, ipFamilies=["IPv4", "IPv6"])
+    let_hosts_respond(monkeypatch, objects, lambda each: REFUSED if each.target.address == "fd00::4" else OK)
+    assert state_of_far(objects, is_suspected=False) == "healthy"
+
+
+@pytest.mark.parametrize(("is_ready", "state"), [(False, "healthy"), (True, "unhealthy")])
+def test_only_a_ready_pod_of_a_service_must_listen(
+    monkeypatch: pytest.MonkeyPatch, is_ready: bool, state: str
+) -> None:
+    both = endpoints("far", ("10.200.0.3", NODE_0), ("10.200.1.4", NODE_1))
+    both["endpoints"][0]["conditions"] = {"ready": is_ready}
+    objects = replace(WORLD, endpoint_slices=[both])
+    let_hosts_respond(monkeypatch, objects, lambda each: REFUSED if each.target.pod == "default/near" else OK)
+    assert state_of_far(objects, is_suspected=False) == state
+
+
+def test_a_trace_asks_dns_for_the_name_of_its_target(monkeypatch: pytest.MonkeyPatch) -> None:
+    dns = {
+        "metadata": {"namespace": "kube-system", "name": "kube-dns"},
+        "spec": {"clusterIP": TOPOLOGY.network.cluster_dns},
+    }
+    objects, name = replace(WORLD, services=[*WORLD.services, dns]), "far.default.svc.cluster.local"
+    let_hosts_respond(monkeypatch, objects, lambda each: NO_SUCH_NAME if each.name == name else OK)
+    trace = observed.check(TOPOLOGY, Mock(), objects, follow(WORLD, TOPOLOGY, "client", "svc/far"))
+    assert not trace.arrived and f"cannot resolve {name}" in trace.cause
+
+
+@pytest.mark.parametrize(("version", "state"), [("v1", "unhealthy"), ("longhorn.io/v1beta2", "healthy")])
+def test_a_custom_kind_named_node_is_not_taken_for_a_host(version: str, state: str) -> None:
+    stopped = daemons.not_running(NODE_1, "kubeproxy", "stopped")
+    inspector = Mock(survey=lambda api: ([stopped], observation()))
+    node = {"apiVersion": version, "kind": "Node", "metadata": {"name": NODE_1}}
+    assert why.check(inspector, Mock(), Explanation(node, [], []), []).state == state
+
+
+def test_the_event_of_a_corefile_stands_if_no_dns_pod_tells() -> None:
+    metadata = {"namespace": throughapi.SYSTEM, "name": throughapi.COREFILE}
+    corefile = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}
+    chain, api = [Step(corefile, "It is refused", DNS)], Mock(get=lambda path: {"items": []})
+    found = why.check(Mock(), api, Explanation(corefile, chain, []), [])
+    assert (found.chain, found.notes) == (chain, ["No DNS pod tells if it has loaded this."])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, cast
 
@@ -325,6 +326,12 @@ def test_an_object_without_a_fault_is_not_blamed(objects: list[Object], state: s
     explanation = explained(objects)
     assert explanation.state == state
     assert text in render(explanation, {})
+
+
+@pytest.mark.parametrize(("missed", "doubt"), [([], ""), (["n"], ", as far as could be seen")])
+def test_a_verdict_has_a_doubt_only_if_a_host_was_missed(missed: list[str], doubt: str) -> None:
+    text = render(replace(explained([pod(READY)]), missed=missed), {})
+    assert text.splitlines()[0] == f"Pod default/web is healthy{doubt}."
 
 
 def test_an_unreadable_object_is_not_called_missing() -> None:
