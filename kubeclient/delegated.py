@@ -233,7 +233,7 @@ class Guarded:
             name = given.lstrip("/")
             # A health endpoint comes with its single checks, such as /healthz/ping.
             is_check = f"/{name}" in HEALTH and asked.startswith(f"{name}/")
-            if is_check or (name and asked == name) or (name.endswith("*") and asked.startswith(name[:-1])):
+            if is_check or asked == name or (name.endswith("*") and asked.startswith(name[:-1])):
                 return True
         return False
 

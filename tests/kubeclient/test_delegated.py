@@ -122,6 +122,22 @@ def test_health_is_open_and_the_rest_is_reviewed() -> None:
     asyncio.run(scenario())
 
 
+@pytest.mark.parametrize(
+    ("open_paths", "path", "is_open"), [(["/"], "/", True), (["/"], "/metrics", False), ([], "/", False)]
+)
+def test_a_slash_opens_the_root_and_nothing_below(open_paths: list[str], path: str, is_open: bool) -> None:
+    page = AsyncMock()
+
+    async def scenario() -> None:
+        async with client(Reviews()) as rest:
+            await Guarded(page, Delegated(rest, lambda: 0.0), open_paths)(
+                scope(path), AsyncMock(), AsyncMock()
+            )
+
+    asyncio.run(scenario())
+    assert page.called is is_open
+
+
 def test_only_an_administrator_needs_no_review() -> None:
     cluster = authority("cluster")
 
