@@ -52,6 +52,21 @@ def test_a_wildcard_works_on_a_kernel_without_ipv6(host: str, monkeypatch: pytes
         assert reaches("127.0.0.1", listener.getsockname()[1])
 
 
+def test_a_server_listens_on_each_address_of_its_name(monkeypatch: pytest.MonkeyPatch) -> None:
+    addresses = ["127.0.0.1", "127.0.0.2"]
+    found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", (each, 0)) for each in addresses]
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: found)
+
+    async def test() -> list[str]:
+        loop = asyncio.get_running_loop()
+        async with await loop.create_server(
+            asyncio.Protocol, **listening.server_address("localhost", 0)
+        ) as server:
+            return sorted(each.getsockname()[0] for each in server.sockets)
+
+    assert asyncio.run(test()) == addresses
+
+
 def test_a_port_that_is_taken_for_one_family_is_refused() -> None:
     with listening.listen("127.0.0.1", 0) as first:
         port = first.getsockname()[1]

@@ -14,11 +14,13 @@ from clusterdns import corefile
 from clusterdns.pages import ReadyPage
 from deploy import addons
 from deploy.access.api import APIError, collection_path
-from deploy.addons import apply
+from deploy.addons import apply, edit
+from deploy.addons.folders import Folders
 from deploy.addons.table import ADDONS
 from deploy.bare import addons as bare_addons
 from deploy.bare import images as bare_images
 from deploy.images import python, standard
+from deploy.plan.state import State
 from tests.deploy.addonvalues import VALUES
 
 
@@ -142,3 +144,17 @@ def test_a_changed_domain_is_written_into_the_users_corefile() -> None:
         "metadata": {"resourceVersion": "7", "annotations": {apply.CLUSTER_DOMAIN: domain}},
         "data": {"Corefile": text.format(domain)},
     }
+
+
+def test_an_add_on_stays_if_its_new_version_cannot_be_written(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    folder, manifest = tmp_path / "addons", tmp_path / "shop.yaml"
+    folder.mkdir()
+    manifest.write_text("{apiVersion: v1, kind: Namespace, metadata: {name: shop}}")
+    (folder / "shop.yaml").write_text("the old version")
+    monkeypatch.setattr(Folders, "all", lambda _: {"controller-0": folder})
+    monkeypatch.setattr(Folders, "write", Mock(side_effect=OSError("No space left on device")))
+    with pytest.raises(OSError, match="No space left"):
+        edit.add(Folders(Mock(), State("lab", tmp_path / "state")), str(manifest), None)
+    assert (folder / "shop.yaml").read_text() == "the old version"

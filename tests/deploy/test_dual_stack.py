@@ -52,6 +52,11 @@ def test_refused_by_name(fields: dict[str, Any], message: str) -> None:
         topology(**{"ipFamily": "dual"} | fields)
 
 
+@pytest.mark.parametrize("services", ["fd00:1::/64", "fd00:1::/126"])
+def test_the_largest_and_the_smallest_range_of_services_are_accepted(services: str) -> None:
+    assert services in repr(topology(ipFamily="dual", ipv6={"services": services}).network)
+
+
 def test_a_host_gets_an_address_and_a_route_of_each_family() -> None:
     added = set(network.host_plan(WORKER, DUAL.network)) - set(network.host_plan(WORKER, IPV4.network))
     assert added == {"address add fd00:10:240::21/64 dev eth0 nodad", "route add default via fd00:10:240::1"}

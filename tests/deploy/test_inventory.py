@@ -10,9 +10,10 @@ import pytest
 from apimachinery.objects import Object
 from deploy import topology
 from deploy.bringup.clusters import DEFAULT
-from deploy.hosts import files, keycopies
+from deploy.hosts import files, keycopies, programs
 from deploy.inventory import kept, keys, places, volumes
-from deploy.inventory.folders import Inventory
+from deploy.inventory.folders import Inventory, former_workers
+from deploy.inventory.hostfiles import HostFiles
 from deploy.plan.state import State
 from deploy.plan.units import units_for
 from deploy.topology.model import Share
@@ -160,3 +161,52 @@ def test_a_replaced_key_leaves_one_copy(
         files.write_file(tmp_path, tmp_path / "etc" / name, content.encode(), 0o644)
     assert [path.read_text() for path in keycopies.found(tmp_path)] == copies
     assert all(path.stat().st_mode & 0o777 == 0o600 for path in keycopies.found(tmp_path))
+
+
+@pytest.mark.parametrize("read_only", [(False, True), (True, False)])
+def test_a_folder_has_data_if_one_of_its_pods_writes(state: State, read_only: tuple[bool, bool]) -> None:
+    first, second = (
+        {
+            "metadata": {"name": "reader" if each else "writer", "namespace": "default"},
+            "spec": pod_spec("/tmp/rows", read_only=each),
+        }
+        for each in read_only
+    )
+    inventory = inventory_of(state, pods=first, jobs=second)
+    assert [each.title for each in inventory.in_memory()] == ["the hostPath of default/writer"]
+
+
+@pytest.mark.parametrize(
+    ("source", "goes"),
+    [
+        ({"ephemeral": {"volumeClaimTemplate": {}}}, True),
+        ({"persistentVolumeClaim": {"claimName": "of-rows"}}, False),
+    ],
+)
+def test_only_an_ephemeral_volume_goes_with_its_pod(source: Object, goes: bool) -> None:
+    pod = {
+        "metadata": {"name": "of", "namespace": "default"},
+        "spec": {"volumes": [{"name": "rows", **source}]},
+    }
+    assert volumes.is_about_to_go(by_hand("rows", "/mnt/rows"), [pod]) is goes
+
+
+def test_a_file_among_the_hosts_is_no_former_worker(state: State) -> None:
+    touch(state.root, "hosts/notes", "hosts/worker-9/root/a")
+    assert former_workers(TOPOLOGY, state) == ["worker-9"]
+
+
+@pytest.mark.parametrize("is_ours", [True, False])
+def test_a_tool_that_the_user_put_in_place_of_ours_is_kept(state: State, is_ours: bool) -> None:
+    name = places.folder_of(programs.LOCAL_BIN / min(programs.NODE_TOOLS))
+    touch(state.host("worker-0"), str(name))
+    (state.host("worker-0") / name).write_bytes(programs.WRAPPER if is_ours else b"the user's build")
+    written = HostFiles(TOPOLOGY, state, "worker-0").written()
+    assert (PurePosixPath(name) in written) is not is_ours
+
+
+def test_a_credential_is_kept_if_the_state_has_lost_its_original(state: State) -> None:
+    name = str(places.folder_of("/etc/kubernetes/pki/ca.pem"))
+    touch(state.host("worker-0"), name)
+    place = kept.keep_worker(inventory_of(state), "worker-0")
+    assert place is not None and (place / name).exists()

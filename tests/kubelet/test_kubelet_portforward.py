@@ -8,9 +8,11 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
+from componentbase import virtualtime
 from componentbase.http.stream import RawStream
 from componentbase.streams import session
 from componentbase.streams.session import QUEUE, Session, SpdyStream
+from componentbase.streams.websocket import V4, Channels, WebSocket
 from kubelet.server import portforward
 from tests.componentbase.streams.wires import wires
 from tests.kubeclient.loops import eventually, on_loop
@@ -146,3 +148,19 @@ def test_connections_end_with_their_client(monkeypatch: pytest.MonkeyPatch) -> N
         assert len(client.connections) == 1
 
     play(dialogue)
+
+
+def test_both_channels_of_a_port_begin_with_its_number() -> None:
+    async def test() -> None:
+        near, far = wires()
+        client, server = (
+            Channels(WebSocket(near, client=True), V4),
+            Channels(WebSocket(far, client=False), V4),
+        )
+        async with asyncio.TaskGroup() as group:
+            group.create_task(portforward.serve_channels(server, [80, 443], Client().connect))
+            first = [await client.receive() for _ in range(4)]
+            await client.socket.close()
+        assert first == [(0, b"\x50\x00"), (1, b"\x50\x00"), (2, b"\xbb\x01"), (3, b"\xbb\x01")]
+
+    virtualtime.run(test())

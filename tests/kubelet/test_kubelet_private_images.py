@@ -95,12 +95,16 @@ def test_one_anonymous_pull_frees_an_image(tmp_path: Path) -> None:
     assert [node.use(OWNER), node.use(), node.use()] == ["pulled", "pulled", "present"]
 
 
-def test_a_kubelet_that_stops_before_its_record_frees_nothing(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    "digests", [[], [f"registry.test/shop@sha256:{64 * 'a'}"]], ids=["tag", "tag and digest"]
+)
+def test_a_kubelet_that_stops_before_its_record_frees_nothing(tmp_path: Path, digests: list[str]) -> None:
     node = Node(tmp_path)
     node.stops_after_pull = True
     with pytest.raises(asyncio.CancelledError):
         node.use(OWNER)
     node.stops_after_pull = False
+    node.images[IMAGE].repo_digests.extend(digests)
     assert [node.use(), node.use(OWNER), node.use(OWNER)] == ["ErrImagePull", "pulled", "present"]
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -78,6 +79,16 @@ def test_systemd_sets_the_limits_of_a_slice(tmp_path: Path, monkeypatch: pytest.
     asyncio.run(reserved.limit_daemons(enforcing("kube-reserved", "/kube.slice"), tmp_path))
     properties = "3 CPUWeight t 20 MemoryMax t 1048576 TasksMax t 100"
     assert (calls, written(tmp_path)) == ([f"SetUnitProperties sba(sv) kube.slice true {properties}"], {})
+
+
+def test_without_systemd_the_limits_of_a_slice_go_into_its_files(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(slices, "call_systemd", AsyncMock(side_effect=OSError("no systemd")))
+    monkeypatch.setattr(reserved, "SYSTEMD_RUNS", tmp_path / "absent")
+    make_cgroup(tmp_path, 2, "kube.slice")
+    asyncio.run(reserved.limit_daemons(enforcing("kube-reserved", "/kube.slice"), tmp_path))
+    assert written(tmp_path) == {"cpu.weight": "20", "memory.max": "1048576", "pids.max": "100"}
 
 
 @pytest.mark.parametrize(

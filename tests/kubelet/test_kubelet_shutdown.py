@@ -148,3 +148,16 @@ def test_a_planned_shutdown_begins_at_its_time(tmp_path: Path, monkeypatch: pyte
         assert due <= time.time() <= due + 1
 
     virtualtime.run(scenario())
+
+
+def test_a_lock_that_cannot_be_made_is_only_a_warning(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    (tmp_path / "file").touch()
+    monkeypatch.setattr(logind, "INHIBITORS", tmp_path / "file/inhibit")
+
+    async def scenario() -> None:
+        async with logind.HostInit(RealClock()).delaying(30):
+            assert "shutdown cannot be held up" in caplog.text
+
+    virtualtime.run(scenario())

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -12,6 +13,7 @@ from kubeproxy import backends, compiler, iptables_compiler
 from kubeproxy.backends import LIMITS
 from kubeproxy.compiler import Settings
 from kubeproxy.config import MODES, IpvsOptions
+from kubeproxy.family import IPV4, IPV6, IPFamily
 from kubeproxy.ipvs import compiler as ipvs_compiler
 from kubeproxy.nftables import NftError
 from kubeproxy.userspace import compiler as userspace_compiler
@@ -64,6 +66,17 @@ def test_what_other_modes_left_is_taken_away(
     monkeypatch.setattr(backends, "_removers", lambda: {name: remover(name) for name in (*MODES, "policies")})
     asyncio.run(backends.retire_others(mode))
     assert called == removed
+
+
+@pytest.mark.parametrize("mode", ["nftables", "iptables"])
+@pytest.mark.parametrize(("families", "is_removed"), [([IPV4], True), ([IPV4, IPV6], False)])
+def test_the_rules_of_ipv6_stay_only_while_it_is_served(
+    mode: str, families: list[IPFamily], is_removed: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    removers = {name: AsyncMock() for name in backends._removers()}
+    monkeypatch.setattr(backends, "_removers", lambda: removers)
+    asyncio.run(backends.retire_others(mode, families))
+    assert removers[f"{mode} IPv6"].called is is_removed
 
 
 def test_a_node_without_any_of_the_tools_is_cleaned_up_as_well(

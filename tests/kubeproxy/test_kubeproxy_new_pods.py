@@ -13,7 +13,7 @@ import pytest
 from componentbase import policygate
 from componentbase.policygate import NewPod
 from kubeproxy import policy_gate
-from kubeproxy.family import IPV6, IPFamily
+from kubeproxy.family import FAMILIES, IPV6, IPFamily, of_table
 from kubeproxy.linklocal import LinkLocalFilter, interface_to
 from kubeproxy.policy import Pod, Role, awaits_isolation, compile_policies, role_of
 from kubeproxy.policy_agent import PolicyAgent
@@ -151,6 +151,29 @@ def test_a_peer_waits_for_its_rules_and_any_other_pod_does_not(monkeypatch: pyte
             api.put(PODS, pod_object("front", {"podIP": NEW}))
             await asking
             assert NEW in nft.transactions[-1]
+
+    on_loop(test)
+
+
+def test_the_first_pod_of_a_node_is_closed_in_both_families_before_it_is_reported() -> None:
+    tables = {each: FakeNft() for each in FAMILIES}
+
+    def is_closed(family: IPFamily) -> bool:
+        packet = Packet(translated(family, ELSEWHERE), translated(family, NEW), 80)
+        return Tracer(tables[family].rules).send(packet).verdict == "drop"
+
+    async def test() -> None:
+        async with running() as (api, client), asyncio.TaskGroup() as group:
+            ranges = [translated(family, RANGE) for family in FAMILIES]
+            api.put("/api/v1/nodes", {"metadata": {"name": NODE}, "spec": {"podCIDRs": ranges}})
+            api.put(POLICIES, WEB_FOR_FRONT)
+            api.put(PODS, pod_object("web"))
+            enforcer = PolicyAgent(
+                client, NODE, nft=lambda name: tables[of_table(name)], link_local=LinkLocalFilter(FakeNft)
+            )
+            task = group.create_task(enforcer.run())
+            await eventually(lambda: all(map(is_closed, FAMILIES)))
+            task.cancel()
 
     on_loop(test)
 

@@ -13,12 +13,13 @@ import pytest
 from prometheus_client import REGISTRY
 
 from apimachinery.objects import format_time
+from componentbase import virtualtime
 from componentbase.log import V2, V3
 from kubeclient.informer import InformerFactory
 from kubeclient.resources import SERVICECIDRS
 from kubeclient.triggertime import ANNOTATION
 from kubeproxy import conntrack
-from kubeproxy.app import Healthz, Metrics
+from kubeproxy.app import Healthz, Metrics, _reconnecting
 from kubeproxy.compiler import Settings
 from kubeproxy.proxy import Proxy
 from tests.kubeclient.fakeapi import FakeApi, running
@@ -337,3 +338,8 @@ def test_a_service_that_cannot_be_read_costs_no_other_its_rules(caplog: pytest.L
             await eventually(lambda: "10.200.1.6 . 8080" in "".join(nft.transactions))
 
     on_loop(test)
+
+
+def test_a_proxy_in_a_pod_does_not_complain_about_a_kubeconfig(caplog: pytest.LogCaptureFixture) -> None:
+    virtualtime.run(_reconnecting("", lambda: asyncio.sleep(600)))
+    assert "kubeconfig" not in caplog.text

@@ -338,3 +338,13 @@ def test_each_trouble_with_the_default_range_gets_one_event() -> None:
             await body(api)
 
     virtualtime.run(in_memory())
+
+
+def test_an_external_name_gets_an_address_when_its_type_changes() -> None:
+    async def test(api: Harness) -> None:
+        await api.ok("POST", SERVICES, service("a", type="ExternalName", externalName="db.example"))
+        changed = await api.ok("PUT", f"{SERVICES}/a", service("a", type="ClusterIP"))
+        address = await api.ok("GET", f"{ROOT}/ipaddresses/{changed['spec']['clusterIP']}")
+        assert address["spec"]["parentRef"]["name"] == "a"
+
+    run(test)

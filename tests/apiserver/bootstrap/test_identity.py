@@ -29,3 +29,18 @@ def test_the_own_lease_is_renewed_and_only_expired_ones_of_servers_go() -> None:
             assert left[own["metadata"]["name"]]["spec"]["renewTime"] > own["spec"]["renewTime"]
 
     virtualtime.run(scenario())
+
+
+def test_a_renewal_keeps_what_others_have_added_to_the_lease() -> None:
+    async def scenario() -> None:
+        async with harness(store=MemoryStore(), http="") as api:
+            (own,) = (await api.ok("GET", LEASES))["items"]
+            path = f"{LEASES}/{own['metadata']['name']}"
+            own["metadata"]["annotations"] = {"team": "platform"}
+            await api.ok("PUT", path, own)
+            await asyncio.sleep(1.5 * identity.RENEW_SECONDS)
+            renewed = await api.ok("GET", path)
+            assert renewed["spec"]["renewTime"] > own["spec"]["renewTime"]
+            assert renewed["metadata"].get("annotations") == {"team": "platform"}
+
+    virtualtime.run(scenario())

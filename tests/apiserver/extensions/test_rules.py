@@ -7,8 +7,9 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
-from apiserver.extensions import cel, embedded, schemas
+from apiserver.extensions import cel, celvalues, embedded, schemas
 from componentbase import features
+from componentbase.cel import values
 
 TEXT: Object = {"type": "string"}
 SHORT: Object = {"type": "string", "maxLength": 20}
@@ -177,3 +178,13 @@ def test_rules_for_the_items_of_an_object_have_no_type() -> None:
     [cause] = rules.check({"sizes": [1]}, {"sizes": [1]})
     assert cause.field == "sizes[0]"
     assert "rule compiler initialization error" in cause.message
+
+
+@pytest.mark.parametrize(("written", "is_equal"), [([1.5, 2.5], True), ([1.5, 2], False)])
+def test_a_set_of_numbers_finds_its_items_only_as_they_were_written(
+    written: list[float], is_equal: bool
+) -> None:
+    convert = celvalues.converter(many({"type": "number"}, **{"x-kubernetes-list-type": "set"}))
+    assert convert is not None
+    # Kubernetes converts the 2 to 2.0, and then looks for that among the written items.
+    assert values.equal(convert(written), convert(written[::-1])) is is_equal

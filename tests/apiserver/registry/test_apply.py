@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import json
 from typing import Any
 
@@ -11,6 +12,7 @@ import pytest
 
 from apimachinery.objects import Object
 from tests.apiserver.harness import CONFIG_MAPS, PODS, Harness, config_map, run
+from tests.apiserver.kinds.csrs import signing_request
 from tests.apiserver.registry.managedfields import owned
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
@@ -405,3 +407,23 @@ def test_the_creator_of_a_daemon_set_owns_the_count_of_its_templates() -> None:
         )
 
     run(body)
+
+
+def test_an_approver_owns_its_condition() -> None:
+    async def test(api: Harness) -> None:
+        path = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
+        spec = {
+            "request": base64.b64encode(signing_request()).decode(),
+            "signerName": "a.b/c",
+            "usages": ["client auth"],
+        }
+        # An object in which nobody owns a field is not tracked, so this one has a label.
+        made = await api.ok("POST", path, {"metadata": {"name": "a", "labels": {"a": "b"}}, "spec": spec})
+        made["status"] = {"conditions": [{"type": "Approved", "status": "True"}]}
+        approved = owned(await api.ok("PUT", f"{path}/a/approval?fieldManager=approver", made))
+        assert ("approver", "Update", "approval") in approved
+        assert (
+            'k:{"type":"Approved"}' in approved["approver", "Update", "approval"]["f:status"]["f:conditions"]
+        )
+
+    run(test)

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import time
+from unittest.mock import AsyncMock
 
 import pytest
 
+from apiserver.storage import transform
+from apiserver.storage.etcd import EtcdStore
 from apiserver.storage.interface import TimedOut, Unavailable
 from componentbase import virtualtime
+from etcdlite import client as etcd
 from tests.apiserver.harness import Harness, harness, run
 from tests.apiserver.storage.memory import MemoryStore
 
@@ -39,6 +43,19 @@ def test_a_read_waits_for_a_slow_etcd(
             assert time.monotonic() - began == pytest.approx(waited, abs=1)
 
     virtualtime.run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("failure", "expected"), [(etcd.TimedOut, TimedOut), (etcd.Unavailable, Unavailable)]
+)
+def test_a_slow_etcd_is_told_from_one_that_is_down(
+    failure: type[Exception], expected: type[Unavailable]
+) -> None:
+    client = AsyncMock()
+    client.range.side_effect = failure("no member responded")
+    with pytest.raises(Unavailable) as raised:
+        asyncio.run(EtcdStore(client, lambda key: transform.PLAIN).current_revision())
+    assert raised.type is expected
 
 
 def test_a_watch_ends_after_the_least_timeout() -> None:

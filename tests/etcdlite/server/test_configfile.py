@@ -104,6 +104,12 @@ def test_a_full_log_is_rotated(tmp_path: Path) -> None:
     assert [path.suffix for path in tmp_path.glob("etcd-*")] == [".gz"]
 
 
+def test_the_default_rotation_can_be_written_out(tmp_path: Path) -> None:
+    rotation = '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}'
+    settings = f"enable-log-rotation: true\nlog-rotation-config-json: '{rotation}'"
+    assert write_log(tmp_path, settings, [(logging.INFO, "text")]).endswith("text\n")
+
+
 @pytest.mark.parametrize("rotation", ["{", "[]", '{"maxsize": "1"}', '{"maxage": -1}', '{"compress": 1}'])
 def test_a_wrong_rotation_is_refused(rotation: str, tmp_path: Path) -> None:
     with pytest.raises(FlagError, match="--log-rotation-config-json"):
