@@ -162,6 +162,17 @@
   where: (ResourceSlice|DeviceClass) warning
   real: none
   ours: ((extendedResourceName|bindingConditions|bindsToNode|sharedCounters|consumesCounters|perDeviceNodeSelection|allowMultipleAllocations)(, )?)+
+- why: The same holds for these fields of a claim.
+  where: ResourceClaim(Template)? warning
+  real: none
+  ours: ((capacity|distinctAttribute)(, )?)+
+  example:
+    kind: resource.k8s.io/v1/ResourceClaim
+    object:
+      spec:
+        devices:
+          requests: [{name: one, exactly: {deviceClassName: one}}]
+          constraints: [{distinctAttribute: one.invalid/index}]
 - why: This annotation is deprecated, even if the field says the same.
   where: Pod warning
   real: none
