@@ -122,8 +122,18 @@ def _status_for_api(work: Work, status: PodStatus, previous: PodStatus, view: Po
     if status.get("reason") == NODE_SHUTDOWN:
         # The machine may be off before the containers have exited, so this can be the last chance.
         return status
-    # The drivers have unprepared the claims only when the worker has terminated.
-    may_hold_devices = work.pod["spec"].get("resourceClaims") and work.state is not WorkerState.TERMINATED
-    if may_hold_devices or any(container.alive for container in view.containers):
+    if any(container.alive for container in view.containers) or _awaits_termination(work, status):
         return delay_terminal_phase(status, previous)
     return status
+
+
+def _awaits_termination(work: Work, status: PodStatus) -> bool:
+    """True if the terminal phase must wait for the worker's termination, although no container runs."""
+    if work.state is WorkerState.TERMINATED:
+        return False
+    if work.pod["spec"].get("resourceClaims"):
+        # Only then have the drivers unprepared the claims.
+        return True
+    # Only then does a container that still waits in a failed pod get its last state, ContainerStatusUnknown.
+    states = [container["state"] for container in status.get("containerStatuses", [])]
+    return work.failure is not None and any("waiting" in state for state in states)
