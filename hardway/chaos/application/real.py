@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
+import time
 from collections.abc import Awaitable, Callable, Hashable
 from http import HTTPStatus
 
@@ -31,6 +32,8 @@ TOTAL_RATE = 150  # and to all together
 LOOKUP_INTERVAL = 1.0
 MAX_RESPONSE = 1 << 20  # bytes that are read
 HTTP = b"HTTP/"
+SYN_SENT_TIMEOUT = 120.0  # seconds for which conntrack keeps a connection whose SYN got no response
+SOURCE_PORT_ATTEMPTS = 10
 ASSUMPTIONS = (
     f"Each request is a new connection from a worker, with `GET /`. It has {traffic.TIMEOUT:g} s.",
     "A port that has once spoken HTTP must give a whole response, with a status below 500. "
@@ -66,6 +69,30 @@ class _Response:
             self.is_whole = isinstance(event, h11.EndOfMessage) or self._size > MAX_RESPONSE
 
 
+_Flow = tuple[str, int, tuple[str, int]]  # the worker, the source port and the destination
+
+
+class _UnrepliedFlows:
+    """The flows whose SYN got no response. conntrack still has them, each with the pod that it chose.
+
+    A new connection with such a source port goes to that pod, whatever kube-proxy's rules now say. Its loss
+    would belong to an outage that has long ended.
+    """
+
+    def __init__(self) -> None:
+        self._expiries: dict[_Flow, float] = {}  # the earliest comes first
+
+    def add(self, flow: _Flow) -> None:
+        now = time.monotonic()
+        self._expiries.pop(flow, None)
+        self._expiries[flow] = now + SYN_SENT_TIMEOUT
+        while self._expiries[oldest := next(iter(self._expiries))] < now:
+            del self._expiries[oldest]
+
+    def __contains__(self, flow: _Flow) -> bool:
+        return self._expiries.get(flow, 0.0) > time.monotonic()
+
+
 class RealSender:
     """A `traffic.Sender`. `open_socket` gives a socket in the network of a worker, or raises OSError."""
 
@@ -77,6 +104,7 @@ class RealSender:
         self._open_socket = open_socket
         self._background = background
         self._speaks_http: set[Hashable] = set()
+        self._unreplied = _UnrepliedFlows()
 
     def interval(self, ports: int) -> float:
         return max(1 / RATE, ports / TOTAL_RATE)
@@ -96,11 +124,10 @@ class RealSender:
         response = _Response(f"[{address}]" if is_ipv6 else address)
         with (
             contextlib.suppress(OSError, h11.RemoteProtocolError),
-            await self._open_socket(worker, socket.AF_INET6 if is_ipv6 else socket.AF_INET) as connection,
+            await self._send_syn(worker, destination) as connection,
         ):
-            connection.setblocking(False)
             async with asyncio.timeout(traffic.TIMEOUT):
-                await loop.sock_connect(connection, destination)
+                await self._wait_for_handshake(connection, worker, destination)
                 is_connected = True
                 await loop.sock_sendall(connection, response.request)
                 while not response.is_whole:
@@ -110,6 +137,36 @@ class RealSender:
         if port in self._speaks_http:
             return response.is_whole and HTTPStatus.OK <= response.status < HTTPStatus.INTERNAL_SERVER_ERROR
         return is_connected
+
+    async def _send_syn(self, worker: str, destination: tuple[str, int]) -> socket.socket:
+        """Begin a connection from a source port that conntrack does not remember. Raises OSError."""
+        family = socket.AF_INET6 if family_of(destination[0]) == IPV6 else socket.AF_INET
+        attempts_left = SOURCE_PORT_ATTEMPTS
+        while True:
+            with contextlib.ExitStack() as unless_returned:
+                connection = unless_returned.enter_context(await self._open_socket(worker, family))
+                connection.setblocking(False)
+                with contextlib.suppress(BlockingIOError):
+                    connection.connect(destination)  # only this makes the kernel choose the port
+                flow = (worker, connection.getsockname()[1], destination)
+                attempts_left -= 1
+                if flow not in self._unreplied or not attempts_left:
+                    unless_returned.pop_all()
+                    return connection
+                self._unreplied.add(flow)  # this SYN has renewed the entry
+
+    async def _wait_for_handshake(
+        self, connection: socket.socket, worker: str, destination: tuple[str, int]
+    ) -> None:
+        """Wait until a begun connection is established. Raises OSError."""
+        flow = (worker, connection.getsockname()[1], destination)
+        try:
+            await asyncio.get_running_loop().sock_connect(connection, destination)
+        except ConnectionRefusedError:
+            raise  # a refusal leaves no entry
+        except (OSError, asyncio.CancelledError):  # the request's timeout cancels the wait
+            self._unreplied.add(flow)
+            raise
 
 
 class _WorkerNetworks:

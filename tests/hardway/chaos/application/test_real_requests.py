@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import subprocess
 
 import pytest
 
 from componentbase import tasks
+from deploy.system import namespaces
 from hardway.chaos.application.real import RealSender
 from hardway.chaos.objects.services import address_for
+from tests.support import netns
 
 
 async def open_socket(worker: str, family: socket.AddressFamily) -> socket.socket:
@@ -48,6 +51,51 @@ def test_a_port_must_go_on_as_it_began(host: str, exchanges: list[tuple[bytes, b
         assert not await sender.is_served("worker-0", address)
 
     asyncio.run(scenario())
+
+
+# With only four source ports of the kind that `connect` prefers, a later request soon gets a used one.
+WORKER = """
+ip link set lo up
+ip link add name eth0 type veth peer name eth1
+ip address add 10.9.0.1/24 dev eth0
+ip link set eth0 up
+ip link set eth1 up
+ip route add default dev eth0
+echo 40000 40007 > /proc/sys/net/ipv4/ip_local_port_range
+echo 0 > /proc/sys/net/ipv4/tcp_max_tw_buckets
+nft 'add table proxy; add chain proxy output { type nat hook output priority -100; }'
+"""
+SERVICE = ("10.32.0.5", 80)
+LIVING_POD, GONE_POD = "10.9.0.1", "10.9.0.2"
+
+
+@pytest.mark.medium
+@pytest.mark.needs("root", "nft")
+def test_a_request_does_not_follow_an_earlier_one_to_a_pod_that_is_gone() -> None:
+    def on_worker(script: str) -> None:
+        subprocess.run(["nsenter", f"--net={network}", "sh", "-ec", script], check=True)
+
+    def set_endpoint(pod: str) -> None:
+        on_worker(f"nft 'flush table proxy; add rule proxy output ip daddr {SERVICE[0]} dnat to {pod}'")
+
+    async def socket_of_worker(worker: str, family: socket.AddressFamily) -> socket.socket:
+        return await asyncio.to_thread(namespaces.socket_in, network, family, socket.SOCK_STREAM)
+
+    async def scenario() -> None:
+        sender = RealSender(socket_of_worker, tasks.Background("requests"))
+        listener = await socket_of_worker("worker-0", socket.AF_INET)
+        listener.bind((LIVING_POD, SERVICE[1]))
+        async with await asyncio.start_server(lambda _, writer: writer.close(), sock=listener):
+            await asyncio.to_thread(set_endpoint, GONE_POD)
+            assert not await sender.is_served("worker-0", SERVICE)
+            await asyncio.to_thread(set_endpoint, LIVING_POD)
+            for _ in range(40):
+                assert await sender.is_served("worker-0", SERVICE)
+
+    with netns.namespace() as holder:
+        network = f"/proc/{holder}/ns/net"
+        on_worker(WORKER)
+        asyncio.run(scenario())
 
 
 @pytest.mark.parametrize(
