@@ -147,6 +147,8 @@ _start_with() {
 
 # lead_store, on the first controller: without a quorum, its member goes on alone.
 lead_store() {
+    # A member that has just been started is silent at first. That says nothing about its data.
+    eventually etcdctl get /registry/namespaces/kube-system --keys-only --consistency=s || return
     if within 15 has_objects etcdctl > /dev/null; then return; fi
     if ! has_objects etcdctl --consistency=s; then
         echo "the member on $HOST has no data to go on with"
