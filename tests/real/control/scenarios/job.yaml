@@ -79,9 +79,10 @@ the-back-off-doubles:
 - report Pod ready=true: {state: exit-1, ago: 8}
 - {expect Pod: 3, after: 9}
 
+# The failure is dated ahead. Otherwise the 10 s of the back-off can end during the steps, on a busy machine.
 the-back-off-outlives-the-failed-pod:
 - *one
-- report Pod: exit-1
+- report Pod: {state: exit-1, ago: -500}
 - expect Job/j: {status.failed: 1}
 - delete Pod
 - expect Pod: 0
