@@ -5,6 +5,7 @@ Times are monotonic seconds, at which the run saw something. NEVER stands for wh
 
 from __future__ import annotations
 
+import bisect
 import enum
 import math
 from dataclasses import dataclass, field
@@ -206,6 +207,7 @@ class Observed:
     zones: dict[str, str] = field(default_factory=dict)  # of the workers that have one
     job_pods: list[PodHistory] = field(default_factory=list)
     requests: list[Requests] = field(default_factory=list)
+    loop_lags: list[Period] = field(default_factory=list)  # in which the run itself sent and saw nothing
     stalls: list[Stall] = field(default_factory=list)
     refusals: list[Refusal] = field(default_factory=list)
     failed_hooks: list[FailedHook] = field(default_factory=list)
@@ -222,6 +224,17 @@ class Observed:
             if snapshot.began <= at and ref in snapshot.objects:
                 return snapshot.objects[ref]
         return self.objects[ref]
+
+    def lag_after(self, at: float, seconds: float) -> float:
+        """Sum up the lag of the event loop from this moment on, until it has worked for so many seconds."""
+        total = 0.0
+        first = bisect.bisect_right(self.loop_lags, at, key=lambda lag: lag.end)
+        for index in range(first, len(self.loop_lags)):
+            lag = self.loop_lags[index]
+            if lag.start > at + seconds + total:
+                break
+            total += lag.end - max(lag.start, at)
+        return total
 
     @property
     def newest(self) -> Snapshot:

@@ -19,6 +19,7 @@ from hardway.chaos.checks.observed import (
     BALANCER_DELAY,
     DNS_DELAY,
     HEALTH_CHECK_PERIOD,
+    Period,
     PodHistory,
     Requests,
     Via,
@@ -31,6 +32,7 @@ from hardway.chaos.running.maintenance.observer import LONGEST_WAIT, POLL
 TIMEOUT = 2.0  # seconds, after which a request is lost
 STEADY = TIMEOUT + 2.0  # seconds without a loss, after which a port counts as working
 STEADY_TIMEOUT = 60.0
+SHORTEST_LAG = 0.05  # seconds. Any timer may be that late, so it is not recorded.
 
 
 class Request(NamedTuple):
@@ -70,7 +72,16 @@ class Traffic:
             for port in self._ports:
                 if not port.is_removed:
                     self._send(worker, port, now)
-            await asyncio.sleep(self._sender.interval(len(self._ports)))
+            await self._wait_for_next_turn()
+
+    async def _wait_for_next_turn(self) -> None:
+        """Sleep, and record it if a busy machine wakes us late."""
+        interval = self._sender.interval(len(self._ports))
+        due = time.monotonic() + interval
+        await asyncio.sleep(interval)
+        lag = Period(due, time.monotonic())
+        if lag.seconds > SHORTEST_LAG:
+            self._observed.loop_lags.append(lag)
 
     @contextlib.contextmanager
     def uncounted(self) -> Iterator[None]:

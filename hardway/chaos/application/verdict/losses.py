@@ -80,15 +80,21 @@ class Losses:
         steps = (strike for strike in self._run.strikes if strike.fault in MAINTENANCE)
         return any(step.asked <= at <= step.ended + PROXY_DELAY for step in steps)
 
+    def _after_lag(self, at: float) -> float:
+        """Move a request's time by the lag of our own event loop.
+
+        On a busy machine, the request has left that much later, or we have seen its cause that much later.
+        """
+        return at + self._observed.lag_after(at, WATCH_DELAY)
+
     # -- a struck worker
 
     def worker_fault(self, at: float) -> Strike | None:
         """Find the fault that had struck the worker of a pod. A request that was on its way is lost too."""
+        latest = self._after_lag(at) + WATCH_DELAY
         for strike in reversed(self._run.strikes):
-            if (
-                strike.fault in MAINTENANCE
-                or not strike.asked - WATCH_DELAY <= at <= strike.ended + self._recovery_seconds
-            ):
+            was_in_effect = strike.asked <= latest and at <= strike.ended + self._recovery_seconds
+            if strike.fault in MAINTENANCE or not was_in_effect:
                 continue
             present = (pod for pod in self._pods if pod.scheduled <= strike.ended and strike.asked < pod.gone)
             if any(pod.node in strike.targets for pod in present):
@@ -118,11 +124,13 @@ class Losses:
     def cause(self, at: float) -> Cause | None:
         """Find the cause of a request that was lost at this time; None if the pods show none.
 
-        A busy kube-proxy is assumed only if nothing else explains it.
+        A busy kube-proxy, and then our own lag, are assumed only if nothing else explains it.
         """
         usual = (PROXY_DELAY, BUSY_PROXY_DELAY)
         delays = (SIMULATED_PROXY_DELAY, *usual) if self._run.simulated else usual
-        return next(filter(None, (self._cause_within(at, delay) for delay in delays)), None)
+        moments = sorted({at, self._after_lag(at)})
+        causes = (self._cause_within(moment, delay) for moment in moments for delay in delays)
+        return next(filter(None, causes), None)
 
     def _cause_within(self, at: float, delay: float) -> Cause | None:
         """Find the first cause that fits, if kube-proxy takes at most `delay` to follow a change."""

@@ -28,6 +28,7 @@ SEEN_GOING = {
 }
 # For pods that share one disk, the advice of these would be wrong.
 SYMPTOMS_OF_SHARING = {"one-node", "one-zone", "evicted-together", "recreate", "max-unavailable"}
+NOTABLE_LAG = 1.0  # seconds
 
 
 class _Loss(NamedTuple):
@@ -42,6 +43,16 @@ def judge(judgement: Judgement) -> None:
         _judge_endless_outage(judgement, port, losses)
         _judge_bridged_starts(judgement, port, losses)
         _judge_jobs(judgement, port)
+    _note_lag(judgement)
+
+
+def _note_lag(judgement: Judgement) -> None:
+    """Tell the user if the run's own lag has left a long gap between its requests."""
+    lags = (lag.seconds for lag in judgement.observed.loop_lags if lag.end > judgement.run.start)
+    longest = max(lags, default=0.0)
+    if longest >= NOTABLE_LAG:
+        text = f"The machine was so busy that the run sent no request for {longest:.1f} s."
+        judgement.note(None, f"{text} It may have missed an outage, or a part of one.")
 
 
 def _sorted_by_cause(port: Requests, losses: Losses) -> tuple[dict[Cause | None, list[_Loss]], list[_Loss]]:

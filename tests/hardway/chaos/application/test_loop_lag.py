@@ -1,0 +1,81 @@
+"""On a busy machine, a run's own event loop lags. It then sends its requests late, and sees changes late."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping
+
+import pytest
+
+from componentbase import virtualtime
+from hardway.chaos.application.run.traffic import Request, Traffic
+from hardway.chaos.application.verdict.verdict import INCONCLUSIVE, PASSED, Verdict, decide
+from hardway.chaos.checks.observed import Requests
+from tests.hardway.chaos.application.records import record
+from tests.hardway.chaos.application.samples import UNSOUND, Sample
+
+INTERVAL = 0.125  # a float holds its multiples exactly
+NO_PROBE = UNSOUND["no-readiness-probe"]
+
+
+class BusySender:
+    """Loses one request. `lags` has the seconds for which the loop stands after the request of a moment."""
+
+    def __init__(self, lost_at: float | None, lags: Mapping[float, float]) -> None:
+        self._lost_at = lost_at
+        self._lags = lags
+
+    def interval(self, ports: int) -> float:
+        return INTERVAL
+
+    def send(self, request: Request, to: Requests, done: Callable[[bool], None]) -> None:
+        clock = virtualtime.running_clock()
+        now = clock.monotonic()
+        done(now != self._lost_at)
+        if now in self._lags:
+            asyncio.get_running_loop().call_soon(clock.advance, INTERVAL + self._lags[now])
+
+
+def verdict_on(sample: Sample, fault: str, lost_at: float | None, lags: Mapping[float, float]) -> Verdict:
+    """The run sees a pod go at second 10, and another become ready at 20."""
+    run = record(sample, fault, [], together=sample == UNSOUND["recreate"])
+    run.simulated = None
+    run.application.requests[0].service["spec"]["clusterIP"] = "10.32.0.5"
+
+    async def send_requests() -> None:
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(run.end):
+                await Traffic(BusySender(lost_at, lags), run).run()
+
+    virtualtime.run(send_requests())
+    return decide(run)
+
+
+@pytest.mark.parametrize(
+    ("sample", "fault", "lost_at", "lags", "reason"),
+    [
+        (NO_PROBE, "rollout", 17, {17: 3}, "no-readiness-probe"),
+        (NO_PROBE, "rollout", 17, {17: 1, 18.125: 1, 19.25: 1}, "no-readiness-probe"),
+        (NO_PROBE, "rollout", 19, {19.25: 0.75}, "no-readiness-probe"),
+        (UNSOUND["no-prestop"], "rollout", 8, {8: 2}, "no-prestop"),
+        (UNSOUND["recreate"], "rollout", 8, {8: 2}, "recreate"),
+        (Sample(replicas=1), "power-off", 8, {8: 2}, "one-replica"),
+    ],
+)
+def test_a_change_that_was_seen_late_explains_a_loss(
+    sample: Sample, fault: str, lost_at: float, lags: dict[float, float], reason: str
+) -> None:
+    verdict = verdict_on(sample, fault, lost_at, lags)
+    assert ([each.cause.reason for each in verdict.findings], verdict.unjudged) == ([reason], [])
+
+
+@pytest.mark.parametrize("lags", [{}, {12: 3}, {17: 1}, {18: 3}], ids=["none", "earlier", "short", "later"])
+def test_no_other_lag_explains_a_loss(lags: dict[float, float]) -> None:
+    assert verdict_on(NO_PROBE, "rollout", 17, lags).result == INCONCLUSIVE
+
+
+@pytest.mark.parametrize(("lags", "is_noted"), [({12: 1.5, 15: 2.5}, True), ({12: 0.5}, False), ({}, False)])
+def test_a_run_says_for_how_long_it_did_not_look(lags: dict[float, float], is_noted: bool) -> None:
+    verdict = verdict_on(Sample(), "rollout", None, lags)
+    assert verdict.result == PASSED
+    assert ["sent no request for 2.5 s" in note.text for note in verdict.notes] == [True] * is_noted
