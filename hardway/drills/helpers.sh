@@ -133,10 +133,11 @@ is_member() {
         prints "started, $HOST, https://$ADDRESS:2380, .*false" _first member list
 }
 
-# Start the member once with another flag.
+# _start_with FLAG [MEMBERS]: start the member once with another flag, and with another --initial-cluster.
 _start_with() {
     cp $_UNIT /tmp/etcdlite.service
     sed -i "s/--initial-cluster-state=[a-z]*/$1/" $_UNIT
+    if [ "${2-}" ]; then sed -i "s|--initial-cluster=[^ ]*|--initial-cluster=$2|" $_UNIT; fi
     restart etcdlite
     _code=0
     eventually has_objects etcdctl || _code=$?
@@ -167,5 +168,7 @@ join_store() {
     done
     if [ -e /var/lib/etcd/member ]; then mv /var/lib/etcd/member "/var/lib/etcd-before-$(date +%s)"; fi
     eventually _first member add "$HOST" --peer-urls="https://$ADDRESS:2380"
-    _start_with --initial-cluster-state=existing
+    # It must ask only the first controller for the members. A later one may still run the old etcd.
+    _start_with --initial-cluster-state=existing \
+        "$CONTROLLER=https://$CONTROLLER_ADDRESS:2380,$HOST=https://$ADDRESS:2380"
 }

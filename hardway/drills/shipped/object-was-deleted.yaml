@@ -44,13 +44,16 @@ cause: >
   objects back. Its revisions must begin above the old ones, or clients would trust what they have in their caches.
 code: deploy/etcdtools/files.py
 reset:
+  # A reset that runs again finds no namespace and no backup. It must leave the data alone.
+  # The other members may still run. A new token gives the restored one a cluster ID that is not theirs.
   - controller: |
-      if ! within 15 prints ^/registry etcdctl get /registry/namespaces/$NS --keys-only --consistency=s > /dev/null; then
+      if [ -e /var/lib/$NS-backup.db ] &&
+        ! within 15 prints ^/registry etcdctl get /registry/namespaces/$NS --keys-only --consistency=s > /dev/null; then
         systemctl stop etcd
         [ ! -e /var/lib/etcd ] || mv /var/lib/etcd /var/lib/etcd-before-$(date +%s)
         python -m deploy.etcdtools etcd snapshot restore /var/lib/$NS-backup.db --data-dir /var/lib/etcd --name $HOST \
           --initial-cluster $HOST=https://$ADDRESS:2380 --bump-revision 2000000 --mark-compacted \
-          $(grep -o -- '--initial-cluster-token=[^ ]*' /etc/systemd/system/etcdlite.service)
+          --initial-cluster-token=reset-$(date +%s)
         systemctl start etcd
       fi
       lead_store

@@ -92,6 +92,13 @@ def assert_why_names_the_cause(cluster: Cluster, started: engine.Run) -> None:
 
 
 def prove(cluster: Cluster, drill: Drill, aside: Path) -> None:
+    # The failed repairs come first. `solve` may change the cluster for good, as a restore does etcd's ID.
+    with planted(cluster, drill, aside) as started:
+        if not drill.changes_hosts or drill.wrong:  # a node takes most of a minute to become NotReady
+            started.await_symptom()
+        for field, steps in (("half", drill.half), ("wrong", drill.wrong)):
+            started.executor.run(steps, field)
+            assert not steps or started.await_repair(3).unmet, f"the check passes after `{field}`"
     with planted(cluster, drill, aside) as started:
         started.await_symptom()
         assert started.evaluate().unmet
@@ -101,12 +108,6 @@ def prove(cluster: Cluster, drill: Drill, aside: Path) -> None:
         assert started.await_repair() == engine.CheckResult(
             [started.executor.fill(goal) for goal in drill.check]
         )
-    with planted(cluster, drill, aside) as started:
-        if not drill.changes_hosts or drill.wrong:  # a node takes most of a minute to become NotReady
-            started.await_symptom()
-        for field, steps in (("half", drill.half), ("wrong", drill.wrong)):
-            started.executor.run(steps, field)
-            assert not steps or started.await_repair(3).unmet, f"the check passes after `{field}`"
     if drill.other:
         with planted(cluster, drill, aside) as started:
             started.await_symptom()
