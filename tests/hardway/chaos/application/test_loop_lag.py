@@ -10,7 +10,7 @@ import pytest
 from componentbase import virtualtime
 from hardway.chaos.application.run.traffic import Request, Traffic
 from hardway.chaos.application.verdict.verdict import INCONCLUSIVE, PASSED, Verdict, decide
-from hardway.chaos.checks.observed import Requests
+from hardway.chaos.checks.observed import Observed, Period, Requests
 from tests.hardway.chaos.application.records import record
 from tests.hardway.chaos.application.samples import UNSOUND, Sample
 
@@ -79,3 +79,13 @@ def test_a_run_says_for_how_long_it_did_not_look(lags: dict[float, float], is_no
     verdict = verdict_on(Sample(), "rollout", None, lags)
     assert verdict.result == PASSED
     assert ["sent no request for 2.5 s" in note.text for note in verdict.notes] == [True] * is_noted
+
+
+def test_a_lag_before_the_scenario_gets_no_note() -> None:
+    run = record(Sample(), "rollout", [])
+    run.application.loop_lags.append(Period(run.start - 5, run.start - 1))
+    assert decide(run).notes == []
+
+
+def test_only_the_rest_of_a_begun_lag_counts() -> None:
+    assert Observed(loop_lags=[Period(10, 14)]).lag_after(13, 0.5) == 1
