@@ -8,6 +8,7 @@ from __future__ import annotations
 import bisect
 import enum
 import math
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -43,6 +44,17 @@ class Period:
     @property
     def seconds(self) -> float:
         return self.end - self.start
+
+
+def join_outages(parts: Iterable[Period]) -> list[Period]:
+    """Join the periods that are so close to each other that they count as one outage."""
+    outages: list[Period] = []
+    for part in sorted(parts, key=lambda each: each.start):
+        if outages and part.start - outages[-1].end <= OUTAGE_GAP:
+            outages[-1].end = max(outages[-1].end, part.end)
+        else:
+            outages.append(Period(part.start, part.end))
+    return outages
 
 
 @dataclass(slots=True)
@@ -122,13 +134,7 @@ class Requests:
 
     def outages(self) -> list[Period]:
         """The periods in which some or all requests were lost."""
-        periods: list[Period] = []
-        for at in sorted(self.lost):
-            if periods and at - periods[-1].end <= OUTAGE_GAP:
-                periods[-1].end = at
-            else:
-                periods.append(Period(at, at))
-        return periods
+        return join_outages(Period(at, at) for at in self.lost)
 
 
 @dataclass(frozen=True, slots=True)

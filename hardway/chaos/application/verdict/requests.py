@@ -14,7 +14,7 @@ from hardway.chaos.application.verdict.findings import Cause, Judgement
 from hardway.chaos.application.verdict.losses import Losses
 from hardway.chaos.catalogue import RELEASES
 from hardway.chaos.checks.gaps import Interval
-from hardway.chaos.checks.observed import NEVER, OUTAGE_GAP, Requests
+from hardway.chaos.checks.observed import NEVER, OUTAGE_GAP, Period, Requests, join_outages
 from hardway.chaos.objects import helm, pods
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import count
@@ -46,11 +46,15 @@ def judge(judgement: Judgement) -> None:
     _note_lag(judgement)
 
 
+def _notable_lags(judgement: Judgement) -> list[Period]:
+    """The long gaps that the run's own lag has left between its requests."""
+    lags = judgement.observed.loop_lags
+    return [lag for lag in lags if lag.seconds >= NOTABLE_LAG and lag.end > judgement.run.start]
+
+
 def _note_lag(judgement: Judgement) -> None:
-    """Tell the user if the run's own lag has left a long gap between its requests."""
-    lags = (lag.seconds for lag in judgement.observed.loop_lags if lag.end > judgement.run.start)
-    longest = max(lags, default=0.0)
-    if longest >= NOTABLE_LAG:
+    if lags := _notable_lags(judgement):
+        longest = max(lag.seconds for lag in lags)
         text = f"The machine was so busy that the run sent no request for {longest:.1f} s."
         judgement.note(None, f"{text} It may have missed an outage, or a part of one.")
 
@@ -115,7 +119,23 @@ def _allowance(judgement: Judgement, port: Requests) -> Outage | None:
         seen = f"Its port {port.label} lost requests for {port.longest_outage:.1f} s."
         judgement.add(Cause("outage-too-long", port.ref, text, change), seen)
         return None
+    _doubt_limit(judgement, port, allowance)
     return allowance
+
+
+def _doubt_limit(judgement: Judgement, port: Requests, allowance: Outage) -> None:
+    """Give no verdict on a port that may have exceeded its limit while the run sent no request."""
+    lags = _notable_lags(judgement)
+    if not lags:
+        return
+    longest = max(each.seconds for each in join_outages([*port.outages(), *lags]))
+    if longest >= allowance.seconds:
+        text = (
+            "The machine was so busy that the run sent no request for a while. "
+            f"An outage of port {port.label} may have taken {longest:.1f} s, "
+            f"and `upTo` allows {allowance.seconds:g} s. Try again when the machine is less busy."
+        )
+        judgement.cannot_judge("", port.ref, text)
 
 
 def _join(port: Requests, unexplained: Sequence[_Loss], allowed: Sequence[_Loss]) -> bool:

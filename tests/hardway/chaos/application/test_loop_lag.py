@@ -7,9 +7,11 @@ from collections.abc import Callable, Mapping
 
 import pytest
 
+from apimachinery.userfiles.nodes import Node
 from componentbase import virtualtime
+from hardway.chaos.application.inputs import config
 from hardway.chaos.application.run.traffic import Request, Traffic
-from hardway.chaos.application.verdict.verdict import INCONCLUSIVE, PASSED, Verdict, decide
+from hardway.chaos.application.verdict.verdict import FAILED, INCONCLUSIVE, PASSED, Verdict, decide
 from hardway.chaos.checks.observed import Observed, Period, Requests
 from tests.hardway.chaos.application.records import record
 from tests.hardway.chaos.application.samples import UNSOUND, Sample
@@ -89,3 +91,41 @@ def test_a_lag_before_the_scenario_gets_no_note() -> None:
 
 def test_only_the_rest_of_a_begun_lag_counts() -> None:
     assert Observed(loop_lags=[Period(10, 14)]).lag_after(13, 0.5) == 1
+
+
+@pytest.mark.parametrize(
+    ("lost", "lags", "result"),
+    [
+        ([12, 13, 14], [], PASSED),
+        ([12, 13, 14], [Period(14.125, 15.875)], PASSED),
+        ([12, 13, 14], [Period(14.125, 16)], INCONCLUSIVE),
+        ([13, 14, 15], [Period(10.5, 12.875)], INCONCLUSIVE),
+        ([12, 13, 16, 17], [Period(13.125, 15.875)], INCONCLUSIVE),
+        ([], [Period(12, 17)], INCONCLUSIVE),
+        ([12, 13, 14], [Period(40, 43)], PASSED),
+        ([12, 13, 14], [Period(second, second + 0.5) for second in range(15, 25)], PASSED),
+        ([12, 13, 14], [Period(-9, -1)], PASSED),
+        ([12, 14, 16], [Period(16.125, 19)], FAILED),
+    ],
+    ids=[
+        "no lag",
+        "within the limit",
+        "at the end",
+        "at the start",
+        "in the middle",
+        "instead of the outage",
+        "far from it",
+        "short lags",
+        "before the run",
+        "too long anyway",
+    ],
+)
+def test_a_lag_cannot_hide_that_an_outage_is_too_long(
+    lost: list[float], lags: list[Period], result: str
+) -> None:
+    run = record(Sample(replicas=1), "drain", lost)
+    run.application.loop_lags = lags
+    four_seconds = config.load(Node.of({"outages": [{"object": "Service web", "upTo": "4s"}]}))
+    verdict = decide(run, four_seconds)
+    assert verdict.result == result
+    assert ["`upTo`" in each.text for each in verdict.unjudged] == [True] * (result == INCONCLUSIVE)
