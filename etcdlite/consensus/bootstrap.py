@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from componentbase.backoff import Backoff
@@ -84,7 +84,7 @@ async def from_peers(config: ConsensusConfig, seconds: float, *, founding: bool 
     loop = asyncio.get_running_loop()
     deadline = loop.time() + seconds
     backoff = Backoff(0.025, 1.0)
-    responses: list[pb.Welcome] = []
+    responses: dict[str, pb.Welcome] = {}
     reasons = dict.fromkeys(urls, "no response")
 
     async def ask(url: str) -> None:
@@ -95,14 +95,15 @@ async def from_peers(config: ConsensusConfig, seconds: float, *, founding: bool 
             reasons[url] = str(reason) or reasons[url]
             return
         if response.membership.members:
-            responses.append(response)
+            responses[url] = response
         else:
             reasons[url] = "it knows no members yet"
 
     while loop.time() < deadline:
         await all_of(ask(url) for url in urls)  # at once, so that a silent peer hides no other
         if responses:
-            newest = max(responses, key=lambda response: response.applied)
+            _warn_of_different_clusters(responses)
+            newest = max(responses.values(), key=lambda response: response.applied)
             return Bootstrapped(
                 Identity(newest.cluster_id, NodeId(0)), wire.from_membership(newest.membership)
             )
@@ -111,6 +112,14 @@ async def from_peers(config: ConsensusConfig, seconds: float, *, founding: bool 
         await asyncio.sleep(min(backoff.next(), deadline - loop.time()))
     text = "; ".join(f"{url}: {reason}" for url, reason in reasons.items())
     raise ConfigurationError(f"cannot fetch cluster info from peer urls: {text}")
+
+
+def _warn_of_different_clusters(responses: Mapping[str, pb.Welcome]) -> None:
+    """Name the cluster of each peer if they differ, as they do after half a restore."""
+    if len({response.cluster_id for response in responses.values()}) == 1:
+        return
+    peers = ", ".join(f"{url} is in {responses[url].cluster_id:x}" for url in sorted(responses))
+    log.warning("the peers belong to different clusters, so this member may pick the wrong one: %s", peers)
 
 
 async def members_at_start(config: ConsensusConfig, found: Bootstrapped, in_log: Membership) -> Membership:

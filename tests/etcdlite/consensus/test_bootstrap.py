@@ -84,6 +84,29 @@ def test_who_was_not_added_cannot_join(tmp_path: Path) -> None:
     run(test)
 
 
+@pytest.mark.parametrize("clusters", [1, 2])
+def test_a_joining_member_says_if_its_peers_belong_to_different_clusters(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, clusters: int
+) -> None:
+    async def test() -> None:
+        async with running(tmp_path / "old", 2) as old, running(tmp_path / "restored", 1) as restored:
+            await old.leader()
+            await restored.leader()
+            peers = [(old, "m0"), (old, "m1"), (restored, "m0")][: clusters + 1]
+            joining = Harness(tmp_path, 1, initial_cluster_state="existing")
+            for number, (cluster, name) in enumerate(peers):
+                joining.cluster[f"peer-{number}"] = cluster.cluster[name]
+            joining.start("m0")
+            assert isinstance(await joining.ended("m0"), ConfigurationError)
+            warnings = [text for text in caplog.messages if "different clusters" in text]
+            assert len(warnings) == clusters - 1
+            for text in warnings:
+                for cluster, name in peers:
+                    assert f"{cluster.cluster[name][0]} is in {cluster.members[name].cluster_id:x}" in text
+
+    run(test)
+
+
 def test_joining_nobody_says_whom_it_asked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bootstrap, "JOIN_SECONDS", 0.2)
 
