@@ -53,6 +53,7 @@ def _notable_lags(judgement: Judgement) -> list[Period]:
 
 
 def _note_lag(judgement: Judgement) -> None:
+    """Tell the user of the longest gap, since an outage can hide in it."""
     if lags := _notable_lags(judgement):
         longest = max(lag.seconds for lag in lags)
         text = f"The machine was so busy that the run sent no request for {longest:.1f} s."
