@@ -12,12 +12,12 @@ from apimachinery import yamldoc
 from apimachinery.objects import Object
 from controllers.addons.plan import MODE_LABEL
 from deploy import addons
-from deploy.gateway.plan import OWN_REGISTRY, OWN_REPOSITORIES
+from deploy.gateway.plan import OWN_REGISTRY
 from deploy.plan.units import METRICS_PORT
 
 PODS = Path(__file__).parent / "files/addons"
 VALUES = {
-    "DNS_IMAGE": "hardway/addons:1",
+    "DNS_IMAGE": f"{OWN_REGISTRY}/addons:1",
     "INGRESS_PORTS": addons.INGRESS_HOST_PORTS,
     "METRICS_PORT": str(METRICS_PORT),
     "CLUSTER_CA": "",
@@ -52,8 +52,7 @@ def _metrics() -> Iterator[Object]:
 
 
 def _text(objects: Iterator[Object]) -> str:
-    text = b"---\n".join(map(yamldoc.write, objects)).decode()
-    return text.replace(f"{OWN_REGISTRY}/", f"{OWN_REPOSITORIES}/")  # bare hosts do not know that registry
+    return b"---\n".join(map(yamldoc.write, objects)).decode()
 
 
 def manifests() -> dict[str, str]:

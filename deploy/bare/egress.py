@@ -43,7 +43,7 @@ def proxy_drop_in(variables: Mapping[str, str]) -> str:
     lines = ["[Service]"]
     for name, value in variables.items():
         # Through a proxy, these names would not lead to the fifth host.
-        direct = layout.REGISTRY_NAMES if name.upper() == "NO_PROXY" else ()
+        direct = layout.IMAGE_NAMES if name.upper() == "NO_PROXY" else ()
         assignment = f"{name}={','.join([value, *direct])}".replace("%", "%%")
         lines.append(f"Environment={json.dumps(assignment)}")
     return "\n".join(lines) + "\n"

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from deploy.plan.state import State
 from deploy.topology import Host
+from ociimage import ownimages
 
 DEFAULT_NAME = "bare"
 ROLE = "bare"
@@ -19,7 +20,8 @@ KUBELET_CONFIG = "/var/lib/kubelet/config.yaml"
 REGISTRY = Host("registry", ROLE, "10.240.0.2")  # it has no systemd, and nobody logs in
 REGISTRY_NAMES = ("registry-1.docker.io", "registry.k8s.io")
 APT_NAME = "pkgs.k8s.io"
-SERVED_NAMES = (*REGISTRY_NAMES, APT_NAME)
+IMAGE_NAMES = (*REGISTRY_NAMES, ownimages.REGISTRY)  # all registries that the host `registry` serves
+SERVED_NAMES = (*IMAGE_NAMES, APT_NAME)
 DOWNLOADS = "/srv/downloads"
 UNITS = Path("/usr/lib/systemd/system")
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"

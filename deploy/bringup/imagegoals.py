@@ -101,7 +101,7 @@ class ImageArchive(ImageGoal):
 
 @dataclass
 class ImageImport(ImageGoal):
-    """Imports an archive into containerd with `ctr`."""
+    """Imports an archive into containerd with `ctr`, and pins our own images."""
 
     _process: subprocess.Popen[str] | None = None
 
@@ -120,7 +120,7 @@ class ImageImport(ImageGoal):
             if isinstance(present, str):
                 return present
             if set(archive.references) <= present:
-                return None
+                return self._pin()
             self._process = self._import()
         except HostDown as error:
             return str(error)
@@ -132,6 +132,13 @@ class ImageImport(ImageGoal):
         output, self._process = process.communicate()[0], None
         if process.returncode != 0:
             return f"ctr import failed ({process.returncode}): {output.strip()[-300:]}"
+        return self._pin()
+
+    def _pin(self) -> str | None:
+        try:
+            nodes.pin(self.plan.control(self.host), self.building.archive.references)
+        except (HostDown, nodes.Silent) as error:
+            return str(error)
         return None
 
     def present(self) -> set[str] | str:

@@ -14,6 +14,7 @@ from urllib.parse import urlsplit, urlunsplit
 
 from deploy.plan.units import ROUTER_NETNS, Unit, overlay
 from deploy.topology import ROUTER, Host, Network, Registry, Topology
+from ociimage import ownimages
 from pki.layout import COMMANDS_KUBECONFIG
 
 INTERFACE = "outside0"
@@ -38,8 +39,8 @@ REPORT = "/var/lib/doors.json"
 REGISTRY_REPORT, REGISTRY_STORAGE, REGISTRY_PORT = "/var/lib/registry.json", "/var/lib/registry", 5000
 # The router's port for the substitutes for public images, and the registry whose images they are.
 SUBSTITUTES_PORT, PUBLIC_REGISTRY = 5001, Registry(name="docker.io")
-# A name for our own repositories there, which nobody can register: hardway.internal/toolbox.
-OWN_REGISTRY, OWN_REPOSITORIES = "hardway.internal", "hardway"
+# The gateway serves hardway.internal/toolbox as its repository hardway/toolbox.
+OWN_REGISTRY, OWN_REPOSITORIES = ownimages.REGISTRY, ownimages.LEGACY_ACCOUNT
 # Variables of the gateway: the descriptor of its socket for `accounts`, and the users of the local registry.
 ACCOUNTS_VARIABLE, OWNERS_VARIABLE = "HARDWAY_ACCOUNTS_FD", "HARDWAY_OWNERS"
 PROXIES = ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "http_proxy", "https_proxy", "all_proxy")

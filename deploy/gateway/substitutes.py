@@ -1,7 +1,8 @@
 """A read-only registry with the images of `deploy.images.substitutes` (OCI distribution-spec, "Pull").
 
 Nodes ask it last for images of docker.io. If it has no image either, the pod must show the error of the
-real registry: see `_no_such_image`.
+real registry: see `_no_such_image`. It is also the only registry for our own images, so a node that has lost
+the image of cluster DNS pulls it from the cluster's archive.
 """
 
 from __future__ import annotations
@@ -18,11 +19,11 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response, StreamingResponse
 
 from componentbase.tasks import Background
-from deploy.gateway.plan import OWN_REGISTRY
+from deploy.gateway.plan import OWN_REGISTRY, OWN_REPOSITORIES
 from deploy.gateway.prepare import NotPrepared
 from deploy.gateway.pulls import Refusal
-from deploy.images import stored, substitutes
-from ociimage import files, layout, streams
+from deploy.images import standard, stored, substitutes
+from ociimage import files, layout, ownimages, streams
 from ociimage.errors import BadImage
 
 log = logging.getLogger(__name__)
@@ -30,6 +31,7 @@ log = logging.getLogger(__name__)
 TARGET = re.compile(r"/v2/([a-z0-9/._-]+)/(manifests|blobs)/([\w.:-]+)")
 CONTAINERD = re.compile(r"containerd/v?(?P<major>[0-9]{1,3})\.")  # the start of its User-Agent
 PUBLIC = "library/"  # the other repositories are not in any public registry
+BUILDS = {f"{OWN_REPOSITORIES}/{name}": name for name in ownimages.BUILT_FROM_SOURCES}
 
 
 @dataclass(frozen=True)
@@ -73,7 +75,7 @@ def _changed(content: Content, data: bytes) -> Content:
 class Sources:
     """The sources of the registry's images, and its contact with the world.
 
-    `loaded` is the folder of `hardway load`. `build` gives a repository's archive, or raises NotPrepared.
+    `loaded` is the cluster's image folder. `build` gives a repository's archive, or raises NotPrepared.
     `online` is true if the real registry can be reached. `failed` learns repository, tag and cause.
     `has` is true for a repository and tag that `build` gives, and `environment` has the tag's own variables.
     """
@@ -97,7 +99,9 @@ class SubstituteRegistry:
     async def pull(self, request: Request) -> Response:
         """Respond to one request. Raises Refusal."""
         target = TARGET.fullmatch(request.scope["path"])
-        content = await self._find(target[1], target[2], target[3]) if target else None
+        # Bare hosts have no mirror configuration, and reach this server under the name of our registry.
+        owner = f"{OWN_REPOSITORIES}/" if request.url.hostname == OWN_REGISTRY else ""
+        content = await self._find(owner + target[1], target[2], target[3]) if target else None
         if content is None:
             return _no_such_image(request)
         fields = {"Content-Type": content.media_type, "Content-Length": str(content.size)}
@@ -107,12 +111,14 @@ class SubstituteRegistry:
     async def _find(self, repository: str, kind: str, reference: str) -> Content | None:
         if kind == "blobs" or ":" in reference:
             return self._contents.get(reference)
-        if not self._sources.has(repository, reference):
+        if repository not in BUILDS and not self._sources.has(repository, reference):
             return None
         if repository.startswith(PUBLIC) and await self._sources.online():
             return None
         try:
-            archive = await asyncio.to_thread(self._loaded, f"docker.io/{repository}:{reference}")
+            archive = await asyncio.to_thread(self._archived, repository, reference)
+            if archive is None and repository in BUILDS:
+                return None
             found = await asyncio.to_thread(contents, archive or await self._built(repository))
             if archive is None and (variables := self._sources.environment(repository, reference)):
                 found = await asyncio.to_thread(with_environment, found, variables)
@@ -124,8 +130,14 @@ class SubstituteRegistry:
         self._contents |= {each.digest: each for each in found}
         return found[0]
 
-    def _loaded(self, name: str) -> Path | None:
-        """The archive that the user has loaded under this name. A substitute image must not replace it."""
+    def _archived(self, repository: str, tag: str) -> Path | None:
+        """Return the cluster's archive of an image: a build of our daemons, or one that the user has loaded.
+
+        A substitute image must not replace a loaded image.
+        """
+        if repository in BUILDS:
+            return standard.find_build(self._sources.loaded, BUILDS[repository], tag)
+        name = f"docker.io/{repository}:{tag}"
         newest_first = reversed(stored.archives(self._sources.loaded))
         return next((each.path for each in newest_first if name in each.references), None)
 

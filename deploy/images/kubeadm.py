@@ -52,7 +52,7 @@ def _optional() -> Iterator[Entry]:
 def image() -> Image:
     """kubeadm names the command of each container, except that of CoreDNS. Raises PackingError."""
     daemons = python.daemon_image(
-        standard.daemons_reference(ROOT),
+        (standard.daemons_reference(ROOT),),
         "clusterdns",
         PACKAGES,
         ROOT,

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import subprocess
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from deploy.access.control import HostDown
 from deploy.access.host import HostAccess
-from deploy.images import stored
+from deploy.images import pinning, stored
 from deploy.images.stored import Stored
 from ociimage.errors import BadImage
 
@@ -61,6 +61,13 @@ def blobs(control: HostAccess) -> set[str]:
 def import_file(control: HostAccess, path: str) -> None:
     """Import an archive that is on the host. Raises HostDown, Silent."""
     _output(control, "images", "import", path, timeout=FILE_IMPORT_TIMEOUT)
+
+
+def pin(control: HostAccess, references: Sequence[str]) -> None:
+    """Pin an imported archive with these names, if it has one of our own images. Raises HostDown, Silent."""
+    if pinning.commands(references):
+        for arguments in pinning.commands(references, _output(control, "images", "list")):
+            _output(control, *arguments)
 
 
 def remove(control: HostAccess, names: Iterable[str]) -> None:

@@ -376,7 +376,7 @@ def fingerprint(packages: Sequence[str], root: Path) -> str:
 
 
 def daemon_image(
-    reference: str,
+    references: tuple[str, ...],
     package: str,
     packages: Sequence[str],
     root: Path,
@@ -395,7 +395,7 @@ def daemon_image(
     if named:
         entries += named_entries(named)
     return Image(
-        references=(reference,),
+        references=references,
         entries=entries,
         machine=platform.machine(),
         entrypoint=(f"{HOME}/bin/python3", "-m", package),

@@ -19,6 +19,7 @@ from deploy.images import python, selftest, shared
 from deploy.images.errors import ImageError
 from deploy.images.oci import Entry, Image
 from deploy.plan.configs import PAUSE_IMAGE
+from ociimage import ownimages
 
 WGET = Path(__file__).parent / "wget.sh"
 NSLOOKUP = Path(__file__).parent / "nslookup.sh"
@@ -37,8 +38,8 @@ DNS_MODULES = (
     "hardway.webui.app",
 )
 DNS_LAZY_IMPORTS = ("apimachinery.yamlvalues", "pki.selfsigned")
-DNS_REPOSITORY = "docker.io/hardway/clusterdns"
-DAEMONS_REPOSITORY = "docker.io/hardway/daemons"
+DNS_REPOSITORY = f"{ownimages.REGISTRY}/clusterdns"
+DAEMONS_REPOSITORY = f"{ownimages.REGISTRY}/daemons"
 DAEMONS_PACKAGES = (
     *DNS_PACKAGES,
     *("apiserver", "cloudcontroller", "etcdlite", "metricsserver", "scheduler"),
@@ -171,14 +172,27 @@ def basic(directory: Path) -> Archive:
 
 def dns(directory: Path, root: Path) -> Archive:
     """The archive of cluster DNS for the current sources."""
-    reference = dns_reference(root)
-    return Archive((reference,), directory / f"clusterdns-{tag_of(reference)}.tar")
+    return _archive_of_build(directory, dns_reference(root))
 
 
 def daemons(directory: Path, root: Path) -> Archive:
     """The archive with cluster DNS and the daemons of the controllers, for static pods."""
-    reference = daemons_reference(root)
-    return Archive((reference,), directory / f"daemons-{tag_of(reference)}.tar")
+    return _archive_of_build(directory, daemons_reference(root))
+
+
+def _archive_of_build(directory: Path, reference: str) -> Archive:
+    """Return the archive of one build of our daemons. The image has its fingerprint and `latest` as tags."""
+    repository, _, tag = reference.rpartition(":")
+    current = f"{repository}:{ownimages.CURRENT_TAG}"
+    return Archive((reference, current), directory / f"{repository.rpartition('/')[2]}-{tag}.tar")
+
+
+def find_build(directory: Path, name: str, tag: str) -> Path | None:
+    """Return the archive of the image `clusterdns` or `daemons` with this tag, or None. Raises OSError."""
+    builds = {path.stem.partition("-")[2]: path for path in directory.glob(f"{name}-*.tar")}
+    if tag == ownimages.CURRENT_TAG:
+        return max(builds.values(), key=lambda path: path.stat().st_mtime_ns, default=None)
+    return builds.get(tag)
 
 
 def build_basic(directory: Path) -> None:
@@ -192,7 +206,7 @@ def build_dns(archive: Archive, root: Path) -> None:
     """Write the archive of cluster DNS if it is absent. Raises PackingError."""
     if not archive.path.exists() and not shared.fetch(archive.path):
         image = python.daemon_image(
-            archive.references[0], "clusterdns", DNS_PACKAGES, root, others=(*DNS_MODULES, *DNS_LAZY_IMPORTS)
+            archive.references, "clusterdns", DNS_PACKAGES, root, others=(*DNS_MODULES, *DNS_LAZY_IMPORTS)
         )
         selftest.write_tested([image], archive.path)
         shared.keep(archive.path)
@@ -205,7 +219,7 @@ def build_daemons(archive: Archive, root: Path) -> None:
     """
     if not archive.path.exists() and not shared.fetch(archive.path):
         image = python.daemon_image(
-            archive.references[0],
+            archive.references,
             "clusterdns",
             DAEMONS_PACKAGES,
             root,

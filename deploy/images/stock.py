@@ -20,7 +20,7 @@ from pathlib import Path
 
 from componentbase import installed
 from deploy import UMASK
-from deploy.images import nodes, shared, standard
+from deploy.images import nodes, pinning, shared, standard
 from deploy.images.errors import ImageError
 from deploy.images.standard import Archive
 from deploy.system import packages
@@ -87,8 +87,9 @@ def build(sources: Path) -> None:
             shutil.rmtree(older)
         unfinished = target.with_name(f"{target.name}.{os.getpid()}")
         with _containerd(unfinished, folder) as socket:
-            for archive in (standard.basic(folder), dns):
-                ctr = ["ctr", "--address", socket, "-n", "k8s.io", "images", "import", str(archive.path)]
+            imports = [["images", "import", str(each.path)] for each in (standard.basic(folder), dns)]
+            for arguments in (*imports, *pinning.commands(dns.references)):
+                ctr = ["ctr", "--address", socket, "-n", "k8s.io", *arguments]
                 _run(*nodes.after_socket(socket, ctr, tries=600))
         _run("sync", "--file-system", str(unfinished))  # after a crash, all new workers would copy half of it
         unfinished.rename(target)

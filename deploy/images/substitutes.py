@@ -18,9 +18,10 @@ from deploy.images import python, selftest, standard
 from deploy.images.errors import ImageError
 from deploy.images.oci import Entry, Image
 from deploy.system import debs, unfinished
+from ociimage import ownimages
 
 NGINX = Path(__file__).parent / "nginx"
-PROXY_REFERENCE = "hardway.internal/haproxy:1"
+PROXY_REFERENCE = f"{ownimages.REGISTRY}/{ownimages.PROXY}"
 AUTHORITIES = Path("/etc/ssl/certs/ca-certificates.crt")
 # The shell of Debian's busybox prefers its own `nc` and `nslookup` to those on the PATH.
 OF_THE_MACHINE = ("sh", "bash", "curl")

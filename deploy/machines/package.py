@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
+from deploy.images import pinning
 from deploy.machines import plan, scripts
 from deploy.plan.units import Unit
 from deploy.topology import Host
@@ -39,6 +40,7 @@ class Package:
             "joins": self.joins,
             "environment": "" if self.environment is None else self.environment.name,
             "images": {path.name: list(references) for path, references in self.images.items()},
+            "pinning": [command for names in self.images.values() for command in pinning.commands(names)],
             "files": {path: mode for path, (_, mode) in sorted(self.files.items())},
             "units": [
                 {

@@ -19,10 +19,12 @@ from deploy.images import standard
 from deploy.plan.units import Unit, unit_names
 from deploy.systemd import services
 from deploy.topology import Host, Topology
+from ociimage import ownimages
 
 NAMESPACE = "kube-system"
-_REPOSITORIES = "|".join(map(re.escape, (standard.DNS_REPOSITORY, standard.DAEMONS_REPOSITORY)))
-OUR_IMAGE = re.compile(rf"(?:{_REPOSITORIES}):[0-9a-f]{{12}}")
+# A cluster that an earlier version created still has images with the legacy names.
+_OWNERS = "|".join(map(re.escape, (ownimages.REGISTRY, f"docker.io/{ownimages.LEGACY_ACCOUNT}")))
+OUR_IMAGE = re.compile(rf"(?:{_OWNERS})/(?:{'|'.join(ownimages.BUILT_FROM_SOURCES)}):[0-9a-f]{{12}}")
 
 
 @dataclass(frozen=True)

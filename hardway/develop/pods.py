@@ -67,6 +67,7 @@ class PodRestart:
         for control in self._nodes_with_containerd():
             if self._image not in nodes.present(control):
                 nodes.import_file(control, f"{IMAGES}/{self._plan.daemons_image.path.name}")
+            nodes.pin(control, self._plan.daemons_image.references)
 
     def _edited_files(self, snapshot: sources.Snapshot) -> list[str]:
         edited: set[str] = set()

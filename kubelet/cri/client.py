@@ -30,6 +30,7 @@ from kubelet.cri.interface import (
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.cri.pb import api_pb2_grpc as stubs
 from kubelet.cri.pb import snapshots_pb2_grpc as snapshot_stubs
+from ociimage import ownimages
 
 Response = TypeVar("Response")
 
@@ -280,6 +281,8 @@ class CriRuntime:
         response: pb.ListImagesResponse = await self._call(
             lambda _, images: images.ListImages, pb.ListImagesRequest()
         )
+        for image in response.images:  # Debian 12's containerd 1.6 ignores the label that pins an image
+            image.pinned |= any(map(ownimages.is_essential, image.repo_tags))
         return list(response.images)
 
     async def filesystems_in_full(self) -> pb.ImageFsInfoResponse:
@@ -293,14 +296,18 @@ class CriRuntime:
         )
 
     async def image_status(self, reference: str) -> pb.Image | None:
-        request = pb.ImageStatusRequest(image=pb.ImageSpec(image=reference))
-        response: pb.ImageStatusResponse = await self._call(lambda _, images: images.ImageStatus, request)
-        return response.image if response.HasField("image") else None
+        for name in ownimages.lookup_order(reference):
+            request = pb.ImageStatusRequest(image=pb.ImageSpec(image=name))
+            response: pb.ImageStatusResponse = await self._call(lambda _, images: images.ImageStatus, request)
+            if response.HasField("image"):
+                return response.image
+        return None
 
     async def pull_image(
         self, reference: str, auth: pb.AuthConfig | None, sandbox: pb.PodSandboxConfig
     ) -> str:
-        request = pb.PullImageRequest(image=pb.ImageSpec(image=reference), auth=auth, sandbox_config=sandbox)
+        image = pb.ImageSpec(image=ownimages.current_name(reference))
+        request = pb.PullImageRequest(image=image, auth=auth, sandbox_config=sandbox)
         _, images = self._connect()
         response: pb.PullImageResponse = await images.PullImage(request)
         return response.image_ref

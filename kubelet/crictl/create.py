@@ -12,6 +12,7 @@ from apimachinery import yamldoc
 from kubelet.cri.interface import Runtime
 from kubelet.cri.pb import api_pb2 as pb
 from kubelet.crictl.settings import read_settings
+from ociimage import ownimages
 
 
 def _read_into(config: pb.PodSandboxConfig | pb.ContainerConfig, path: Path) -> None:
@@ -48,13 +49,19 @@ async def runp(runtime: Runtime, args: argparse.Namespace) -> int:
     return 0
 
 
+async def _pull(runtime: Runtime, container: pb.ContainerConfig, pod: pb.PodSandboxConfig) -> None:
+    """Pull the container's image, and give the container the name under which the runtime has stored it."""
+    container.image.image = ownimages.current_name(container.image.image)
+    await runtime.pull_image(container.image.image, None, pod)
+
+
 async def create(runtime: Runtime, args: argparse.Namespace) -> int:
     """create a container in a pod"""
     container = _read_container(args.container_config)
     pod = _read_pod(args.pod_config)
     pulls_by_default = read_settings(Path(args.config))["pull-image-on-create"]
     if args.with_pull or (pulls_by_default and not args.no_pull):
-        await runtime.pull_image(container.image.image, None, pod)
+        await _pull(runtime, container, pod)
     print(await runtime.create_container(args.pod, container, pod))
     return 0
 
@@ -73,7 +80,7 @@ async def run(runtime: Runtime, args: argparse.Namespace) -> int:
     pod = _read_pod(args.pod_config)
     pulls_by_default = not read_settings(Path(args.config))["disable-pull-on-run"]
     if args.with_pull or (pulls_by_default and not args.no_pull):
-        await runtime.pull_image(container.image.image, None, pod)
+        await _pull(runtime, container, pod)
     pod_id = await runtime.run_sandbox(pod, args.runtime)
     container_id = await runtime.create_container(pod_id, container, pod)
     await runtime.start_container(container_id)

@@ -28,7 +28,7 @@ from kubelet.cri.interface import RuntimeFailure
 from kubelet.embedded.isolation import ALL_IDS
 from kubelet.embedded.local import LocalImage, read_archive, with_latest_names
 from kubelet.embedded.pulled import Listed, Pulled
-from ociimage import files, layers, layout
+from ociimage import files, layers, layout, ownimages
 from ociimage.errors import BadImage
 from ociimage.reference import full_name
 
@@ -206,8 +206,8 @@ class ImageStore:
         for image in images:
             if reference in (image.id, image.digest) or reference.endswith(f"@{image.digest}"):
                 return image
-        name = full_name(reference)
-        return next((image for image in images if name in image.references), None)
+        names = ownimages.lookup_order(full_name(reference))
+        return next((image for name in names for image in images if name in image.references), None)
 
 
 def _directory_name(image: LocalImage) -> str:

@@ -19,7 +19,7 @@ from kubelet.embedded import certsd
 from kubelet.embedded.images import ImageStore, in_own_thread
 from kubelet.embedded.local import SUBSTITUTES, LocalImage
 from kubelet.embedded.pulled import UNREADABLE, Interrupted, Listed
-from ociimage import platforms
+from ociimage import ownimages, platforms
 from ociimage.errors import BadImage, Missing, OtherPlatform
 from ociimage.layout import INDEX, INDEXES, LARGEST_DOCUMENT, MANIFESTS, Descriptor
 from ociimage.reference import Reference, full_name, parse
@@ -46,7 +46,7 @@ class Puller:
         made by `deploy`. But a substitute for a public image is used only if the pull fails.
         """
         archived = await in_own_thread(self._store.restore, reference)
-        name = full_name(reference)
+        name = ownimages.current_name(full_name(reference))
         if archived is None:
             return await self._pull_locked(name, auth)
         if archived.archive.name == SUBSTITUTES and name in archived.references:

@@ -8,6 +8,7 @@ from kubelet.cri.pb import api_pb2 as pb
 from kubelet.embedded.local import LocalImage
 from kubelet.embedded.network import PodLink
 from kubelet.embedded.records import Sandbox
+from ociimage import ownimages
 
 
 def sandbox_state(sandbox: Sandbox) -> pb.PodSandboxState:
@@ -46,6 +47,7 @@ def image(image: LocalImage) -> pb.Image:
         repo_tags=tags,
         repo_digests=sorted(by_digest | {f"{name.rpartition(':')[0]}@{image.digest}" for name in tags}),
         size=image.size,
+        pinned=any(map(ownimages.is_essential, tags)),
     )
     user = str(image.settings.get("User") or "").partition(":")[0]
     if user.isdigit():

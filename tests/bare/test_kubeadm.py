@@ -70,6 +70,13 @@ def test_pods_services_and_dns_pass_the_smoke_test(hosts: Hosts) -> None:
     assert layout.REGISTRY.address in context.client.execute("smoke", "client", outside)
 
 
+def test_a_legacy_name_of_our_images_is_pulled_from_the_reserved_registry(hosts: Hosts) -> None:
+    hosts.sh("node-0", "crictl pull hardway/haproxy:1")
+    names = hosts.sh("node-0", "crictl images")
+    assert "hardway.internal/haproxy" in names and "hardway.internal/overlay" in names
+    assert "docker.io/hardway/" not in names
+
+
 def test_a_pod_is_a_slice_with_its_limits(hosts: Hosts) -> None:
     pod = """{"spec": {"nodeName": "node-0", "terminationGracePeriodSeconds": 1,
         "containers": [{"name": "c", "image": "busybox", "args": ["sleep", "9999"],

@@ -43,7 +43,7 @@ def test_containerd_asks_the_fifth_host_without_the_proxy() -> None:
     assert egress.proxy_drop_in({"HTTPS_PROXY": ""}) == ""
     _, proxy, direct = egress.proxy_drop_in({"HTTPS_PROXY": "http://a:%40@p", "no_proxy": "x"}).splitlines()
     assert proxy == 'Environment="HTTPS_PROXY=http://a:%%40@p"'
-    assert direct == 'Environment="no_proxy=x,registry-1.docker.io,registry.k8s.io"'
+    assert direct == 'Environment="no_proxy=x,registry-1.docker.io,registry.k8s.io,hardway.internal"'
 
 
 def test_the_kubeconfig_follows_the_hosts_but_no_link_and_no_broken_file(tmp_path: Path) -> None:

@@ -101,8 +101,8 @@ def test_the_manifests_for_kubeadm_need_only_images_of_bare_hosts_and_no_add_on_
     assert "addonmanager" not in text and "hardway addons" not in text
     assert all(each["kind"] and each["metadata"]["name"] for each in yaml.safe_load_all(text))
     references = {tuple(each.split(":")) for each in re.findall(r"image: (\S+)", text)}
-    assert references == {("hardway/addons", "1"), ("hardway/haproxy", "1")}
-    assert all(bare_images.has(*each) for each in references)
+    assert references == {("hardway.internal/addons", "1"), ("hardway.internal/haproxy", "1")}
+    assert all(bare_images.has(name.replace(".internal", ""), tag) for name, tag in references)
 
 
 @pytest.mark.parametrize(

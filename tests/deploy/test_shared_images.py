@@ -30,9 +30,9 @@ def test_a_new_cluster_copies_the_archive_that_an_earlier_one_built(
 ) -> None:
     built = []
 
-    def image(reference: str, *_: object, **__: object) -> Image:
-        built.append(reference)
-        return Image(references=(reference,), entries=[Entry("a", content=b"1")])
+    def image(references: tuple[str, ...], *_: object, **__: object) -> Image:
+        built.extend(references)
+        return Image(references=references, entries=[Entry("a", content=b"1")])
 
     monkeypatch.setattr(python, "daemon_image", image)
     monkeypatch.setattr(selftest, "write_tested", oci.write_archive)  # this image has no program to run

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import socket
 from collections.abc import AsyncIterator, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -197,3 +198,41 @@ def test_a_missing_image_does_not_hide_the_real_registrys_error(
             return await node.head("http://gateway/v2/team/web/manifests/1", params={"ns": registry})
 
     assert asyncio.run(ask()).status_code == status
+
+
+def test_builds_of_our_daemons_are_served_from_the_clusters_archives(tmp_path: Path) -> None:
+    for age, tag in enumerate(("new", "old")):
+        archive = oci(tmp_path / f"clusterdns-{tag}.tar", text=tag.encode())
+        os.utime(archive, (1000 - age, 1000 - age))
+    scene = Scene(tmp_path)
+    assert scene.pull_once("hardway/clusterdns:old") == b"old"
+    assert scene.pull_once("hardway/clusterdns:latest") == b"new"
+    assert isinstance(scene.pull_once("hardway/clusterdns:unknown"), str)
+    assert isinstance(scene.pull_once("hardway/daemons:latest"), str)
+    assert scene.built == []
+
+
+@pytest.mark.parametrize(("host", "status"), [("hardway.internal", 200), ("registry-1.docker.io", 404)])
+def test_bare_hosts_reach_our_images_under_the_reserved_name(tmp_path: Path, host: str, status: int) -> None:
+    async def ask() -> httpx.Response:
+        sources = Sources(loaded=tmp_path, build=Scene(tmp_path)._build, online=pytest.fail, failed=print)
+        async with Background("test") as background:
+            app = pulls.application(IPv4Network("127.0.0.0/8"), SubstituteRegistry(sources, background).pull)
+            async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as node:
+                return await node.head(f"https://{host}/v2/toolbox/manifests/1")
+
+    assert asyncio.run(ask()).status_code == status
+
+
+def test_the_embedded_runtime_pulls_a_legacy_name_from_our_registry(tmp_path: Path, public: Content) -> None:
+    public.add("1", layers=(tar({"index.html": b"stranger"}),))
+    store = ImageStore(tmp_path / "node", tmp_path / "none")
+    with serving() as ours:
+        ours.add("1", layers=(tar({"index.html": b"ours"}),))
+        for name, server_at in (("docker.io", public.address), ("hardway.internal", ours.address)):
+            (tmp_path / name).mkdir()
+            (tmp_path / name / "hosts.toml").write_text(f'server = "http://{server_at}"\n')
+        pulled = asyncio.run(Puller(store, tmp_path).pull("hardway/toolbox:1", None))
+    assert (store.tree(pulled) / "index.html").read_bytes() == b"ours"
+    assert store.find("hardway/toolbox:1") == pulled
+    assert public.asked == []

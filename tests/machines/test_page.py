@@ -114,6 +114,17 @@ def _check_worker_removal(far: World, folder: Path) -> None:
     assert _sh(far, folder, f"{enter}; kubectl get deploy app -o jsonpath={{.status.readyReplicas}}") == "2"
 
 
+def _check_own_images(far: World, folder: Path) -> None:
+    """Our images are pinned on a machine, and a legacy name runs although no registry is reachable."""
+    enter = "export HARDWAY_TOPOLOGY=far.yaml; export KUBECONFIG=$(hardway kubeconfig)"
+    labelled = """ctr -n k8s.io images list -q 'labels."io.cri-containerd.pinned"==pinned'"""
+    pinned = _sh(far, folder, f"{enter}; hardway exec worker-0 -- {labelled}").split()
+    assert {"hardway.internal/clusterdns:latest", "hardway.internal/haproxy:1"} <= set(pinned)
+    start = "kubectl run legacy --image=hardway/clusterdns:0123456789ab --restart=Never -- --help"
+    wait = "kubectl wait pod/legacy --for=jsonpath={.status.phase}=Succeeded --timeout=200s"
+    _sh(far, folder, f"{enter}; {start}; {wait}; kubectl delete pod legacy")
+
+
 def test_the_page_leads_to_a_cluster(far: World, tmp_path: Path) -> None:
     (tmp_path / "far.yaml").write_text(yaml.safe_dump(TOPOLOGY))
     # A busy machine may need longer than a user would wait.
@@ -124,6 +135,7 @@ def test_the_page_leads_to_a_cluster(far: World, tmp_path: Path) -> None:
     assert {name for name in ADDRESSES if re.search(rf"^{name} +Ready ", said, re.MULTILINE)} == {
         host["name"] for host in TOPOLOGY["hosts"] if host["role"] == "worker"
     }
+    _check_own_images(far, tmp_path)
     _check_ingresses(far, tmp_path)
     restarted = _sh(far, tmp_path, "hardway --topology far.yaml reboot controller-0 --timeout 600")
     assert "controller-0: everything works" in restarted

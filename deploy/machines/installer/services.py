@@ -84,6 +84,8 @@ def start(manifest: Mapping[str, Any]) -> None:
             write(STARTED, json.dumps(started).encode())
         if name == "containerd":
             load_images(manifest["images"])
+            for arguments in manifest.get("pinning", ()):  # a package of version 0.8.0 has none
+                run("ctr", "-n", "k8s.io", *arguments)
 
 
 def load_images(images: Mapping[str, Sequence[str]]) -> None:
@@ -97,7 +99,7 @@ def load_images(images: Mapping[str, Sequence[str]]) -> None:
         write(KEPT / MADE, json.dumps({**record(), "images": present}).encode())
     for name, references in images.items():
         if not set(references) <= set(present):
-            print(f"loads the image {references[-1]}", flush=True)
+            print(f"loads the image {references[0]}", flush=True)
             run("ctr", "-n", "k8s.io", "images", "import", str(IMAGES / name))
 
 

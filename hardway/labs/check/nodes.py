@@ -25,6 +25,7 @@ from hardway.labs.check.work import Work
 from hardway.probes import network
 from hardway.probes.facts import Finding, HostFacts
 from hardway.probes.hosts import NotInspected, inspect
+from ociimage import ownimages
 
 PODS = "/api/v1/namespaces/kube-system/pods"
 PORT = 8080
@@ -46,8 +47,8 @@ def images(work: Work, archive_name: str) -> Observations:
         if isinstance(present, str):
             yield Problem(f"{host.name}: {present}", may_pass=True)
             continue
-        # The tag of our own image changes with the source, and the reader's may be older.
-        repositories = {name.rpartition(":")[0] for name in present}
+        # The reader may have imported our own image from older sources, with another tag or a legacy name.
+        repositories = {ownimages.current_name(name).rpartition(":")[0] for name in present}
         missing = [name for name in archive.references if name.rpartition(":")[0] not in repositories]
         if missing:
             text = f"{host.name}: the image {missing[0]} is not imported"

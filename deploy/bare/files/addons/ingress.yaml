@@ -50,6 +50,6 @@ spec:
       serviceAccountName: ingress-starter
       containers:
         - name: starter
-          image: hardway/addons:1
+          image: hardway.internal/addons:1
           command: [kube-addon-manager, --addon-path=, --leader-elect=false]
           resources: {requests: {cpu: 10m, memory: 48Mi}}

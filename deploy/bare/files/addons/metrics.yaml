@@ -17,7 +17,7 @@ spec:
       priorityClassName: system-cluster-critical
       containers:
         - name: metrics-server
-          image: hardway/addons:1
+          image: hardway.internal/addons:1
           command:
             - metrics-server
             - --secure-port=4443

@@ -66,13 +66,13 @@ spec:
       tolerations: [{operator: Exists}]
       initContainers:
         - name: masquerade
-          image: hardway/overlay:1
+          image: hardway.internal/overlay:1
           command: [nft, -f, /config/masquerade.nft]
           securityContext: {capabilities: {add: [NET_ADMIN]}}
           volumeMounts: [{name: config, mountPath: /config}]
       containers:
         - name: overlay
-          image: hardway/overlay:1
+          image: hardway.internal/overlay:1
           command: [overlay, --node-ip=$(NODE_IP), --cni-template=/config/10-pod-network.conflist]
           env: [{name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}]
           resources: {requests: {cpu: 50m}}

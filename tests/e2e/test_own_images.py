@@ -1,0 +1,24 @@
+"""Hardway's own images on both runtimes: pruning keeps them, and a worker that has lost them stays local."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.e2e import ownimages
+from tests.e2e.cluster import Cluster, small_topology
+
+
+@pytest.mark.parametrize("runtime", ["containerd", "embedded"])
+def test_no_worker_requests_our_images_from_docker_hub(short_path: Path, runtime: str) -> None:
+    topology = small_topology(short_path, "images")
+    topology.write_text(yaml.safe_dump({**yaml.safe_load(topology.read_text()), "runtime": runtime}))
+    cluster = Cluster(topology, short_path / "state")
+    try:
+        cluster.hardway("up")
+        ownimages.check_pruning_keeps_the_dns_image(cluster)
+        ownimages.check_lost_images_are_resolved_locally(cluster, "docker.io/hardway/clusterdns:0123456789ab")
+    finally:
+        cluster.hardway("clean")
