@@ -45,7 +45,7 @@ class Names:
         try:
             query = wire.parse(data)
         except wire.BadQuery as error:
-            return wire.pack(error.reply) if error.reply else None
+            return error.reply
         result = Result(Status.NO_SUCH_NAME)
         name = query.name.rstrip(".").lower()
         # A host that is missing from /etc/hosts must be unknown, whatever the machine's network calls so.

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import argparse
+import asyncio
 import contextlib
 from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
 
-from deploy.bare import cluster, egress, installed
+from deploy.bare import cluster, egress, installed, registry
 from deploy.bare.up import disk_warning
 from deploy.bringup.start import UpError
 from deploy.plan.state import State
@@ -118,3 +119,9 @@ def test_reset_erases_only_when_it_has_all_to_build_with(
     with pytest.raises(OSError, match="lacking"):
         typed(built, "reset")
     assert built.host("server").exists() == is_kept
+
+
+def test_the_name_server_answers_a_malformed_query_with_an_error() -> None:
+    header_with_missing_question = bytes.fromhex("1234 0100 0001 0000 0000 0000")
+    response = asyncio.run(registry.Names(None).respond(header_with_missing_question, tcp=False))
+    assert response[:2] == b"\x12\x34" and response[3] & 0xF == 1  # FORMERR
