@@ -22,15 +22,17 @@ from __future__ import annotations
 import enum
 import hashlib
 import ipaddress
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import NamedTuple
 
 from apimachinery import api
 from apimachinery.api import NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort
 from apimachinery.objects import AnyObject
-from apimachinery.selectors import LabelSelector, from_label_selector
+from apimachinery.selectors import from_label_selector
 from kubeproxy.family import IPV4, IPV6, IPFamily
+from kubeproxy.labelindex import LabelIndex
 from kubeproxy.rules import (
     AddressKey,
     AddressSet,
@@ -105,6 +107,14 @@ def _needs_address(obj: api.Pod) -> bool:
     return not spec.get("hostNetwork") and status.get("phase") not in ("Succeeded", "Failed")
 
 
+def inputs_of(obj: api.Pod) -> object:
+    """Return all facts of a pod that the rules depend on. An update that keeps them cannot change a rule."""
+    spec, status, metadata = obj.get("spec") or {}, obj.get("status") or {}, obj["metadata"]
+    addresses = (status.get("podIP"), status.get("podIPs"))
+    # The ports of a pod cannot change, so its UID stands for them.
+    return metadata.get("uid"), metadata.get("labels"), spec.get("nodeName"), _needs_address(obj), addresses
+
+
 def awaits_isolation(obj: api.Pod, policies: Iterable[NetworkPolicy], node: str) -> bool:
     """True for a pod of this node that a policy selects, and whose address is not reported yet."""
     is_here = (obj.get("spec") or {}).get("nodeName") == node
@@ -129,13 +139,15 @@ def role_of(pod: Pod, policies: Sequence[NetworkPolicy], namespaces: Mapping[str
     """
     if any(_selects(policy, pod.namespace, pod.labels) for policy in policies):
         return Role.ISOLATED
-    state = _Compilation([pod], namespaces, pod.node)
+    index = _PodIndex(
+        [pod], {pod.namespace: namespaces[pod.namespace]} if pod.namespace in namespaces else {}
+    )
     for policy in policies:
         spec = policy["spec"]
         peers = [peer for entry in spec.get("ingress") or () for peer in entry.get("from") or ()]
         peers += [peer for entry in spec.get("egress") or () for peer in entry.get("to") or ()]
         for peer in peers:
-            if not peer.get("ipBlock") and _selected(state, policy["metadata"]["namespace"], peer):
+            if not peer.get("ipBlock") and index.peers(policy["metadata"]["namespace"], peer):
                 return Role.PEER
     return Role.NONE
 
@@ -159,20 +171,53 @@ _INGRESS = _Direction("ingress", "Ingress", "from", TO_PODS)
 _EGRESS = _Direction("egress", "Egress", "to", FROM_PODS)
 
 
+class _PodIndex:
+    """Finds pods by namespace and labels, in time that grows with the result and not with the cluster."""
+
+    def __init__(self, pods: Sequence[Pod], namespaces: Mapping[str, Mapping[str, str]]) -> None:
+        grouped: dict[str, list[Pod]] = {}
+        for pod in pods:
+            grouped.setdefault(pod.namespace, []).append(pod)
+        self._all = LabelIndex(pods, attrgetter("labels"))
+        self._by_namespace = {
+            name: LabelIndex(group, attrgetter("labels")) for name, group in grouped.items()
+        }
+        self._namespaces = namespaces
+        self._namespace_index = LabelIndex(namespaces, namespaces.__getitem__)
+
+    def select(self, namespace: str, selector: api.LabelSelector | None) -> list[Pod]:
+        """Return the pods of one namespace that match the selector."""
+        index = self._by_namespace.get(namespace)
+        return index.select(selector or {}) if index else []
+
+    def peers(self, namespace: str, peer: NetworkPolicyPeer) -> list[Pod]:
+        """Return the pods that a peer of a policy in this namespace selects."""
+        spaces, selector = peer.get("namespaceSelector"), peer.get("podSelector")
+        if spaces is None:
+            return self.select(namespace, selector)
+        if not spaces:
+            return [pod for pod in self._all.select(selector or {}) if pod.namespace in self._namespaces]
+        return [pod for name in self._namespace_index.select(spaces) for pod in self.select(name, selector)]
+
+
 @dataclass(slots=True)
 class _Compilation:
     pods: list[Pod]
-    namespaces: Mapping[str, Mapping[str, str]]
-    node: str
+    index: _PodIndex
+    local_index: _PodIndex  # only the pods of this node
     family: IPFamily = IPV4
     chains: dict[str, Chain] = field(default_factory=dict)
     maps: dict[str, dict[Key, Verdict]] = field(default_factory=lambda: {FROM_PODS: {}, TO_PODS: {}})
     sets: dict[str, AddressSet] = field(default_factory=dict)
 
-    def named_set(self, members: Iterable[str], identity: object, *, ports: bool = False) -> str:
+    def named_set(
+        self, members: Callable[[], Iterable[str]], identity: object, *, ports: bool = False
+    ) -> str:
+        """Return the name of the set with this identity. `members` is called only for a new set."""
         digest = hashlib.sha256(repr(identity).encode()).hexdigest()[:16]
         name = f"{'ports' if ports else 'peers'}-{digest}"
-        self.sets[name] = AddressSet(frozenset(members), ports=ports)
+        if name not in self.sets:
+            self.sets[name] = AddressSet(frozenset(members()), ports=ports)
         return name
 
 
@@ -192,7 +237,9 @@ def compile_policies(
     IPVS sends packets on through the hook `output`. With `ipvs`, the rules apply there too.
     `pod_ranges` are those of the node. `is_awaited` says that a selected pod of it has no address yet.
     """
-    state = _Compilation(sorted(pods, key=lambda pod: pod[:3]), namespaces, node, family)
+    all_pods = list(pods)
+    local_pods = [pod for pod in all_pods if pod.node == node]
+    state = _Compilation(all_pods, _PodIndex(all_pods, namespaces), _PodIndex(local_pods, {}), family)
     ordered = sorted(policies, key=_name)
     for way in (_INGRESS, _EGRESS):
         _direction(state, [each for each in ordered if way.type in _types(each)], way)
@@ -245,17 +292,15 @@ def _types(policy: NetworkPolicy) -> list[str]:
 
 
 def _direction(state: _Compilation, policies: list[NetworkPolicy], way: _Direction) -> None:
-    selectors = [from_label_selector(each["spec"].get("podSelector") or {}) for each in policies]
+    selected: dict[tuple[str, str, str], tuple[Pod, list[int]]] = {}
+    for number, policy in enumerate(policies):
+        for pod in state.local_index.select(
+            policy["metadata"]["namespace"], policy["spec"].get("podSelector")
+        ):
+            selected.setdefault(pod[:3], (pod, []))[1].append(number)
     by_policies: dict[tuple[int, ...], list[Pod]] = {}
-    for pod in state.pods:
-        if pod.node == state.node:
-            selecting = tuple(
-                number
-                for number, (policy, selector) in enumerate(zip(policies, selectors, strict=True))
-                if policy["metadata"]["namespace"] == pod.namespace and selector.matches(pod.labels)
-            )
-            if selecting:
-                by_policies.setdefault(selecting, []).append(pod)
+    for _, (pod, selecting) in sorted(selected.items()):
+        by_policies.setdefault(tuple(selecting), []).append(pod)
     for numbers, isolated in by_policies.items():
         chosen = [policies[number] for number in numbers]
         names = [_name(each) for each in chosen]
@@ -274,8 +319,9 @@ def _rules(state: _Compilation, policy: NetworkPolicy, isolated: list[Pod], way:
     for entry in spec.get(way.name) or []:
         peers = entry.get(way.peers) or []
         ends = [_peer(state, policy["metadata"]["namespace"], peer, way) for peer in peers] or [()]
-        targets = isolated if way is _INGRESS else state.pods  # the peer's own match narrows them
-        ports = [_port(state, port, targets, (_name(policy), way.name)) for port in entry.get("ports") or []]
+        ports = [
+            _port(state, port, isolated if way is _INGRESS else None) for port in entry.get("ports") or []
+        ]
         rules += [Rule((*end, *port), Return(), _name(policy)) for end in ends for port in (ports or [()])]
     return rules
 
@@ -284,12 +330,14 @@ def _peer(state: _Compilation, namespace: str, peer: NetworkPolicyPeer, way: _Di
     if block := peer.get("ipBlock"):
         if not _of_family(state.family, [block["cidr"]]):
             # The other address family: an empty set, so that no packet matches.
-            return _in_set(state.named_set((), "nobody"), way)
+            return _in_set(state.named_set(tuple, "nobody"), way)
         excepted = _of_family(state.family, block.get("except") or ())
         kind = SourceIn if way is _INGRESS else DestinationIn
         return (kind((block["cidr"],)), *((kind(excepted, negate=True),) if excepted else ()))
-    members = {pod.ip for pod in _selected(state, namespace, peer)}
-    return _in_set(state.named_set(members, _identity(namespace, peer)), way)
+    identity = _identity(namespace, peer)
+    return _in_set(
+        state.named_set(lambda: (pod.ip for pod in state.index.peers(namespace, peer)), identity), way
+    )
 
 
 def _identity(namespace: str, peer: NetworkPolicyPeer) -> tuple[str, str, str]:
@@ -306,32 +354,23 @@ def _in_set(name: str, way: _Direction) -> tuple[Match, ...]:
     return (SourceInSet(name) if way is _INGRESS else DestinationInSet(name),)
 
 
-def _selected(state: _Compilation, namespace: str, peer: NetworkPolicyPeer) -> list[Pod]:
-    spaces = peer.get("namespaceSelector")
-    if spaces is None:
-        within = {namespace}
-    else:
-        selector = from_label_selector(spaces)
-        within = {name for name, labels in state.namespaces.items() if selector.matches(labels)}
-    wanted: LabelSelector = from_label_selector(peer.get("podSelector") or {})
-    return [pod for pod in state.pods if pod.namespace in within and wanted.matches(pod.labels)]
+def _port(state: _Compilation, port: NetworkPolicyPort, targets: list[Pod] | None) -> tuple[Match, ...]:
+    """Return the match for one port. A named port is looked up in `targets`, or else in all pods.
 
-
-def _port(
-    state: _Compilation, port: NetworkPolicyPort, targets: list[Pod], identity: tuple[str, str]
-) -> tuple[Match, ...]:
+    Egress rules use all pods, because the match of the peer narrows them.
+    """
     protocol = str(port.get("protocol") or "TCP").lower()
     number = port.get("port")
     if number is None:
         return (Protocol(protocol),)
     if isinstance(number, int):
         return (PortsIn(protocol, number, min(int(port.get("endPort") or number), _LAST_PORT)),)
-    members = {
-        f"{pod.ip} . {opened}"
-        for pod in targets
-        for name, spoken, opened in pod.ports
-        if (name, spoken) == (number, protocol)
-    }
-    among = tuple(sorted(pod.ip for pod in targets)) if identity[1] == "ingress" else ()
-    named = state.named_set(members, (*identity, number, protocol, among), ports=True)
+
+    def members() -> Iterator[str]:
+        for pod in state.pods if targets is None else targets:
+            opened = (each for name, spoken, each in pod.ports if (name, spoken) == (number, protocol))
+            yield from (f"{pod.ip} . {each}" for each in opened)
+
+    among = None if targets is None else sorted(pod.ip for pod in targets)
+    named = state.named_set(members, (number, protocol, among), ports=True)
     return (DestinationPortInSet(named, protocol),)

@@ -22,7 +22,7 @@ from kubeclient.resources import NAMESPACES, NETWORKPOLICIES, NODES, PODS
 from kubeclient.rest import ConnectionFailed, RestClient
 from kubeproxy import policy
 from kubeproxy.config import SYNC_PERIOD
-from kubeproxy.deletedpods import DeletedPods
+from kubeproxy.deletedpods import DeletedPods, has_stopped
 from kubeproxy.family import IPV4, IPV6, IPFamily
 from kubeproxy.linklocal import LinkLocalFilter
 from kubeproxy.metrics import policy_enforced
@@ -104,15 +104,25 @@ class PolicyAgent:
                 await self._enforce()
 
     async def _enforce(self) -> None:
-        informers: list[Informer[Any]] = [self._factory.informer(resource) for resource in _RESOURCES]
-        for informer in (*informers, self._nodes):
-            informer.add_handler(self._touch, lambda old, new: self._touch(new), self._touch)
         pods = self._factory.informer(PODS)
+        self._sync_on_change(pods, lambda pod: (policy.inputs_of(pod), has_stopped(pod)))
+        self._sync_on_change(self._factory.informer(NAMESPACES), o.labels)
+        self._sync_on_change(self._factory.informer(NETWORKPOLICIES), o.spec)
+        self._sync_on_change(self._nodes, o.spec)
         pods.add_handler(self._observe, lambda old, new: self._observe(new), self._observe)
         async with asyncio.TaskGroup() as group:
             group.create_task(self._factory.run(), name="policy-informers")
             group.create_task(self._node_factory.run(), name="policy-node")
             await self._reconciler.run(self._factory)
+
+    def _sync_on_change(self, informer: Informer[Any], inputs: Callable[[Any], object]) -> None:
+        """Request a sync when an object is added or deleted, or when an update changes its `inputs`."""
+
+        def on_update(old: AnyObject, new: AnyObject) -> None:
+            if inputs(old) != inputs(new):
+                self._reconciler.touch()
+
+        informer.add_handler(self._touch, on_update, self._touch)
 
     def _touch(self, _: AnyObject) -> None:
         self._reconciler.touch()

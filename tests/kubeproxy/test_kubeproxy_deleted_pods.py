@@ -16,6 +16,7 @@ from kubeproxy.family import FAMILIES, IPV4, IPFamily, of_table
 from kubeproxy.linklocal import LinkLocalFilter
 from kubeproxy.policy import FROM_PODS, compile_policies
 from kubeproxy.policy_agent import PolicyAgent
+from kubeproxy.reconcile import Reconciler
 from kubeproxy.trace import Packet, Tracer
 from tests.kubeclient.fakeapi import running
 from tests.kubeclient.loops import eventually, on_loop
@@ -129,3 +130,16 @@ def test_the_oldest_verdicts_go_first(monkeypatch: pytest.MonkeyPatch) -> None:
     deleted = deletedpods.DeletedPods([(FROM_PODS, WEB), (FROM_PODS, SECOND)])
     deleted.added_to(compile_policies([], [], {}, NODE), {})
     assert deleted.addresses == {SECOND}
+
+
+def test_only_an_update_that_can_change_a_rule_starts_a_sync(monkeypatch: pytest.MonkeyPatch) -> None:
+    @on_loop
+    async def _() -> None:
+        async with isolated_web(IPV4) as (api, passes):
+            requests, touch = [], Reconciler.touch
+            monkeypatch.setattr(Reconciler, "touch", lambda self: (requests.append(self), touch(self)))
+            for state in ("waiting", "running", "waiting"):
+                api.put(PODS, pod("web", WEB, state=state))
+            api.put(PODS, pod("web", WEB, app="other"))
+            await eventually(lambda: passes(WEB, OUTSIDE))
+            assert len(requests) == 1

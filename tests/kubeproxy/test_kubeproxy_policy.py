@@ -355,3 +355,39 @@ def test_the_rules_have_no_ipv6_and_no_empty_list() -> None:
     blocks = [{"cidr": "fd00::/8"}, {"cidr": "192.0.2.0/24", "except": ["fd00::/8"]}]
     rules = compiled(policy("web", ingress=[{"from": [{"ipBlock": each} for each in blocks]}]))
     assert passes(rules, OUTSIDE, WEB) and not re.search(r"fd00::|networks=\(\)|from-ipvs", repr(rules))
+
+
+class CountedLabels(dict):
+    """Labels that count how often any selector reads them."""
+
+    reads = 0
+
+    def get(self, *arguments):
+        CountedLabels.reads += 1
+        return super().get(*arguments)
+
+    def __contains__(self, key) -> bool:
+        CountedLabels.reads += 1
+        return super().__contains__(key)
+
+
+@pytest.mark.parametrize("namespaces", ["one", "many"])
+def test_ten_times_the_policies_and_pods_take_ten_times_the_label_comparisons(namespaces: str) -> None:
+    def comparisons(count: int) -> int:
+        spaces = [f"n{number // 5 if namespaces == 'many' else 0}" for number in range(count)]
+        pods = [
+            Pod(space, f"p{n}", f"10.200.{n // 200}.{n % 200 + 2}", CountedLabels(app=f"a{n}"), HERE)
+            for n, space in enumerate(spaces)
+        ]
+        policies = []
+        for number, space in enumerate(spaces):
+            by_name = {"namespaceSelector": {"matchLabels": {"name": space}}, **app(f"a{number}")}
+            peers = [app(f"a{number + 1}"), {"namespaceSelector": {}, **app(f"a{number + 2}")}, by_name]
+            policies.append(
+                policy(f"a{number}", name=f"x{number}", namespace=space, ingress=[{"from": peers}])
+            )
+        CountedLabels.reads = 0
+        compile_policies(policies, pods, {space: CountedLabels(name=space) for space in spaces}, HERE)
+        return CountedLabels.reads
+
+    assert 0 < comparisons(300) <= 11 * comparisons(30)
