@@ -14,6 +14,7 @@ from apimachinery.scheme import Kind, Scheme
 from apiserver.aggregation import local
 from apiserver.aggregation.documents import Documents, aggregated_resources
 from apiserver.extensions.serving import CustomKind
+from apiserver.request.message import encode
 from componentbase import features
 
 AGGREGATED_GROUP = "apidiscovery.k8s.io"
@@ -89,6 +90,7 @@ class Discovery:
         self._extras = tuple(extras)
         self._server_address = server_address
         self.elsewhere: Elsewhere = Nowhere()
+        self._encoded: dict[tuple[bool, bool], tuple[object, tuple[bytes, str]]] = {}
 
     def below(self, root: str, names: list[str]) -> Object | None:
         """The document at `/api` or `/apis`, followed by these names. None if there is none."""
@@ -149,6 +151,17 @@ class Discovery:
             "items": items,
         }
 
+    def encoded_aggregated(self, *, core: bool, pretty: bool) -> tuple[bytes, str]:
+        """Return the encoded APIGroupDiscoveryList and its ETag. They are cached until an API changes."""
+        there = self.elsewhere.versions()
+        freshness = [self.elsewhere.is_fresh(item) for item in there]
+        sources = ([*self._scheme], [*self._groups().items()], dict(there), freshness)
+        cached = self._encoded.get((core, pretty))
+        if cached is None or cached[0] != sources:
+            body = encode(self.aggregated(core=core), pretty=pretty)
+            cached = self._encoded[core, pretty] = (sources, (body, etag_of(body)))
+        return cached[1]
+
     def _aggregated_version(self, group: str, version: str) -> Object:
         """Describe one version. If its server is another one and does not respond, its last known
         resources are shown as stale.
@@ -178,6 +191,11 @@ class Discovery:
 
     def _of(self, group: str, version: str) -> list[Extra]:
         return [extra for extra in self._extras if (extra.group, extra.version) == (group, version)]
+
+
+def etag_of(document: bytes) -> str:
+    """Return the ETag of a discovery or OpenAPI document."""
+    return hashlib.sha512(document).hexdigest()[:64].upper()
 
 
 def _group(name: str, versions: list[str]) -> Object:

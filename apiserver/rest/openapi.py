@@ -10,7 +10,6 @@ CRD renews only its own parts, and other requests go on meanwhile.
 from __future__ import annotations
 
 import asyncio
-import hashlib
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from functools import cached_property, partial
 from typing import Any, Generic, TypeVar
@@ -23,7 +22,7 @@ from apimachinery.scheme import Kind, Scheme
 from apiserver.aggregation.documents import openapi_path
 from apiserver.extensions.serving import LIST_META, OBJECT_META, CustomKind, openapi_schemas
 from apiserver.rest import operations, swagger
-from apiserver.rest.discovery import Elsewhere, Extra, Nowhere
+from apiserver.rest.discovery import Elsewhere, Extra, Nowhere, etag_of
 from componentbase import features
 from componentbase.version import GIT_VERSION
 
@@ -62,7 +61,7 @@ class _Part:
         """The paths are in the format of v2, and the schemas in either."""
         self.paths = {path: swagger.linked(item) for path, item in paths.items()}
         self.definitions = {name: swagger.linked(swagger.to_v2(each)) for name, each in schemas.items()}
-        self.digest = _digest(b"".join((*self.paths.values(), *self.definitions.values())))
+        self.digest = etag_of(b"".join((*self.paths.values(), *self.definitions.values())))
 
     @cached_property
     def protobuf(self) -> tuple[dict[str, bytes], dict[str, bytes]]:
@@ -148,7 +147,7 @@ class OpenApi:
             schemas.update(_custom(kind))
         document = {"openapi": "3.0.0", "info": INFO, "paths": dict(sorted(paths.items()))}
         body = orjson.dumps({**document, "components": {"schemas": schemas}})
-        return body, _digest(body)
+        return body, etag_of(body)
 
     def _parts(self, kinds: Sequence[Kind], others: Sequence[Mapping[str, Object]]) -> list[_Part]:
         """The parts of the v2 document. Later ones take precedence."""
@@ -200,7 +199,7 @@ def _joined(parts: Sequence[_Part], *, protobuf: bool) -> Document:
         found = part.protobuf if protobuf else (part.paths, part.definitions)
         paths.update(found[0])
         definitions.update(found[1])
-    digest = _digest("".join(sorted(part.digest for part in parts)).encode())
+    digest = etag_of("".join(sorted(part.digest for part in parts)).encode())
     if protobuf:
         return swagger.encode(INFO, _in_order(paths).values(), _in_order(definitions).values()), digest
     members: dict[str, Any] = {
@@ -221,7 +220,3 @@ def _builtin_schemas(names: Iterable[str]) -> Object:
             for field in definition.get("properties", {}).values():
                 (field.get("items") or field.get("additionalProperties") or field).pop("enum", None)
     return schemas
-
-
-def _digest(data: bytes) -> str:
-    return hashlib.sha512(data).hexdigest()[:64].upper()

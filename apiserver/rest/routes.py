@@ -97,22 +97,22 @@ def _add_discovery(app: FastAPI, found: discovery.Discovery) -> None:
     @app.api_route("/api/{version:path}", methods=METHODS)
     @app.api_route("/apis/{group:path}", methods=METHODS)
     async def documents(http: HttpRequest) -> HttpResponse:
-        response = _discovered(found, http.scope[STATE])
-        if http.method != "GET" and response.status_code == 200:
+        response = _discovered(found, http)
+        if http.method != "GET" and response.status_code in (200, 304):
             raise not_allowed()
         return response
 
 
-def _discovered(found: discovery.Discovery, request: Request) -> HttpResponse:
+def _discovered(found: discovery.Discovery, http: HttpRequest) -> HttpResponse:
     """The document of discovery at the request's path. Raises 404 and 406."""
+    request: Request = http.scope[STATE]
     accepted = request.headers.get("accept", "")
     pretty = request.wants_pretty
     root, *names = (part for part in request.info.path.split("/") if part)
     if not names and discovery.wants_aggregated(accepted):
-        body = encode(found.aggregated(core=root == "api"), pretty=pretty)
         group, version = discovery.AGGREGATED_GROUP, discovery.AGGREGATED_VERSION
         media = f"{JSON};g={group};v={version};as=APIGroupDiscoveryList"
-        return HttpResponse(body, 200, BY_ACCEPT, media)
+        return _cached(http, *found.encoded_aggregated(core=root == "api", pretty=pretty), media)
     document = found.below(root, names)
     if document is None:
         if root == "api" or names[0] in OWN_GROUPS:
