@@ -170,7 +170,6 @@ def _apiserver(topology: Topology, host: Host) -> Unit:
         "proxy-client-key-file": f"{PKI}/front-proxy-client-key.pem",
         "requestheader-allowed-names": "front-proxy-client",
         "requestheader-client-ca-file": f"{PKI}/front-proxy-ca.pem",
-        "service-account-extend-token-expiration": "false",
         "service-account-issuer": f"https://kubernetes.default.svc.{topology.network.cluster_domain}",
         "service-account-key-file": f"{PKI}/service-account.pem",
         "service-account-signing-key-file": f"{PKI}/service-account-key.pem",

@@ -88,7 +88,6 @@ FLAGS = (
     Flag("1.2.26", "apiserver", "etcd-cafile", given),
     Flag("1.2.27", "apiserver", "encryption-provider-config", given),
     Flag("1.2.29", "apiserver", "tls-cipher-suites", strong),
-    Flag("1.2.30", "apiserver", "service-account-extend-token-expiration", equals("false")),
     Flag("1.3.2", "controllers", "profiling", equals("false")),
     Flag("1.3.3", "controllers", "use-service-account-credentials", equals("true")),
     Flag("1.3.4", "controllers", "service-account-private-key-file", given),
