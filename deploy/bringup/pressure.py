@@ -84,5 +84,4 @@ def _is_throttled(stat: Path, sleep: Callable[[float], None]) -> bool:
 
 def found(cgroup: str, *, is_troubled: bool = True) -> list[CheckResult]:
     """All causes for this cgroup's cluster. A busy machine counts only if the cluster `is_troubled`."""
-    mounted = cgroups.parse_mounts((PROC / "self/mounts").read_text())
-    return [*of_cgroup(mounted, cgroup), *(of_machine() if is_troubled else ())]
+    return [*of_cgroup(cgroups.mounted(), cgroup), *(of_machine() if is_troubled else ())]

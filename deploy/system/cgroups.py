@@ -14,9 +14,9 @@ from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 
-from componentbase import linux
+from componentbase import cgroupversion, linux
 
-ROOT = Path("/sys/fs/cgroup")
+ROOT = cgroupversion.MOUNT
 # The group of the daemons. Version 2 allows processes in leaves only; the pods' groups are its siblings.
 DAEMONS = "system"
 LIMITS = ("cpu", "memory", "pids")  # the controllers that the limits of pods need
@@ -28,7 +28,7 @@ SHARES_OF_A_PROCESS = 1024
 
 @dataclass(frozen=True)
 class Hierarchies:
-    """The cgroup mounts of this machine. `version` is 2 only if the unified hierarchy has the controllers.
+    """The cgroup mounts of this machine that a cluster uses.
 
     `roots` have controllers. `others` have none (named hierarchies of version 1, version 2 beside version 1),
     but container runtimes make their groups there too.
@@ -47,24 +47,26 @@ class Hierarchies:
 def parse_mounts(mounts: str) -> Hierarchies:
     """Find the hierarchies in the text of /proc/self/mounts.
 
-    A version 2 mount beside version 1 controllers (the "hybrid" layout) has no controllers.
+    On version 1, a version 2 mount (the "hybrid" layout) has no controllers. On version 2, the hierarchies of
+    version 1 are left out, as runtimes do. They belong to other programs: a VPN client routes processes by
+    their `net_cls` group, so a host must stay in the group in which it was started.
     """
+    if cgroupversion.detect(mounts) == 2:
+        return Hierarchies(2, (ROOT,))
     legacy: list[Path] = []
     named: list[Path] = []
     unified: list[Path] = []
-    for line in mounts.splitlines():
-        _, target, kind, options = line.split()[:4]
+    for line in filter(None, mounts.split("\n")):
+        _, target, kind, options = line.split(" ")[:4]
         if kind == "cgroup":
             (named if "name=" in options else legacy).append(Path(target))
         elif kind == "cgroup2":
             unified.append(Path(target))
-    if legacy:
-        return Hierarchies(1, tuple(legacy), (*named, *unified))
-    return Hierarchies(2, tuple(unified[:1]), tuple(named))
+    return Hierarchies(1, tuple(legacy), (*named, *unified))
 
 
 def mounted() -> Hierarchies:
-    return parse_mounts(Path("/proc/self/mounts").read_text())
+    return parse_mounts(cgroupversion.read_mounts())
 
 
 def find() -> Hierarchies:

@@ -11,16 +11,18 @@ for the mounted version. Functions that access the file system block.
 from __future__ import annotations
 
 import contextlib
+import functools
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from apimachinery.qos import BURSTABLE, qos_class
+from componentbase import cgroupversion
 from kubelet.pods import resources
 
 TIERS = ("", "burstable", "besteffort")
-MOUNT = Path("/sys/fs/cgroup")
+MOUNT = cgroupversion.MOUNT
 UNLIMITED = -1
 
 
@@ -98,9 +100,10 @@ def _or_max(figure: int) -> str:
     return "max" if figure == UNLIMITED else str(figure)
 
 
+@functools.lru_cache(maxsize=2)
 def version(mount: Path = MOUNT) -> int:
-    """The cgroup version: 2 if the unified hierarchy has controllers, otherwise 1."""
-    return 2 if (mount / "cgroup.controllers").exists() else 1
+    """Return the node's cgroup version. It is detected once, as in runc, because a node has many mounts."""
+    return cgroupversion.detect(cgroupversion.read_mounts(), mount)
 
 
 def swap_version() -> int:

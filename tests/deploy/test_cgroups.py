@@ -11,6 +11,7 @@ import pytest
 
 from deploy.hosts import sysfs
 from deploy.system.cgroups import Hierarchies, find, kill, parse_mounts, processes, remove, update_weights
+from kubelet.linux import cgroups as kubelet_cgroups
 from tests.support.needs import require
 
 V1 = """\
@@ -21,6 +22,8 @@ cgroup /sys/fs/cgroup/systemd cgroup rw,relatime,xattr,name=systemd 0 0
 """
 UNIFIED = "cgroup2 /sys/fs/cgroup/unified cgroup2 rw,relatime 0 0\n"
 V2 = "cgroup2 /sys/fs/cgroup cgroup2 rw,nosuid,nodev,noexec,relatime 0 0\n"
+NET_CLS = "net_cls /sys/fs/cgroup/net_cls cgroup rw,relatime,net_cls 0 0\n"
+TOP = Path("/sys/fs/cgroup")
 CONTROLLERS = (Path("/sys/fs/cgroup/cpu,cpuacct"), Path("/sys/fs/cgroup/memory"))
 NAMED, HYBRID = Path("/sys/fs/cgroup/systemd"), Path("/sys/fs/cgroup/unified")
 
@@ -30,13 +33,35 @@ NAMED, HYBRID = Path("/sys/fs/cgroup/systemd"), Path("/sys/fs/cgroup/unified")
     [
         (V1, Hierarchies(1, CONTROLLERS, (NAMED,))),
         (V1 + UNIFIED, Hierarchies(1, CONTROLLERS, (NAMED, HYBRID))),
-        (V2, Hierarchies(2, (Path("/sys/fs/cgroup"),))),
-        ("proc /proc proc rw 0 0\n", Hierarchies(2, ())),
+        (V2, Hierarchies(2, (TOP,))),
+        (V2 + NET_CLS, Hierarchies(2, (TOP,))),
+        (NET_CLS.replace("/sys/fs/cgroup", "/opt/vpn") + V2, Hierarchies(2, (TOP,))),
+        ("none /run/cilium/cgroupv2 cgroup2 rw 0 0\n" + V2, Hierarchies(2, (TOP,))),
+        ("tmpfs /sys/fs/cgroup tmpfs rw 0 0\n" + V2, Hierarchies(2, (TOP,))),
+        (V2 + "/dev/sdb /media/a\rb\x85c vfat rw 0 0\n", Hierarchies(2, (TOP,))),
+        (V1 + "/dev/sdb /media/a\rb\x85c vfat rw 0 0\n", Hierarchies(1, CONTROLLERS, (NAMED,))),
+        ("proc /proc proc rw 0 0\n", Hierarchies(1, ())),
     ],
-    ids=["version 1", "hybrid", "version 2", "none"],
+    ids=[
+        "version 1",
+        "hybrid",
+        "version 2",
+        "net_cls of a VPN",
+        "net_cls elsewhere",
+        "version 2 twice",
+        "version 2 over a tmpfs",
+        "odd name on version 2",
+        "odd name on version 1",
+        "none",
+    ],
 )
 def test_layouts(mounts: str, found: Hierarchies) -> None:
     assert parse_mounts(mounts) == found
+
+
+def test_the_kubelet_and_the_hosts_find_the_version_that_runc_finds() -> None:
+    kind = subprocess.run(["stat", "-f", "-c", "%T", TOP], capture_output=True, text=True, check=True).stdout
+    assert find().version == kubelet_cgroups.version() == (2 if kind == "cgroup2fs\n" else 1)
 
 
 def test_a_host_mounts_each_hierarchy_by_its_controllers_or_its_name() -> None:

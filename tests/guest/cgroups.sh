@@ -1,5 +1,5 @@
 #!/bin/bash
-# The part `cgroups` of checks.sh: with cgroup v2, limits hold, and a node is the root of its own cgroups.
+# The parts `cgroups` and `net_cls` of checks.sh: with cgroup v2, limits hold, and a node is the root of its own cgroups.
 
 # For a plain `sh`, busybox would run its own shell and tools.
 on_node() { kubectl exec privileged -- chroot /host /bin/sh -ec "$1"; }
@@ -20,7 +20,7 @@ limits_hold() {
     pod limited worker-0 "restartPolicy: Never" "resources: {limits: {cpu: 200m, memory: 32Mi}}"
     check "a pod with limits runs" ready limited || return
     check "it sees its limits" says "^0::/ 20000 100000 $((32 << 20))$" \
-        inside limited 'echo $(cat /proc/self/cgroup /sys/fs/cgroup/cpu.max /sys/fs/cgroup/memory.max)'
+        inside limited 'echo $(grep ^0: /proc/self/cgroup; cat /sys/fs/cgroup/cpu.max /sys/fs/cgroup/memory.max)'
     check "its CPU is throttled" says "nr_throttled [1-9][0-9]" \
         inside limited "timeout 2 sh -c 'while :; do :; done' || cat /sys/fs/cgroup/cpu.stat"
     inside limited "dd if=/dev/zero of=/dev/null bs=64M count=1" &> /dev/null
@@ -65,4 +65,21 @@ cgroups() {
     check "up with one worker" sudo $small up --controllers 1 --workers 1 && cgroups_of_a_node
     check "clean" sudo $small clean
     check "the machine is as it was" diff <(echo "$before") <(machine; cgroup_options)
+}
+
+# Some VPN clients, such as Mullvad's, mount this one controller of version 1 on a machine with version 2.
+# This part runs last, because the kernel may keep the hierarchy after it is unmounted.
+net_cls() {
+    local -x KUBECONFIG=$PWD/.state/small/pki/admin.kubeconfig
+    local vpn=/sys/fs/cgroup/net_cls before
+    check "net_cls is mounted" sudo mount --mkdir -t cgroup -o net_cls net_cls $vpn || return
+    before=$(machine; cgroup_options)
+    check "doctor finds version 2" says "ok +cgroups +version 2, with cpu, memory, pids" sudo $small doctor
+    if check "up with one worker" sudo $small up --controllers 1 --workers 1; then
+        check "the cluster has no group in net_cls" nothing find $vpn -mindepth 1 -type d
+        limits_hold
+    fi
+    check "clean" sudo $small clean
+    check "the machine is as it was" diff <(echo "$before") <(machine; cgroup_options)
+    sudo umount $vpn && sudo rmdir $vpn
 }

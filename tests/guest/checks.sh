@@ -156,7 +156,7 @@ arm64() {
 . "$(dirname "$0")/nodes.sh"
 . "$(dirname "$0")/cgroups.sh"
 
-[ $# != 0 ] || set -- packages rootless readme cgroups bare_pod bare nodes container
+[ $# != 0 ] || set -- packages rootless readme cgroups bare_pod bare nodes container net_cls
 for part; do "$part"; done
 echo "$passed passed, $failed failed"
 [ $failed = 0 ]

@@ -13,6 +13,7 @@ import pytest
 from componentbase import virtualtime
 from kubelet import agent
 from kubelet.base.blocking import BlockingCalls
+from kubelet.linux import cgroups
 from kubelet.volumes import host
 from kubelet.volumes.intree import local
 from tests.kubelet.world import World
@@ -43,6 +44,16 @@ def no_binds_on_the_machine(monkeypatch: pytest.MonkeyPatch) -> None:
         real_bind(source, path)
 
     monkeypatch.setattr(local, "bind", bind)
+
+
+@pytest.fixture
+def cgroups_in_folders(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let a plain folder count as a mount of cgroup version 2 once it has the file `cgroup.controllers`."""
+
+    def version(mount: Path = cgroups.MOUNT) -> int:
+        return 2 if (mount / "cgroup.controllers").exists() else 1
+
+    monkeypatch.setattr(cgroups, "version", version)
 
 
 @pytest.fixture

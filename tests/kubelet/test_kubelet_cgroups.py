@@ -55,6 +55,7 @@ def test_the_same_limits_in_both_versions() -> None:
 
 
 @pytest.mark.parametrize("version", [1, 2])
+@pytest.mark.usefixtures("cgroups_in_folders")
 def test_groups_are_made_and_written(tmp_path: Path, version: int) -> None:
     hierarchy = tmp_path / "cpu" if version == 1 else tmp_path
     pod_group = hierarchy / "lab/kubepods/podx"

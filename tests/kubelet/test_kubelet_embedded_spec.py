@@ -141,6 +141,7 @@ def test_limits_of_a_missing_controller_are_left_out() -> None:
     }
 
 
+@pytest.mark.usefixtures("cgroups_in_folders")
 def test_runc_can_use_only_complete_cgroups(tmp_path: Path) -> None:
     assert isolation.writable_cgroups(tmp_path / "absent")[0] == 0
     (tmp_path / "cpu").mkdir()

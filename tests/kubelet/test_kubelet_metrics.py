@@ -61,6 +61,7 @@ def value(text: str | bytes, name: str, **labels: str) -> float:
 
 
 @pytest.mark.parametrize("version", FILES)
+@pytest.mark.usefixtures("cgroups_in_folders")
 def test_both_cgroup_versions_give_the_same_account(tmp_path: Path, version: int) -> None:
     for name, text in FILES[version].items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
@@ -86,6 +87,7 @@ def test_both_cgroup_versions_give_the_same_account(tmp_path: Path, version: int
     ],
     ids=["v2-namespace", "v2-machine", "v1-namespace", "v1-machine"],
 )
+@pytest.mark.usefixtures("cgroups_in_folders")
 def test_a_node_is_the_root_of_its_cgroup_namespace(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, files: str, used: int
 ) -> None:
@@ -227,6 +229,7 @@ def test_swap_is_reported_where_the_kernel_counts_it(
     play(scenario)
 
 
+@pytest.mark.usefixtures("cgroups_in_folders")
 def test_one_figure_can_be_read_alone(tmp_path: Path) -> None:
     for name in ("cgroup.controllers", "memory.swap.current", "memory.current", "cpu.max"):
         (tmp_path / name).write_text("4096")

@@ -25,6 +25,7 @@ def test_a_file_of_the_kernel_is_parsed() -> None:
     assert parse(SOME) == {"some": WAITED, "full": NOTHING}  # the CPU on kernels before 5.13
 
 
+@pytest.mark.usefixtures("cgroups_in_folders")
 def test_only_cgroup_version_2_has_it(tmp_path: Path) -> None:
     group = tmp_path / "kubepods" / "podu"
     group.mkdir(parents=True)

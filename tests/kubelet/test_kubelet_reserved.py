@@ -52,6 +52,7 @@ def written(mount: Path) -> dict[str, str]:
         (configured(kubeReservedCgroup="/daemons", kubeReserved=SHARE), 2, {}),
     ],
 )
+@pytest.mark.usefixtures("cgroups_in_folders")
 def test_only_the_enforced_resources_are_limited(
     tmp_path: Path, config: KubeletConfig, version: int, files: dict[str, str]
 ) -> None:
@@ -60,6 +61,7 @@ def test_only_the_enforced_resources_are_limited(
     assert written(tmp_path) == files
 
 
+@pytest.mark.usefixtures("cgroups_in_folders")
 def test_a_missing_cgroup_is_named_and_not_made(tmp_path: Path) -> None:
     make_cgroup(tmp_path, 2, "other")
     with pytest.raises(OSError, match="daemons does not exist"):
@@ -67,6 +69,7 @@ def test_a_missing_cgroup_is_named_and_not_made(tmp_path: Path) -> None:
     assert not (tmp_path / "daemons").exists()
 
 
+@pytest.mark.usefixtures("cgroups_in_folders")
 def test_systemd_sets_the_limits_of_a_slice(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     calls: list[str] = []
 
@@ -81,6 +84,7 @@ def test_systemd_sets_the_limits_of_a_slice(tmp_path: Path, monkeypatch: pytest.
     assert (calls, written(tmp_path)) == ([f"SetUnitProperties sba(sv) kube.slice true {properties}"], {})
 
 
+@pytest.mark.usefixtures("cgroups_in_folders")
 def test_without_systemd_the_limits_of_a_slice_go_into_its_files(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
