@@ -88,15 +88,14 @@ class ZoneFile:
 class Forward:
     """`to` has addresses, and paths of files like resolv.conf. An empty `protocol` is that of the client.
 
-    With the `policy` "sticky", the server that responded last is tried first. The others are those of
-    CoreDNS.
+    The `policy` is one of CoreDNS: "sequential", "random" or "round_robin".
     """
 
     zone: str = "."
     to: tuple[str, ...] = ()
     excepted: Zones = ()
     protocol: str = ""
-    policy: str = "sticky"
+    policy: str = "sequential"
     max_concurrent: int = 0
     max_fails: int = 2
     health_check: float = 0.5

@@ -73,10 +73,12 @@ def upstreams_of(sources: Iterable[str]) -> list[Upstream]:
     return upstreams
 
 
-class _Exchange(asyncio.DatagramProtocol):
-    def __init__(self, question: bytes, identity: bytes, response: asyncio.Future[bytes]) -> None:
-        self._question = question
-        self._identity = identity
+class Exchange(asyncio.DatagramProtocol):
+    """Completes `response` with the datagram that responds to `message`, or with NoUpstream."""
+
+    def __init__(self, message: bytes, response: asyncio.Future[bytes]) -> None:
+        self._question = _question(message)
+        self._identity = message[:2]
         self._response = response
 
     def datagram_received(self, data: bytes, addr: object) -> None:
@@ -125,8 +127,6 @@ class Forwarder:
                     reason = str(error)
                     self._suspect(upstream)
                     continue
-                if self.options.policy == "sticky":
-                    self._upstreams.sort(key=upstream.__ne__)
                 seconds = time.monotonic() - started
                 metrics.count_forwarded(metrics.address_label(*upstream), wire.rcode_of(response), seconds)
                 return query[:2] + response[2:]
@@ -158,21 +158,18 @@ class Forwarder:
         return response
 
     async def _exchange(self, upstream: Upstream, query: bytes, tcp: bool) -> bytes:
-        identity = secrets.token_bytes(2)
-        message = identity + query[2:]
+        message = secrets.token_bytes(2) + query[2:]
         if tcp:
-            return await _over_tcp(upstream, message)
+            return await over_tcp(upstream, message)
         loop = asyncio.get_running_loop()
         future: asyncio.Future[bytes] = loop.create_future()
-        transport = await udp.open_transport(
-            _Exchange(_question(query), identity, future), remote_addr=upstream
-        )
+        transport = await udp.open_transport(Exchange(message, future), remote_addr=upstream)
         try:
             transport.sendto(message)
             response = await future
         finally:
             transport.close()
-        return await _over_tcp(upstream, message) if response[2] & 0x02 else response
+        return await over_tcp(upstream, message) if response[2] & 0x02 else response
 
     # -- health ----------------------------------------------------------------------------------------------
 
@@ -237,7 +234,8 @@ class Forwarder:
         return True
 
 
-async def _over_tcp(upstream: Upstream, message: bytes) -> bytes:
+async def over_tcp(upstream: Upstream, message: bytes) -> bytes:
+    """Send a query over a new connection, and return the response. The caller sets the timeout."""
     reader, writer = await asyncio.open_connection(*upstream)
     try:
         writer.write(len(message).to_bytes(2, "big") + message)

@@ -16,10 +16,11 @@ from typing import Protocol, cast
 from dnslib import QTYPE, DNSError, DNSRecord
 
 from clusterdns import wire
-from clusterdns.forward import Forwarder, NoUpstream, from_resolv_conf
+from clusterdns.forward import MAX_IN_FLIGHT, NoUpstream
 from clusterdns.records import Record, Result, Status
 from componentbase import udp
 from componentbase.tasks import Background
+from deploy.gateway import nameservers
 
 log = logging.getLogger(__name__)
 
@@ -54,18 +55,21 @@ class Resolver:
         self._name = name
         self._address = address
         self._read: tuple[int, int, int] | None = None
-        self._forwarder = Forwarder([])
+        self._servers = nameservers.NameServers(nameservers.parse(""))
+        self._slots = asyncio.Semaphore(MAX_IN_FLIGHT)
 
-    def forwarder(self) -> Forwarder:
-        """The current forwarder. The file is read again when it has changed."""
+    def _current_servers(self) -> nameservers.NameServers:
+        """Return the machine's name servers. The file is read again when it has changed."""
         try:
             about = self._path.stat()
             seen = (about.st_ino, about.st_mtime_ns, about.st_size)
-        except OSError:
-            seen = None
-        if seen != self._read or seen is None:
-            self._read, self._forwarder = seen, Forwarder(from_resolv_conf(self._path))
-        return self._forwarder
+            if seen != self._read:
+                text = self._path.read_text(encoding="utf-8", errors="replace")
+                self._read, self._servers = seen, nameservers.NameServers(nameservers.parse(text))
+        except OSError as error:
+            log.warning("using the default name server: %s", error)
+            self._read, self._servers = None, nameservers.NameServers(nameservers.parse(""))
+        return self._servers
 
     async def respond(self, data: bytes, *, tcp: bool) -> bytes | None:
         """The response to a query, or None if the query gets no response."""
@@ -76,7 +80,10 @@ class Resolver:
         if query.name.rstrip(".").lower() == self._name:
             return wire.pack(wire.respond(query, self._own(query)), None if tcp else query.udp_size)
         try:
-            found = await self.forwarder().exchange(data, tcp=tcp)
+            if self._slots.locked():
+                raise NoUpstream("too many concurrent queries")
+            async with self._slots:
+                found = await self._current_servers().exchange(data, tcp=tcp)
         except NoUpstream as error:
             log.info("not resolved: %s", error, extra={"query": query.name})
             return wire.pack(wire.failure(query, "SERVFAIL"))

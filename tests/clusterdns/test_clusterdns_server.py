@@ -289,7 +289,7 @@ def test_a_dead_upstream_is_passed_over(monkeypatch: pytest.MonkeyPatch) -> None
                 serving(upstreams=[mute.getsockname(), server]) as (port, forwarder),
             ):
                 assert addresses(await udp(port, question("example.org"))) == ["192.0.2.1"]
-                assert forwarder._upstreams[0] == server
+                assert forwarder._upstreams[1] == server, "one lost packet must not change the order"
             async with serving(upstreams=[mute.getsockname()]) as (port, _):
                 assert rcode(await udp(port, question("example.org"))) == "SERVFAIL"
 
