@@ -49,7 +49,8 @@ def objection(names: Sequence[str], archives: Path) -> str:
         added, replaced = changes(debs.run([*debs.APT, "--simulate", *INSTALL, *names]).decode())
         if replaced:
             return f"that would replace or remove {', '.join(replaced)}"
-        debs.run([*debs.APT, "-o", f"Dir::Cache::archives={archives}", "--download-only", *INSTALL, *names])
+        download = ["-o", f"Dir::Cache::archives={archives}", "--download-only"]
+        debs.run_download([*debs.APT, *download, *INSTALL, *names])
         files = debs.files_in(archives)
         others = [name for name in added if name not in names]
         if unseen := [name for name in others if name not in files]:  # apt copies none of a `file:` source

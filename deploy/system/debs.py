@@ -28,10 +28,11 @@ SHARED = Path(sys.prefix) / "share/hardway/debs"
 STATUS = Path("/var/lib/dpkg/status")
 NAME = re.compile(r"[a-z0-9][a-z0-9+.-]+")  # Debian Policy 5.6.1
 LIBRARY = re.compile(r"lib.+|.+-libs")
-TIMEOUT = 120.0
+TIMEOUT = 120.0  # of a command that downloads nothing
+SILENCE_SECONDS = 30  # a download fails only if no data arrives for this long
 APT = (
     *("apt-get", "--quiet", "--yes", "-o", "Debug::NoLocking=true", "-o", "Dir::Cache::pkgcache="),
-    *("-o", "Acquire::Retries=0", "-o", "Acquire::http::Timeout=10"),
+    *("-o", "Acquire::Retries=0", "-o", f"Acquire::http::Timeout={SILENCE_SECONDS}"),
 )
 _cache_options: ContextVar[tuple[str, ...]] = ContextVar("cache_options", default=())
 
@@ -115,8 +116,8 @@ def cached_lists() -> Iterator[None]:
             _cache_options.reset(token)
 
 
-def run(command: Sequence[str | Path], given: bytes = b"", timeout: float = TIMEOUT) -> bytes:
-    """The output of a command. Raises DebError with its first error."""
+def run(command: Sequence[str | Path], given: bytes = b"", timeout: float | None = TIMEOUT) -> bytes:
+    """Run a command, and return its output. Raises DebError with its first error."""
     if command[0] in ("apt-get", "apt-cache"):
         command = [command[0], *_cache_options.get(), *command[1:]]
     environment = {**os.environ, "LC_ALL": "C"}
@@ -133,6 +134,14 @@ def run(command: Sequence[str | Path], given: bytes = b"", timeout: float = TIME
         errors = [line.removeprefix("E: ") for line in lines if line.startswith("E: ")]
         raise DebError(f"{command[0]}: {(errors or lines or [f'exit code {done.returncode}'])[0]}")
     return done.stdout
+
+
+def run_download(command: Sequence[str]) -> None:
+    """Run an `APT` command that downloads. Raises DebError.
+
+    A slow line may need any time, so the command has no deadline. apt gives up when a server is silent.
+    """
+    run(command, timeout=None)
 
 
 def _installed(names: Sequence[str]) -> bool:
@@ -209,7 +218,7 @@ def _download(names: Sequence[str], places: Sequence[Path]) -> dict[str, Path]:
             *names,
         ]
         try:
-            run([*apt, *fetch])
+            run_download([*apt, *fetch])
         except DebError:
             _with_new_lists(apt, fetch, folder / "lists")
         if absent := set(names) - files_in(made).keys():
@@ -225,11 +234,11 @@ def _with_new_lists(apt: Sequence[str], fetch: Sequence[str], lists: Path) -> No
     (lists / "partial").mkdir(parents=True)
     own = [*apt, "-o", f"Dir::State::lists={lists}", "-o", "Dir::Cache::srcpkgcache="]
     try:
-        run([*own, "update", "--error-on=any"])
+        run_download([*own, "update", "--error-on=any"])
     except DebError:
         if not any(lists.glob("*_Packages*")):  # else the broken source may be one that we do not need
             raise
-    run([*own, *fetch])
+    run_download([*own, *fetch])
 
 
 def _with_libraries(names: Sequence[str], files: Mapping[str, Path]) -> list[Path]:

@@ -13,7 +13,6 @@ import platform
 import ssl
 import tarfile
 import tempfile
-import time
 import zipfile
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -28,9 +27,7 @@ from ociimage.errors import BadImage
 if TYPE_CHECKING:
     import httpx
 
-FETCH_SECONDS = 1800
 MAX_MEBIBYTES = 1024  # of one download
-SILENCE_SECONDS = 30
 CONNECT_SECONDS = 10
 CONDA_MACHINE = "x86_64"
 CONDA_SUBDIR = "linux-64"
@@ -195,7 +192,7 @@ def _client() -> httpx.Client:
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Python 3.13 refuses the CAs of many proxies with it
     return httpx.Client(
         transport=proxies.BlockingByEnvironment(context, proxies.with_all_proxy(os.environ)),
-        timeout=httpx.Timeout(SILENCE_SECONDS, connect=CONNECT_SECONDS),
+        timeout=httpx.Timeout(debs.SILENCE_SECONDS, connect=CONNECT_SECONDS),
         follow_redirects=True,
         trust_env=False,
     )
@@ -205,7 +202,6 @@ def _download(url: str, sha256: str, file: Path) -> None:
     import httpx
 
     digest = hashlib.sha256()
-    deadline = time.monotonic() + FETCH_SECONDS
     try:
         with _client() as client, client.stream("GET", url) as response, file.open("wb") as out:
             if response.status_code != 200:
@@ -215,8 +211,6 @@ def _download(url: str, sha256: str, file: Path) -> None:
                 out.write(chunk)
                 if out.tell() > MAX_MEBIBYTES * 2**20:
                     raise FetchError(f"{url} is larger than {MAX_MEBIBYTES} MiB")
-                if time.monotonic() > deadline:
-                    raise FetchError(f"{url} did not arrive in {FETCH_SECONDS} s")
     except (httpx.HTTPError, httpx.InvalidURL) as error:
         remedy = UNKNOWN_CA if "CERTIFICATE_VERIFY_FAILED" in str(error) else NO_CONNECTION
         raise FetchError(f"{url}: {error}; {remedy}") from error
@@ -227,10 +221,10 @@ def _download(url: str, sha256: str, file: Path) -> None:
 def _from_debian(source: Debian13, scratch: Path, root: Path) -> None:
     apt = [*debs.APT, "-c", str(_apt_configuration(scratch, source.codename))]
     apt += ["-o", f"Dir::Cache::srcpkgcache={scratch}/lists.bin"]  # so these lists are parsed only once
-    _run(*apt, "update", "--error-on=any")
-    _run(*apt, "install", "--download-only", "--no-install-recommends", *source.packages)
+    debs.run_download([*apt, "update", "--error-on=any"])
+    debs.run_download([*apt, "install", "--download-only", "--no-install-recommends", *source.packages])
     for package in sorted((scratch / "archives").glob(source.keep)):
-        _run("dpkg-deb", "--extract", str(package), str(root))
+        debs.run(["dpkg-deb", "--extract", package, root])
 
 
 def _apt_configuration(scratch: Path, codename: str) -> Path:
@@ -266,10 +260,6 @@ def _debian_mirror() -> str:
     if system.get("ID") == "debian":  # on a new machine apt has no lists yet, and so it knows no labels
         filters.append(["--no-release-info", f"Release: {system.get('VERSION_CODENAME')}", "Component: main"])
     for each in filters:
-        if known := _run("apt-get", "indextargets", "--format", "$(REPO_URI)", *each).split():
-            return known[0]
+        if known := debs.run(["apt-get", "indextargets", "--format", "$(REPO_URI)", *each]).split():
+            return known[0].decode()
     raise FetchError("apt knows no mirror of Debian: set HARDWAY_DEBIAN_MIRROR")
-
-
-def _run(*command: str) -> str:
-    return debs.run(command, timeout=FETCH_SECONDS).decode()

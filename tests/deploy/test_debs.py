@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import hashlib
 import shutil
+import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -109,6 +111,35 @@ def test_errors_name_the_cause(repository: Path, monkeypatch: pytest.MonkeyPatch
     monkeypatch.setenv("HARDWAY_OUTSIDE", "none")
     with pytest.raises(DebError, match="not downloaded, and HARDWAY_OUTSIDE is none"):
         debs.unpacked("web")
+
+
+@pytest.mark.usefixtures("repository")
+def test_no_download_has_a_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
+    deadlines: list[float | None] = []
+    real_run = subprocess.run
+
+    def run(command: list[str], **options: Any) -> Any:
+        if {"update", "--download-only"}.intersection(command):
+            deadlines.append(options.get("timeout"))
+        return real_run(command, **options)
+
+    monkeypatch.setattr(subprocess, "run", run)
+    monkeypatch.setattr(apt, "_install", lambda *_: 0)
+    assert debs.download_wanted() == ""  # it tries the empty lists, fetches its own, and tries again
+    apt.update()
+    assert apt.add(["web"]) == {}
+    assert deadlines == [None] * 5
+
+
+@pytest.mark.usefixtures("repository")
+def test_a_download_from_a_silent_server_fails(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    limit = f"Timeout={debs.SILENCE_SECONDS}"
+    monkeypatch.setattr(debs, "APT", [word.replace(limit, "Timeout=1") for word in debs.APT])
+    monkeypatch.setenv("no_proxy", "127.0.0.1")
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        url = f"http://127.0.0.1:{silent.getsockname()[1]}"
+        (tmp_path / "etc/sources.list").write_text(f"deb [trusted=yes] {url} ./\n")
+        assert f"Failed to fetch {url}" in debs.download_wanted()
 
 
 @pytest.mark.usefixtures("repository")

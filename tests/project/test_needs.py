@@ -10,6 +10,7 @@ import http.server
 import io
 import os
 import shutil
+import socket
 import subprocess
 import sys
 import tarfile
@@ -116,15 +117,19 @@ def test_another_file_is_refused_and_leaves_nothing(pinned: Conda, file: str, ca
 
 
 @pytest.mark.needs("x86-64")
-@pytest.mark.parametrize(
-    ("limit", "cause"), [("MAX_MEBIBYTES", "is larger"), ("FETCH_SECONDS", "not arrive")]
-)
-def test_a_download_has_limits(
-    pinned: Conda, monkeypatch: pytest.MonkeyPatch, limit: str, cause: str
-) -> None:
-    monkeypatch.setattr(f"deploy.system.pinned.{limit}", 0)
-    with pytest.raises(FetchError, match=cause):
+def test_a_download_has_a_largest_size(pinned: Conda, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("deploy.system.pinned.MAX_MEBIBYTES", 0)
+    with pytest.raises(FetchError, match="is larger"):
         fetch(pinned)
+
+
+@pytest.mark.needs("x86-64")
+def test_a_download_from_a_silent_server_fails(pinned: Conda, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(debs, "SILENCE_SECONDS", 0.05)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        monkeypatch.setenv("HARDWAY_CONDA_CHANNEL", f"http://127.0.0.1:{silent.getsockname()[1]}")
+        with pytest.raises(FetchError, match="timed out"):
+            fetch(pinned)
 
 
 def test_another_architecture_gets_no_program_of_x86(
