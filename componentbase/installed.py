@@ -24,7 +24,19 @@ CA_BUNDLES = (
     "/etc/ssl/ca-bundle.pem",
     "/etc/ssl/cert.pem",
 )
+RECORD = ".hardway-programs"  # in a folder of programs: a line with the name of each that Hardway has unpacked
 _PT_INTERP = 3
+
+
+def is_another_installation(folder: str | Path) -> bool:
+    """Return True if the folder has the unpacked programs of Hardway in another virtual environment.
+
+    The README puts a checkout's `.venv/bin` on the PATH. A second checkout must not use those programs,
+    because its hosts may not see them, and because they vanish with the first checkout.
+    """
+    place = Path(os.path.realpath(folder))
+    has_programs = os.access(place / RECORD, os.F_OK) and os.access(place.parent / "pyvenv.cfg", os.F_OK)
+    return has_programs and place != Path(sys.executable).parent.resolve()
 
 
 def _listed(variable: str) -> list[Path]:
@@ -33,7 +45,8 @@ def _listed(variable: str) -> list[Path]:
 
 def _program_folders() -> list[Path]:
     """Programs that Hardway has unpacked are beside its Python."""
-    return [Path(sys.executable).parent, *_listed("PATH"), Path("/bin"), Path("/usr/sbin")]
+    on_path = [folder for folder in _listed("PATH") if not is_another_installation(folder)]
+    return [Path(sys.executable).parent, *on_path, Path("/bin"), Path("/usr/sbin")]
 
 
 def is_static(program: Path) -> bool:

@@ -23,8 +23,12 @@ WHOLE_LOGS = (1, 7)  # older versions of containerd can lose the last lines of a
 
 
 def search_path(path: str) -> str:
-    """The value of PATH with our unpacked programs, and with the folders that an ordinary user's lacks."""
+    """Return PATH with our unpacked programs, and with the folders that an ordinary user's PATH lacks.
+
+    The programs of other installations of Hardway are left out.
+    """
     parts = path.split(os.pathsep) if path else ["/usr/local/bin", "/usr/bin", "/bin"]
+    parts = [part for part in parts if not installed.is_another_installation(part)]
     ours = [str(each) for each in searchpath.folders() if searchpath.has_any(each)]
     return os.pathsep.join(dict.fromkeys([*ours, *parts, *ADMINISTRATION]))
 
@@ -126,6 +130,7 @@ FOR_TESTS = (
         optional=True,
         way=Way.UNPACK,
     ),
+    Package("mmdebstrap", "mmdebstrap", "builds fresh systems in tests", optional=True, way=Way.INSTALL),
     Package("chromium", "chromium", "looks at the console's page", optional=True, way=Way.INSTALL),
     Package("chromium-driver", "chromedriver", "is how tests drive it", optional=True, way=Way.INSTALL),
 )

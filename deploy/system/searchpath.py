@@ -13,11 +13,11 @@ from pathlib import Path
 
 from apimachinery import atomicfile
 from componentbase import installed
+from componentbase.installed import RECORD
 from deploy.system import debs
 
 PROGRAMS = ("usr/bin", "usr/sbin", "bin", "sbin")
 LIBRARIES = ("usr/lib/*-linux-*", "lib/*-linux-*")
-RECORD = ".hardway-programs"  # in a folder of programs: a line with the name of each that is ours
 
 
 def folder_for(place: Path) -> Path:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from componentbase import installed
 from deploy.system import debs, newer, packages, pinned
 from tests.support.ports import free_port
 
@@ -57,6 +58,25 @@ def test_ours_is_withdrawn_when_the_machine_gets_a_newer_one(machine: Path) -> N
     write_kubectl(machine, "echo v1.36.1")
     assert newer.bring(newer.KUBECTL, pytest.fail) == ""
     assert packages.which("kubectl") == str(machine / "kubectl")
+
+
+def test_a_second_checkout_gets_programs_of_its_own(
+    machine: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    first = tmp_path / "first/.venv/bin"
+    write_kubectl(first, "echo v1.36.1")
+    (first / "runc").symlink_to("kubectl")
+    (first.parent / "pyvenv.cfg").touch()
+    (first / installed.RECORD).write_text("kubectl\nrunc\n")
+    monkeypatch.setenv("PATH", f"{first}:{machine}")
+    as_if_fetched("echo v1.34.3")
+    assert newer.bring(newer.KUBECTL, print) == ""
+    assert packages.says("kubectl").strip() == "v1.34.3"
+    assert str(first / "runc") not in (packages.which("runc"), str(installed.runc()))
+
+    (tmp_path / "link").symlink_to(first)
+    monkeypatch.setattr(sys, "executable", str(tmp_path / "link/python"))
+    assert not installed.is_another_installation(first), "the first checkout keeps them, by any path"
 
 
 @pytest.mark.needs("x86-64")

@@ -16,6 +16,7 @@ GROUPS = {
     "basic": ("etcd-server", "logrotate", "skopeo"),
     "manual": ("jq", "tcpdump", "prometheus", "prometheus-node-exporter"),
     "browser": ("chromium", "chromium-driver"),
+    "fresh": ("mmdebstrap",),
     "hosts": ("openssh-client", "openssh-server"),
 }
 
