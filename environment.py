@@ -51,7 +51,7 @@ def require_version() -> None:
     """Exit unless the lock covers this Python."""
     if not OLDEST <= sys.version_info[:2] <= NEWEST:
         found = f"{sys.executable} is {sys.version.split()[0]}"
-        remedy = "`make PYTHON=...` chooses another, and docs/install.md says how to get one"
+        remedy = "docs/install.md#get-a-supported-python has the command that installs one beside it"
         sys.exit(f"Hardway needs Python 3.11 to 3.14, and {found}: {remedy}")
 
 

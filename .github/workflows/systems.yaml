@@ -27,7 +27,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     container:
-      image: fedora:43
+      image: fedora:latest
       options: --privileged --init
       volumes: [/state, "/lib/modules:/lib/modules:ro"]
     env:
@@ -36,7 +36,7 @@ jobs:
       - name: Add what an installed Fedora has
         run: dnf install --assumeyes findutils git kmod procps-ng util-linux
       - run: >-
-          dnf install --assumeyes make python3 iproute nftables iptables-nft conntrack-tools haproxy busybox slirp4netns
+          dnf install --assumeyes make python3.14 iproute nftables iptables-nft conntrack-tools haproxy busybox slirp4netns
           containerd runc crun containernetworking-plugins etcd kubernetes-client
       - uses: actions/checkout@v5
         with: {persist-credentials: false}

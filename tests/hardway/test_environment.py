@@ -47,6 +47,8 @@ def test_a_python_outside_of_the_lock_gets_one_line(tmp_path: Path, minor: int) 
     done = subprocess.run([sys.executable, "-c", program, "create", tmp_path], capture_output=True, text=True)
     (line,) = done.stderr.splitlines()
     assert line.startswith("Hardway needs Python 3.11 to 3.14")
+    assert "docs/install.md#get-a-supported-python" in line
+    assert "\n## Get a supported Python\n" in SCRIPT.with_name("docs").joinpath("install.md").read_text()
     assert list(tmp_path.iterdir()) == []
 
 
