@@ -24,7 +24,9 @@ CA_BUNDLES = (
     "/etc/ssl/ca-bundle.pem",
     "/etc/ssl/cert.pem",
 )
-RECORD = ".hardway-programs"  # in a folder of programs: a line with the name of each that Hardway has unpacked
+RECORD = (
+    ".hardway-programs"  # in a folder of programs: a line with the name of each that Hardway has unpacked
+)
 _PT_INTERP = 3
 
 

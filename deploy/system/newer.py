@@ -1,5 +1,7 @@
 """Brings a recent kubectl and containerd where the machine's are missing or older.
 
+For the tests, it also brings etcd 3.5 where the machine's is newer.
+
 Ours go into Hardway's own environment, which comes first in its search path. The machine's stay as they are.
 """
 
@@ -32,7 +34,14 @@ class Program:
 CONTAINERD = Program("containerd", (1, 7), pinned.CONTAINERD, "usr/bin/containerd")
 KUBECTL_OF_DEBIAN = Program("kubectl", (1, 32), pinned.CLIENT_OF_DEBIAN, "usr/bin/kubectl")
 KUBECTL = Program("kubectl", (1, 34), pinned.CLIENT, "bin/kubectl")
-VERSION_ARGUMENTS = {"containerd": ("--version",), "kubectl": ("version", "--client")}
+# The tests compare with `etcdctl snapshot restore` and the v2 API, which etcd 3.6 has dropped.
+ETCD_FOR_TESTS = Program("etcd", (3, 5), pinned.ETCD, "usr/bin/etcd")
+VERSION_ARGUMENTS = {
+    "containerd": ("--version",),
+    "kubectl": ("version", "--client"),
+    "etcd": ("--version",),
+    "etcdctl": ("version",),
+}
 
 
 def programs() -> list[Program]:
@@ -51,6 +60,17 @@ def bring(program: Program, step: Callable[[str], None]) -> str:
         in_use = packages.which(program.name)
     if _version(in_use) >= program.version:
         return ""
+    return _add(program, step)
+
+
+def bring_etcd_for_tests(step: Callable[[str], None]) -> str:
+    """Provide etcd and etcdctl 3.5 if either is newer. Returns a line for the user if that fails, else ""."""
+    in_use = max(_version(packages.which(name)) for name in ("etcd", "etcdctl"))
+    return _add(ETCD_FOR_TESTS, step) if in_use > ETCD_FOR_TESTS.version else ""
+
+
+def _add(program: Program, step: Callable[[str], None]) -> str:
+    """Fetch a program, and put its package first in the search path. Returns the warning for a failure."""
     step(f"fetching {program.name}")
     try:
         tree, place = _fetch(program)

@@ -10,6 +10,7 @@ import contextlib
 import hashlib
 import os
 import platform
+import re
 import ssl
 import tarfile
 import tempfile
@@ -32,6 +33,7 @@ CONNECT_SECONDS = 10
 CONDA_MACHINE = "x86_64"
 CONDA_SUBDIR = "linux-64"
 KEYRING = "usr/share/keyrings/debian-archive-keyring.gpg"
+VERSION_IS_GONE = re.compile(r"Version '.+' for '.+' was not found")  # apt's error
 UNKNOWN_CA = "add the CA of your proxy or mirror to the system's, or name its file in SSL_CERT_FILE"
 NO_CONNECTION = "HTTPS_PROXY can name an HTTP proxy, and HARDWAY_CONDA_CHANNEL a mirror"
 
@@ -64,7 +66,10 @@ class Debian13:
 
 @dataclass(frozen=True)
 class Debian14(Debian13):
-    """The same for Debian 14. It is not released yet, so its upstream versions still change."""
+    """The same for Debian 14. It is not released yet, so its upstream versions still change.
+
+    Once it has replaced a pinned version, the packages of Debian 13 are used if they match the same patterns.
+    """
 
     codename: ClassVar[str] = "forky"
 
@@ -88,7 +93,8 @@ CLIENT = Conda(
 )
 CLIENT_OF_DEBIAN = Debian13(("kubectl=1.32.3+*",), "kubectl_*.deb")
 CONTAINERD = Debian13(("containerd=1.7.24~*",), "containerd_*.deb")
-SOURCES = (NODE, CLIENT, CLIENT_OF_DEBIAN, CONTAINERD)
+ETCD = Debian13(("etcd-client=3.5.*", "etcd-server=3.5.*"), "etcd-*.deb")
+SOURCES = (NODE, CLIENT, CLIENT_OF_DEBIAN, CONTAINERD, ETCD)
 """The packages that the product uses. The tests have more."""
 
 
@@ -131,6 +137,8 @@ def _unpack(source: Source, root: Path) -> None:
         match source:
             case Conda():
                 _from_conda(source, scratch, root)
+            case Debian14():
+                _from_debian_14(source, scratch, root)
             case Debian13():
                 _from_debian(source, scratch, root)
             case Distribution():
@@ -216,6 +224,18 @@ def _download(url: str, sha256: str, file: Path) -> None:
         raise FetchError(f"{url}: {error}; {remedy}") from error
     if digest.hexdigest() != sha256:
         raise FetchError(f"{url} has the SHA-256 {digest.hexdigest()}, not {sha256}")
+
+
+def _from_debian_14(source: Debian14, scratch: Path, root: Path) -> None:
+    try:
+        _from_debian(source, scratch / Debian14.codename, root)
+    except debs.DebError as error:
+        if not VERSION_IS_GONE.search(str(error)):
+            raise
+        try:
+            _from_debian(Debian13(source.packages, source.keep), scratch / Debian13.codename, root)
+        except debs.DebError as second_error:
+            raise FetchError(f"Debian 14: {error}; Debian 13: {second_error}") from error
 
 
 def _from_debian(source: Debian13, scratch: Path, root: Path) -> None:

@@ -38,6 +38,8 @@ def provide(*, for_tests: Sequence[Package] = (), for_hosts: bool = True) -> int
         warnings = [newer.bring(program, tell) for program in newer.programs()]
         if shutil.which("apt-get") is not None:
             causes = _from_apt(missing(for_tests=for_tests), tell)
+            if tests:
+                warnings.append(newer.bring_etcd_for_tests(tell))
             tell("checking the packages for later use")
             warnings.append(_download_for_later(tests=tests, for_hosts=for_hosts))
     for warning in filter(None, warnings):

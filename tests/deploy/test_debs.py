@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from deploy.system import apt, debs, newer, packages, provide, searchpath
+from deploy.system import apt, debs, newer, packages, pinned, provide, searchpath
 from deploy.system.debs import DebError
 from deploy.system.packages import Package, Way
 
@@ -41,10 +41,10 @@ FILES = {
 INSTALLED = "Package: old\nStatus: install ok installed\nVersion: 0.9\nArchitecture: all\nDescription: test\n"
 
 
-def package(repository: Path, name: str) -> str:
+def package(repository: Path, name: str, version: str = "1") -> str:
     """Build a package with one file. Returns its entry for the index."""
-    tree, file = repository / name, repository / f"{name}_1_all.deb"
-    fields = f"Package: {name}\nVersion: 1\nArchitecture: all\nMaintainer: test\nDescription: test\n"
+    tree, file = repository / name, repository / f"{name}_{version}_all.deb"
+    fields = f"Package: {name}\nVersion: {version}\nArchitecture: all\nMaintainer: test\nDescription: test\n"
     fields += f"Depends: {DEPENDS[name]}\n" if DEPENDS[name] else ""
     fields += FIELDS.get(name, "")
     for path, text in {"DEBIAN/control": fields, f"usr/{name}": name, **FILES.get(name, {})}.items():
@@ -140,6 +140,35 @@ def test_a_download_from_a_silent_server_fails(tmp_path: Path, monkeypatch: pyte
         url = f"http://127.0.0.1:{silent.getsockname()[1]}"
         (tmp_path / "etc/sources.list").write_text(f"deb [trusted=yes] {url} ./\n")
         assert f"Failed to fetch {url}" in debs.download_wanted()
+
+
+@pytest.mark.usefixtures("repository")
+@pytest.mark.parametrize(
+    ("in_13", "in_14", "outcome"),
+    [
+        ("3.5.16", "3.5.30", "3.5.30"),
+        ("3.5.16", "3.6.9", "3.5.16"),
+        ("3.4.23", "3.6.9", "Debian 14: .* was not found; Debian 13: .* was not found"),
+        ("3.5.16", "", "Failed to fetch"),  # an outage is no reason to take an older version
+    ],
+)
+def test_debian_13_serves_a_pin_that_debian_14_has_left_behind(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, in_13: str, in_14: str, outcome: str
+) -> None:
+    archive = tmp_path / "archive"
+    for codename, version in (("trixie", in_13), ("forky", in_14)):
+        if version:
+            monkeypatch.setitem(FILES, "other", {"version": version})
+            (index := archive / f"dists/{codename}/main/binary-all").mkdir(parents=True)
+            (index / "Packages").write_text(package(archive, "other", version))
+    monkeypatch.setenv("HARDWAY_DEBIAN_MIRROR", f"[trusted=yes arch=all] copy:{archive}")
+    monkeypatch.setattr(pinned, "KEYRING", "dev/null")
+    source = pinned.Debian14(("other=3.5.*",), "other_*.deb")
+    if outcome[0].isdigit():
+        assert (pinned.fetch(source) / "version").read_text() == outcome
+    else:
+        with pytest.raises(pinned.FetchError, match=outcome):
+            pinned.fetch(source)
 
 
 @pytest.mark.usefixtures("repository")

@@ -12,10 +12,14 @@ from deploy.system import debs, newer, packages, pinned
 from tests.support.ports import free_port
 
 
+def write_program(file: Path, script: str) -> None:
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(f"#!/bin/sh\n{script}\n")
+    file.chmod(0o755)
+
+
 def write_kubectl(folder: Path, script: str) -> None:
-    folder.mkdir(parents=True, exist_ok=True)
-    (folder / "kubectl").write_text(f"#!/bin/sh\n{script}\n")
-    (folder / "kubectl").chmod(0o755)
+    write_program(folder / "kubectl", script)
 
 
 def as_if_fetched(script: str) -> None:
@@ -88,3 +92,24 @@ def test_a_failure_is_one_line_and_the_machines_program_stays(machine: Path, our
     (line,) = newer.bring(newer.KUBECTL, print).splitlines()
     assert line.startswith("cannot fetch kubectl 1.34") and cause in line
     assert packages.which("kubectl") == str(machine / "kubectl")
+
+
+@pytest.mark.parametrize(
+    ("server", "client", "used"),
+    [
+        ("3.4.23", "3.4.23", "3.4.23"),
+        ("3.5.30", "3.5.30", "3.5.30"),
+        ("3.6.9", "3.6.9", "3.5.16"),
+        ("3.5.30", "3.7.0", "3.5.16"),
+    ],
+)
+def test_the_tests_get_etcd_3_5_in_place_of_a_later_one(
+    machine: Path, server: str, client: str, used: str
+) -> None:
+    fetched = pinned.folder_of(pinned.ETCD) / "root/usr/bin"
+    for name, version in (("etcd", server), ("etcdctl", client)):
+        write_program(machine / name, f"echo {name} version: {version}")
+        write_program(fetched / name, f"echo {name} version: 3.5.16")
+    assert newer.bring_etcd_for_tests(print) == ""
+    assert [packages.says(name).split()[-1] for name in ("etcd", "etcdctl")] == [used, used]
+    assert newer.bring_etcd_for_tests(pytest.fail) == ""

@@ -63,7 +63,7 @@ PROGRAMS: Mapping[str, tuple[Source, str]] = {
     "redis-cli": (REDIS, "usr/bin/redis-cli"),
     "mmdebstrap": (Distribution("mmdebstrap"), "usr/bin/mmdebstrap"),
 }
-"""For each need, the package and the program's path in it. Plain `etcd` is the distribution's."""
+"""For each need, the package and the program's path in it. Plain `etcd` comes from set-up."""
 SOURCES = (*dict.fromkeys(source for source, _ in PROGRAMS.values()), CLIENT_GO)
 
 
