@@ -187,6 +187,11 @@ verify: $(CHECKS) ## Check formatting, lint, types, field names and import contr
 	@$(AS_OWNER) $(BIN)/python -m tests.fieldnames
 	@$(AS_OWNER) $(BIN)/lint-imports
 
+# mypy has a separate cache for each version, and filling a second one would take `make test` over its budget.
+.PHONY: verify-newest
+verify-newest: $(CHECKS) ## Check the types for the newest supported Python; `verify` does so for the oldest
+	@$(AS_OWNER) $(BIN)/mypy --python-version "$$($(BIN)/python -B -c 'import environment; print(*environment.NEWEST, sep=".")')"
+
 fix: $(CHECKS) ## Apply formatting and the linter's safe fixes
 	@$(AS_OWNER) $(BIN)/ruff check --fix .
 	@$(AS_OWNER) $(BIN)/ruff format .

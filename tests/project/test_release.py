@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import subprocess
+import tomllib
 
 import pytest
 
@@ -34,6 +35,15 @@ def test_a_dry_run_of_make_only_prints_its_tests(target: str) -> None:
 def test_pull_requests_run_on_the_newest_supported_python() -> None:
     major, minor = environment.NEWEST
     assert f"image: python:{major}.{minor}-" in (ROOT / ".github/workflows/ci.yaml").read_text()
+
+
+@pytest.mark.needs("make")
+def test_ci_checks_the_types_for_the_oldest_and_the_newest_python() -> None:
+    oldest, newest = (f"{major}.{minor}" for major, minor in (environment.OLDEST, environment.NEWEST))
+    assert tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["mypy"]["python_version"] == oldest
+    assert "\nmake verify-newest\n" in (ROOT / ".ci/run").read_text()
+    command = ["make", "--silent", "verify-newest", "--old-file=.venv/.check-packages", "AS_OWNER=echo"]
+    assert f"mypy --python-version {newest}\n" in subprocess.check_output(command, cwd=ROOT, text=True)
 
 
 @pytest.mark.needs("actionlint")
