@@ -22,7 +22,7 @@ from hypothesis import HealthCheck, find, settings, strategies
 import componentbase.grpcfork  # noqa: F401
 from deploy import UMASK
 from deploy.system import invoker, packages
-from tests.support import blocking, durations, egress, forks, needs, sockets
+from tests.support import blocking, durations, egress, forks, needs, sockets, tempfolders
 
 os.environ["HARDWAY_OUTSIDE"] = "none"
 os.umask(UMASK)  # containers and other users read the files that tests write
@@ -77,6 +77,7 @@ settings.load_profile("fixed")
 
 def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
     pluginmanager.register(forks)
+    pluginmanager.register(tempfolders)
     parser.addoption("--part", action="append", choices=["quick", *PARTS], help="run only these parts")
     parser.addoption("--skips", type=Path, help="append the reason for each skipped test to this file")
 

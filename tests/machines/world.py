@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import IO
 
 from tests.machines import supervisor
+from tests.support.tempfolders import MACHINE_TMPDIR
 
 BOOT_TIMEOUT = 300.0
 END_TIMEOUT = 600.0
@@ -78,7 +79,7 @@ def _claim(folder: Path) -> IO[bytes]:
 
 def sweep() -> None:
     """Remove what is left of machines whose supervisor was killed. All their processes hold its lock."""
-    for path in Path(tempfile.gettempdir()).glob(f"{NAME}*/lock"):
+    for path in MACHINE_TMPDIR.glob(f"{NAME}*/lock"):
         with contextlib.suppress(FileNotFoundError, BlockingIOError), path.open("rb") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             supervisor.sweep(path.parent)
@@ -98,7 +99,7 @@ def _make_user(folder: Path) -> None:
 def machines(addresses: Mapping[str, str]) -> Iterator[World]:
     """Boot machines (name -> address). All end with the block, or with this process."""
     sweep()
-    folder = Path(tempfile.mkdtemp(prefix=NAME))
+    folder = Path(tempfile.mkdtemp(prefix=NAME, dir=MACHINE_TMPDIR))
     lock = _claim(folder)
     _make_user(folder)
     process = subprocess.Popen(
