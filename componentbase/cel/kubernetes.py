@@ -187,7 +187,7 @@ def _address(text: str) -> Address:
         raise Failed(f'IP Address "{text}" parse error during conversion from string') from None
     if "%" in text:
         raise Failed(f'IP address "{text}" with zone value is not allowed')
-    if found.version == 6 and found.ipv4_mapped is not None:
+    if isinstance(found, ipaddress.IPv6Address) and found.ipv4_mapped is not None:
         raise Failed(f'IPv4-mapped IPv6 address "{text}" is not allowed')
     return found
 
