@@ -67,7 +67,7 @@ labs: $(TESTS) ## Run every command of every lab on new hosts, and compare the o
 		for state in .state/tests/labs .state/tests/labs-second; do $(BIN)/hardway --state $$state clean > /dev/null; done; exit $$code
 
 LISTED := $(if $(SKIPS),--skips="$(SKIPS)")
-PYTEST := $(BIN)/pytest -q $(LISTED)
+PYTEST  = $(BIN)/pytest -q --progress=$@ $(LISTED)
 TWO    := --forks 2
 # Where many tests wait for a daemon or a timeout, it takes more workers to fill two cores.
 THREE  := --forks 3
@@ -86,12 +86,14 @@ WITH_SKIPS = skips=$$(mktemp); $(MAKE) --no-print-directory SKIPS="$(or $(SKIPS)
 # pip keeps one core busy for a minute. So a new environment gets the tests' libraries on a second core.
 test: MORE_LIBRARIES := test-libraries
 test: $(READY) ## Run the static checks, the quick tests, and some on a real cluster
-	@echo "The static checks run, and then the quick tests. Those on a cluster run beside them, and report when they are done."
+	@echo "The static checks run (verify), and then the quick tests (test-quick). Tests on a cluster run beside them (test-core)."
 	@+$(call WITH_SKIPS,--jobs=2 verify core-in-background test-quick)
 
+# The report waits until the run ends, so that it stays in one piece. The progress goes to stderr.
 .PHONY: core-in-background
 core-in-background: $(TESTS)
-	@said=$$($(MAKE) --no-print-directory test-core 2>&1); code=$$?; printf '\nOn the cluster:\n%s\n' "$$said"; exit $$code
+	@said=$$($(MAKE) --no-print-directory test-core); code=$$?; [ ! -t 1 ] || printf '\r\033[K'; \
+		printf 'On the cluster:%s\n' "$$said"; exit $$code
 
 # A test can hang where the usual timeout does not reach it. The fault handler then prints its stack and ends it.
 test-quick test-medium: test-%: $(TESTS)
@@ -180,12 +182,13 @@ simulate: $(CHECKS) ## Simulate 200 seeds of the whole cluster, and 10,000 of Ra
 robustness: $(TESTS) ## Test etcdlite under faults for 36 minutes; every sixth round is for the real etcd
 	@$(BIN)/python -m tests.robustness --minutes 36
 
+CHECK := $(AS_OWNER) $(BIN)/python -m tests.support.check
 verify: $(CHECKS) ## Check formatting, lint, types, field names and import contracts
-	@$(AS_OWNER) $(BIN)/ruff format --check .
-	@$(AS_OWNER) $(BIN)/ruff check .
-	@$(AS_OWNER) $(BIN)/mypy
-	@$(AS_OWNER) $(BIN)/python -m tests.fieldnames
-	@$(AS_OWNER) $(BIN)/lint-imports
+	@$(CHECK) "formatting" $(BIN)/ruff format --check .
+	@$(CHECK) "lint" $(BIN)/ruff check .
+	@$(CHECK) "types" $(BIN)/mypy
+	@$(CHECK) "field names" $(BIN)/python -m tests.fieldnames
+	@$(CHECK) "import contracts" $(BIN)/lint-imports
 
 # mypy has a separate cache for each version, and filling a second one would take `make test` over its budget.
 .PHONY: verify-newest

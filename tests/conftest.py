@@ -22,7 +22,7 @@ from hypothesis import HealthCheck, find, settings, strategies
 import componentbase.grpcfork  # noqa: F401
 from deploy import UMASK
 from deploy.system import invoker, packages
-from tests.support import blocking, durations, egress, forks, needs, sockets, tempfolders
+from tests.support import blocking, durations, egress, forks, needs, progress, sockets, tempfolders
 
 os.environ["HARDWAY_OUTSIDE"] = "none"
 os.umask(UMASK)  # containers and other users read the files that tests write
@@ -76,8 +76,8 @@ settings.load_profile("fixed")
 
 
 def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
-    pluginmanager.register(forks)
-    pluginmanager.register(tempfolders)
+    for plugin in (forks, progress, tempfolders):
+        pluginmanager.register(plugin)
     parser.addoption("--part", action="append", choices=["quick", *PARTS], help="run only these parts")
     parser.addoption("--skips", type=Path, help="append the reason for each skipped test to this file")
 
@@ -175,7 +175,7 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, obje
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """List what was skipped, by reason. `make` collects the reasons of all its runs in a file."""
+    """List what was skipped, by reason. `make` instead collects the reasons of its runs, for one line."""
     if forks.worker_name():
         return  # the main process has the reports of all workers
     if warning := egress.warning():
@@ -184,11 +184,12 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     for report in terminalreporter.stats.get("skipped", ()):
         skipped[report.longrepr[2].removeprefix("Skipped: ")][report.nodeid.partition("::")[0]] += 1
     for reason, files in sorted(skipped.items()):
-        listed = ", ".join(f"{file} ({count})" for file, count in sorted(files.items()))
-        terminalreporter.write_line(f"skipped, {reason}: {listed}", yellow=True)
         if collected := terminalreporter.config.getoption("skips"):
             with collected.open("a") as out:
                 out.write(f"{reason}\n" * files.total())
+        else:
+            listed = ", ".join(f"{file} ({count})" for file, count in sorted(files.items()))
+            terminalreporter.write_line(f"skipped, {reason}: {listed}", yellow=True)
 
 
 @pytest.fixture

@@ -3,12 +3,15 @@
 A worker's files share a cluster, in any order. A file that breaks it has `own_cluster`, and gets a new one.
 `own_cluster(hosts=...)` gives it only some of the hosts, and those in `real_kubelets` run that program.
 Other keywords are fields of its topology.
+
+If the shared cluster does not start, the run ends. After a failed test, the logs of the cluster are kept.
 """
 
 from __future__ import annotations
 
 import contextlib
 import shutil
+import subprocess
 import tempfile
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
@@ -17,7 +20,7 @@ import pytest
 import yaml
 
 from deploy.topology import TOPOLOGIES
-from tests.e2e.cluster import Cluster
+from tests.e2e.cluster import Cluster, CommandFailed
 from tests.support.needs import require
 from tests.support.ports import free_port
 
@@ -31,48 +34,90 @@ DAEMONS = (
     "scheduler",
 )
 DEBUG = {"etcdlite": {"flags": {"log-level": "debug"}}} | {name: {"flags": {"v": 4}} for name in DAEMONS}
+LOGS = "hosts/*/var-log/*.log"
+SHOWN_LINES = 20  # of a failed `up`
+
+
+def _describe(
+    folder: Path, hosts: Collection[str], real_kubelets: Collection[str], fields: Mapping[str, object]
+) -> Cluster:
+    """These hosts of the cluster, or all. Name, state and port are its own, so other clusters can run."""
+    document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
+    document["name"], document["outside"] = "e2e", f"127.0.0.1:{free_port()}"
+    # In the cluster, where the clients of these tests are.
+    document["network"]["loadBalancers"] = "10.240.1.0/27"
+    document["localRegistry"] = free_port()
+    document["units"] = DEBUG
+    document["hosts"] = [host for host in document["hosts"] if not hosts or host["name"] in hosts]
+    for host in document["hosts"]:
+        if host["name"] in real_kubelets:
+            require("kubelet")
+            host["units"] = {"kubelet": {"exec": shutil.which("kubelet")}}
+    topology = folder / "e2e.yaml"
+    topology.write_text(yaml.safe_dump({**document, **fields}))
+    return Cluster(topology, folder / "state")
+
+
+def _keep_logs(made: Cluster) -> None:
+    """Copy the logs into the run's TMPDIR, which a failed run keeps. `clean` removes the originals."""
+    for log in made.state.glob(LOGS):
+        folder = Path(tempfile.gettempdir(), f"logs-of-{made.state.parent.name}", log.parents[1].name)
+        with contextlib.suppress(OSError):  # the log was just rotated, or the disk is full
+            folder.mkdir(parents=True, exist_ok=True)
+            shutil.copy(log, folder)
+
+
+def _start(made: Cluster) -> None:
+    """Run `up`. If that fails, remove the cluster, and fail the test with the end of the output."""
+    try:
+        print(made.hardway("up", timeout=300))
+        return
+    except CommandFailed as error:
+        lines = str(error).splitlines()[2:]  # after the command line and the exit status
+    except subprocess.TimeoutExpired as error:
+        lines = [*(error.output or b"").decode(errors="replace").splitlines(), "It ran out of time here."]
+    except BaseException:
+        made.hardway("clean", timeout=120)
+        raise
+    _keep_logs(made)
+    lines = ["`hardway up` failed. Its output ends with:", *lines[-SHOWN_LINES:]]
+    try:
+        made.hardway("clean", timeout=120)
+    except (CommandFailed, subprocess.TimeoutExpired) as error:
+        lines.append(f"`hardway clean` failed too: {str(error).splitlines()[-1]}")
+    pytest.fail("\n".join(lines), pytrace=False)
 
 
 @contextlib.contextmanager
-def _running(
-    hosts: Collection[str], real_kubelets: Collection[str], fields: Mapping[str, object]
-) -> Iterator[Cluster]:
-    """These hosts of the cluster, or all. Name, state and port are its own, so other clusters can run."""
-    with tempfile.TemporaryDirectory(prefix="hardway-e2e-") as folder:
-        document = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
-        document["name"], document["outside"] = "e2e", f"127.0.0.1:{free_port()}"
-        # In the cluster, where the clients of these tests are.
-        document["network"]["loadBalancers"] = "10.240.1.0/27"
-        document["localRegistry"] = free_port()
-        document["units"] = DEBUG
-        document["hosts"] = [host for host in document["hosts"] if not hosts or host["name"] in hosts]
-        for host in document["hosts"]:
-            if host["name"] in real_kubelets:
-                require("kubelet")
-                host["units"] = {"kubelet": {"exec": shutil.which("kubelet")}}
-        topology = Path(folder) / "e2e.yaml"
-        topology.write_text(yaml.safe_dump({**document, **fields}))
-        made = Cluster(topology, Path(folder) / "state")
-        try:
-            print(made.hardway("up", timeout=300))
-            yield made
-            logs = made.state.glob("hosts/*/var-log/*.log")
-            assert [log for log in logs if b"--- Logging error ---" in log.read_bytes()] == []
-        finally:
-            made.hardway("clean", timeout=120)
+def _running(made: Cluster, session: pytest.Session) -> Iterator[Cluster]:
+    _start(made)
+    earlier_failures = session.testsfailed
+    has_passed = False
+    try:
+        yield made
+        assert [log for log in made.state.glob(LOGS) if b"--- Logging error ---" in log.read_bytes()] == []
+        has_passed = session.testsfailed == earlier_failures
+    finally:
+        if not has_passed:
+            _keep_logs(made)
+        made.hardway("clean", timeout=120)
 
 
 class Clusters:
     """At most one cluster at a time."""
 
-    def __init__(self) -> None:
+    def __init__(self, session: pytest.Session) -> None:
+        self._session = session
         self._stack = contextlib.ExitStack()
         self._cluster: Cluster | None = None
 
     def current(
         self, hosts: Collection[str] = (), real_kubelets: Collection[str] = (), **fields: object
     ) -> Cluster:
-        self._cluster = self._cluster or self._stack.enter_context(_running(hosts, real_kubelets, fields))
+        if self._cluster is None:
+            folder = self._stack.enter_context(tempfile.TemporaryDirectory(prefix="hardway-e2e-"))
+            made = _describe(Path(folder), hosts, real_kubelets, fields)
+            self._cluster = self._stack.enter_context(_running(made, self._session))
         return self._cluster
 
     def close(self) -> None:
@@ -86,8 +131,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 @pytest.fixture(scope="session")
-def _clusters() -> Iterator[Clusters]:
-    with contextlib.closing(Clusters()) as clusters:
+def _clusters(request: pytest.FixtureRequest) -> Iterator[Clusters]:
+    with contextlib.closing(Clusters(request.session)) as clusters:
         yield clusters
 
 
@@ -95,7 +140,12 @@ def _clusters() -> Iterator[Clusters]:
 def cluster(request: pytest.FixtureRequest, _clusters: Clusters) -> Iterator[Cluster]:
     require("containerd")
     if (own := request.node.get_closest_marker("own_cluster")) is None:
-        yield _clusters.current()
+        try:
+            shared = _clusters.current()
+        except pytest.fail.Exception:  # each further file would wait for the same failure
+            request.session.shouldfail = "the shared cluster did not start, so no further test runs"
+            raise
+        yield shared
         return
     _clusters.close()
     with contextlib.closing(_clusters):

@@ -36,6 +36,12 @@ class _Warning(NamedTuple):
     line: int
 
 
+class _Stop(NamedTuple):
+    """A fork asks to end the run early, as `session.shouldfail` does without forks."""
+
+    reason: str
+
+
 def worker_name() -> str:
     """The name of this fork, such as `f0`; "" outside of forks."""
     return _worker_name
@@ -136,6 +142,9 @@ def _work(
     with connection:
         for item, following in itertools.pairwise(itertools.chain(items, [None])):
             config.hook.pytest_runtest_protocol(item=item, nextitem=following)
+            if session.shouldfail:
+                connection.send(_Stop(str(session.shouldfail)))
+                break
         connection.send(FINISHED)
 
 
@@ -164,20 +173,21 @@ def _report(session: pytest.Session, connections: list[Connection], queue: int) 
                 del running[connection]
             elif isinstance(message, str):
                 running[connection] = message
+            elif isinstance(message, _Stop):
+                session.shouldfail = message.reason
             elif isinstance(message, _Warning):
-                warning = warnings.WarningMessage(message.text, Warning, message.file, message.line)
-                about = {
-                    "warning_message": warning,
-                    "when": "runtest",
-                    "nodeid": message.test,
-                    "location": None,
-                }
-                config.hook.pytest_warning_recorded.call_historic(kwargs=about)
+                _record_warning(config, message)
             else:
                 report = config.hook.pytest_report_from_serializable(config=config, data=message)
                 config.hook.pytest_runtest_logreport(report=report)
         if session.shouldfail:  # as with -x: no further file begins
             os.read(queue, 1 << 16)
+
+
+def _record_warning(config: pytest.Config, message: _Warning) -> None:
+    warning = warnings.WarningMessage(message.text, Warning, message.file, message.line)
+    about = {"warning_message": warning, "when": "runtest", "nodeid": message.test, "location": None}
+    config.hook.pytest_warning_recorded.call_historic(kwargs=about)
 
 
 def _death(test: str) -> pytest.TestReport:
