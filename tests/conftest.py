@@ -22,7 +22,7 @@ from hypothesis import HealthCheck, find, settings, strategies
 import componentbase.grpcfork  # noqa: F401
 from deploy import UMASK
 from deploy.system import invoker, packages
-from tests.support import blocking, durations, egress, forks, needs, progress, sockets, tempfolders
+from tests.support import blocking, durations, egress, forks, gittrust, needs, progress, sockets, tempfolders
 
 os.environ["HARDWAY_OUTSIDE"] = "none"
 os.umask(UMASK)  # containers and other users read the files that tests write
@@ -90,6 +90,15 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "core: a test with a cluster that `make test` runs, too")
     config.addinivalue_line("markers", "own_cluster: the file breaks its cluster, so it gets a new one")
     config.addinivalue_line("markers", "needs(*names): what it needs of the machine (tests/support/needs.py)")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtestloop(session: pytest.Session) -> Generator[None, object, object]:
+    """Under sudo, git accepts the user's checkout although SUDO_UID is gone."""
+    if SUDOER is None:
+        return (yield)
+    with gittrust.trusting(session.config.rootpath, SUDOER.uid):
+        return (yield)
 
 
 def part_by_folder(file: Path) -> str | None:
