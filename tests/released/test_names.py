@@ -148,16 +148,7 @@ def test_its_units_keep_their_names(release: Version) -> None:
 @pytest.mark.serial  # `explore` counts only idle time, so it takes far longer beside a release's cluster
 @pytest.mark.parametrize(
     ("release", "count"),
-    [
-        ("aa5f57c", 1),
-        ("a82b17a9", 3),
-        ("7acfdb7b", 3),
-        ("3a829118", 3),
-        ("e8a527a5", 3),
-        ("9974761b", 3),
-        ("cf0b0b43", 3),
-        ("7f042231", 3),
-    ],
+    [(release, 1 if release == "aa5f57c" else 3) for release in RELEASES[1:]],
     indirect=["release"],
 )
 def test_the_operator_test_of_its_manual_passes(release: Version, count: int, tmp_path: Path) -> None:

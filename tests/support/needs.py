@@ -35,6 +35,7 @@ RELEASES = (
     "9974761b",
     "cf0b0b43",
     "7f042231",
+    "85d997a7",
 )
 NOBODY = 65534
 PREFIX = "needs "
