@@ -42,7 +42,7 @@ class RotatingFile:
         compress: bool,
         now: Callable[[], float] = time.time,
     ) -> None:
-        """Open the file. Raises OSError."""
+        """Open the file, and create its folder if that is missing. Raises OSError."""
         self._path = path
         self._most = megabytes * MEGABYTE or math.inf
         self._backups, self._days, self._now = backups, days, now
@@ -68,6 +68,9 @@ class RotatingFile:
             self._file = -1
 
     def _open(self) -> None:
+        for folder in reversed(self._path.parents):
+            if not folder.exists():
+                folder.mkdir(mode=0o700, exist_ok=True)
         self._file = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
         self._size = os.fstat(self._file).st_size
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import shutil
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -155,6 +156,17 @@ def test_a_deleted_file_comes_back_at_the_next_rotation(tmp_path: Path) -> None:
     assert log.write(b"new")
     log.close()
     assert (tmp_path / "a.log").read_bytes() == b"new"
+
+
+def test_a_missing_folder_is_made_at_the_start_and_at_a_rotation(tmp_path: Path) -> None:
+    file = tmp_path / "kubernetes/audit/audit.log"
+    log = AuditLog(str(file), megabytes=1)
+    assert log.write(bytes(MEGABYTE))
+    assert [folder.stat().st_mode & 0o777 for folder in file.parents[:2]] == [0o700, 0o700]
+    shutil.rmtree(file.parent)
+    assert log.write(b"new")
+    log.close()
+    assert file.read_bytes() == b"new"
 
 
 def test_a_full_disk_changes_no_response() -> None:
