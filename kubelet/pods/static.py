@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, cast
 
 from apimachinery import errors, meta
@@ -28,7 +28,22 @@ CONFIG_SOURCE = "kubernetes.io/config.source"
 CONFIG_SEEN = "kubernetes.io/config.seen"
 CONFIG_MIRROR = "kubernetes.io/config.mirror"
 ANYWHERE = {"effect": "NoExecute", "operator": "Exists"}
-API_VOLUMES = ("secret", "configMap", "serviceAccountToken", "persistentVolumeClaim", "ephemeral")
+# The volume sources that need no API object, unless they have a `secretRef`. All others are refused.
+VOLUMES_WITHOUT_API = frozenset(
+    (
+        *("awsElasticBlockStore", "azureDisk", "cephfs", "cinder", "downwardAPI", "emptyDir", "fc"),
+        *("flexVolume", "flocker", "gcePersistentDisk", "gitRepo", "hostPath", "image", "iscsi", "nfs"),
+        *("photonPersistentDisk", "portworxVolume", "quobyte", "rbd", "scaleIO", "storageos"),
+        "vsphereVolume",
+    )
+)
+# What a refused source refers to, for the sources whose name does not say it.
+REFERRED_OBJECTS = {
+    "azureFile": "a secret",
+    "csi": "a CSIDriver",
+    "ephemeral": "a persistentVolumeClaim",
+    "glusterfs": "Endpoints",
+}
 (POD,) = KINDS
 
 
@@ -97,20 +112,36 @@ def _decoded(content: bytes) -> tuple[dict[str, Any], list[str]]:
 
 
 def _refuse_api_objects(spec: Mapping[str, Any]) -> None:
-    """Raise `ManifestError` if the pod refers to API objects. A static pod must run without an apiserver."""
+    """Raise `ManifestError` if the pod refers to API objects. Upstream: `HasAPIObjectReference`.
+
+    A static pod must run without an API server.
+    """
     if spec.get("serviceAccountName") or spec.get("imagePullSecrets"):
         raise ManifestError("static pods may not refer to service accounts or secrets")
+    if spec.get("resourceClaims"):
+        raise ManifestError("static pods may not refer to a ResourceClaim")
     for volume in spec.get("volumes", []):
-        sources = (volume, *((volume.get("projected") or {}).get("sources") or ()))
-        kind = next((kind for kind in API_VOLUMES for source in sources if kind in source), None)
-        if kind is not None:
-            raise ManifestError(f"static pods may not refer to a {kind} (volume {volume.get('name')})")
+        for referred in _referred_objects(volume):
+            raise ManifestError(f"static pods may not refer to {referred} (volume {volume.get('name')})")
     for container in known_containers(spec):
         kinds = {kind for variable in container.get("env", []) for kind in variable.get("valueFrom") or {}}
         if container.get("envFrom") or kinds & {"configMapKeyRef", "secretKeyRef"}:
             raise ManifestError(
                 f"static pods may not refer to configMaps or secrets (container {container.get('name')})"
             )
+
+
+def _referred_objects(volume: Mapping[str, Any]) -> Iterator[str]:
+    """Describe each API object that a volume, or one source of a projected volume, refers to."""
+    for kind, source in volume.items():
+        if kind == "projected":
+            for projection in source.get("sources") or ():
+                yield from _referred_objects(projection)
+        elif kind in VOLUMES_WITHOUT_API:
+            if o.dig(source, "secretRef", "name"):
+                yield "a secret"
+        elif kind != "name":
+            yield REFERRED_OBJECTS.get(kind, f"a {kind}")
 
 
 def mirror_of(pod: Pod, node: Mapping[str, Any]) -> Pod:

@@ -70,6 +70,33 @@ def static_pod(manifest: Any) -> Any:
     return static.static_pod(json.dumps(manifest).encode(), "pod.json", "worker-0")[0]
 
 
+def with_volume(**source: Any) -> Any:
+    return pod(volumes=[{"name": "a", **source}])
+
+
+def with_projection(**source: Any) -> Any:
+    return with_volume(projected={"sources": [{"downwardAPI": {}}, source]})
+
+
+ISCSI = {"targetPortal": "192.0.2.1", "iqn": "iqn.2026-01.com.example:a", "lun": 0}
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        {},
+        {"hostPath": {"path": "/a"}},
+        {"image": {"reference": "a"}},
+        {"nfs": {"server": "a", "path": "/a"}},
+        {"iscsi": ISCSI},
+        {"projected": {"sources": [{"downwardAPI": {}}]}},
+    ],
+)
+def test_a_static_pod_may_have_volumes_that_need_no_api_object(source: dict[str, Any]) -> None:
+    (volume,) = static_pod(with_volume(**source))["spec"]["volumes"]
+    assert volume.keys() == {"name", *(source or ["emptyDir"])}
+
+
 @pytest.mark.parametrize(
     ("manifest", "message"),
     [
@@ -78,7 +105,19 @@ def static_pod(manifest: Any) -> Any:
         (pod(imagePullSecrets=[{"name": "a"}]), "may not refer"),
         (pod(container(envFrom=[{"configMapRef": {"name": "a"}}])), "may not refer"),
         (pod(init=(container("init", env=[variable("secretKeyRef", name="a")]),)), "may not refer"),
-        (pod(volumes=[{"name": "a", "projected": {"sources": [{"configMap": {}}]}}]), "refer to a configMap"),
+        (pod(serviceAccountName="a"), "may not refer"),
+        (pod(serviceAccount="a"), "may not refer"),
+        (pod(resourceClaims=[{"name": "a", "resourceClaimName": "b"}]), "refer to a ResourceClaim"),
+        (with_projection(configMap={}), "refer to a configMap"),
+        (with_projection(clusterTrustBundle={"name": "a", "path": "b"}), "refer to a clusterTrustBundle"),
+        (with_projection(podCertificate={"signerName": "a.io/b"}), "refer to a podCertificate"),
+        (with_projection(serviceAccountToken={"path": "a"}), "refer to a serviceAccountToken"),
+        (with_volume(csi={"driver": "example.com"}), r"refer to a CSIDriver \(volume a\)"),
+        (with_volume(glusterfs={"endpoints": "a", "path": "b"}), "refer to Endpoints"),
+        (with_volume(azureFile={"secretName": "a", "shareName": "b"}), "refer to a secret"),
+        (with_volume(persistentVolumeClaim={"claimName": "a"}), "refer to a persistentVolumeClaim"),
+        (with_volume(ephemeral={}), "refer to a persistentVolumeClaim"),
+        (with_volume(iscsi=ISCSI | {"secretRef": {"name": "a"}}), "refer to a secret"),
     ],
 )
 def test_a_static_pod_must_be_complete_in_itself(manifest: Any, message: str) -> None:
