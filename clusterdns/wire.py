@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import struct
+from bisect import bisect_right
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from itertools import chain
 from typing import NamedTuple
 
 import dnslib
@@ -16,6 +19,9 @@ MAX_TCP = 65_535
 MIN_UDP = 512
 MAX_UDP = 1232
 """The largest response in one datagram, even if the client accepts more (DNS flag day 2020)."""
+_HEADER = struct.Struct(">6H")
+_TRUNCATED = 0x0200  # the flag TC
+_LAST_POINTER = 0x3FFF  # a compression pointer has 14 bits
 
 
 class BadQuery(Exception):
@@ -221,36 +227,51 @@ def truncated(query: Query) -> bytes:
     return bytes(short.pack())
 
 
+class _Buffer(dnslib.DNSBuffer):  # type: ignore[misc]
+    """Compresses names only with pointers that are valid. dnslib's own buffer corrupts later ones."""
+
+    def encode_name(self, name: object) -> None:
+        known = len(self.names)
+        super().encode_name(name)
+        while len(self.names) > known and next(reversed(self.names.values())) > _LAST_POINTER:
+            self.names.popitem()
+
+    def add(self, records: Iterable[RR], limit: int) -> list[int]:
+        """Append records until one ends beyond `limit`. Return the end offsets of those that fit."""
+        ends = []
+        for record in records:
+            record.pack(self)
+            if self.offset > limit:
+                break
+            ends.append(self.offset)
+        return ends
+
+
 def pack(message: DNSRecord, limit: int | None = None) -> bytes:
-    """The bytes of the message, at most `limit`.
+    """The bytes of the message, at most `limit` or as many as TCP allows. Further records cost no time.
 
     Additional records are dropped first, because clients do not need them. If that is not enough, as many
     answers are kept as fit, and the client is told to ask over TCP (RFC 2181 9). A client that cannot use TCP
     then has at least some addresses.
     """
-    data = bytes(message.pack())
-    if limit is None or len(data) <= limit:
-        return data
-    labels = message.q.qname.label
-    if sum(len(label) + 1 for label in labels) >= LONGEST_NAME or any(len(label) > 63 for label in labels):
-        raise BadQuery(_header_only(data, RCODE.FORMERR))
-    options = [rr for rr in message.ar if rr.rtype == QTYPE.OPT]
-    short = DNSRecord(message.header, q=message.q, rr=message.rr, auth=message.auth, ar=options)
-    data = bytes(short.pack())
-    if len(data) <= limit:
-        return data
-    short.auth = []
-    short.header.tc = 1
-    fitting, above = 0, len(message.rr)
-    while above - fitting > 1:
-        middle = (fitting + above) // 2
-        short.rr = message.rr[:middle]
-        if len(short.pack()) <= limit:
-            fitting = middle
-        else:
-            above = middle
-    short.rr = message.rr[:fitting]
-    return bytes(short.pack())
+    limit = limit or MAX_TCP
+    buffer = _Buffer(bytes(_HEADER.size))  # the header is written last, when the counts are known
+    buffer.offset = _HEADER.size
+    for asked in message.questions:
+        asked.pack(buffer)
+    ends = [buffer.offset, *buffer.add(chain(message.rr, message.auth, message.ar), limit)]
+    answers, authority, additional = len(message.rr), len(message.auth), len(message.ar)
+    flags, end, tail = message.header.bitmap, buffer.offset, b""
+    if end > limit:
+        options = _Buffer()
+        additional = len(options.add([rr for rr in message.ar if rr.rtype == QTYPE.OPT][:1], limit - ends[0]))
+        tail = bytes(options.data) if additional else b""
+        fitting_records = bisect_right(ends, limit - len(tail)) - 1
+        if fitting_records < answers + authority:
+            answers, authority, flags = min(fitting_records, answers), 0, flags | _TRUNCATED
+        end = ends[answers + authority]
+    header = _HEADER.pack(message.header.id, flags, len(message.questions), answers, authority, additional)
+    return b"".join((header, buffer.data[_HEADER.size : end], tail))
 
 
 def _rrs(records: Iterable[Record]) -> list[RR]:

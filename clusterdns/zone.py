@@ -22,12 +22,13 @@ class Zone:
 
     def __init__(self, origin: str, text: str) -> None:
         self._origin = origin
-        self._records: dict[str, list[RR]] = {}  # a name also exists if only names below it have records
+        # By name and type. A name also exists if only names below it have records.
+        self._records: dict[str, dict[str, list[RR]]] = {}
         self._soa: list[RR] = []
         for record in zonefile.parse(text, origin):
             for name in _ancestors(str(record.rname)):
-                self._records.setdefault(name, [])
-            self._records[str(record.rname)].append(record)
+                self._records.setdefault(name, {})
+            self._records[str(record.rname)].setdefault(QTYPE[record.rtype], []).append(record)
             if record.rtype == QTYPE.SOA:
                 self._soa = [record]
         if not self._soa:
@@ -40,7 +41,7 @@ class Zone:
         source = self._source_of(name)
         if source not in self._records:
             return Response("NXDOMAIN", authority=self._soa)
-        found = self._of(source, "CNAME") or self._of(source, kind)
+        found = self._alias_or(source, kind)
         if not found:
             return Response(authority=self._soa)
         answers = [RR(name, each.rtype, ttl=each.ttl, rdata=each.rdata) for each in found]
@@ -49,7 +50,14 @@ class Zone:
         return Response("NOERROR", answers, authority, self._glue(answers), target)
 
     def _of(self, name: str, kind: str) -> list[RR]:
-        return [each for each in self._records.get(name, ()) if QTYPE[each.rtype] == kind]
+        return self._records.get(name, {}).get(kind, [])
+
+    def _alias_or(self, name: str, kind: str) -> list[RR]:
+        """Return the CNAME of a name, or else its records of this type.
+
+        A name may have only one CNAME (RFC 2181, 10.1), so further ones are ignored.
+        """
+        return self._of(name, "CNAME")[:1] or self._of(name, kind)
 
     def _delegation(self, name: str) -> list[RR]:
         """Return the servers of a zone below this one that has the name."""
@@ -72,7 +80,7 @@ class Zone:
             target = str(found[0].rdata.label)
             if not self._records.get(target):
                 return target
-            found = self._of(target, "CNAME") or self._of(target, kind)
+            found = self._alias_or(target, kind)
             answers += found
         return ""
 

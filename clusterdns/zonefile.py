@@ -16,6 +16,7 @@ from dnslib import QTYPE, RR
 DEFAULT_TTL = 3600
 TYPES = ("A", "AAAA", "CAA", "CNAME", "MX", "NS", "PTR", "SOA", "SRV", "TXT")
 _LONGEST_STRING = 255  # bytes
+_LONGEST_DATA = 65_535  # bytes of one record; its length field has 16 bits
 _SECONDS = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
 _WORD = re.compile(r';.*|"(?:[^"\\]|\\.)*+"|(?:[^\s;()"\\]|\\.)++|\S')
 
@@ -115,9 +116,13 @@ class _Reader:
                     self._name(primary), self._name(mailbox), (int(serial), *map(_seconds, times))
                 )
             case "TXT", [_, *_]:
-                return dnslib.TXT([piece for word in words for piece in _pieces(_unquoted(word))])
+                pieces = [piece for word in words for piece in _pieces(_unquoted(word))]
+                _check_size(kind, sum(1 + len(piece) for piece in pieces))
+                return dnslib.TXT(pieces)
             case "CAA", [flags, tag, value]:
-                return dnslib.RD(bytes([int(flags), len(tag)]) + tag.encode("ascii") + _unquoted(value))
+                data = bytes([int(flags), len(tag)]) + tag.encode("ascii") + _unquoted(value)
+                _check_size(kind, len(data))
+                return dnslib.RD(data)
         raise ValueError(f"bad {kind} record: '{' '.join(words)}'")
 
     def _name(self, word: str) -> str:
@@ -127,6 +132,11 @@ class _Reader:
         if len(name) > 254 or not re.fullmatch(r"\.|(?:[\w*/@+-]{1,63}\.)+", name, re.ASCII):
             raise ValueError(f"{word!r} is not a valid domain name")
         return name.lower()
+
+
+def _check_size(kind: str, size: int) -> None:
+    if size > _LONGEST_DATA:
+        raise ValueError(f"this {kind} record has {size} bytes of data, and the limit is {_LONGEST_DATA}")
 
 
 def _seconds(word: str) -> int:

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from dnslib import DNSRecord
 
-from clusterdns import corefile, zonefile
+from clusterdns import corefile, wire, zonefile
 from clusterdns.plugins import Chain
 from clusterdns.resolver import Received, Resolver
 from clusterdns.zone import Zone
@@ -56,6 +56,32 @@ def test_a_circle_of_aliases_ends(name: str, tmp_path: Path) -> None:
     assert ask(name).count("CNAME") == 9
 
 
+def test_only_one_of_several_aliases_of_a_name_is_followed() -> None:
+    zone = Zone("a.", SOA + "x CNAME x\n" * 2000 + "".join(f"y CNAME t{n}\n" for n in range(2000)))
+    assert len(zone.resolve("x.a.", "A").answers) == 9
+    assert [str(each.rdata) for each in zone.resolve("y.a.", "A").answers] == ["t0.a."]
+
+
+def test_a_long_record_is_sent_whole_over_tcp() -> None:
+    name = f"{'.'.join(['x' * 62] * 3)}.{'x' * 61}.a."
+    zone = Zone("a.", f"{SOA}{name} TXT {'x' * 64_746}")
+    query = wire.parse(wire.question(name, "TXT"), tcp=True)
+    response = DNSRecord.parse(wire.pack(wire.message_of(query, zone.resolve(name, "TXT")), query.limit))
+    assert (response.header.tc, len(b"".join(response.a.rdata.data))) == (0, 64_746)
+
+
+@pytest.mark.parametrize(("count", "is_truncated"), [(900, False), (6000, True)])
+def test_names_in_a_long_response_stay_intact(count: int, is_truncated: bool) -> None:
+    """A compressed name can point only into the first 16 KiB of a message."""
+    zone = Zone("a.", SOA + "".join(f"m MX 1 host{n}\nhost{n} A 192.0.2.1\n" for n in range(count)))
+    query = wire.parse(wire.question("m.a.", "MX"), tcp=True)
+    packed = wire.pack(wire.message_of(query, zone.resolve("m.a.", "MX")), query.limit)
+    response, names = DNSRecord.parse(packed), [f"host{n}.a." for n in range(count)]
+    assert response.header.tc == is_truncated and len(packed) <= wire.MAX_TCP
+    assert [str(each.rdata.label) for each in response.rr] == names[: max(900, len(response.rr))]
+    assert [str(each.rname) for each in response.ar] == ([] if is_truncated else names)
+
+
 @pytest.mark.parametrize(
     ("text", "line", "cause"),
     [
@@ -70,7 +96,11 @@ def test_a_circle_of_aliases_ends(name: str, tmp_path: Path) -> None:
         (f"{SOA}$INCLUDE other", 2, "not supported"),
         (f'{SOA}a TXT "open', 2, 'unexpected "'),
         (f"{SOA}a TXT (\nb\n", 2, "not closed"),
+        (f"{SOA}a TXT {'x' * 200_000}", 2, "TXT record has 200785 bytes of data, and the limit is 65535"),
+        (SOA + "a TXT" + ' ""' * 70_000, 2, "the limit is 65535"),
+        (f"{SOA}a CAA 0 issue {'x' * 70_000}", 2, "the limit is 65535"),
     ],
+    ids=lambda value: str(value)[-30:],
 )
 def test_a_wrong_zone_file_is_refused_with_its_line(text: str, line: int, cause: str) -> None:
     with pytest.raises(zonefile.ZoneError, match=cause) as refusal:
