@@ -2,28 +2,34 @@
 
 There are three families of suffixes: binary SI (Ki ... Ei), decimal SI (n u m k M G T P E) and decimal
 exponents (e3). A quantity keeps its family. The canonical form has no fraction, and the largest suffix that
-allows this. As in Kubernetes, numbers are rounded up to a nano-unit.
+allows this. As in Kubernetes, numbers are rounded up to a nano-unit, and only an amount with a binary suffix
+is capped at 2^63-1. Kubernetes has no limit for other amounts. Ours must be below 1e1000, so that no input
+makes arithmetic expensive.
 """
 
 from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from decimal import ROUND_CEILING, Context, Decimal, localcontext
+from decimal import MAX_EMAX, ROUND_CEILING, ROUND_UP, Context, Decimal
 from functools import lru_cache, total_ordering
 
 FORMAT_ERROR = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
+MAX_DIGITS = 1000  # before the decimal point
+RANGE_ERROR = f"quantities must be less than 1e{MAX_DIGITS}"
+MAX_INT64 = 2**63 - 1
 BINARY, DECIMAL, EXPONENT = "BinarySI", "DecimalSI", "DecimalExponent"
 
-_PATTERN = re.compile(r"([+-]?)(\d*)(?:\.(\d*))?([eE][+-]?\d+|[KMGTPE]i|[numkMGTPE]?)")
+_PATTERN = re.compile(r"([+-]?)(\d*)(?:\.(\d*))?([eE][+-]?\d+|[KMGTPE]i|[numkMGTPE]?)", re.ASCII)
 _DECIMAL_POWERS = {"n": -9, "u": -6, "m": -3, "": 0, "k": 3, "M": 6, "G": 9, "T": 12, "P": 15, "E": 18}
 _DECIMAL_SUFFIXES = {power: suffix for suffix, power in _DECIMAL_POWERS.items()}
 _BINARY_POWERS = {"Ki": 10, "Mi": 20, "Gi": 30, "Ti": 40, "Pi": 50, "Ei": 60}
 _BINARY_SUFFIXES = ("", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei")
 _NANO = Decimal("1e-9")
-_WIDE = Context(prec=80)
-_MAXIMUM = Decimal(2**63 - 1)
-_EXPONENT_LIMIT = 400  # so that no input makes arithmetic expensive
+_MILLI = Decimal("1e-3")
+_WIDE = Context(prec=MAX_DIGITS + 50, rounding=ROUND_UP, Emax=MAX_EMAX)  # sums are exact to a nano-unit
+_MAXIMUM = Decimal(MAX_INT64)
+_MAX_EXPONENT = Decimal(10**12)  # a larger exponent gives the same result, and Decimal may refuse it
 
 
 @total_ordering
@@ -35,12 +41,16 @@ class Quantity:
     family: str = DECIMAL
 
     def value(self) -> int:
-        """Whole units, rounded up."""
-        return int(self.amount.to_integral_value(ROUND_CEILING, _WIDE))
+        """Return whole units, rounded up. The result saturates at 2^63-1, so it fits into 64 bits."""
+        return int(_capped(self.amount).to_integral_value(ROUND_CEILING, _WIDE))
 
     def milli(self) -> int:
-        """Thousandths, rounded up."""
-        return int((self.amount * 1000).to_integral_value(ROUND_CEILING, _WIDE))
+        """Return thousandths, rounded up. The result saturates at the same amount as `value`."""
+        return int(_capped(self.amount).scaleb(3, _WIDE).to_integral_value(ROUND_CEILING, _WIDE))
+
+    def rounded_to_milli(self) -> Quantity:
+        """Return the quantity rounded up to thousandths."""
+        return Quantity(self.amount.quantize(_MILLI, ROUND_CEILING, _WIDE), self.family)
 
     def __eq__(self, other: object) -> bool:
         return self.amount == other.amount if isinstance(other, Quantity) else NotImplemented
@@ -87,26 +97,24 @@ def _parse(text: str) -> Quantity:
     if found is None or not (found[2] or found[3]):
         raise ValueError(FORMAT_ERROR)
     sign, whole, fraction, suffix = found[1], found[2] or "0", found[3] or "", found[4]
-    with localcontext(_WIDE):
-        number = Decimal(f"{sign}{whole}.{fraction or '0'}")
-        if suffix in _BINARY_POWERS:
-            amount, family = number * 2 ** _BINARY_POWERS[suffix], BINARY
-        elif suffix in _DECIMAL_POWERS:
-            amount, family = number.scaleb(_DECIMAL_POWERS[suffix]), DECIMAL
-        else:
-            power = int(suffix[1:])
-            if abs(power) > _EXPONENT_LIMIT:
-                raise ValueError(FORMAT_ERROR)
-            amount, family = number.scaleb(power), EXPONENT
-        return Quantity(_bounded(amount), family)
+    number = Decimal(f"{sign}{whole}.{fraction or '0'}")
+    if suffix in _BINARY_POWERS:
+        amount, family = _capped(_WIDE.multiply(number, 2 ** _BINARY_POWERS[suffix])), BINARY
+    elif suffix in _DECIMAL_POWERS:
+        amount, family = number.scaleb(_DECIMAL_POWERS[suffix], _WIDE), DECIMAL
+    else:
+        power = max(-_MAX_EXPONENT, min(Decimal(suffix[1:]), _MAX_EXPONENT))
+        amount, family = number.scaleb(power, _WIDE), EXPONENT
+    if not amount or amount.adjusted() < MAX_DIGITS:
+        amount = amount.quantize(_NANO, ROUND_UP, _WIDE)
+    if amount.adjusted() >= MAX_DIGITS:
+        raise ValueError(RANGE_ERROR)
+    return Quantity(amount, family)
 
 
-def _bounded(amount: Decimal) -> Decimal:
-    """Round away from zero to a nano-unit, and limit the amount to 2^63-1."""
-    if abs(amount) > _MAXIMUM:
-        return _MAXIMUM.copy_sign(amount)
-    rounded = abs(amount).quantize(_NANO, ROUND_CEILING, _WIDE)
-    return rounded.copy_sign(amount)
+def _capped(amount: Decimal) -> Decimal:
+    """Limit an amount to 2^63-1, in both directions."""
+    return _MAXIMUM.copy_sign(amount) if amount.copy_abs() > _MAXIMUM else amount
 
 
 def _format(quantity: Quantity) -> str:
@@ -118,8 +126,8 @@ def _format(quantity: Quantity) -> str:
         return _format_binary(int(amount))
     nano = int(amount.scaleb(9, _WIDE))
     power = -9
-    # Go's canonical form removes factors of 1000 as long as no digit is lost.
-    while power < 18 and nano % 1000 == 0:
+    # Go's canonical form removes factors of 1000 as long as no digit is lost. The last suffix is E.
+    while (power < 18 or quantity.family == EXPONENT) and nano % 1000 == 0:
         nano //= 1000
         power += 3
     if quantity.family == EXPONENT:

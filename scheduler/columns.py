@@ -27,7 +27,7 @@ from scheduler.budgets import Budget
 from scheduler.constraints import PodTerm
 from scheduler.devices.inventory import Inventory
 from scheduler.labelcolumn import ABSENT, Ids, LabelColumn, Mask, intern
-from scheduler.podinfo import CPU, EPHEMERAL, MEMORY, PODS, HostPort, PodInfo, parse_amount
+from scheduler.podinfo import CPU, EPHEMERAL, MAX_AMOUNT, MEMORY, PODS, HostPort, PodInfo, parse_amount
 from scheduler.topologycounts import MAX_KNOWN, Eligible, TermTable, TopologyCounter
 from scheduler.volumes import Volumes
 from scheduler.workloads import Workloads
@@ -340,14 +340,24 @@ class Columns:
         del self.pods_on[placed.row][key]
         self._account(placed.info, placed.row, -1)
 
-    def _account(self, info: PodInfo, row: int, sign: int) -> None:
-        self.journal.note(row)
+    def _account_requests(self, info: PodInfo, row: int, sign: int) -> None:
+        """Add or subtract a pod's requests. `pods_on` must already show the change.
+
+        Sums are capped at MAX_AMOUNT. Subtracting from a capped sum would be wrong, so it is computed anew.
+        """
+        pods = self.pods_on[row].values()
         for resource, value in info.requests.items():
             index = self.resource_row(resource)
-            self.requested[index, row] += sign * value
+            amounts = (pod.requests.get(resource, 0) for pod in pods)
+            _add_capped(self.requested, (index, row), sign * value, amounts)
         self.requested[self.resources[PODS], row] += sign
-        self.scoring[SCORING_CPU, row] += sign * info.scoring_cpu
-        self.scoring[SCORING_MEMORY, row] += sign * info.scoring_memory
+        cpus, memories = (pod.scoring_cpu for pod in pods), (pod.scoring_memory for pod in pods)
+        _add_capped(self.scoring, (SCORING_CPU, row), sign * info.scoring_cpu, cpus)
+        _add_capped(self.scoring, (SCORING_MEMORY, row), sign * info.scoring_memory, memories)
+
+    def _account(self, info: PodInfo, row: int, sign: int) -> None:
+        self.journal.note(row)
+        self._account_requests(info, row, sign)
         if info.host_ports:
             self.ports.setdefault(row, Counter()).update(dict.fromkeys(info.host_ports, sign))
             self.ports[row] += Counter()  # drops what reached zero
@@ -443,3 +453,10 @@ class Columns:
         self._selecting.clear()
         for table in (self.repelling, self.attracting, self.preferring):
             table.clear_cache()
+
+
+def _add_capped(sums: Ints, cell: tuple[int, int], change: int, all_amounts: Iterable[int]) -> None:
+    """Change one sum, up to MAX_AMOUNT. `all_amounts` is read only to lower a sum that was capped."""
+    before = sums.item(cell)
+    total = sum(all_amounts) if change < 0 and before == MAX_AMOUNT else before + change
+    sums[cell] = min(total, MAX_AMOUNT)

@@ -37,6 +37,8 @@ PREEMPTED = "PreemptionByScheduler"  # the reason of a victim's condition Disrup
 
 _ALL_ADDRESSES = "0.0.0.0"
 # Scoring uses these for containers without a request, so that such pods spread too (NonZeroRequested).
+# The cap for amounts and their sums, 64Pi. Scores multiply an amount by 100, which must fit into 64 bits.
+MAX_AMOUNT = 2**56
 _SCORING_DEFAULTS = {CPU: quantity.parse("100m"), MEMORY: quantity.parse("200Mi")}
 
 
@@ -158,13 +160,16 @@ def compile_pod(pod: Pod) -> PodInfo:
 
 @lru_cache(maxsize=4096)
 def parse_amount(resource: str, text: str) -> int:
-    """A quantity such as `1.5` or `2Gi`, in the unit of the columns."""
-    return _as_integer(resource, quantity.parse(text))
+    """A node's quantity, such as `1.5` or `2Gi`, in the unit of the columns.
+
+    It stays below MAX_AMOUNT, so a request that was capped fits on no node.
+    """
+    return min(_as_integer(resource, quantity.parse(text)), MAX_AMOUNT - 1)
 
 
 def _as_integer(resource: str, amount: Quantity) -> int:
     """Millicores for cpu, and otherwise whole units, rounded up. Sums of integers stay exact."""
-    return amount.milli() if resource == CPU else amount.value()
+    return min(amount.milli() if resource == CPU else amount.value(), MAX_AMOUNT)
 
 
 # -- the pod's own fields ------------------------------------------------------------------------------------

@@ -362,10 +362,8 @@ def _quantity(value: Any, path: Path, unknown: list[Path]) -> Any:
 def _resource_amount(value: Any, path: Path, unknown: list[Path]) -> Any:
     """A quantity in a ResourceList is rounded up to thousandths. Upstream: `SetDefaults_ResourceList`."""
     text: str = _quantity(value, path, unknown)
-    if text.endswith(("u", "n")):
-        return quantity.canonical(f"{quantity.parse(text).milli()}m")
-    if "e-" in text:
-        return quantity.canonical(f"{quantity.parse(text).milli()}e-3")
+    if text.endswith(("u", "n")) or "e-" in text:
+        return str(quantity.parse(text).rounded_to_milli())
     return text
 
 

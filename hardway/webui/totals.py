@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 import orjson
 
 from apimachinery import podresources
@@ -25,4 +27,4 @@ def respond(body: bytes) -> bytes:
 
 
 def _numbers(amounts: podresources.Amounts) -> dict[str, float]:
-    return {name: float(quantity.amount) for name, quantity in amounts.items()}
+    return {name: min(float(quantity.amount), sys.float_info.max) for name, quantity in amounts.items()}

@@ -30,6 +30,7 @@ from kubelet.cri.pb import api_pb2 as pb
 SYSTEM_PRIORITY = 2_000_000_000
 STATIC = ("kubernetes.io/config.source", "kubernetes.io/config.mirror")
 CPU_PERIOD = 100_000  # microseconds
+MAX_CPU_QUOTA = 2**44 - 1  # microseconds; the kernel refuses more
 
 
 def milli(amount: object) -> int:
@@ -162,7 +163,7 @@ def _swap_limit(pod: Mapping[str, Any], container: Mapping[str, Any], rules: Rul
 
 def cpu_quota(milli_cpu: int, period: int) -> int:
     """The CPU quota in microseconds for each period, at least 1000: 500m of 100 ms are 50000."""
-    return max(1000, milli_cpu * period // 1000)
+    return min(MAX_CPU_QUOTA, max(1000, milli_cpu * period // 1000))
 
 
 def cpu_shares(milli_cpu: int) -> int:

@@ -10,6 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apimachinery import quantity
+from apimachinery.kinds.pods import KINDS
+from apimachinery.schema.decode import decode
 
 
 @pytest.mark.parametrize(
@@ -43,6 +45,17 @@ from apimachinery import quantity
         ("+5", "5"),
         ("100000Gi", "100000Gi"),
         ("1u", "1u"),
+        ("18446744073709551616", "18446744073709551616"),
+        ("-100E", "-100E"),
+        ("1000E", "1000E"),
+        ("1e21", "1e21"),
+        ("1e400", "10e399"),
+        (f"{'9' * 200}.0000000001", f"{'9' * 200}000000001n"),
+        (f"1.{'0' * 5000}1", "1000000001n"),
+        ("8Ei", "9223372036854775807"),
+        ("-9999999999999Ti", "-9223372036854775807"),
+        ("1e-999999999", "1e-9"),
+        ("0e999999999", "0"),
     ],
 )
 def test_canonical_form(text: str, canonical: str) -> None:
@@ -51,11 +64,33 @@ def test_canonical_form(text: str, canonical: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "text", ["", "a", "1x", "1 Gi", "Gi", "1.2.3", "--1", "1KI", "1e", "0x1", ".", "1\n", "1e999999"]
+    "text", ["", "a", "1x", "1 Gi", "Gi", "1.2.3", "--1", "1KI", "1e", "0x1", ".", "1\n", "\u0661"]
 )
 def test_what_is_not_a_quantity(text: str) -> None:
     with pytest.raises(ValueError, match="quantities must match the regular expression"):
         quantity.parse(text)
+
+
+@pytest.mark.parametrize(
+    "text", ["1e1000", "-10e999", "1e999999", f"1e{'9' * 5000}", "1" * 1_000_000], ids=lambda text: text[:9]
+)
+def test_an_amount_beyond_the_limit_is_refused_before_any_arithmetic(text: str) -> None:
+    with pytest.raises(ValueError, match="quantities must be less than 1e1000"):
+        quantity.parse(text)
+
+
+def test_large_amounts_are_exact_and_only_their_integers_saturate() -> None:
+    large, one = quantity.parse("9e999"), quantity.parse("1n")
+    assert large + one > large and large + one - large == one
+    assert (large.value(), large.milli()) == (2**63 - 1, (2**63 - 1) * 1000)
+    assert quantity.parse("-100E").value() == -(2**63 - 1)
+
+
+def test_a_resource_list_rounds_a_large_amount_up_to_thousandths() -> None:
+    (pod,) = KINDS
+    overhead = {"a": f"{10**40 + 1}n", "b": f"{10**40 + 1}e-9", "c": "1n"}
+    decoded, _ = decode(pod, {"apiVersion": "v1", "kind": "Pod", "spec": {"overhead": overhead}})
+    assert decoded["spec"]["overhead"] == {"a": f"{10**34 + 1}m", "b": f"{10**34 + 1}e-3", "c": "1m"}
 
 
 def test_numbers_are_quantities_too() -> None:

@@ -177,3 +177,11 @@ def test_a_limit_of_zero_gives_way_to_that_of_the_pod() -> None:
     made = pod(unlimited, resources=limited(cpu="1", memory="500"))
     found = resources.linux_resources(made, unlimited, resources.USUAL)
     assert (found.cpu_quota, found.memory_limit_in_bytes) == (100_000, 500)
+
+
+@pytest.mark.parametrize("huge", ["8Ei", "100E", "1e400"])
+def test_huge_limits_fit_into_the_messages_of_the_runtime(huge: str) -> None:
+    made = container(resources=limited(cpu=huge, memory=huge))
+    values = resources.linux_resources(pod(made), made, resources.Rules(swap=1))
+    assert (values.cpu_quota, values.memory_limit_in_bytes) == (2**44 - 1, 2**63 - 1)
+    assert resources.insufficient(pod(made), [], ALLOCATABLE) is not None

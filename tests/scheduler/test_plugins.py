@@ -311,3 +311,19 @@ def test_what_a_pod_with_requests_of_its_own_adds_to_scores() -> None:
     info = compile_pod(pod("p", containers=containers, resources={"requests": {"cpu": "2"}}))
     assert (info.scoring_cpu, info.scoring_memory) == (2000, 1 << 20)
     assert (info.incoming_cpu, info.incoming_memory) == (200, 201 << 20)
+
+
+@pytest.mark.parametrize("huge", ["1E", "8Ei", "100E", "1e400"])
+@pytest.mark.parametrize("resource", ["cpu", "memory"])
+def test_huge_amounts_do_not_overflow_the_columns(resource: str, huge: str) -> None:
+    bound = [pod(f"b{index}", node_name="1", **{resource: huge}) for index in range(300)]
+    columns = cluster({resource: huge}, {}, pods=[pod("small", node_name="1", **{resource: "1"}), *bound])
+    assert filtered(ResourcesFit(), columns, **{resource: "1"}) == "+-"
+    assert filtered(ResourcesFit(), columns, **{resource: huge})[1] == "!"
+    for plugin in (ResourcesFit(), ResourcesFit(most_allocated), BalancedAllocation()):
+        for amount in ("1", huge):
+            assert all(0 <= score <= 100 for score in scored(plugin, columns, **{resource: amount}))
+    for each in bound:
+        columns.remove_pod(compile_pod(each).key)
+    expected = cluster({resource: huge}, {}, pods=[pod("small", node_name="1", **{resource: "1"})])
+    assert (columns.requested == expected.requested).all() and (columns.scoring == expected.scoring).all()

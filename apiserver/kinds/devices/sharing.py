@@ -88,11 +88,20 @@ def _valid_values(
         yield field.invalid(path, str(default), "must include the default")
 
 
+def _bounds_beyond_int64(bounds: CapacityRequestPolicyRange, path: str) -> Iterator[Cause]:
+    for name, text in (("min", bounds.get("min")), ("max", bounds.get("max")), ("step", bounds.get("step"))):
+        if text is not None and quantity.parse(text).amount > quantity.MAX_INT64:
+            yield field.invalid(f"{path}.{name}", text, f"must not be larger than {quantity.MAX_INT64}")
+
+
 def _valid_range(
     bounds: CapacityRequestPolicyRange, default: Quantity, total: Quantity, path: str
 ) -> Iterator[Cause]:
     if "min" not in bounds:
         yield field.required(f"{path}.min", "required when validRange is defined")
+        return
+    if too_large := list(_bounds_beyond_int64(bounds, path)):
+        yield from too_large
         return
     least = quantity.parse(bounds["min"])
     if least < quantity.ZERO:

@@ -77,3 +77,13 @@ def test_request_policies(policy: Object, expected: str) -> None:
     capacity = {"a": {"value": 8, "requestPolicy": {"default": 2, **policy}}}
     given = resource_slice(devices=[{"name": "a", "allowMultipleAllocations": True, "capacity": capacity}])
     assert refused(given, below="spec.devices[0].capacity[a].requestPolicy") == expected
+
+
+@pytest.mark.parametrize("bound", ["min", "max", "step"])
+@pytest.mark.parametrize("amount", [2**63 - 1, 2**64])
+def test_the_bounds_of_a_range_must_fit_into_64_bits(bound: str, amount: int) -> None:
+    bounds = {"min": "0", bound: str(amount)}
+    capacity = {"a": {"value": "100E", "requestPolicy": {"default": bounds["min"], "validRange": bounds}}}
+    given = resource_slice(devices=[{"name": "a", "allowMultipleAllocations": True, "capacity": capacity}])
+    expected = f"validRange.{bound} Invalid" if amount == 2**64 else ""
+    assert refused(given, below="spec.devices[0].capacity[a].requestPolicy") == expected
