@@ -40,6 +40,7 @@ from kubelet.server import cri, podresources
 from kubelet.server.podresources import PodResources
 from kubelet.simulated.hollow import HollowNodes, run_hollow_nodes
 from kubelet.standalone import StandaloneKubelet, client_without_server
+from kubelet.sync import nodelogin
 
 log = logging.getLogger(__name__)
 
@@ -116,6 +117,7 @@ def settings_from(values: Values) -> Settings:
             if flag != "manifest-url-header"  # it usually holds a token
         },
         labels=_node_labels(values.node_labels),
+        login_files=nodelogin.search_paths(Path(values.root_dir), os.environ.get("HOME", "")),
         verifies_node_ips=True,
         log_links=str(Path(values.pod_log_dir or defaults.LOG_ROOT).with_name("containers")),
     )

@@ -272,7 +272,13 @@ class Parts(ABC):
         if config.pull_verification != "NeverVerify" and features.enabled("KubeletEnsureSecretPulledImages"):
             records = pullrecords.PullRecords(records_directory)
         return ImagePuller(
-            self.runtime, self.clock, config.parallel_pulls, config.pull_qps, config.pull_burst, records
+            self.runtime,
+            self.clock,
+            config.parallel_pulls,
+            config.pull_qps,
+            config.pull_burst,
+            records,
+            self.settings.login_files,
         )
 
     def _make_shutdown_manager(self) -> ShutdownManager:

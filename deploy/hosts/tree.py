@@ -4,6 +4,7 @@
     /etc        the same, with `<state>/hosts/<host>/etc` above
                 (but /etc/cni is only the host's: packages close the machine's to all but root;
                 so is /etc/kubernetes: a kubelet must not run the static pods of the machine)
+    ~/.docker   only the host's: a kubelet must not pull with the `docker login` of the machine's user
     /opt/cni/bin  on a node: the machine's CNI plugins below, `<state>/hosts/<host>/copies/…` above
     /var/lib    `<state>/hosts/<host>/var-lib`
     /var/log    `<state>/hosts/<host>/var-log`
@@ -142,7 +143,7 @@ class Builder:
         # Inner ones first: the kernel warns of an upper layer inside one that is in use.
         parts = {layer.path: part for layer in reversed(planned) if (part := self._part(layer))}
         parts[Path("/etc")] = Bind(self._overlay(Path("/etc"), self.base / "etc", self.base / "etc-work"))
-        copied = self._copies(copies or {})
+        copied = self._copies({**(copies or {}), **self._without_docker_login()})
         own = self._devices(table)
         self._enter(parts.pop(ROOT).source)
         self._mount_sysfs(table)
@@ -242,6 +243,11 @@ class Builder:
                 (folder / "upper").mkdir(parents=True, exist_ok=True)
                 parts[path] = Bind(self._overlay(source, folder / "upper", folder / "work"))
         return parts
+
+    def _without_docker_login(self) -> dict[Path, Path]:
+        """Map the user's `.docker`, if it exists, to an empty folder that takes its place on the host."""
+        folder = Path(os.path.realpath(Path.home() / ".docker"))
+        return {folder: self._new_folder()} if os.path.isdir(folder) else {}  # noqa: PTH112 - may be closed
 
     @contextlib.contextmanager
     def _optional(self, path: Path) -> Iterator[None]:

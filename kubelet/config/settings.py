@@ -27,4 +27,5 @@ class Settings:
     flags: Mapping[str, str] = field(default_factory=dict)  # as text
     labels: Mapping[str, str] = field(default_factory=dict)  # --node-labels
     log_links: str = ""  # the directory with a link to each container's log
+    login_files: tuple[Path, ...] = ()  # searched for the registry login of the node
     verifies_node_ips: bool = False  # the address of a simulated node is on no interface

@@ -7,6 +7,7 @@ import contextlib
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 from componentbase.clock import Clock
@@ -19,6 +20,7 @@ from kubelet.objects.source import Objects
 from kubelet.pods.environment import ConfigError
 from kubelet.pods.facts import Waiting
 from kubelet.sync.keyring import credentials_for
+from kubelet.sync.nodelogin import NodeLogin
 from kubelet.sync.pullrecords import ANYONE, PullRecords, proofs_of
 from ociimage.errors import BadImage
 from ociimage.reference import full_name, parse
@@ -87,16 +89,18 @@ class ImagePuller:
         qps: int = 0,
         burst: int = 1,
         records: PullRecords | None = None,
+        login_files: Sequence[Path] = (),
     ) -> None:
         """At most `parallel` pulls run at once, and at most `qps` start in each second (0: no limit).
 
         Without `parallel`, each pod can pull, so slow pulls hold up no other. Without `records`, each pod
-        can use each image that the node has.
+        can use each image that the node has. `login_files` are searched for the node's registry login.
         """
         self._bucket = TokenBucket(qps, max(1, burst), clock.monotonic()) if qps > 0 else None
         self._runtime = runtime
         self._clock = clock
         self._records = records
+        self._node_login = NodeLogin(login_files, clock)
         self._failures: dict[tuple[str, str], _Failure] = {}
         self._slots = asyncio.Semaphore(parallel) if parallel else contextlib.nullcontext()
 
@@ -182,10 +186,16 @@ class ImagePuller:
     async def _pull_and_record(
         self, reference: str, secrets: Sequence[Secret], sandbox: pb.PodSandboxConfig
     ) -> pb.Image:
-        """Pull an image, and record who may use it. Raises `RuntimeFailure`, OSError."""
+        """Pull an image, and record who may use it. Raises `RuntimeFailure`, OSError.
+
+        The pod's secrets are tried before the node's login. Every pod could pull with the node's login, so
+        an image that was pulled with it is free for all pods.
+        """
         records = self._records
-        credentials = credentials_for(parse(reference), secrets)
-        if records is None or not credentials:
+        of_pod = credentials_for(parse(reference), secrets)
+        of_node = await self._node_login.credentials_for(parse(reference))
+        credentials = [*of_pod, *(each for each in of_node if each not in of_pod)]
+        if records is None or not of_pod:
             image, _ = await self._with_any(reference, credentials, sandbox)
             if records is not None and records.refusal(image, reference):
                 await records.record(image, reference, [ANYONE])
@@ -197,7 +207,8 @@ class ImagePuller:
             image, credential = await self._with_any(reference, credentials, sandbox)
             was_public = before is not None and before.id == image.id and not refusal
             if not was_public:
-                await records.record(image, reference, proofs_of(reference, credential, secrets))
+                proofs = [ANYONE] if credential in of_node else proofs_of(reference, credential, secrets)
+                await records.record(image, reference, proofs)
         return image
 
     async def _with_any(

@@ -1,15 +1,16 @@
-"""The keyring: finds the credentials for an image in a pod's pull secrets. Pure."""
+"""The keyring: finds the credentials for an image in pull secrets and Docker configuration files. Pure."""
 
 from __future__ import annotations
 
 import base64
 import logging
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from fnmatch import fnmatchcase
 from typing import Any
 
 import orjson
 
+from apimachinery import objects
 from kubelet.cri.pb import api_pb2 as pb
 from ociimage.reference import HUB, Reference
 
@@ -17,35 +18,63 @@ log = logging.getLogger(__name__)
 
 KEYS = {"kubernetes.io/dockerconfigjson": ".dockerconfigjson", "kubernetes.io/dockercfg": ".dockercfg"}
 
+Entry = tuple[str, pb.AuthConfig]  # a registry's host with an optional path, and the credential for it
+
 
 def credentials_for(image: Reference, secrets: Iterable[Mapping[str, Any]]) -> list[pb.AuthConfig]:
-    """All credentials that match, in the order in which they are tried: longer paths first."""
-    known = [pair for secret in secrets for pair in _credentials(secret)]
-    known.sort(key=lambda pair: pair[0], reverse=True)
+    """Return the credentials in these pull secrets that match an image."""
+    return matching(image, [entry for secret in secrets for entry in _entries_in_secret(secret)])
+
+
+def matching(image: Reference, entries: Iterable[Entry]) -> list[pb.AuthConfig]:
+    """Return the credentials that match, in the order in which they are tried: longer paths first."""
+    known = sorted(entries, key=lambda entry: entry[0], reverse=True)
     found = [credential for url, credential in known if _matches(url, image)]
     if not found and image.registry == HUB:
         return [credential for url, credential in known if url == f"index.{HUB}"]
     return found
 
 
-def _credentials(secret: Mapping[str, Any]) -> Iterator[tuple[str, pb.AuthConfig]]:
-    """A secret's credentials by URL. An unreadable one has none, and the pull fails at the registry."""
+def entries_of(document: Mapping[str, Any], *, is_legacy: bool) -> list[Entry]:
+    """Return the entries of a config.json, or of a legacy .dockercfg. Raises ValueError."""
+    servers = document if is_legacy else document.get("auths")
+    return [
+        (_url(server), _credential(server, as_object(entry, f"the entry for {server}")))
+        for server, entry in as_object({} if servers is None else servers, "auths").items()
+    ]
+
+
+def as_object(value: object, name: str) -> dict[str, Any]:
+    """Return a JSON value if it is an object. Otherwise raise ValueError, which calls it `name`."""
+    if isinstance(value, dict):
+        return value
+    raise ValueError(f"{name} is not a JSON object")
+
+
+def _entries_in_secret(secret: Mapping[str, Any]) -> list[Entry]:
+    """An unreadable secret has no entries, and the pull fails at the registry."""
     key = KEYS.get(secret.get("type", ""), "")
     if encoded := (secret.get("data") or {}).get(key):
         try:
-            document = orjson.loads(base64.b64decode(encoded))
-            servers = document if key == ".dockercfg" else document.get("auths") or {}
-            yield from [(_url(server), _credential(entry)) for server, entry in servers.items()]
-        except (ValueError, AttributeError, TypeError):
-            log.warning("a pull secret is no docker configuration, it is passed over")
+            document = as_object(orjson.loads(base64.b64decode(encoded)), key)
+            return entries_of(document, is_legacy=key == ".dockercfg")
+        except ValueError as error:
+            log.warning("ignoring the pull secret %s: %s", objects.name(secret), error)
+    return []
 
 
-def _credential(entry: Mapping[str, Any]) -> pb.AuthConfig:
-    """The field `auth` counts first. It may lack its padding."""
-    if entry.get("auth"):
+def _credential(server: str, entry: Mapping[str, Any]) -> pb.AuthConfig:
+    """The field `auth` takes priority, and may lack its padding. Raises ValueError."""
+    for name in ("auth", "username", "password"):
+        if entry.get(name) is not None and not isinstance(entry[name], str):
+            raise ValueError(f"the field {name} of {server} is not a string")
+    if not entry.get("auth"):
+        return pb.AuthConfig(username=entry.get("username"), password=entry.get("password"))
+    try:
         user, password = base64.b64decode(entry["auth"] + "==").decode().split(":", 1)
-        return pb.AuthConfig(username=user, password=password)
-    return pb.AuthConfig(username=entry.get("username"), password=entry.get("password"))
+    except ValueError:
+        raise ValueError(f"the field auth of {server} is not USER:PASSWORD in base64") from None
+    return pb.AuthConfig(username=user, password=password)
 
 
 def _url(server: str) -> str:

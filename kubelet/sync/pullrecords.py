@@ -1,7 +1,8 @@
 """Remembers which credentials have pulled a private image, so that other pods cannot use it (KEP-2535).
 
-Only an image that has *arrived* with credentials gets a record. So public images, loaded ones and those of
-earlier releases are free for all pods. A pod that fails the check pulls, and the registry decides.
+Only an image that has *arrived* with a pod's credentials is restricted. So public images, loaded images,
+images that were pulled with the node's login and those of earlier releases are free for all pods. A pod that
+fails the check pulls, and the registry decides.
 
 Each record is a file that is named after its image. So a damaged one still says that the image is private,
 and it affects no other image:

@@ -91,6 +91,14 @@ def machine(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Machine]
             made.bare("down")
 
 
+def test_a_host_does_not_see_the_docker_login_of_the_user(machine: Machine) -> None:
+    file = f"{TOP}/home/.docker/config.json"
+    machine.sh(f"mkdir {TOP}/home/.docker; echo user > {file}")
+    machine.bare("up", "worker-0")
+    assert machine.on("worker-0", f"ls {TOP}/home/.docker; echo node > {file}; cat {file}") == "node\n"
+    assert machine.sh(f"cat {file}") == "user\n"
+
+
 def test_writes_stay_on_the_host_until_clean(machine: Machine) -> None:
     before, name = machine.files(), f"hardway-test-{os.getpid()}"
     machine.bare("up", "worker-0", "worker-1")

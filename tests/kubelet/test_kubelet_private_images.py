@@ -39,13 +39,16 @@ class Node(FakeRuntime):
     def __init__(self, folder: Path) -> None:
         super().__init__(RealClock().now, pullable={IMAGE})
         self.records = folder / "records"
+        self.login = folder / ".dockercfg"
+        self.tried: list[str] = []
         self.passwords = {"right", "also right"}
         self.stops_after_pull = False
 
     async def pull_image(
         self, reference: str, auth: pb.AuthConfig | None, sandbox: pb.PodSandboxConfig
     ) -> str:
-        if (auth.password if auth else "") not in self.passwords:
+        self.tried.append(auth.password if auth else "")
+        if self.tried[-1] not in self.passwords:
             raise RuntimeFailure("401 Unauthorized")
         pulled = await super().pull_image(reference, auth, sandbox)
         if self.stops_after_pull:
@@ -53,7 +56,7 @@ class Node(FakeRuntime):
         return pulled
 
     def use(self, *secrets: dict[str, Any], policy: str = "IfNotPresent", image: str = IMAGE) -> str:
-        puller = ImagePuller(self, RealClock(), records=PullRecords(self.records))
+        puller = ImagePuller(self, RealClock(), records=PullRecords(self.records), login_files=[self.login])
         container = {"image": image, "imagePullPolicy": policy}
         try:
             _, text = asyncio.run(puller.ensure("pod", container, secrets, pb.PodSandboxConfig()))
@@ -80,6 +83,27 @@ def test_the_next_pod(tmp_path: Path, secrets: list[dict[str, Any]], policy: str
     assert node.use(image=node.images[IMAGE].id) != "present"
     (file,) = files_in(tmp_path)
     assert "right" not in file.read_text()
+
+
+@pytest.mark.parametrize(
+    ("of_pod", "tried", "next_pod"),
+    [
+        ([], ["also right"], "present"),
+        (["wrong"], ["wrong", "also right"], "present"),
+        (["also right"], ["also right"], "present"),
+        (["right"], ["right"], "ErrImageNeverPull"),
+    ],
+)
+def test_the_login_of_the_node_is_tried_last_and_frees_an_image(
+    tmp_path: Path, of_pod: list[str], tried: list[str], next_pod: str
+) -> None:
+    node = Node(tmp_path)
+    node.login.write_text('{"registry.test": {"username": "u", "password": "also right"}}')
+    assert node.use(*(secret("first", password) for password in of_pod)) == "pulled"
+    assert (node.tried, node.use(policy="Never")) == (tried, next_pod)
+    node.use()
+    node.login.unlink()
+    assert node.use() == "present"
 
 
 def test_a_loaded_image_stays_free(tmp_path: Path) -> None:

@@ -56,6 +56,7 @@ class World:
             self.root,
             str(self.root / "logs"),
             log_links=str(self.root / "links"),
+            login_files=(self.root / "config.json",),
         )
         target = Target(f"http://127.0.0.1:{self.port}")
         agent = StandaloneKubelet if self.standalone else Kubelet
