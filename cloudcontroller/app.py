@@ -48,7 +48,7 @@ def declare_flags() -> Flags:
     )
     flags.string("cloud-provider", "", "The cloud (lab).")
     flags.string("cloud-config", "", "The cloud's configuration file.")
-    flags.string("cluster-name", wellknown.CLUSTER_NAME, "Name of the cluster in the cloud.")
+    flags.ignore("a lab cloud has only one cluster", "cluster-name=kubernetes")
     flags.string("cluster-cidr", "", "CIDR of all pods.")
     flags.boolean(
         "allocate-node-cidrs",

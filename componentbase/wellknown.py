@@ -15,7 +15,6 @@ SCHEDULER_PORT = 10259
 NODE_PORTS = "30000-32767"
 
 CLUSTER_DOMAIN = "cluster.local"
-CLUSTER_NAME = "kubernetes"
 KUBELET_ROOT = "/var/lib/kubelet"
 CONTAINERD_SOCKET = "/run/containerd/containerd.sock"
 EMBEDDED_ROOT = "/var/lib/embedded"

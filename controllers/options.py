@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from componentbase import wellknown
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Options:
@@ -54,7 +52,6 @@ class Options:
     service_cluster_ip_range: str = ""
     node_cidr_mask_size: int = 24  # of IPv4
     node_cidr_mask_size_ipv6: int = 64
-    cluster_name: str = wellknown.CLUSTER_NAME
     root_ca_pem: str = ""
     signing_files: Mapping[str, tuple[str, str]] = field(default_factory=dict)  # signer -> certificate, key
     cluster_signing_duration: float = 8760 * 3600.0

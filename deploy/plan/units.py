@@ -213,7 +213,6 @@ def _cloudcontroller(topology: Topology, host: Host) -> Unit:
         "secure-port": str(wellknown.CLOUD_CONTROLLER_PORT),
         "cloud-provider": "lab",
         "cloud-config": CLOUD_CONFIG,
-        "cluster-name": topology.name,
         "allocate-node-cidrs": "true",
         "cluster-cidr": topology.network.pod_ranges,
     }
