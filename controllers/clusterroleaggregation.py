@@ -11,6 +11,8 @@ from apimachinery.api import ClusterRole, PolicyRule
 from controllers.runtime import Context, Controller, ignore_not_found
 from kubeclient.resources import CLUSTERROLES
 
+WORKERS = 5  # as in Kubernetes, no flag changes this
+
 
 def compute_rules(role: ClusterRole, everyone: Iterable[ClusterRole]) -> list[PolicyRule]:
     """The rules of an aggregated role: those of the selected roles, each rule once.
@@ -39,7 +41,7 @@ class ClusterRoleAggregationController(Controller):
     account: ClassVar[str] = "clusterrole-aggregation-controller"
 
     def __init__(self, ctx: Context) -> None:
-        super().__init__(ctx, workers=ctx.options.concurrent_namespace_syncs)
+        super().__init__(ctx, workers=WORKERS)
         self.roles = self.watch(CLUSTERROLES, self._on_role)
 
     async def sync(self, key: str) -> float | None:
