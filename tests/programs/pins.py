@@ -29,6 +29,8 @@ ACTIONLINT = Conda(
 )
 GO = Conda("go-1.26.3-h1a1113d_0.conda", "79ca91d63d14f0eb151a6e3e199b880e277e8485083f7001321b6c3178f877da")
 ETCD = Debian14(("etcd-server=3.5.*",), "etcd-server_*.deb")
+# For the comparison of permissions, because the fallback of ETCD, from Debian 13, lacks later fixes.
+NEWEST_ETCD = Debian14(("etcd-server",), "etcd-server_*.deb")
 KUBECTL = Debian14(("kubectl",), "kubectl_*.deb")
 CONTAINERD_2 = Debian14(("containerd=2.*",), "containerd_*.deb")
 REDIS = Distribution("redis-tools")  # it has the server too, under the name redis-check-rdb
@@ -55,6 +57,7 @@ PROGRAMS: Mapping[str, tuple[Source, str]] = {
     "actionlint": (ACTIONLINT, "bin/actionlint"),
     "go": (GO, "go/bin/go"),
     "etcd>=3.5": (ETCD, "usr/bin/etcd"),
+    "etcd>=3.5.30": (NEWEST_ETCD, "usr/bin/etcd"),
     "kubectl>=1.36": (KUBECTL, "usr/bin/kubectl"),
     "containerd>=2.0": (CONTAINERD_2, "usr/bin/containerd"),
     "buildah": (Distribution("buildah"), "usr/bin/buildah"),

@@ -16,6 +16,7 @@ from google.protobuf import json_format
 from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 
+from deploy.system import packages
 from etcdlite.auth import errors, rules
 from etcdlite.pb import rpc_pb2, v3election_pb2, v3lock_pb2
 from etcdlite.server.gateway import PATHS
@@ -140,11 +141,11 @@ class Client:
         ):
             return next(response.iter_lines(), "")
 
-    def is_older_than(self, patch: int) -> bool:
-        """True for a real etcd before 3.5.`patch`."""
+    def is_older_than(self, *releases: tuple[int, int, int]) -> bool:
+        """Return True for a real etcd that is older than the one of these releases that is on its branch."""
         metrics = httpx.get(f"{self.url}/metrics", trust_env=False).text
-        version = json.loads(self("root", "Status"))["version"]
-        return "go_goroutines" in metrics and int(version.removeprefix("3.5.")) < patch
+        version = packages.version_in(json.loads(self("root", "Status"))["version"])
+        return "go_goroutines" in metrics and any(each[:2] <= version < each for each in releases)
 
 
 @contextlib.contextmanager
@@ -172,7 +173,7 @@ BOTH = pytest.mark.parametrize(
     "kind",
     [
         pytest.param("etcdlite", marks=pytest.mark.medium),
-        pytest.param("etcd", marks=[pytest.mark.real, pytest.mark.needs("etcd>=3.5")]),
+        pytest.param("etcd", marks=[pytest.mark.real, pytest.mark.needs("etcd>=3.5.30")]),
     ],
 )
 
@@ -198,7 +199,7 @@ def test_each_rpc_is_tried() -> None:
 def test_each_call_needs_its_user(tmp_path: Path, kind: str, protocol: str) -> None:
     wrong = []
     with with_users(kind, tmp_path, protocol) as call:
-        status_needs_root = call.is_older_than(32)
+        status_needs_root = call.is_older_than((3, 5, 32), (3, 6, 12))
         for least, calls in CALLS.items():
             for name, fields in calls:
                 needed = "root" if name == "Status" and status_needs_root else least
@@ -231,7 +232,7 @@ def test_unusual_requests(tmp_path: Path, kind: str) -> None:
         response = call("root", "Watch", create_request={"key": OWN, "start_revision": -1})
         assert "required revision has been compacted" in response
         call.tokens["plain"] = "Bearer " + call.tokens["plain"]
-        assert ("kvs" in call("plain", "Range", key=OWN)) != call.is_older_than(32)
+        assert ("kvs" in call("plain", "Range", key=OWN)) != call.is_older_than((3, 5, 32), (3, 6, 13))
 
 
 @BOTH
