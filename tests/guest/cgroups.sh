@@ -74,7 +74,7 @@ net_cls() {
     local vpn=/sys/fs/cgroup/net_cls before
     check "net_cls is mounted" sudo mount --mkdir -t cgroup -o net_cls net_cls $vpn || return
     before=$(machine; cgroup_options)
-    check "doctor finds version 2" says "ok +cgroups +version 2, with cpu, memory, pids" sudo $small doctor
+    check "doctor finds version 2" says "ok +cgroups +version 2, with cpu, memory, pids" sudo $hardway doctor
     if check "up with one worker" sudo $small up --controllers 1 --workers 1; then
         check "the cluster has no group in net_cls" nothing find $vpn -mindepth 1 -type d
         limits_hold
