@@ -1,6 +1,7 @@
 """Makes what the gateway's registries need at their first use, in a process of its own.
 
-So the gateway goes on meanwhile, can end a build that hangs, and does not keep its memory.
+So the gateway goes on meanwhile, and does not keep the memory of a build. That process has no deadline,
+because it may download packages over a slow line. Each program that it runs has a limit of its own.
 """
 
 from __future__ import annotations
@@ -9,12 +10,11 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from componentbase import programs, tasks
+from componentbase import programs
 from deploy.images import substitutes
 from deploy.images.errors import ImageError
 from deploy.system import debs
 
-TIMEOUT = 600.0
 SPARE = Path("/var/lib/debs")  # for a user without a home
 SUBSTITUTES = Path("/var/lib/standins")
 PACKAGE = "docker-registry"
@@ -38,8 +38,7 @@ async def _in_a_process(*arguments: str) -> Path:
     search = ":".join(entry for entry in sys.path if entry)  # the source tree need not be installed
     command = ["env", f"PYTHONPATH={search}", sys.executable, "-m", "deploy.gateway.prepare", *arguments]
     try:
-        async with tasks.deadline(TIMEOUT, " ".join(arguments)):
-            code, output, complaint = await programs.run(command)
+        code, output, complaint = await programs.run(command)
     except OSError as error:
         raise NotPrepared(str(error)) from error
     if code != 0:
