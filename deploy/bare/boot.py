@@ -24,6 +24,11 @@ POWER_OFF = 4  # the number of systemd's real-time signal (systemd(1))
 ENVIRONMENT = {"container": "hardway", "PATH": layout.PATH, "TERM": "dumb", "LANG": "C.UTF-8"}
 
 
+def _systemd_version() -> int:
+    """Return the number in the first line of `--version`, such as `systemd 257 (257.8-1)`."""
+    return int(subprocess.check_output([SYSTEMD, "--version"], env=ENVIRONMENT, timeout=60).split()[1])
+
+
 def _isolate(name: str, cgroup: str, console: str) -> None:
     """The steps of pid 1 before it becomes systemd."""
     linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)
@@ -31,7 +36,7 @@ def _isolate(name: str, cgroup: str, console: str) -> None:
     linux.unshare(linux.CLONE_NEWNS | linux.CLONE_NEWUTS | linux.CLONE_NEWIPC)
     linux.mount("none", "/", flags=linux.MS_REC | linux.MS_SLAVE)
     provision.install(name)
-    isolation.mount_kernel(console)
+    isolation.mount_kernel(console, _systemd_version())
     linux.mount("none", "/", flags=linux.MS_REC | linux.MS_SHARED)
     isolation.drop_privileges()
 

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from componentbase import linux
 from deploy.hosts import sysctls, sysfs
+from deploy.system import cgroups
 
 QUIET = linux.MS_NOSUID | linux.MS_NODEV
 READ_ONLY = ("sys", "sysrq-trigger", "irq", "bus", "fs", "acpi", "scsi", "mtrr")  # below /proc
@@ -54,6 +55,7 @@ DROPPED = {
     "WAKE_ALARM": 35,
     "BLOCK_SUSPEND": 36,
 }
+LAST_SYSTEMD_WITH_CGROUP_V1 = 257
 PROCESSORS = ("x86_64", "aarch64")
 ARCHITECTURES = (0xC000003E, 0xC00000B7, 0x40000003, 0x40000028)  # <linux/audit.h>: these, i386 and arm
 X32 = 0x40000000  # this bit in a call's number asks x86_64 for short pointers
@@ -101,9 +103,21 @@ def drop_privileges() -> None:
     linux.control(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, ctypes.addressof(program))
 
 
-def mount_kernel(console: str) -> None:
+def cgroups_for(systemd_version: int, machine: sysfs.CgroupLayout) -> sysfs.CgroupLayout:
+    """Return the cgroup hierarchies that a host gets from the machine. Pure.
+
+    A newer systemd refuses to boot on cgroup v1. It gets only the v2 hierarchy that most such machines have
+    too, although that hierarchy lacks the controllers.
+    """
+    unified = [mount for mount in machine.hierarchies.values() if mount[0] == "cgroup2"]
+    if systemd_version <= LAST_SYSTEMD_WITH_CGROUP_V1 or not unified:
+        return machine
+    return sysfs.CgroupLayout({cgroups.ROOT: unified[0]}, {})
+
+
+def mount_kernel(console: str, systemd_version: int) -> None:
     """Mount a new /run, /dev, /proc and /sys. The caller is pid 1 of new PID, mount and cgroup namespaces."""
-    cgroup_layout = sysfs.read_cgroup_layout()
+    cgroup_layout = cgroups_for(systemd_version, sysfs.read_cgroup_layout())
     _replace("/run", "tmpfs", "mode=755")
     _mount_devices(console)
     _replace("/proc", "proc")

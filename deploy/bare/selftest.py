@@ -10,6 +10,7 @@ from collections.abc import Iterator
 
 from deploy.bare import downloads, layout
 from deploy.bare.access import BareHost
+from deploy.system import cgroups
 
 SERVICES = ("dbus", "ssh", "systemd-journald")
 VERSION_WORDS = {
@@ -30,6 +31,15 @@ def failed_services(host: BareHost) -> Iterator[str]:
         if properties["Result"] != "success":
             log = host.run(["journalctl", "--output=cat", "--lines=1", f"_SYSTEMD_UNIT={name}.service"])
             yield f"warning: {name} has failed on {host.host}: {log.stdout.strip() or properties['Result']}"
+
+
+def lacking_controllers(host: BareHost) -> Iterator[str]:
+    """A sentence if the host has cgroup v2 on a machine whose controllers all belong to cgroup v1."""
+    if cgroups.mounted().version == 1 and (host.root / "sys/fs/cgroup/cgroup.controllers").exists():
+        yield (
+            "warning: this machine has cgroup v1, which its systemd no longer supports. The hosts have no "
+            "cgroup controllers, so no kubelet can start pods there. Boot the machine with cgroup v2."
+        )
 
 
 def failed_programs(host: BareHost) -> Iterator[str]:

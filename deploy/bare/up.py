@@ -113,7 +113,8 @@ def _boot(state: State, described: Topology, trees: Mapping[str, Path], say: Cal
     deadline = time.monotonic() + BOOT_TIMEOUT
     for host in described.hosts:
         _wait(BareHost(state, host.name), deadline)
-    warnings = list(selftest.failed_programs(BareHost(state, layout.JUMPBOX.name)))
+    jumpbox = BareHost(state, layout.JUMPBOX.name)
+    warnings = [*selftest.lacking_controllers(jumpbox), *selftest.failed_programs(jumpbox)]
     for host in down:
         warnings += selftest.failed_services(BareHost(state, host.name))
     for warning in warnings:

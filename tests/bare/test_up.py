@@ -10,10 +10,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from deploy.bare import cluster, egress, installed, registry
+from deploy.bare import cluster, egress, installed, isolation, registry
 from deploy.bare.up import disk_warning
 from deploy.bringup.start import UpError
+from deploy.hosts.sysfs import CgroupLayout
 from deploy.plan.state import State
+from deploy.system import cgroups
 from hardway.cli import bare
 from pki import kubeconfig
 from tests.support.otherapi import listening
@@ -125,3 +127,19 @@ def test_the_name_server_answers_a_malformed_query_with_an_error() -> None:
     header_with_missing_question = bytes.fromhex("1234 0100 0001 0000 0000 0000")
     response = asyncio.run(registry.Names(None).respond(header_with_missing_question, tcp=False))
     assert response[:2] == b"\x12\x34" and response[3] & 0xF == 1  # FORMERR
+
+
+V2 = {"": ("cgroup2", "")}
+V1 = {"cpu": ("cgroup", "cpu"), "systemd": ("cgroup", "name=systemd")}
+HYBRID = {**V1, "unified": ("cgroup2", "")}
+
+
+@pytest.mark.parametrize(
+    ("systemd", "machine", "host"),
+    [(257, HYBRID, HYBRID), (257, V2, V2), (258, HYBRID, V2), (258, V2, V2), (258, V1, V1)],
+)
+def test_a_new_systemd_gets_only_cgroup_v2(systemd: int, machine: dict, host: dict) -> None:
+    def mounted(hierarchies: dict) -> CgroupLayout:
+        return CgroupLayout({cgroups.ROOT / name: mount for name, mount in hierarchies.items()}, {})
+
+    assert isolation.cgroups_for(systemd, mounted(machine)) == mounted(host)

@@ -100,6 +100,11 @@ def test_several_at_once_get_one_tree_in_a_folder_that_they_can_write_to(tmp_pat
     assert sorted(path.name.partition("-")[0] for path in tree.parent.iterdir()) == ["download", "tree"]
 
 
+def test_ssh_is_unpacked_with_the_package_that_has_its_key_generator() -> None:
+    depends = "openssh-common (= 1:10.6p1-1), systemd | systemd-sysusers, libc6 (>= 2.42)"
+    assert debs.libraries_in(depends) == ["openssh-common", "libc6"]
+
+
 def test_errors_name_the_cause(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(DebError, match=r"package absent: .*Unable to locate package absent"):
         debs.unpacked("absent")
