@@ -116,6 +116,7 @@ PACKAGES = (
 
 FOR_TESTS = (
     Package("skopeo", "skopeo", "pushes images to the local registry in tests"),
+    Package("procps", "ps", "lists processes in tests", way=Way.UNPACK),
     Package("tcpdump", "tcpdump", "shows packets in a local cluster"),
     Package("jq", "jq", "reads the output of a command in the manual"),
     Package("etcd-server", "etcd", "is the real etcd beside ours in tests and benchmarks", way=Way.UNPACK),

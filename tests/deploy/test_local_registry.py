@@ -25,6 +25,7 @@ from deploy.gateway.localregistry import LocalRegistry, listen
 from deploy.plan import sizes
 from deploy.topology import TOPOLOGIES, TopologyError, parse
 from tests.deploy.archives import digest, oci
+from tests.support import skopeo
 from tests.support.ports import free_port
 from tests.support.sockets import short_folder
 
@@ -202,7 +203,7 @@ def test_a_tool_shows_the_cause_of_a_refusal(tmp_path: Path) -> None:
         async with running(tmp_path, absent, port=port) as there:
             assert await there.opened.get()
             ends = f"oci-archive:{oci(tmp_path / 'app.tar')}", f"docker://localhost:{port}/app:1"
-            return (await programs.run(["skopeo", "copy", "--dest-tls-verify=false", *ends]))[2]
+            return (await programs.run([*skopeo.COPY, *ends]))[2]
 
     assert "the local registry cannot start: package docker-registry: not downloaded" in asyncio.run(run())
 

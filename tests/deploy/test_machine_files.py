@@ -15,6 +15,7 @@ from deploy.machines.installer.machine import RESOLVER
 from deploy.systemd import DIRECTORY
 from deploy.systemd.unitfile import command_line
 from tests.deploy.machinetopology import DOCUMENT, FAR, NETWORK, VALUES
+from tests.support import systemd
 
 OVERLAY = topology.parse({**DOCUMENT, "network": {**NETWORK, "podNetwork": "overlay"}})
 ROLES = ("controller-0", "worker-0", "balancer")
@@ -35,13 +36,11 @@ def test_a_service_has_its_units_command_line_and_otherwise_only_settings(name: 
         assert [tuple(shlex.split(command)) for command in commands] == [command_line(unit)]
 
 
-@pytest.mark.needs("systemd-analyze")
 def test_systemd_has_no_complaint(tmp_path: Path) -> None:
     services = {path: text for name in ROLES for path, text in rendered(name).items() if DIRECTORY in path}
     for path, text in services.items():
         (tmp_path / Path(path).name).write_text(text)
-    command = ["systemd-analyze", "verify", "--man=no", *map(str, tmp_path.iterdir())]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    done = systemd.verify(tmp_path.iterdir())
     assert len(services) > 10 and done.returncode == 0, done.stderr
     assert [line for line in done.stderr.splitlines() if str(tmp_path) in line] == []
 

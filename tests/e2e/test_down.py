@@ -16,6 +16,7 @@ from deploy.plan.state import State
 from tests.deploy.archives import oci
 from tests.e2e import machine
 from tests.e2e.cluster import Cluster, run, small_topology
+from tests.support import skopeo
 
 NAME = f"down{os.getpid()}"
 
@@ -44,7 +45,7 @@ def test_down_leaves_nothing_and_up_finds_everything(cluster: Cluster, tmp_path:
     }
     run([*kubectl, "create", "configmap", "kept", "--from-literal=a=b"])
     archive = f"oci-archive:{oci(tmp_path / 'kept.tar')}"
-    run([*cluster.front, "skopeo", "copy", "--dest-tls-verify=false", archive, stored])
+    run([*cluster.front, *skopeo.COPY, archive, stored])
     cluster.hardway("down")
     assert machine.traces(cluster.front, NAME) == before
     cluster.hardway("up")

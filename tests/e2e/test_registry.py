@@ -9,6 +9,7 @@ import yaml
 from deploy import topology
 from tests.e2e import applications
 from tests.e2e.cluster import Cluster, run
+from tests.support import skopeo
 
 
 def test_a_tool_finds_the_registry_and_a_pod_runs_what_it_pushed(cluster: Cluster, tmp_path: Path) -> None:
@@ -16,7 +17,7 @@ def test_a_tool_finds_the_registry_and_a_pod_runs_what_it_pushed(cluster: Cluste
     host = yaml.safe_load(cluster.get("--as=anybody", *where)["data"]["localRegistryHosting.v1"])["host"]
     assert host == topology.load(cluster.topology).local_registry_name
     source = f"oci-archive:{applications.archive(tmp_path)}"
-    run(["skopeo", "copy", "--dest-tls-verify=false", source, f"docker://{host}/app"])
+    run([*skopeo.COPY, source, f"docker://{host}/app"])
     cluster.kubectl("run", "pushed", f"--image={host}/app")
     try:
         cluster.kubectl("wait", "pod/pushed", "--for=condition=Ready", "--timeout=60s")

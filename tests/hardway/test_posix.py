@@ -66,6 +66,7 @@ def test_a_command_that_needs_linux_says_so(posix_python: Path) -> None:
     assert line.startswith("hardway: list: needs Linux")
 
 
+@pytest.mark.needs("ps")
 def test_a_child_is_watched_and_dies_with_its_parent(posix_python: Path) -> None:
     assert run(posix_python, "-c", ORPHAN) == "True\n"
 

@@ -13,7 +13,7 @@ from deploy.bringup import privileges
 from deploy.system import packages, provide
 
 GROUPS = {
-    "basic": ("etcd-server", "logrotate", "skopeo"),
+    "basic": ("etcd-server", "logrotate", "procps", "skopeo"),
     "manual": ("jq", "tcpdump", "prometheus", "prometheus-node-exporter"),
     "browser": ("chromium", "chromium-driver"),
     "fresh": ("mmdebstrap",),

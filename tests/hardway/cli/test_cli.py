@@ -129,7 +129,7 @@ def test_the_second_of_two_that_run_at_once_is_told_so(
 
 def test_a_broken_topology_is_one_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = tmp_path / "bad.yaml"
-    path.write_text("name: lab\n")
+    path.write_text("name: broken\n")  # with the name of a running cluster, `status` would show that cluster
     assert main(["--topology", str(path), "status"]) == 1
     assert capsys.readouterr().err == f"hardway: {path}:1: hosts: required\n"
 

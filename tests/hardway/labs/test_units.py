@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -18,6 +17,7 @@ from deploy.systemd.unitfile import UnitFileError
 from deploy.topology import TOPOLOGIES, Host, UnitOverride, load
 from deploy.topology.fields import UNITS
 from hardway.labs import text
+from tests.support.systemd import verify
 
 TOPOLOGY = load(TOPOLOGIES / "lab.yaml")
 MACHINE = Machine(restrict_oom=False)
@@ -68,18 +68,10 @@ def test_the_reader_writes_or_copies_exactly_this_file(name: str) -> None:
         assert dict(HEREDOC.findall(page))[name] == (systemd.HERE / f"{name}.service").read_text()
 
 
-@pytest.mark.needs("systemd")
 def test_systemd_takes_them(tmp_path: Path) -> None:
     for path in systemd.HERE.glob("*.service"):
         (tmp_path / path.name).write_text(path.read_text())
-    files = [str(path) for path in sorted(tmp_path.glob("*.service"))]
-    done = subprocess.run(
-        ["systemd-analyze", "verify", "--man=no", *files],
-        capture_output=True,
-        text=True,
-        timeout=60,
-        check=False,
-    )
+    done = verify(sorted(tmp_path.glob("*.service")))
     mine = [line for line in done.stderr.splitlines() if str(tmp_path) in line or ".service:" in line]
     complaints = [line for line in mine if any(f"{name}.service" in line for name in SERVICES)]
     assert complaints == []
