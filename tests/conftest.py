@@ -57,6 +57,7 @@ PARTS = {
     "labs": "runs the commands of the labs",
     "browser": "drives a real browser",
     "install": "installs the wheel, the sdist and a git URL, and runs a cluster from each",
+    "fresh": "follows the README on newly built Debian systems, as a user with sudo",
     "released": "checks today's code against released versions",
 }
 """`make test-NAME` runs a part. A test is in the part of its nearest mark, and without one it is `quick`.

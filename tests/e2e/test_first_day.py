@@ -9,7 +9,6 @@ from __future__ import annotations
 import base64
 import contextlib
 import os
-import re
 import subprocess
 import sys
 import tempfile
@@ -21,10 +20,10 @@ import pytest
 
 from deploy.plan.state import RUN, State
 from deploy.system import cgroups
-from hardway.labs import course, executor, pattern, text
+from hardway.labs import course, executor, text
 from hardway.labs.session import Outcome, Session
 from tests.e2e.cluster import run
-from tests.support import pages
+from tests.support import readme
 
 ROOT = Path(__file__).parents[2]
 TIMEOUT = 900.0
@@ -116,18 +115,9 @@ def succeed(terminal: Session, commands: str) -> str:
     return outcome.output
 
 
-def as_pattern(shown: str) -> str:
-    """The README shows an excerpt of one run. Other runs have other numbers."""
-    lines = [re.sub(r"\d+", "<number>", line).replace("…", "<any>") for line in shown.splitlines()]
-    return "\n".join([pattern.GAP, *lines, pattern.GAP])
-
-
 def follow_the_readme(terminal: Session) -> None:
-    for commands, shown in pages.WITH_OUTPUT.findall((ROOT / "README.md").read_text()):
-        outcome = paste(terminal, commands)
-        # The application has a finding, for which the exit code is 1.
-        assert outcome.failed.partition(" ")[0] == ("1" if "maintenance" in commands else "")
-        assert pattern.compare(as_pattern(shown), outcome.output) is None, commands
+    for block in readme.blocks((ROOT / "README.md").read_text()):
+        assert not readme.paste(terminal, block, TIMEOUT)
 
 
 def follow(terminal: Session, lab: text.Lab, block: text.Command) -> None:

@@ -1,0 +1,1 @@
+"""The part `fresh`: the README on newly built Debian systems."""

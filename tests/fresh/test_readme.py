@@ -1,0 +1,127 @@
+"""An ordinary user with sudo follows the README, unchanged, on a system that has only what it asks for.
+
+The user clones the last commit, so changes that are not committed are not tested.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from deploy.system import cgroups
+from hardway.labs.session import Session, SessionLost
+from tests.fresh import build, login
+from tests.support import readme
+from tests.support.needs import ROOT
+
+SUITES = {"debian-13": "trixie", "debian-14": "forky"}
+BLOCK_TIMEOUT = 3600.0
+SAMPLE_SECONDS = 0.1
+CLONE = f"git -c advice.detachedHead=false clone --quiet {build.BUNDLE} hardway && cd hardway"
+DISCONNECT = f"sudo ip link set {login.INTERFACE} down"
+# `bare up` only warns if a service of a host has failed.
+LOG_IN_TO_A_HOST = readme.Block("hardway bare exec jumpbox -- ssh root@10.240.0.10 hostname", "server")
+# The README names the first three commands in its text. After them, the user can delete the checkout.
+CLEAN_UP = """\
+make down
+hardway bare clean
+make clean
+git diff --exit-code
+cd && rm -rf hardway
+"""
+
+pytestmark = [
+    pytest.mark.fresh,
+    pytest.mark.needs("root", "tun", "apt", "git", "mmdebstrap", "slirp4netns"),
+    pytest.mark.timeout(2 * BLOCK_TIMEOUT),
+]
+
+
+class TmpGauge:
+    """Samples how many bytes the /tmp of a running system holds."""
+
+    def __init__(self, folder: Path) -> None:
+        inside = cgroups.processes(cgroups.find(), login.cgroup_of(folder))
+        tree = next(root for pid in inside if (root := Path(f"/proc/{pid}/root")).samefile(folder / "root"))
+        self._tmp = os.open(tree / "tmp", os.O_PATH)
+        self._closed = threading.Event()
+        self.peak = self.used()
+        self._sampler = threading.Thread(target=self._sample)
+        self._sampler.start()
+
+    def used(self) -> int:
+        status = os.statvfs(self._tmp)
+        assert status.f_blocks * status.f_frsize == login.TMP_BYTES
+        return (status.f_blocks - status.f_bfree) * status.f_frsize
+
+    def _sample(self) -> None:
+        while not self._closed.wait(SAMPLE_SECONDS):
+            self.peak = max(self.peak, self.used())
+
+    def close(self) -> None:
+        self._closed.set()
+        self._sampler.join()
+        os.close(self._tmp)
+
+
+@contextlib.contextmanager
+def terminal_of(folder: Path) -> Iterator[Session]:
+    """Start the system. FOLDER/terminal.log gets the output while the commands run."""
+    logged = ["bash", "-c", '"$@" 2>&1 | tee "$0"', str(folder / "terminal.log")]
+    argv = [*logged, sys.executable, "-m", "tests.fresh.login", str(folder)]
+    terminal = Session(argv, environment=os.environ, directory=str(ROOT))
+    try:
+        yield terminal
+    except SessionLost:
+        print(*(folder / "terminal.log").read_text(errors="replace").splitlines()[-100:], sep="\n")
+        raise
+    finally:
+        terminal.abandon()
+        login.power_off(folder)
+
+
+def follow_the_readme(terminal: Session, page: str) -> list[str]:
+    """Paste every block, even after a failure, since a run takes long. Returns the failures."""
+    start, *examples = readme.blocks(page)
+    # Only the first block may download.
+    blocks = [start, readme.Block(DISCONNECT), *examples, LOG_IN_TO_A_HOST]
+    failures = [failure for block in blocks if (failure := readme.paste(terminal, block, BLOCK_TIMEOUT))]
+    if not failures and (failure := readme.paste(terminal, readme.Block(CLEAN_UP), BLOCK_TIMEOUT)):
+        failures.append(failure)
+    return failures
+
+
+@pytest.mark.parametrize("system", SUITES)
+def test_the_readme_works(system: str, capsys: pytest.CaptureFixture[str]) -> None:
+    # pytest's own folder may be in memory, and the system takes several GiB.
+    folder = Path(tempfile.mkdtemp(prefix=f"hardway-{system}-", dir="/var/tmp"))
+    print(
+        f"After a failure, the system stays. To log in: sudo {sys.executable} -m tests.fresh.login {folder}"
+    )
+    build.build(SUITES[system], folder / "root")
+    began = time.monotonic()
+    with terminal_of(folder) as terminal:
+        assert not readme.paste(terminal, readme.Block(CLONE), BLOCK_TIMEOUT)
+        python = terminal.run("python3 --version", timeout=BLOCK_TIMEOUT).output.strip()
+        page = (folder / "root/home" / build.USER / "hardway/README.md").read_text()
+        with contextlib.closing(TmpGauge(folder)) as tmp:
+            failures = follow_the_readme(terminal, page)
+            print(terminal.run("sudo du --max-depth=2 --human-readable /tmp", timeout=BLOCK_TIMEOUT).output)
+            left = tmp.used()
+    with capsys.disabled():
+        print(
+            f"\n{system}, {python}: {(time.monotonic() - began) / 60:.0f} minutes."
+            f" /tmp held at most {tmp.peak >> 20} MiB, and {left >> 20} MiB at the end."
+        )
+    if failures:
+        pytest.fail("\n".join(failures), pytrace=False)
+    shutil.rmtree(folder)
