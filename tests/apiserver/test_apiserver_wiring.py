@@ -29,7 +29,7 @@ from apiserver.registry.webhookclient import poster
 from apiserver.reloading import Reloader
 from apiserver.rest import readonly
 from apiserver.rest.audit import Audit
-from apiserver.rest.auditbackends import Batches, LogLines, Truncated, Webhook
+from apiserver.rest.auditbackends import Batches, LogLines, Tolerant, Truncated, Webhook
 from apiserver.rest.chain import build_chain
 from apiserver.rest.discovery import Discovery
 from apiserver.rest.dispatch import Watches
@@ -394,7 +394,28 @@ def audit_flags(place: Place) -> Start:
     return Start(rows, basics(place), STUBS)
 
 
-STARTS = (main_flags, access_flags, files_and_signer, audit_flags)
+def audit_webhook(place: Place) -> list[str]:
+    return [*basics(place), f"--audit-webhook-config-file={place.kubeconfig()}"]
+
+
+def blocking_audit_webhook(place: Place) -> Start:
+    mode = {"--audit-webhook-mode=blocking": (lambda call: type(call.inner), Webhook)}
+    return Start(passed_to(Tolerant, mode), audit_webhook(place), STUBS)
+
+
+def unthrottled_audit_webhook(place: Place) -> Start:
+    throttle = {"--audit-webhook-batch-throttle-enable=false": ("limits.rate", 0)}
+    return Start(passed_to(Batches, throttle), audit_webhook(place), STUBS)
+
+
+STARTS = (
+    main_flags,
+    access_flags,
+    files_and_signer,
+    audit_flags,
+    blocking_audit_webhook,
+    unthrottled_audit_webhook,
+)
 WITHOUT_ROW = dict.fromkeys(
     ("audit-log-version", "audit-webhook-version"), "the parser accepts only the default"
 )

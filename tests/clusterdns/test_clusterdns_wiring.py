@@ -26,6 +26,8 @@ from tests.support.wiring import (
     read_by,
 )
 
+pytestmark = pytest.mark.medium
+
 
 def page_row(flag: str, page: type) -> list[Row]:
     port = free_port()

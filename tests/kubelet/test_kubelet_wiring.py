@@ -44,6 +44,8 @@ from tests.support.wiring import (
     returns_at_once,
     running,
     runs_forever,
+    state,
+    task_names,
     tasks_named,
 )
 
@@ -241,7 +243,7 @@ def from_flags(place: Place) -> Start:
     pulls = {
         "--registry-qps=113": "qps",
         "--registry-burst=114": "burst",
-        "--serialize-image-pulls=true": ("parallel", 1),
+        "--serialize-image-pulls=false": ("parallel", None),
     }
     cgroups = (
         "--enforce-node-allocatable=system-reserved,kube-reserved",
@@ -269,7 +271,7 @@ def from_flags(place: Place) -> Start:
         *passed_to(preflight._oom_score, {"--oom-score-adj=-7": "wanted"}),
         *passed_to(preflight._join, {"--kubelet-cgroups=/kubelet": "group"}),
         *passed_to(reserved.limit_daemons, dict.fromkeys(cgroups, RESERVED)),
-        called("--make-iptables-util-chains=true", firewall.keep_loopback_closed),
+        tasks_named("watchdog/firewall"),
         logged("--cgroup-driver=systemd", "cgroupDriver: systemd changes nothing"),
         logged("--contention-profiling=true", "enableContentionProfiling: true changes nothing"),
         *(logged(argument, f"{field_of(argument)} changes nothing") for argument in WITHOUT_EFFECT),
@@ -293,6 +295,7 @@ def from_files(place: Place) -> Start:
             NodeAgent, {"--pods-per-core=1": (lambda call: call.spec.max_pods == call.machine.cpus, True)}
         ),
         *passed_to(EvictionManager, {"--cgroups-per-qos=false": ("find_cgroup", None)}),
+        state("--make-iptables-util-chains=false", lambda: "watchdog/firewall" in task_names(), False),
         logged("--enable-server=false", "the kubelet's server is not started"),
     ]
     return Start(rows, [*basics(place), "--max-pods=10000", "--enforce-node-allocatable=none"], STUBS)

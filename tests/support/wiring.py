@@ -15,6 +15,7 @@ import contextlib
 import functools
 import gc
 import inspect
+import opcode
 import operator
 import signal
 import sys
@@ -89,6 +90,8 @@ class Observed:
     def record(self, frame: FrameType, event: str, _: object) -> None:
         """The profile function. Python also reports a call each time that a coroutine resumes."""
         if event == "call" and id(frame.f_code) in self.calls and frame not in self._frames:
+            if opcode.opname[frame.f_code.co_code[frame.f_lasti]] == "RETURN_GENERATOR":
+                return  # a coroutine is closed before it has started
             self._frames.add(frame)
             self.calls[id(frame.f_code)].append(SimpleNamespace(**frame.f_locals))
 
@@ -196,15 +199,18 @@ def state(argument: str, read: Callable[[], object], expected: object = FLAG_VAL
     return Row(argument, "the state of the process", lambda _: [read()], expected)
 
 
+def task_names() -> set[str]:
+    """Return the names of the daemon's tasks. There are none after it has stopped."""
+    try:
+        return {task.get_name() for task in asyncio.all_tasks()}
+    except RuntimeError:
+        return set()
+
+
 def tasks_named(names: str) -> Row:
     """Return a row without a flag. It requires a running task for each of the space-separated names."""
-
-    def find(_: Observed) -> list[set[str]]:
-        with contextlib.suppress(RuntimeError):  # the daemon has stopped, and there is no event loop
-            return [{task.get_name() for task in asyncio.all_tasks()} & set(names.split())]
-        return []
-
-    return Row("", "the running tasks", find, set(names.split()))
+    wanted = set(names.split())
+    return Row("", "the running tasks", lambda _: [task_names() & wanted], wanted)
 
 
 def logged(argument: str, text: str) -> Row:
