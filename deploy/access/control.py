@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from deploy.access.unitstatus import UnitStatus, from_supervisor
 from deploy.system import namespaces
 
 ASKS_FOR_A_SOCKET = b'{"command": "socket"}\n'
@@ -32,8 +33,12 @@ class HostDown(Exception):
     """No supervisor listens, so the host is not up."""
 
 
+class NotResponding(HostDown):
+    """The supervisor exists, but does not respond. A `ClusterHost` reports this as HostUnreachable."""
+
+
 class Refused(Exception):
-    """The supervisor refused a command; the message gives its reason."""
+    """The host refused a command; the message gives its reason."""
 
 
 @dataclass(frozen=True)
@@ -53,7 +58,7 @@ class Control:
             raise HostDown(f"host {self.host} is not up") from error
         except TimeoutError as error:
             connection.close()
-            raise HostDown(f"the supervisor of host {self.host} does not accept commands") from error
+            raise NotResponding(f"the supervisor of host {self.host} does not accept commands") from error
         except OSError:
             connection.close()
             raise
@@ -101,6 +106,10 @@ class Control:
         except HostDown:
             return False
 
+    def units(self) -> dict[str, UnitStatus]:
+        """List the host's units by name. Raises HostDown."""
+        return {name: from_supervisor(name, entry) for name, entry in self.call("status")["units"].items()}
+
     def start(self, command: Sequence[str], stdin: int = subprocess.DEVNULL) -> subprocess.Popen[str]:
         """Start a program on the host. The calling process must have one thread. Raises HostDown."""
         pid = self.pid()
@@ -135,14 +144,16 @@ class Control:
             with connection.makefile(errors="replace") as stream:
                 output = stream.read()
         if output.startswith('{"error"'):
-            raise Refused("an earlier version has started it; `hardway down` and `hardway up` renew it")
+            raise Refused(
+                "an older Hardway started this host; restart it with `hardway down` and `hardway up`"
+            )
         return output
 
     def stop(self, unit: str, number: int = signal.SIGTERM) -> None:
         """Stop a unit and wait until it has exited. Raises HostDown, Refused."""
         self.call("stop", unit=unit, signal=number)
         deadline = time.monotonic() + STOP_TIMEOUT
-        while self.call("status")["units"][unit]["state"] != "stopped":
+        while not self.units()[unit].is_stopped:
             if time.monotonic() > deadline:
                 raise Refused(f"{self.host}: {unit} did not stop in {STOP_TIMEOUT:.0f} s")
             time.sleep(STOP_POLL)
@@ -173,16 +184,15 @@ class Control:
                 connection.close()
             else:
                 return connection
-        raise HostDown(f"the supervisor of host {self.host} does not accept commands")
+        raise NotResponding(f"the supervisor of host {self.host} does not accept commands")
 
     def _receive(self, connection: socket.socket, command: str) -> dict[str, Any]:
         with connection.makefile("rb") as stream:
             try:
                 line = stream.readline(LIMIT)
             except (TimeoutError, ConnectionError) as error:
-                raise HostDown(
-                    f"the supervisor of host {self.host} did not respond to {command!r}"
-                ) from error
+                kind = NotResponding if isinstance(error, TimeoutError) else HostDown
+                raise kind(f"the supervisor of host {self.host} did not respond to {command!r}") from error
         if not line:
             raise HostDown(f"the supervisor of host {self.host} exited during {command!r}")
         response: dict[str, Any] = json.loads(line)

@@ -1,22 +1,111 @@
-"""A host as commands use it, simulated (`Control`) or a machine of its own (`machines.remote.Machine`)."""
+"""The interface of a host, whatever its kind. `deploy.hostkinds.access_to` chooses the implementation."""
 
 from __future__ import annotations
 
+import abc
+import signal as signals
 import socket
 import subprocess
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from typing import Protocol
 
+from deploy.access.control import HostDown, Refused
+from deploy.access.logs import LogFiles
+from deploy.access.unitstatus import UnitStatus
+
+RUN_TIMEOUT = 60.0
+
+
+class HostUnreachable(Exception):
+    """The host could not be asked, so nothing is known about it. It may be up, and work well."""
+
+    def __init__(self, host: str, cause: str) -> None:
+        super().__init__(f"{host}: {cause}")
+        self.cause = cause
+
+
+HOST_ERRORS = (HostDown, HostUnreachable, Refused)
+
 
 class HostAccess(Protocol):
-    """One host of a cluster. `host` is its name."""
+    """The part of `ClusterHost` that code needs which only starts programs and opens connections."""
 
     @property
     def host(self) -> str: ...
 
-    def start(self, command: Sequence[str], stdin: int = subprocess.DEVNULL) -> subprocess.Popen[str]:
-        """Start a program there, as root. Its output includes its errors. Raises HostDown."""
+    def start(self, command: Sequence[str], stdin: int = subprocess.DEVNULL) -> subprocess.Popen[str]: ...
 
-    def dial(self, port: int, timeout: float) -> AbstractContextManager[socket.socket]:
-        """Connect to a port of its loopback. Raises HostDown, OSError."""
+    def dial(self, port: int, timeout: float) -> AbstractContextManager[socket.socket]: ...
+
+
+class ClusterHost(abc.ABC):
+    """One host of a cluster. `host` is its name.
+
+    All methods raise HOST_ERRORS: HostDown if the host was seen not to run, HostUnreachable if it could not
+    be asked, and Refused if it responded with an error. Units have the names that `units` lists.
+    """
+
+    host: str
+
+    @abc.abstractmethod
+    def units(self) -> dict[str, UnitStatus]:
+        """List the cluster's units that exist on the host, by name."""
+
+    @abc.abstractmethod
+    def unit_name(self, name: str) -> str:
+        """Translate our name or the upstream name of a daemon into the name that it has on this host."""
+
+    @abc.abstractmethod
+    def signal(self, unit: str, number: int) -> None:
+        """Send a signal to a unit's main process. It is refused if the unit has no process."""
+
+    @abc.abstractmethod
+    def stop_unit(self, unit: str, number: int = signals.SIGTERM) -> None:
+        """Stop a unit with a signal, and wait until it has exited. The unit stays stopped."""
+
+    @abc.abstractmethod
+    def start_unit(self, unit: str, *, fresh: bool = False) -> None:
+        """Start a unit unless it runs. With `fresh`, it is never a fork of a running interpreter."""
+
+    @abc.abstractmethod
+    def log_names(self) -> list[str]:
+        """List the daemons that can have a log here. This does not ask the host."""
+
+    @abc.abstractmethod
+    def log_sources(self, units: Sequence[str]) -> list[LogFiles]:
+        """Find the logs of these daemons, which may be units or static pods."""
+
+    @abc.abstractmethod
+    def log_tail(self, unit: str, lines: int) -> list[str]:
+        """Read the last lines of a daemon's log. The result is empty if there is no log."""
+
+    @abc.abstractmethod
+    def command(self, command: Sequence[str]) -> list[str]:
+        """Make the local command line that runs a program on the host, as root."""
+
+    def run(
+        self, command: Sequence[str], stdin: str = "", timeout: float = RUN_TIMEOUT
+    ) -> subprocess.CompletedProcess[str]:
+        """Run a program to its end. The exit code is the program's own. Also raises TimeoutExpired."""
+        words = self.command(command)
+        return subprocess.run(
+            words, input=stdin, capture_output=True, errors="replace", timeout=timeout, check=False
+        )
+
+    def start(self, command: Sequence[str], stdin: int = subprocess.DEVNULL) -> subprocess.Popen[str]:
+        """Start a program. Its output includes its errors."""
+        words = self.command(command)
+        return subprocess.Popen(
+            words, stdin=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        )
+
+    @abc.abstractmethod
+    def inspect(self, argument: str, timeout: float) -> str:
+        """Run `deploy.hosts.inspection`. Returns its output, or else its errors. Raises TimeoutExpired."""
+
+    @abc.abstractmethod
+    def dial(
+        self, port: int, timeout: float, address: str = "127.0.0.1"
+    ) -> AbstractContextManager[socket.socket]:
+        """Connect to a port from inside the host. Also raises OSError."""

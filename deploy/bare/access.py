@@ -1,26 +1,29 @@
-"""A running bare host, as commands and tests use it. It needs root."""
+"""A bare host as a `ClusterHost`. It needs root."""
 
 from __future__ import annotations
 
 import contextlib
 import os
 import socket
-import subprocess
 import sys
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from deploy import ROOT
+from deploy import ROOT, systemd
+from deploy.access import logs
 from deploy.access.control import Control, HostDown
-from deploy.bare import layout
+from deploy.access.host import RUN_TIMEOUT
+from deploy.access.logs import Journal, LogFiles
+from deploy.access.systemdhost import SystemdHost
+from deploy.access.unitstatus import Phase, UnitStatus
+from deploy.bare import installed, layout
+from deploy.hosts import inspection
 from deploy.plan.state import State
+from deploy.topology import Host
 
 ENVIRONMENT = (f"PATH={layout.PATH}", "HOME=/root", "USER=root", "SHELL=/bin/bash", "LANG=C.UTF-8")
-PROPERTIES = (
-    *("LoadState", "SubState", "UnitFileState", "Result", "NRestarts"),
-    *("ExecMainStatus", "ExecMainStartTimestampMonotonic"),
-)
 NAME_LENGTH = 15  # the kernel cuts the name of a process
 
 
@@ -29,12 +32,13 @@ def python(module: str) -> list[str]:
     return ["/usr/bin/env", f"PYTHONPATH={ROOT}", sys.executable, "-P", "-m", module]
 
 
-@dataclass(frozen=True)
-class BareHost:
+@dataclass
+class BareHost(SystemdHost):
     """One host. Its methods raise HostDown unless its systemd runs."""
 
     state: State
     host: str
+    static_pods: Sequence[str] = ()  # the daemons that its kubelet should run
 
     @property
     def control(self) -> Control:
@@ -65,22 +69,51 @@ class BareHost:
         return [program for program in programs if program[:NAME_LENGTH] in names]
 
     def systemctl(self, *words: str) -> str:
-        """The output of a command that must succeed. Raises OSError."""
-        try:
-            done = self.run(["systemctl", *words])
-        except subprocess.TimeoutExpired:
-            raise OSError(f"{self.host}: `systemctl {words[0]}` does not end") from None
-        if done.returncode != 0:
-            raise OSError(f"{self.host}: {done.stderr.strip()}")
-        return done.stdout
+        """The output of a command that must succeed."""
+        return self._output(["systemctl", *words])
 
-    def services(self, names: Sequence[str]) -> dict[str, dict[str, str]]:
-        """The PROPERTIES of each of these services, whether it exists or not. Raises OSError."""
-        paragraphs = self.systemctl("show", f"--property={','.join(PROPERTIES)}", *names).split("\n\n")
-        return {
-            name: dict(line.partition("=")[::2] for line in paragraph.splitlines())
-            for name, paragraph in zip(names, paragraphs, strict=True)
-        }
+    def _output_and_time(self, command: Sequence[str]) -> tuple[str, float]:
+        return self._output(command, RUN_TIMEOUT), time.monotonic()
+
+    @property
+    def _entry(self) -> Host:
+        return Host(self.host, layout.ROLE, "")
+
+    def units(self) -> dict[str, UnitStatus]:
+        """The API may be down, so the processes tell whether a static pod runs."""
+        units = self.services(installed.DAEMONS)
+        running = self.running(self.static_pods)
+        for name in self.static_pods:
+            log = installed.pod_log(self.state, self._entry, name)
+            phase = Phase.RUNNING if name in running else Phase.STOPPED
+            restarts = int(log.stem) if log and log.stem.isdecimal() else None
+            if name not in units or not units[name].is_running:  # an etcd may be outside of the cluster
+                units[name] = UnitStatus(name, phase, phase.value, restarts=restarts, supervised=False)
+        return units
+
+    def unit_name(self, name: str) -> str:
+        return systemd.REAL_NAMES.get(name, name)
+
+    def log_names(self) -> list[str]:
+        return [*installed.DAEMONS, "coredns"]
+
+    def log_sources(self, units: Sequence[str]) -> list[LogFiles]:
+        """A daemon may be a service, a pod or absent. The journal of a host that is down cannot be read."""
+        services = installed.services(self.state, self._entry) if self.is_up() else []
+        found: list[LogFiles] = []
+        for name in units:
+            if name in services:
+                found.append(Journal(self.host, {name: name}, self.command))
+            elif log := installed.pod_log(self.state, self._entry, name):
+                found.append(LogFiles(self.host, {name: str(log)}))
+        return found
+
+    def log_tail(self, unit: str, lines: int) -> list[str]:
+        is_service = unit in installed.services(self.state, self._entry)
+        if not is_service and (log := installed.pod_log(self.state, self._entry, unit)):
+            return logs.last_lines(log, lines)
+        journalctl = ["journalctl", "--quiet", "--all", "--output=cat", f"--lines={lines}"]
+        return self._output([*journalctl, f"_SYSTEMD_UNIT={unit}.service"], RUN_TIMEOUT).splitlines()
 
     def is_up(self) -> bool:
         """True if it can run commands."""
@@ -96,21 +129,9 @@ class BareHost:
         variables = (*ENVIRONMENT, f"TERM={os.environ.get('TERM', 'dumb')}")
         return [*python("deploy.bare.enter"), *place, "/usr/bin/env", "-i", *variables, *command]
 
-    def run(
-        self, command: Sequence[str], stdin: str = "", timeout: float = 60.0
-    ) -> subprocess.CompletedProcess[str]:
-        """Run a command to its end. Raises TimeoutExpired."""
-        words = self.command(command)
-        return subprocess.run(
-            words, input=stdin, capture_output=True, errors="replace", timeout=timeout, check=False
-        )
-
-    def start(self, command: Sequence[str], stdin: int = subprocess.DEVNULL) -> subprocess.Popen[str]:
-        """Start a program. Its output includes its errors."""
-        words = self.command(command)
-        return subprocess.Popen(
-            words, stdin=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
-        )
+    def inspect(self, argument: str, timeout: float) -> str:
+        done = self.run([sys.executable, "-I", "-S", inspection.__file__, argument], timeout=timeout)
+        return done.stdout or done.stderr
 
     def dial(self, port: int, timeout: float, address: str = "127.0.0.1") -> socket.socket:
         """Connect to a port from inside the host. Raises OSError."""

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from apimachinery import atomicfile
 from componentbase import version
-from deploy.bare import layout, up
+from deploy.bare import installed, layout, up
 from deploy.bare.access import BareHost
 from deploy.bringup.start import UpError
 from deploy.hosts import start as hosts
@@ -160,7 +160,7 @@ class Builder:
     def _init(self, certificate_key: str) -> None:
         self.say(f"kubeadm init on {layout.SERVER.name}")
         words = ["kubeadm", "init", IGNORED, f"--kubernetes-version={self.cluster.version}"]
-        words.append(f"--pod-network-cidr={up.topology_of(self.state).network.pods}")
+        words.append(f"--pod-network-cidr={installed.topology_of(self.state).network.pods}")
         if self.cluster.control_planes > 1:
             words.append(f"--control-plane-endpoint={layout.API_NAME}:{API_PORT}")
             words += ["--upload-certs", f"--certificate-key={certificate_key}"]

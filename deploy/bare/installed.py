@@ -7,12 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from ipaddress import IPv4Network
 from pathlib import Path
 
 from deploy import systemd
-from deploy.bare import layout, up
+from deploy.bare import layout
+from deploy.bringup import clusters
 from deploy.plan.state import State
-from deploy.topology import Host, Topology
+from deploy.topology import API_PORT, Host, Share, Topology, load, loopback_of
 from pki import exported, kubeconfig
 from pki.kubeconfig import Kubeconfig
 from pki.layout import INSIDE_KUBECONFIG, export
@@ -41,12 +43,31 @@ def pod_log(state: State, host: Host, container: str) -> Path | None:
     return max(logs, key=lambda path: path.lstat().st_mtime, default=None)
 
 
+def topology_of(state: State) -> Topology:
+    """The bare hosts, in the network of the default cluster. Services have kubeadm's default range."""
+    default = load(clusters.DEFAULT)
+    services = IPv4Network("10.96.0.0/12")
+    return replace(
+        default,
+        is_bare=True,
+        network=replace(
+            default.network, services=services, cluster_dns=str(services[10]), load_balancers=None
+        ),
+        outside=(f"{loopback_of(str(state.root))}.1", API_PORT),
+        runtime="containerd",
+        local_registry=None,
+        name=state.name,
+        hosts=(layout.REGISTRY, *layout.HOSTS),
+        shares=(Share(state.root / layout.SHARED / "downloads", layout.DOWNLOADS),),
+    )
+
+
 def topology(state: State) -> Topology:
     """The three nodes with their roles. The control plane is static pods if kubeadm has made it."""
     by_kubeadm = [node for node in layout.NODES if file_of(state, node, "/etc/kubernetes/pki/sa.key")]
     controllers = by_kubeadm or [layout.SERVER]
     return replace(
-        up.topology_of(state),
+        topology_of(state),
         hosts=tuple(
             replace(node, role="controller" if node in controllers else "worker") for node in layout.NODES
         ),

@@ -24,7 +24,7 @@ class _Node(BareHost):
 def with_containerd(state: State) -> list[BareHost]:
     """The nodes whose containerd runs, or is just starting."""
     up = filter(BareHost.is_up, (_Node(state, host.name) for host in layout.NODES))
-    return [node for node in up if node.services(["containerd"])["containerd"]["SubState"] in STARTED]
+    return [node for node in up if any(u.state in STARTED for u in node.services(["containerd"]).values())]
 
 
 def catch_up(state: State, say: Callable[[str], None]) -> None:

@@ -27,10 +27,10 @@ try() {
 
 def failed_services(host: BareHost) -> Iterator[str]:
     """A sentence for each of the host's own services that has failed."""
-    for name, properties in host.services(SERVICES).items():
-        if properties["Result"] != "success":
-            log = host.run(["journalctl", "--output=cat", "--lines=1", f"_SYSTEMD_UNIT={name}.service"])
-            yield f"warning: {name} has failed on {host.host}: {log.stdout.strip() or properties['Result']}"
+    for name, unit in host.services(SERVICES).items():
+        if unit.last_exit:
+            cause = "".join(host.log_tail(name, 1)) or unit.last_exit
+            yield f"warning: {name} has failed on {host.host}: {cause}"
 
 
 def lacking_controllers(host: BareHost) -> Iterator[str]:

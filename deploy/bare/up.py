@@ -10,18 +10,15 @@ import socket
 import subprocess
 import time
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
-from ipaddress import IPv4Network
 from pathlib import Path
 
 from cryptography.hazmat.primitives import serialization
 
-from deploy import topology
 from deploy.access.control import HostDown
 from deploy.access.goals import tail
-from deploy.bare import access, downloads, egress, isolation, layout, selftest
+from deploy.bare import access, downloads, egress, installed, isolation, layout, selftest
 from deploy.bare.access import BareHost
-from deploy.bringup import clusters, doctor
+from deploy.bringup import doctor
 from deploy.bringup.checkresult import render
 from deploy.bringup.start import UpError
 from deploy.gateway import router
@@ -33,7 +30,7 @@ from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.plan.units import OUTSIDE_FD_VARIABLE, Unit
 from deploy.system import cgroups, debs, kernel, packages
-from deploy.topology import Host, Share, Topology
+from deploy.topology import Host, Topology
 from pki import ca
 from pki.certs import Profile, Usage
 
@@ -41,25 +38,6 @@ BOOT_TIMEOUT = 120.0
 FAILURES = 3  # in a row; then a host will not boot
 COPY_TIMEOUT = 600.0
 FREE_PERCENT = 16  # the kubelet's default for imagefs.available, and room for what the hosts will write
-
-
-def topology_of(state: State) -> Topology:
-    """The bare hosts, in the network of the default cluster. Services have kubeadm's default range."""
-    default = topology.load(clusters.DEFAULT)
-    services = IPv4Network("10.96.0.0/12")
-    return replace(
-        default,
-        is_bare=True,
-        network=replace(
-            default.network, services=services, cluster_dns=str(services[10]), load_balancers=None
-        ),
-        outside=(f"{topology.loopback_of(str(state.root))}.1", topology.API_PORT),
-        runtime="containerd",
-        local_registry=None,
-        name=state.name,
-        hosts=(layout.REGISTRY, *layout.HOSTS),
-        shares=(Share(state.root / layout.SHARED / "downloads", layout.DOWNLOADS),),
-    )
 
 
 def refuse_foreign(state: State) -> None:
@@ -82,7 +60,7 @@ def run(
 ) -> None:
     """The caller has the lock, and one thread. Raises UpError, HostError, NetworkError, ValueError."""
     given = downloads.find(programs) if programs else None
-    described, closed = router.settled(topology_of(state))
+    described, closed = router.settled(installed.topology_of(state))
     if closed:
         say(f"no egress, since {closed}")
     trees = _preflight(state, described, say)
@@ -223,9 +201,9 @@ def _is_ready(host: BareHost) -> bool:
 
 def _wait(host: BareHost, deadline: float) -> None:
     while not _is_ready(host):
-        ((unit, life),) = host.control.call("status")["units"].items()
-        if life["failures"] >= FAILURES or time.monotonic() > deadline:
-            log = host.state.log(host.host, unit)
+        (unit,) = host.control.units().values()
+        if unit.failures >= FAILURES or time.monotonic() > deadline:
+            log = host.state.log(host.host, unit.name)
             raise UpError("\n    ".join([f"{host.host} does not boot. The end of {log}:", *tail(log, 10)]))
         time.sleep(0.2)
 

@@ -2,33 +2,20 @@
 
 from __future__ import annotations
 
-import enum
 import signal
 from dataclasses import dataclass
 from typing import Any
 
 from deploy import systemd
+from deploy.access.unitstatus import STABLE as STABLE
+from deploy.access.unitstatus import Phase as Phase
 from deploy.plan.units import Rules
 
 FIRST_DELAY = 0.1
 LONGEST_DELAY = 5.0
 HOLD = 90.0  # a held unit then starts by itself: the process that would tell it may have died
-# A unit that ran this long was healthy: it starts again at once, and the next delay is FIRST_DELAY.
-STABLE = 10.0
 USUAL = Rules()
 CLEAN_SIGNALS = (signal.SIGHUP, signal.SIGINT, signal.SIGTERM, signal.SIGPIPE)
-
-
-class Phase(enum.Enum):
-    """The state of a unit. STOPPING was asked for. A STOPPED unit starts only on request.
-
-    A WAITING unit died and will be restarted, or is held before its first start.
-    """
-
-    RUNNING = "running"
-    WAITING = "waiting"
-    STOPPING = "stopping"
-    STOPPED = "stopped"
 
 
 def describe_exit(status: int) -> str:
@@ -104,7 +91,7 @@ class Life:
         if wanted or end not in systemd.RESTARTS[rules.restart]:
             self.phase, self.failures, self.failed = Phase.STOPPED, 0, not wanted and end != "clean"
             return None
-        if now - self.started >= STABLE:
+        if now - self.started >= STABLE:  # it starts again at once, and the next delay is FIRST_DELAY
             self.delay, self.failures = 0.0, 0
         if rules.delay is not None:
             self.delay = rules.delay

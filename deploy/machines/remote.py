@@ -1,4 +1,4 @@
-"""A machine as a `HostAccess`: programs and connections go over ssh."""
+"""A machine as a `ClusterHost`: programs and connections go over ssh."""
 
 from __future__ import annotations
 
@@ -9,41 +9,86 @@ import subprocess
 import tempfile
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 
+from deploy import systemd
+from deploy.access.host import RUN_TIMEOUT, HostUnreachable
+from deploy.access.logs import LogFiles
+from deploy.access.systemdhost import SystemdHost
+from deploy.access.unitstatus import UnitStatus
+from deploy.hosts import inspection
 from deploy.machines.ssh import command_line, explain, forward_line, user_of
 from deploy.topology import Host
 
+# An exit code does not tell whether ssh, sudo or the program has failed. This line shows that sh has run.
+FINISHED = "hardway: the command has finished"
+REPORT_END = f'"$@"; code=$?; echo "{FINISHED}" >&2; exit $code'
+THEN_THE_TIME = '"$@" && python3 -ISc "import time; print(time.monotonic())"'
 GRACE = 5.0  # seconds in which `ssh` exits after its input
 
 
-@dataclass(frozen=True)
-class Machine:
-    """The programs and ports of one machine, reached over ssh."""
+@dataclass
+class Machine(SystemdHost):
+    """One machine, and the names of the units that the topology gives it. It is never known to be down."""
 
-    machine: Host
+    entry: Host  # in the topology
+    planned: Sequence[str] = ()
 
-    @property
-    def host(self) -> str:
-        """Its name in the topology."""
-        return self.machine.name
+    def __post_init__(self) -> None:
+        self.host = self.entry.name
 
-    def start(self, command: Sequence[str], stdin: int = subprocess.DEVNULL) -> subprocess.Popen[str]:
-        """Start a program there, as root. Its output includes its errors, and those of `ssh`."""
-        return subprocess.Popen(
-            command_line(self.machine, shlex.join(command)),
-            stdin=stdin,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-        )
+    def units(self) -> dict[str, UnitStatus]:
+        return self.services(self.planned)
+
+    def _output_and_time(self, command: Sequence[str]) -> tuple[str, float]:
+        printed = self._output(["sh", "-c", THEN_THE_TIME, "sh", *command], RUN_TIMEOUT)
+        output, _, now = printed.rstrip().rpartition("\n")
+        return output, float(now)
+
+    def unit_name(self, name: str) -> str:
+        """Raises ValueError for a unit that is not the cluster's, such as the machine's ssh server."""
+        unit = systemd.OUR_NAMES.get(name, name)
+        if unit not in self.planned:
+            raise ValueError(f"{self.host} has no unit {name!r} (there are {', '.join(self.planned)})")
+        return unit
+
+    def log_names(self) -> list[str]:
+        return list(self.planned)
+
+    def log_sources(self, units: Sequence[str]) -> list[LogFiles]:
+        return [LogFiles(self.host, {unit: _log(unit) for unit in units}, self.command)] if units else []
+
+    def log_tail(self, unit: str, lines: int) -> list[str]:
+        try:
+            return self.run(["tail", "-n", str(lines), _log(unit)]).stdout.splitlines()
+        except subprocess.TimeoutExpired:
+            raise HostUnreachable(self.host, "it does not respond") from None
+
+    def command(self, command: Sequence[str]) -> list[str]:
+        return command_line(self.entry, shlex.join(command))
+
+    def run(
+        self, command: Sequence[str], stdin: str = "", timeout: float = RUN_TIMEOUT
+    ) -> subprocess.CompletedProcess[str]:
+        done = super().run(["sh", "-c", REPORT_END, "sh", *command], stdin, timeout)
+        errors, finished, _ = done.stderr.rpartition(f"{FINISHED}\n")
+        if done.returncode != 0 and not finished:
+            raise HostUnreachable(self.host, explain(user_of(self.entry), done.stderr))
+        done.stderr = errors
+        return done
+
+    def inspect(self, argument: str, timeout: float) -> str:
+        """The machine may have another version of Hardway, so the source is sent along."""
+        done = self.run(["python3", "-", argument], Path(inspection.__file__).read_text(), timeout)
+        return done.stdout or explain(user_of(self.entry), done.stderr)
 
     @contextlib.contextmanager
-    def dial(self, port: int, timeout: float) -> Iterator[socket.socket]:
-        """Connect to a port of its loopback. Raises OSError with the cause that `ssh` names."""
+    def dial(self, port: int, timeout: float, address: str = "127.0.0.1") -> Iterator[socket.socket]:
+        """Connect to a port from the machine. The block raises OSError with the cause that `ssh` names."""
         near, far = socket.socketpair()
         with tempfile.TemporaryFile() as errors, near:
             with far:
-                command, end = forward_line(self.machine, port), far.fileno()
+                command, end = forward_line(self.entry, port, address), far.fileno()
                 process = subprocess.Popen(command, stdin=end, stdout=end, stderr=errors)
             near.settimeout(timeout)
             try:
@@ -52,10 +97,14 @@ class Machine:
                 _stop(process, near)
                 errors.seek(0)
                 if words := errors.read().decode(errors="replace"):
-                    raise ConnectionError(explain(user_of(self.machine), words)) from error
+                    raise ConnectionError(explain(user_of(self.entry), words)) from error
                 raise
             finally:
                 _stop(process, near)
+
+
+def _log(unit: str) -> str:
+    return f"/var/log/{unit}.log"
 
 
 def _stop(process: subprocess.Popen[bytes], connection: socket.socket) -> None:

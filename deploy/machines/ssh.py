@@ -75,9 +75,9 @@ def command_line(host: Host, command: str, *, terminal: bool = False, root: bool
     return [*_login(host, *(["-t"] if terminal else [])), command]
 
 
-def forward_line(host: Host, port: int) -> list[str]:
-    """The command line of `ssh` that connects its input and output to a port of the host's loopback."""
-    return _login(host, "-W", f"127.0.0.1:{port}")
+def forward_line(host: Host, port: int, address: str = "127.0.0.1") -> list[str]:
+    """The command line of `ssh` that connects its input and output to a port, as the host sees it."""
+    return _login(host, "-W", f"[{address}]:{port}" if ":" in address else f"{address}:{port}")
 
 
 @dataclass(frozen=True)

@@ -25,6 +25,7 @@ REAL_NAMES = {
     "addonmanager": "kube-addon-manager",
     "kubeproxy": "kube-proxy",
 }
+OUR_NAMES = {real: ours for ours, real in REAL_NAMES.items()}
 # The values of Restart=, and the ends of a process after which each starts it again (systemd.service(5)).
 RESTARTS = {
     "always": ("clean", "code", "signal"),

@@ -45,7 +45,7 @@ def resolve(name: str, directory: Path | None = None) -> str:
     """The unit that a name stands for. A real daemon's name means ours, unless it has a file of its own."""
     if ((directory or Path(systemd.DIRECTORY)) / f"{name}.service").exists():
         return name
-    return next((ours for ours, real in systemd.REAL_NAMES.items() if real == name), name)
+    return systemd.OUR_NAMES.get(name, name)
 
 
 def files(name: str, directory: Path | None = None) -> list[Path]:

@@ -12,7 +12,7 @@ from types import MappingProxyType
 from componentbase import pipes, portable
 from deploy import UMASK
 from deploy.access.api import APIError, Unreachable
-from deploy.access.control import HostDown, Refused
+from deploy.access.host import HOST_ERRORS
 from deploy.bringup import privileges, settlement
 from deploy.bringup.crashloop import CannotStart
 from deploy.bringup.drain import DrainError
@@ -42,8 +42,7 @@ EXPECTED = (
     HostError,
     MachineError,
     NetworkError,
-    HostDown,
-    Refused,
+    *HOST_ERRORS,
     Busy,
     FaultError,
     RootlessError,

@@ -201,7 +201,7 @@ def _check(state: State, arguments: argparse.Namespace) -> int:
 
 def _down(state: State, _: argparse.Namespace) -> int:
     with state.lock():
-        stopped = down.stop(state, up.topology_of(state), limit=0)
+        stopped = down.stop(state, installed.topology_of(state), limit=0)
     for name in stopped.leftovers:
         print(f"could not remove cgroup {name}", file=sys.stderr)
     print("stopped the bare hosts" if stopped.hosts else "the bare hosts were down already")
@@ -210,7 +210,7 @@ def _down(state: State, _: argparse.Namespace) -> int:
 
 def _clean(state: State, arguments: argparse.Namespace) -> int:
     code = _down(state, arguments)
-    forget_context(Context(up.topology_of(state), state, arguments))
+    forget_context(Context(installed.topology_of(state), state, arguments))
     with state.lock():
         try:
             print(down.clean(state))

@@ -13,8 +13,10 @@ from functools import partial
 from pathlib import Path
 
 from deploy.access.control import Control
+from deploy.access.host import ClusterHost
 from deploy.bringup import applied, clusters, selection
 from deploy.gateway.plan import router_host
+from deploy.hostkinds import Chooser, access_to
 from deploy.machines import lock
 from deploy.plan.state import State
 from deploy.topology import DEFAULT_NAME, ROUTER, TOPOLOGIES, Host, Topology
@@ -38,6 +40,7 @@ class Context:
     arguments: argparse.Namespace
     notes: tuple[str, ...] = ()  # where this machine makes a local cluster differ from its topology, and why
     closed: str = ""  # the reason why egress is closed although the topology wants one
+    chooser: Chooser = access_to
 
     @property
     def admin_kubeconfig(self) -> Path:
@@ -54,6 +57,10 @@ class Context:
         if draft is None:
             return partial(applied.Snapshot.of(self.arguments.topology).record, self.state.root)
         return lambda into=None: applied.Snapshot.of(draft.save()).record(self.state.root, into)
+
+    def access(self, host: Host | None = None) -> ClusterHost:
+        """The access to a host of any kind, or to the host that the arguments name."""
+        return self.chooser(self.topology, self.state, host or self.host())
 
     def control(self, host: Host | None = None) -> Control:
         """The control connection to a simulated host, or to the one that the arguments name."""

@@ -87,15 +87,8 @@ def _acts_by_itself(path: str) -> bool:
 
 
 def _processes(control: Control | BareHost) -> dict[str, str]:
-    if isinstance(control, BareHost):
-        services = control.services(installed.DAEMONS).items()
-        return {
-            name: unit["ExecMainStartTimestampMonotonic"]
-            for name, unit in services
-            if unit["SubState"] == "running"
-        }
-    units, first = control.call("status")["units"], control.pid()
-    return {name: f"{first}/{unit['pid']}" for name, unit in units.items() if unit["state"] == "running"}
+    first = (control.control if isinstance(control, BareHost) else control).pid()
+    return {name: f"{first}/{unit.pid}" for name, unit in control.units().items() if unit.is_running}
 
 
 def _link(root: Path, unit: str) -> Path:

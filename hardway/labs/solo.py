@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import yaml
 
@@ -19,6 +18,7 @@ from deploy.bringup.imagegoals import Building, ImageImport
 from deploy.bringup.plan import Plan
 from deploy.bringup.start import Start, UpError
 from deploy.hosts import start as hosts
+from deploy.hosts.solo import CLUSTER, DAEMONS, DOCUMENT, HOST, NAME, TOPOLOGY, is_its_topology
 from deploy.hosts.start import HostPlan
 from deploy.images import standard
 from deploy.plan import configs, steps
@@ -28,27 +28,9 @@ from deploy.system.background import Background
 from deploy.system.namespaces import PROGRAMS
 from deploy.topology import Host
 
-CLUSTER = "lab00"
-NAME = "solo"
-# In the order of the page's steps.
-DAEMONS = ("kubelet", "etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy")
-START_TIMEOUT = 120.0
+__all__ = ["CLUSTER", "DAEMONS", "DOCUMENT", "HOST", "NAME", "TOPOLOGY", "is_its_topology"]
 
-DOCUMENT: dict[str, Any] = {
-    "name": CLUSTER,
-    "network": {"outside": "none"},
-    "runtime": "containerd",
-    "localRegistry": "none",
-    "outside": "127.0.0.1:6400",  # never opened; but with the usual port, it would seem to be taken
-    "hosts": [
-        {"name": NAME, "role": "worker", "address": "10.240.0.20", "podCIDR": "10.200.0.0/24"},
-        # Every topology must have these two. They are never started.
-        {"name": "no-controller", "role": "controller", "address": "10.240.0.10"},
-        {"name": "no-balancer", "role": "balancer", "address": "10.240.0.30"},
-    ],
-}
-TOPOLOGY = topology.parse(DOCUMENT)
-HOST = TOPOLOGY.host(NAME)
+START_TIMEOUT = 120.0
 
 KUBELET_CONFIG = f"""\
 apiVersion: kubelet.config.k8s.io/v1beta1
@@ -95,10 +77,6 @@ def is_in(state: State) -> bool:
         return HOST in topology.load(topology_file(state)).hosts
     except (OSError, ValueError):
         return False
-
-
-def is_its_topology(cluster: topology.Topology) -> bool:
-    return HOST in cluster.hosts and cluster.name == CLUSTER
 
 
 def refuse_inspection(command: str, cluster: topology.Topology) -> None:

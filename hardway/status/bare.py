@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import ssl
-import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from componentbase import tlsutil
-from deploy.access.control import HostDown
+from deploy.access.host import HOST_ERRORS
 from deploy.bare import installed
 from deploy.bare.access import BareHost
 from deploy.plan.state import State
@@ -31,7 +30,7 @@ class BareInspector(Inspector):
         for host in self.topology.hosts:
             try:
                 found = [*self._services(host), *self._static_pods(host)]
-            except (HostDown, OSError) as error:
+            except (*HOST_ERRORS, OSError) as error:
                 found = [("-", "down", "", "", str(error))]
             rows += [(host.name, host.address, *row) for row in found or [("-", "not installed", "", "", "")]]
         return rows
@@ -48,12 +47,8 @@ class BareInspector(Inspector):
 
     def _services(self, host: Host) -> Iterator[Row]:
         for name, unit in BareHost(self.state, host.name).services(installed.DAEMONS).items():
-            if unit["LoadState"] == "not-found":
-                continue
-            seconds = time.monotonic() - int(unit["ExecMainStartTimestampMonotonic"]) / 1e6
-            since = f"{seconds:.0f}s" if unit["SubState"] == "running" else ""
-            last_exit = "" if unit["Result"] == "success" else f"{unit['Result']} {unit['ExecMainStatus']}"
-            yield name, unit["SubState"], since, unit["NRestarts"], last_exit
+            since = f"{unit.seconds or 0:.0f}s" if unit.is_running else ""
+            yield name, unit.state, since, str(unit.restarts), unit.last_exit
 
     def _static_pods(self, host: Host) -> Iterator[Row]:
         """The API may be down, so the processes tell."""

@@ -1,0 +1,63 @@
+"""The units of a host that runs the real systemd: a machine, or a bare host."""
+
+from __future__ import annotations
+
+import abc
+import signal as signals
+import subprocess
+from collections.abc import Sequence
+
+from deploy.access import unitstatus
+from deploy.access.control import Refused
+from deploy.access.host import ClusterHost, HostUnreachable
+from deploy.access.unitstatus import UnitStatus
+
+JOB_TIMEOUT = 200.0  # by default, systemd waits 90 s after SIGTERM, and as long again after SIGKILL
+# `systemctl stop` has no option for the signal. So the process gets 5 s to obey the signal first.
+STOP_WITH_SIGNAL = """\
+pid=$(systemctl show --property=MainPID --value "$1") || exit
+if [ "$pid" != 0 ] && systemctl kill --kill-who=main "$2" "$1"; then
+    n=0; while [ -e "/proc/$pid" ] && [ $((n += 1)) -le 100 ]; do sleep 0.05; done
+fi
+systemctl stop "$1" && { systemctl reset-failed "$1" 2>/dev/null || true; }"""
+# systemd refuses to start a unit that has failed too often.
+START = 'systemctl reset-failed "$1" 2>/dev/null; exec systemctl start "$1"'
+
+
+class SystemdHost(ClusterHost):
+    """Implements the methods for units with `systemctl`."""
+
+    @abc.abstractmethod
+    def _output_and_time(self, command: Sequence[str]) -> tuple[str, float]:
+        """Run a command that must succeed. Returns its output, and the host's monotonic time."""
+
+    def _output(self, command: Sequence[str], timeout: float = JOB_TIMEOUT) -> str:
+        """Run a command that must succeed, and return its output."""
+        try:
+            done = self.run(command, timeout=timeout)
+        except subprocess.TimeoutExpired:
+            raise HostUnreachable(self.host, f"it has not responded within {timeout:g} s") from None
+        if done.returncode != 0:
+            raise Refused(f"{self.host}: {done.stderr.strip() or f'exit code {done.returncode}'}")
+        return done.stdout
+
+    def services(self, names: Sequence[str]) -> dict[str, UnitStatus]:
+        """Read the status of those of these services that exist."""
+        if not names:
+            return {}
+        try:
+            return unitstatus.from_systemd(names, *self._output_and_time(unitstatus.show_command(names)))
+        except ValueError as error:
+            raise Refused(f"{self.host}: {error}") from error
+
+    def signal(self, unit: str, number: int) -> None:
+        self._output(["systemctl", "kill", "--kill-who=main", f"--signal={number:d}", unit])
+
+    def stop_unit(self, unit: str, number: int = signals.SIGTERM) -> None:
+        if number == signals.SIGTERM:
+            self._output(["systemctl", "stop", unit])
+        else:
+            self._output(["sh", "-c", STOP_WITH_SIGNAL, "stop", unit, f"--signal={number:d}"])
+
+    def start_unit(self, unit: str, *, fresh: bool = False) -> None:
+        self._output(["sh", "-c", START, "start", unit])

@@ -1,0 +1,133 @@
+"""The status of a unit on any kind of host, and the parsers that make it. Pure."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+STABLE = 10.0  # seconds after which a unit that still runs counts as healthy
+CRASH_LOOP = 2  # exits in a row. After a single exit, the daemon may only have lost its Lease
+
+SYSTEMD_PROPERTIES = (
+    *("LoadState", "SubState", "Result", "MainPID", "NRestarts", "ExecMainStatus"),
+    *("ExecMainStartTimestampMonotonic", "ExecMainExitTimestampMonotonic"),
+)
+
+
+class Phase(enum.Enum):
+    """The state of a unit. A STOPPING unit was asked to stop. A STOPPED unit starts only on request.
+
+    A WAITING unit has exited and will be restarted, or has not had its first start yet.
+    """
+
+    RUNNING = "running"
+    WAITING = "waiting"
+    STOPPING = "stopping"
+    STOPPED = "stopped"
+
+
+@dataclass(frozen=True)
+class UnitStatus:
+    """One unit at one moment.
+
+    Code decides by `phase`. `state` and `last_exit` are for display: they are in the words of the host's
+    service manager, such as "waiting" and "exit code 1", or systemd's "auto-restart" and "exit-code 1".
+    """
+
+    name: str
+    phase: Phase
+    state: str
+    pid: int | None = None  # of the main process, in the host's PID namespace
+    seconds: float | None = None  # since the main process started; None if there is none, or if unknown
+    restarts: int | None = 0  # automatic restarts; None if nothing counts them
+    failures: int = 0  # exits in a row, without a stable run or a requested stop between them
+    failed: bool = False  # it has failed, and will not be restarted
+    last_exit: str = ""
+    reserved: bool = False  # `hardway debug` has taken it over
+    supervised: bool = True  # false for a static pod, and for a daemon that the user has started by hand
+
+    @property
+    def is_running(self) -> bool:
+        return self.phase is Phase.RUNNING
+
+    @property
+    def is_stopped(self) -> bool:
+        return self.phase is Phase.STOPPED
+
+    @property
+    def is_crashing(self) -> bool:
+        """True if the unit has exited several times in a row, and has not run for long since."""
+        return self.failures >= CRASH_LOOP and (self.seconds or 0.0) < STABLE
+
+
+def from_supervisor(name: str, entry: Mapping[str, Any]) -> UnitStatus:
+    """Convert an entry of a supervisor's `status` response. Earlier versions do not send all fields."""
+    return UnitStatus(
+        name,
+        Phase(entry["state"]),
+        entry["state"],
+        pid=entry["pid"],
+        seconds=None if entry["pid"] is None else entry["seconds"],
+        restarts=entry["restarts"],
+        failures=entry.get("failures", 0),
+        failed=entry.get("failed", False),
+        last_exit=entry["last_exit"],
+        reserved=entry.get("reserved", False),
+    )
+
+
+def show_command(names: Sequence[str]) -> list[str]:
+    """The `systemctl show` command whose output `from_systemd` parses."""
+    return ["systemctl", "show", f"--property={','.join(SYSTEMD_PROPERTIES)}", *names]
+
+
+def from_systemd(names: Sequence[str], output: str, now: float) -> dict[str, UnitStatus]:
+    """Parse the output of `show_command`, and leave out the units that do not exist.
+
+    `now` is the time on the host's monotonic clock. Raises ValueError.
+    """
+    paragraphs = output.strip().split("\n\n") if names else []
+    if len(paragraphs) != len(names):
+        raise ValueError(f"systemctl has described {len(paragraphs)} of {len(names)} units")
+    units = {}
+    for name, paragraph in zip(names, paragraphs, strict=True):
+        properties = dict(line.partition("=")[::2] for line in paragraph.splitlines())
+        if missing := [key for key in SYSTEMD_PROPERTIES if key not in properties]:
+            raise ValueError(f"systemctl has not shown {missing[0]} of {name}")
+        if properties["LoadState"] != "not-found":
+            units[name] = _from_properties(name, properties, now)
+    return units
+
+
+def _from_properties(name: str, properties: Mapping[str, str], now: float) -> UnitStatus:
+    state, result = properties["SubState"], properties["Result"]
+    phase, pid = _phase_of(state), int(properties["MainPID"]) or None
+    started = int(properties["ExecMainStartTimestampMonotonic"]) / 1e6
+    exited = int(properties["ExecMainExitTimestampMonotonic"]) / 1e6
+    restarts = int(properties["NRestarts"] or 0)
+    # systemd counts all restarts since the last requested start, and remembers only the latest run.
+    # So its restarts count as failures in a row unless that run was stable.
+    is_stable = (now if pid else exited) - started >= STABLE
+    failures = 0 if is_stable or phase in (Phase.STOPPING, Phase.STOPPED) else restarts
+    return UnitStatus(
+        name,
+        phase,
+        state,
+        pid=pid,
+        seconds=max(now - started, 0.0) if pid else None,
+        restarts=restarts,
+        failures=failures + state.startswith("auto-restart"),
+        failed=state == "failed",
+        last_exit="" if result == "success" else f"{result} {properties['ExecMainStatus']}",
+    )
+
+
+def _phase_of(state: str) -> Phase:
+    """The phase for a SubState of a service. `systemctl --state=help` lists them."""
+    if state.startswith(("running", "reload")):
+        return Phase.RUNNING
+    if state.startswith(("stop", "final", "cleaning")):
+        return Phase.STOPPING
+    return Phase.STOPPED if state in ("dead", "failed", "exited") else Phase.WAITING

@@ -1,0 +1,135 @@
+"""A simulated host as a `ClusterHost`. Its supervisor may be of any released version."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal as signals
+import socket
+import subprocess
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from componentbase import interrupts
+from deploy.access import code, logs
+from deploy.access.control import Control, NotResponding
+from deploy.access.host import RUN_TIMEOUT, ClusterHost, HostUnreachable
+from deploy.access.logs import LogFiles
+from deploy.access.unitstatus import UnitStatus
+from deploy.hosts import staticpods
+from deploy.plan.state import State
+from deploy.plan.units import unit_names
+from deploy.system import namespaces
+from deploy.systemd import services
+from deploy.topology import ROUTER, Host, Topology
+
+
+@dataclass
+class SimulatedHost(ClusterHost):
+    """A host of a local cluster, or its router. Its logs can also be read while it is down."""
+
+    topology: Topology
+    state: State
+    entry: Host  # in the topology
+
+    def __post_init__(self) -> None:
+        self.host = self.entry.name
+
+    @property
+    def control(self) -> Control:
+        """The connection to its supervisor, for what only a simulated host can do."""
+        return Control(self.host, self.state.socket(self.host))
+
+    @contextlib.contextmanager
+    def _supervisor(self) -> Iterator[Control]:
+        """A supervisor that is frozen, or that this account may not ask, is not down."""
+        try:
+            yield self.control
+        except NotResponding as error:
+            raise HostUnreachable(self.host, "its supervisor does not respond") from error
+        except PermissionError as error:
+            raise HostUnreachable(
+                self.host, "this account may not use it; run the command with sudo"
+            ) from error
+
+    def units(self) -> dict[str, UnitStatus]:
+        with self._supervisor() as control:
+            return control.units()
+
+    def unit_name(self, name: str) -> str:
+        return services.resolve(name, self.state.host(self.host) / "systemd")
+
+    def signal(self, unit: str, number: int) -> None:
+        staticpods.refuse(self.topology, self.entry, unit)
+        with self._supervisor() as control:
+            control.call("signal", unit=unit, signal=number)
+
+    def stop_unit(self, unit: str, number: int = signals.SIGTERM) -> None:
+        staticpods.refuse(self.topology, self.entry, unit)
+        with self._supervisor() as control:
+            control.stop(unit, number)
+
+    def start_unit(self, unit: str, *, fresh: bool = False) -> None:
+        staticpods.refuse(self.topology, self.entry, unit)
+        with self._supervisor() as control:
+            code.start_from_disk(control, unit, fresh=fresh)
+
+    def log_names(self) -> list[str]:
+        if self.host == ROUTER:
+            return ["supervisor", "gateway"]
+        topology, entry = self.topology, self.entry
+        return ["supervisor", *unit_names(topology, entry), *staticpods.names(topology, entry)]
+
+    def _log(self, unit: str) -> Path:
+        is_pod = unit in staticpods.names(self.topology, self.entry)
+        of_container = staticpods.log_of(self.state, self.entry, unit) if is_pod else None
+        return of_container or self.state.log(self.host, unit)
+
+    def log_sources(self, units: Sequence[str]) -> list[LogFiles]:
+        return [LogFiles(self.host, {unit: str(self._log(unit)) for unit in units})] if units else []
+
+    def log_tail(self, unit: str, lines: int) -> list[str]:
+        return logs.last_lines(self._log(unit), lines)
+
+    def command(self, command: Sequence[str]) -> list[str]:
+        with self._supervisor() as control:
+            return namespaces.inside(control.pid(), command)
+
+    def run(
+        self, command: Sequence[str], stdin: str = "", timeout: float = RUN_TIMEOUT
+    ) -> subprocess.CompletedProcess[str]:
+        """nsenter forks the program, so a timeout must kill the whole process group."""
+        words, pipe = self.command(command), subprocess.PIPE
+        with contextlib.ExitStack() as cleanup:
+            with interrupts.deferred():
+                process = subprocess.Popen(
+                    words, stdin=pipe, stdout=pipe, stderr=pipe, errors="replace", start_new_session=True
+                )
+                cleanup.enter_context(process)
+                cleanup.callback(kill_group, process)
+            output, errors = process.communicate(stdin, timeout)
+        return subprocess.CompletedProcess(words, process.returncode, output, errors)
+
+    def start(self, command: Sequence[str], stdin: int = subprocess.DEVNULL) -> subprocess.Popen[str]:
+        """The calling process must have one thread."""
+        with self._supervisor() as control:
+            return control.start(command, stdin)
+
+    def inspect(self, argument: str, timeout: float) -> str:
+        """The supervisor runs the inspection, so the caller needs no root."""
+        try:
+            with self._supervisor() as control:
+                return control.inspect(argument, timeout)
+        except TimeoutError:
+            raise subprocess.TimeoutExpired("inspection", timeout) from None
+
+    def dial(self, port: int, timeout: float, address: str = "127.0.0.1") -> socket.socket:
+        with self._supervisor() as control:
+            return control.dial(port, timeout, address)
+
+
+def kill_group(leader: subprocess.Popen[str]) -> None:
+    """Kill the process group of a child that has its own session, unless the child has exited."""
+    if leader.returncode is None:
+        os.killpg(leader.pid, signals.SIGKILL)
