@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from pathlib import Path
 
-from deploy.access.host import ClusterHost
-from deploy.bare import installed
+from deploy.access.host import ClusterHost, LocalHost
+from deploy.bare import installed, layout
 from deploy.bare.access import BareHost
+from deploy.gateway.plan import router_host
 from deploy.hosts import solo
 from deploy.hosts.access import SimulatedHost
-from deploy.machines import plan
+from deploy.machines import plan, roster
 from deploy.machines.remote import Machine
 from deploy.plan.state import State
 from deploy.topology import ROUTER, Host, Topology
@@ -22,9 +24,37 @@ def access_to(topology: Topology, state: State, host: Host) -> ClusterHost:
     """Return the access to a host of a cluster, or to its router. This does not contact the host."""
     if topology.on_machines:
         return Machine(host, tuple(unit.name for unit in plan.units(topology, host)))
+    return local_access_to(topology, state, host)
+
+
+def local_access_to(topology: Topology, state: State, host: Host) -> LocalHost:
+    """The same, for commands that have refused a cluster on machines."""
     if topology.is_bare and host.name != ROUTER:
         has_pods = host.role == "controller" and topology.has_static_pods
         return BareHost(state, host.name, installed.CONTROL_PLANE if has_pods else ())
     if solo.is_its_topology(topology) and host == solo.HOST:
         return solo.SoloHost(topology, state, host)
     return SimulatedHost(topology, state, host)
+
+
+def named_host(topology: Topology, name: str) -> Host:
+    """Find the host that a user names. The router and the jumpbox count too. Raises ValueError."""
+    if name == ROUTER and not topology.on_machines:
+        return router_host(topology)
+    if topology.is_bare and name not in {host.name for host in topology.hosts}:
+        if name != layout.JUMPBOX.name:
+            names = ", ".join(host.name for host in layout.HOSTS)
+            raise ValueError(f"no bare host {name!r} (there are {names})")
+        return layout.JUMPBOX
+    return topology.host(name)
+
+
+def all_hosts(topology: Topology) -> list[Host]:
+    """List the hosts, and our router if the packets between pods pass it."""
+    has_router = not topology.on_machines and not topology.is_bare
+    return [*topology.hosts, *([router_host(topology)] if has_router else [])]
+
+
+def all_nodes(topology: Topology, admin: Path) -> list[Host]:
+    """List the nodes, including machines that have joined by themselves. Raises Unreachable, APIError."""
+    return roster.workers(topology, admin) if topology.on_machines else list(topology.nodes)

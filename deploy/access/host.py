@@ -8,6 +8,7 @@ import socket
 import subprocess
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
+from pathlib import Path
 from typing import Protocol
 
 from deploy.access.control import HostDown, Refused
@@ -47,6 +48,7 @@ class ClusterHost(abc.ABC):
     """
 
     host: str
+    runs_local_sources = False  # whether its daemons run the code of this checkout, instead of a copy
 
     @abc.abstractmethod
     def units(self) -> dict[str, UnitStatus]:
@@ -67,6 +69,18 @@ class ClusterHost(abc.ABC):
     @abc.abstractmethod
     def start_unit(self, unit: str, *, fresh: bool = False) -> None:
         """Start a unit unless it runs. With `fresh`, it is never a fork of a running interpreter."""
+
+    def restart_unit(self, unit: str, number: int = signals.SIGTERM) -> None:
+        """Stop a unit with a signal if it runs, and then start it."""
+        self.stop_unit(unit, number)
+        self.start_unit(unit)
+
+    def check_code(self, unit: str) -> None:  # noqa: B027 - only local sources can have been edited
+        """Make sure that edits have not broken the imports of a unit. Raises BrokenCode."""
+
+    @abc.abstractmethod
+    def read_config(self, path: str) -> str | None:
+        """Read a file that the cluster's setup has written below /etc. Returns None if it is missing."""
 
     @abc.abstractmethod
     def log_names(self) -> list[str]:
@@ -101,6 +115,14 @@ class ClusterHost(abc.ABC):
         )
 
     @abc.abstractmethod
+    def execute(self, command: Sequence[str]) -> int:
+        """Run a user's command with our input, output and signals. The command may replace this process."""
+
+    @abc.abstractmethod
+    def shell(self) -> int:
+        """Run an interactive shell in the same way."""
+
+    @abc.abstractmethod
     def inspect(self, argument: str, timeout: float) -> str:
         """Run `deploy.hosts.inspection`. Returns its output, or else its errors. Raises TimeoutExpired."""
 
@@ -109,3 +131,31 @@ class ClusterHost(abc.ABC):
         self, port: int, timeout: float, address: str = "127.0.0.1"
     ) -> AbstractContextManager[socket.socket]:
         """Connect to a port from inside the host. Also raises OSError."""
+
+
+class LocalHost(ClusterHost):
+    """A host whose processes run on this machine, so that its files can be used directly."""
+
+    kubelet_config: str  # the path of the kubelet's configuration file
+    kubeadm_paths: Sequence[str] = ()  # the settings that kubeadm keeps outside of /etc
+
+    @abc.abstractmethod
+    def is_up(self) -> bool:
+        """True if the host can run commands."""
+
+    @abc.abstractmethod
+    def init_pid(self) -> int:
+        """The host's first process, in our PID namespace. It changes whenever the host starts."""
+
+    @property
+    @abc.abstractmethod
+    def root(self) -> Path:
+        """The host's file tree. From here, a link with a full path leads to the machine's files."""
+
+    @abc.abstractmethod
+    def enable_unit(self, unit: str) -> None:
+        """Let a unit start whenever the host starts."""
+
+    @abc.abstractmethod
+    def reload_units(self) -> None:
+        """Let the host read its unit files again."""

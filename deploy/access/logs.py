@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import re
-from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+BLOCK = 1 << 16
 # The container runtime puts this before each line of a pod's log.
 CONTAINER_PREFIX = re.compile(r"^\S+ std(?:out|err) [FP] ")
 
@@ -43,7 +44,14 @@ class Journal(LogFiles):
 def last_lines(path: Path, count: int) -> list[str]:
     """Read the end of a local log. The result is empty if the file does not exist. Raises OSError."""
     try:
-        with path.open(errors="replace") as file:
-            return [CONTAINER_PREFIX.sub("", line.rstrip("\n")) for line in deque(file, maxlen=count)]
+        file = path.open("rb")
     except FileNotFoundError:
         return []
+    with file:
+        size, length, data = file.seek(0, os.SEEK_END), 0, b""
+        while length < size and data.count(b"\n") <= count:
+            length = min(max(2 * length, BLOCK), size)
+            file.seek(size - length)
+            data = file.read(length)
+    lines = data.splitlines()[-count:] if count else []
+    return [CONTAINER_PREFIX.sub("", line.decode(errors="replace")) for line in lines]

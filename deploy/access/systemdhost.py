@@ -9,19 +9,20 @@ from collections.abc import Sequence
 
 from deploy.access import unitstatus
 from deploy.access.control import Refused
-from deploy.access.host import ClusterHost, HostUnreachable
+from deploy.access.host import RUN_TIMEOUT, ClusterHost, HostUnreachable
 from deploy.access.unitstatus import UnitStatus
 
 JOB_TIMEOUT = 200.0  # by default, systemd waits 90 s after SIGTERM, and as long again after SIGKILL
-# `systemctl stop` has no option for the signal. So the process gets 5 s to obey the signal first.
-STOP_WITH_SIGNAL = """\
+# `systemctl stop` and `restart` have no option for the signal. So the process first gets the signal, and
+# 5 s to exit. The script runs on the host, so a broken connection cannot separate its steps.
+SIGNAL_AND_WAIT = """\
 pid=$(systemctl show --property=MainPID --value "$1") || exit
 if [ "$pid" != 0 ] && systemctl kill --kill-who=main "$2" "$1"; then
     n=0; while [ -e "/proc/$pid" ] && [ $((n += 1)) -le 100 ]; do sleep 0.05; done
 fi
-systemctl stop "$1" && { systemctl reset-failed "$1" 2>/dev/null || true; }"""
+"""
 # systemd refuses to start a unit that has failed too often.
-START = 'systemctl reset-failed "$1" 2>/dev/null; exec systemctl start "$1"'
+RESET = 'systemctl reset-failed "$1" 2>/dev/null\n'
 
 
 class SystemdHost(ClusterHost):
@@ -31,12 +32,16 @@ class SystemdHost(ClusterHost):
     def _output_and_time(self, command: Sequence[str]) -> tuple[str, float]:
         """Run a command that must succeed. Returns its output, and the host's monotonic time."""
 
-    def _output(self, command: Sequence[str], timeout: float = JOB_TIMEOUT) -> str:
-        """Run a command that must succeed, and return its output."""
+    def _ask(self, command: Sequence[str], timeout: float = RUN_TIMEOUT) -> subprocess.CompletedProcess[str]:
+        """Run a command that exits within the timeout on any host that works."""
         try:
-            done = self.run(command, timeout=timeout)
+            return self.run(command, timeout=timeout)
         except subprocess.TimeoutExpired:
             raise HostUnreachable(self.host, f"it has not responded within {timeout:g} s") from None
+
+    def _output(self, command: Sequence[str], timeout: float = RUN_TIMEOUT) -> str:
+        """Run a command that must succeed, and return its output."""
+        done = self._ask(command, timeout)
         if done.returncode != 0:
             raise Refused(f"{self.host}: {done.stderr.strip() or f'exit code {done.returncode}'}")
         return done.stdout
@@ -54,10 +59,17 @@ class SystemdHost(ClusterHost):
         self._output(["systemctl", "kill", "--kill-who=main", f"--signal={number:d}", unit])
 
     def stop_unit(self, unit: str, number: int = signals.SIGTERM) -> None:
-        if number == signals.SIGTERM:
-            self._output(["systemctl", "stop", unit])
-        else:
-            self._output(["sh", "-c", STOP_WITH_SIGNAL, "stop", unit, f"--signal={number:d}"])
+        self._run_job('systemctl stop "$1"', unit, number)
 
     def start_unit(self, unit: str, *, fresh: bool = False) -> None:
-        self._output(["sh", "-c", START, "start", unit])
+        self._run_job(RESET + 'systemctl start "$1"', unit)
+
+    def restart_unit(self, unit: str, number: int = signals.SIGTERM) -> None:
+        """Unlike a stop and a start, this also brings back the units that require this one."""
+        self._run_job(RESET + 'systemctl restart "$1"', unit, number)
+
+    def _run_job(self, script: str, unit: str, number: int = signals.SIGTERM) -> None:
+        arguments = [unit]
+        if number != signals.SIGTERM:
+            script, arguments = SIGNAL_AND_WAIT + script, [unit, f"--signal={number:d}"]
+        self._output(["sh", "-c", script, "sh", *arguments], JOB_TIMEOUT)

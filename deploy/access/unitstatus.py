@@ -118,7 +118,7 @@ def _from_properties(name: str, properties: Mapping[str, str], now: float) -> Un
         pid=pid,
         seconds=max(now - started, 0.0) if pid else None,
         restarts=restarts,
-        failures=failures + state.startswith("auto-restart"),
+        failures=failures + (state == "auto-restart"),  # the next restart is not counted yet
         failed=state == "failed",
         last_exit="" if result == "success" else f"{result} {properties['ExecMainStatus']}",
     )

@@ -14,11 +14,12 @@ from pathlib import Path
 from deploy import ROOT, systemd
 from deploy.access import logs
 from deploy.access.control import Control, HostDown
-from deploy.access.host import RUN_TIMEOUT
+from deploy.access.host import LocalHost
 from deploy.access.logs import Journal, LogFiles
 from deploy.access.systemdhost import SystemdHost
 from deploy.access.unitstatus import Phase, UnitStatus
 from deploy.bare import installed, layout
+from deploy.bringup import privileges
 from deploy.hosts import inspection
 from deploy.plan.state import State
 from deploy.topology import Host
@@ -33,12 +34,19 @@ def python(module: str) -> list[str]:
 
 
 @dataclass
-class BareHost(SystemdHost):
+class BareHost(SystemdHost, LocalHost):
     """One host. Its methods raise HostDown unless its systemd runs."""
 
     state: State
     host: str
     static_pods: Sequence[str] = ()  # the daemons that its kubelet should run
+
+    kubelet_config = layout.KUBELET_CONFIG
+    kubeadm_paths = (
+        layout.KUBELET_CONFIG,
+        "/var/lib/kubelet/kubeadm-flags.env",
+        f"{layout.UNITS}/kubelet.service.d",
+    )
 
     @property
     def control(self) -> Control:
@@ -57,7 +65,6 @@ class BareHost(SystemdHost):
 
     @property
     def root(self) -> Path:
-        """Its file tree. From here, a link with a full path leads to the machine's files."""
         return self._systemd() / "root"
 
     def running(self, programs: Sequence[str]) -> list[str]:
@@ -68,12 +75,17 @@ class BareHost(SystemdHost):
                 names.add(os.fsdecode((process / "comm").read_bytes().strip()))
         return [program for program in programs if program[:NAME_LENGTH] in names]
 
-    def systemctl(self, *words: str) -> str:
-        """The output of a command that must succeed."""
-        return self._output(["systemctl", *words])
+    def init_pid(self) -> int:
+        return self.control.pid()
+
+    def enable_unit(self, unit: str) -> None:
+        self._output(["systemctl", "enable", unit])
+
+    def reload_units(self) -> None:
+        self._output(["systemctl", "daemon-reload"])
 
     def _output_and_time(self, command: Sequence[str]) -> tuple[str, float]:
-        return self._output(command, RUN_TIMEOUT), time.monotonic()
+        return self._output(command), time.monotonic()
 
     @property
     def _entry(self) -> Host:
@@ -94,6 +106,10 @@ class BareHost(SystemdHost):
     def unit_name(self, name: str) -> str:
         return systemd.REAL_NAMES.get(name, name)
 
+    def read_config(self, path: str) -> str | None:
+        file = installed.file_of(self.state, self._entry, path)
+        return file.read_text(errors="replace") if file else None
+
     def log_names(self) -> list[str]:
         return [*installed.DAEMONS, "coredns"]
 
@@ -113,10 +129,9 @@ class BareHost(SystemdHost):
         if not is_service and (log := installed.pod_log(self.state, self._entry, unit)):
             return logs.last_lines(log, lines)
         journalctl = ["journalctl", "--quiet", "--all", "--output=cat", f"--lines={lines}"]
-        return self._output([*journalctl, f"_SYSTEMD_UNIT={unit}.service"], RUN_TIMEOUT).splitlines()
+        return self._output([*journalctl, f"_SYSTEMD_UNIT={unit}.service"]).splitlines()
 
     def is_up(self) -> bool:
-        """True if it can run commands."""
         try:
             self._systemd()
         except HostDown:
@@ -128,6 +143,17 @@ class BareHost(SystemdHost):
         place = (str(self._systemd()), layout.cgroup(self.state, self.host))
         variables = (*ENVIRONMENT, f"TERM={os.environ.get('TERM', 'dumb')}")
         return [*python("deploy.bare.enter"), *place, "/usr/bin/env", "-i", *variables, *command]
+
+    def execute(self, command: Sequence[str]) -> int:
+        self.control.refresh()
+        privileges.share(self.state, starts=True)
+        words = self.command(command)
+        privileges.give_back()
+        sys.stdout.flush()
+        os.execv(words[0], words)
+
+    def shell(self) -> int:
+        return self.execute(["bash", "--login"])
 
     def inspect(self, argument: str, timeout: float) -> str:
         done = self.run([sys.executable, "-I", "-S", inspection.__file__, argument], timeout=timeout)

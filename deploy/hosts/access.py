@@ -12,26 +12,30 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import interrupts
-from deploy.access import code, logs
-from deploy.access.control import Control, NotResponding
-from deploy.access.host import RUN_TIMEOUT, ClusterHost, HostUnreachable
+from deploy import systemd
+from deploy.access import code, enter, logs
+from deploy.access.control import Control, HostDown, NotResponding
+from deploy.access.host import RUN_TIMEOUT, HostUnreachable, LocalHost
 from deploy.access.logs import LogFiles
 from deploy.access.unitstatus import UnitStatus
 from deploy.hosts import staticpods
 from deploy.plan.state import State
-from deploy.plan.units import unit_names
+from deploy.plan.units import ETC, unit_names
 from deploy.system import namespaces
 from deploy.systemd import services
 from deploy.topology import ROUTER, Host, Topology
 
 
 @dataclass
-class SimulatedHost(ClusterHost):
+class SimulatedHost(LocalHost):
     """A host of a local cluster, or its router. Its logs can also be read while it is down."""
 
     topology: Topology
     state: State
     entry: Host  # in the topology
+
+    runs_local_sources = True
+    kubelet_config = f"{ETC}/kubelet-config.yaml"
 
     def __post_init__(self) -> None:
         self.host = self.entry.name
@@ -52,6 +56,17 @@ class SimulatedHost(ClusterHost):
             raise HostUnreachable(
                 self.host, "this account may not use it; run the command with sudo"
             ) from error
+
+    def is_up(self) -> bool:
+        return self.control.is_up()
+
+    def init_pid(self) -> int:
+        with self._supervisor() as control:
+            return control.pid()
+
+    @property
+    def root(self) -> Path:
+        return Path(f"/proc/{self.init_pid()}/root")
 
     def units(self) -> dict[str, UnitStatus]:
         with self._supervisor() as control:
@@ -75,6 +90,27 @@ class SimulatedHost(ClusterHost):
         with self._supervisor() as control:
             code.start_from_disk(control, unit, fresh=fresh)
 
+    def check_code(self, unit: str) -> None:
+        staticpods.refuse(self.topology, self.entry, unit)
+        with self._supervisor() as control:
+            code.check_before_restart(control, unit)
+
+    def enable_unit(self, unit: str) -> None:
+        link = self.root / systemd.WANTS.lstrip("/") / f"{unit}.service"
+        link.parent.mkdir(exist_ok=True)
+        if not link.is_symlink():
+            link.symlink_to(f"{systemd.DIRECTORY}/{unit}.service")
+
+    def reload_units(self) -> None:
+        with self._supervisor() as control:
+            control.call("reload")
+
+    def read_config(self, path: str) -> str | None:
+        try:
+            return (self.state.host(self.host) / path.lstrip("/")).read_text(errors="replace")
+        except OSError:
+            return None
+
     def log_names(self) -> list[str]:
         if self.host == ROUTER:
             return ["supervisor", "gateway"]
@@ -93,8 +129,7 @@ class SimulatedHost(ClusterHost):
         return logs.last_lines(self._log(unit), lines)
 
     def command(self, command: Sequence[str]) -> list[str]:
-        with self._supervisor() as control:
-            return namespaces.inside(control.pid(), command)
+        return namespaces.inside(self.init_pid(), command)
 
     def run(
         self, command: Sequence[str], stdin: str = "", timeout: float = RUN_TIMEOUT
@@ -115,6 +150,19 @@ class SimulatedHost(ClusterHost):
         """The calling process must have one thread."""
         with self._supervisor() as control:
             return control.start(command, stdin)
+
+    def execute(self, command: Sequence[str], *, is_shell: bool = False) -> int:
+        """For the router, the command runs in the cluster's outer network namespace."""
+        if self.host == ROUTER:
+            if not self.state.router_netns.exists():
+                raise HostDown(f"host {ROUTER} is not up")
+            return enter.on_router(self.state, command, is_shell=is_shell)
+        return enter.on_host(self.state, self.host, command, is_shell=is_shell)
+
+    def shell(self) -> int:
+        os.environ["PS1"] = f"[{self.host} \\W]\\$ "
+        program = os.environ.get("SHELL", "/bin/sh")
+        return self.execute([program, "--norc"] if program.endswith("bash") else [program], is_shell=True)
 
     def inspect(self, argument: str, timeout: float) -> str:
         """The supervisor runs the inspection, so the caller needs no root."""

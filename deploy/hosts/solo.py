@@ -62,8 +62,10 @@ class SoloHost(SimulatedHost):
         return UnitStatus(name, Phase.RUNNING, state, process["pid"], restarts=None, supervised=False)
 
     def unit_name(self, name: str) -> str:
-        real = systemd.REAL_NAMES.get(name, name)
-        return real if real in DAEMONS else name
+        unit = super().unit_name(name)
+        real = systemd.REAL_NAMES.get(unit, unit)
+        has_file = (self.state.host(self.host) / "systemd" / f"{unit}.service").exists()
+        return real if real in DAEMONS and not has_file else unit
 
     def log_names(self) -> list[str]:
         return ["supervisor", "containerd", *DAEMONS]

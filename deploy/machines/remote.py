@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import json
+import os
 import shlex
 import socket
 import subprocess
@@ -41,7 +43,7 @@ class Machine(SystemdHost):
         return self.services(self.planned)
 
     def _output_and_time(self, command: Sequence[str]) -> tuple[str, float]:
-        printed = self._output(["sh", "-c", THEN_THE_TIME, "sh", *command], RUN_TIMEOUT)
+        printed = self._output(["sh", "-c", THEN_THE_TIME, "sh", *command])
         output, _, now = printed.rstrip().rpartition("\n")
         return output, float(now)
 
@@ -52,6 +54,10 @@ class Machine(SystemdHost):
             raise ValueError(f"{self.host} has no unit {name!r} (there are {', '.join(self.planned)})")
         return unit
 
+    def read_config(self, path: str) -> str | None:
+        done = self._ask(["cat", path])
+        return done.stdout if done.returncode == 0 else None
+
     def log_names(self) -> list[str]:
         return list(self.planned)
 
@@ -59,10 +65,7 @@ class Machine(SystemdHost):
         return [LogFiles(self.host, {unit: _log(unit) for unit in units}, self.command)] if units else []
 
     def log_tail(self, unit: str, lines: int) -> list[str]:
-        try:
-            return self.run(["tail", "-n", str(lines), _log(unit)]).stdout.splitlines()
-        except subprocess.TimeoutExpired:
-            raise HostUnreachable(self.host, "it does not respond") from None
+        return self._ask(["tail", "-n", str(lines), _log(unit)]).stdout.splitlines()
 
     def command(self, command: Sequence[str]) -> list[str]:
         return command_line(self.entry, shlex.join(command))
@@ -77,8 +80,15 @@ class Machine(SystemdHost):
         done.stderr = errors
         return done
 
+    def execute(self, command: Sequence[str]) -> int:
+        os.execvp("ssh", self.command(command))
+
+    def shell(self) -> int:
+        os.execvp("ssh", command_line(self.entry, "exec ${SHELL:-/bin/sh}", terminal=True))
+
     def inspect(self, argument: str, timeout: float) -> str:
-        """The machine may have another version of Hardway, so the source is sent along."""
+        """The source is sent along. It checks the address, because ssh may lead to any machine."""
+        argument = json.dumps({**json.loads(argument), "address": self.entry.address})
         done = self.run(["python3", "-", argument], Path(inspection.__file__).read_text(), timeout)
         return done.stdout or explain(user_of(self.entry), done.stderr)
 

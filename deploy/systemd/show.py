@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import signal
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -55,6 +56,16 @@ class Service:
         return ("failed", "failed") if self.life.get("failed") else STATES[self.life.get("state", "stopped")]
 
     @property
+    def result(self) -> tuple[str, int]:
+        """Why it has failed or waits for a restart, and the exit code or the number of the signal."""
+        last_exit = self.life.get("last_exit", "")
+        if self.states[0] not in ("activating", "failed") or last_exit in ("", "exit code 0"):
+            return "success", 0
+        word = last_exit.rpartition(" ")[2]
+        number = int(word) if word.isdigit() else int(signal.Signals.__members__.get(word, 0))
+        return "signal" if last_exit.startswith("killed") else "exit-code", number
+
+    @property
     def enabled(self) -> str:
         return "enabled" if (Path(systemd.WANTS) / f"{self.name}.service").is_symlink() else "disabled"
 
@@ -71,6 +82,8 @@ class Service:
 
     def properties(self) -> dict[str, str]:
         """The lines of `systemctl show`."""
+        started = time.monotonic() - self.life["seconds"] if self.life.get("pid") else 0
+        result, code = self.result
         return {
             "Id": f"{self.name}.service",
             "Names": " ".join(self.names),
@@ -83,6 +96,10 @@ class Service:
             "UnitFileState": self.enabled if self.exists else "",
             "MainPID": str(self.life.get("pid") or 0),
             "NRestarts": str(self.life.get("restarts", 0)),
+            "Result": result,
+            "ExecMainStatus": str(code),
+            "ExecMainStartTimestampMonotonic": str(round(started * 1e6)),
+            "ExecMainExitTimestampMonotonic": "0",  # the supervisor does not record it
         }
 
     def status(self) -> Iterator[str]:
@@ -98,8 +115,8 @@ class Service:
             since = (
                 f" since {time.strftime('%a %Y-%m-%d %H:%M:%S %Z', began)}; {span(self.life['seconds'])} ago"
             )
-        elif active in ("activating", "failed") and last_exit:
-            since = f" (Result: {'signal' if last_exit.startswith('killed') else 'exit-code'})"
+        elif self.result[0] != "success":
+            since = f" (Result: {self.result[0]})"
         yield f"     Active: {active} ({sub}){since}"
         if last_exit:
             yield f"  Last exit: {last_exit} ({self.life['restarts']} restarts)"

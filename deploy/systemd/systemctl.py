@@ -195,8 +195,10 @@ def cat(units: Sequence[Service], asked: argparse.Namespace) -> int:
 
 
 def properties(units: Sequence[Service], asked: argparse.Namespace) -> int:
-    """Print properties of each unit."""
-    for unit in units:
+    """Print properties of each unit, with an empty line between units."""
+    for number, unit in enumerate(units):
+        if number:
+            print()
         known = unit.properties()
         for name in ",".join(asked.property or known).split(","):
             if name not in known:
@@ -272,6 +274,7 @@ def _parse(argv: Sequence[str]) -> argparse.Namespace:
     parser.add_argument("-n", "--lines", type=int, default=10)
     parser.add_argument("-t", "--type", default="service")
     parser.add_argument("-s", "--signal", default="TERM")
+    parser.add_argument("--kill-whom", "--kill-who", choices=["main"], help="the only choice here")
     parser.add_argument("-p", "--property", action="append")
     parser.add_argument("--state", action="append", default=[])
     for names in ("--now", "-q --quiet", "-a --all", "--failed", "--value", "--no-legend"):

@@ -192,7 +192,7 @@ def _check_load(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> None:
     stopped = [
         host
         for host in cluster.hosts("controller")
-        if cluster.control(host).call("status")["units"].get(disks.UNIT, {}).get("state") == "stopped"
+        if (member := cluster.control(host).units().get(disks.UNIT)) and member.is_stopped
     ]
     if stopped:
         way = (

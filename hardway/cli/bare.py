@@ -6,10 +6,10 @@ import argparse
 import os
 import shlex
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import NamedTuple, NoReturn
+from typing import NamedTuple
 
 from deploy.access import kubeconfig
 from deploy.access.goals import Reporter
@@ -118,7 +118,7 @@ def _up(state: State, arguments: argparse.Namespace) -> int:
     print(table(("HOST", "ADDRESS"), [(host.name, host.address) for host in layout.HOSTS]))
     if not arguments.no_shell and sys.stdin.isatty() and sys.stdout.isatty():
         print("The hosts go on after `exit`. `hardway bare shell` brings you back.")
-        _become(jumpbox, ["bash", "--login"])
+        return jumpbox.shell()
     return 0
 
 
@@ -139,22 +139,12 @@ def _reset(state: State, arguments: argparse.Namespace) -> int:
     return 0
 
 
-def _become(host: BareHost, command: Sequence[str]) -> NoReturn:
-    """Input, output, signals and the exit code are those of the command."""
-    host.control.refresh()
-    privileges.share(host.state, starts=True)
-    words = host.command(command)
-    privileges.give_back()
-    sys.stdout.flush()
-    os.execv(words[0], words)
-
-
 def _shell_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("host", nargs="?", choices=NAMES, default=layout.JUMPBOX.name)
 
 
 def _shell(state: State, arguments: argparse.Namespace) -> int:
-    _become(BareHost(state, arguments.host), ["bash", "--login"])
+    return BareHost(state, arguments.host).shell()
 
 
 def _exec_options(parser: argparse.ArgumentParser) -> None:
@@ -163,22 +153,7 @@ def _exec_options(parser: argparse.ArgumentParser) -> None:
 
 
 def _exec(state: State, arguments: argparse.Namespace) -> int:
-    _become(BareHost(state, arguments.host), hosts.command_in(arguments))
-
-
-def _named_host(context: Context) -> argparse.Namespace:
-    if context.arguments.host not in NAMES:
-        raise ValueError(f"no bare host {context.arguments.host!r} (there are {', '.join(NAMES)})")
-    return context.arguments
-
-
-def shell(context: Context) -> int:
-    """`hardway --name bare shell HOST`, as the hints of drills type it."""
-    return _shell(context.state, _named_host(context))
-
-
-def execute(context: Context) -> int:
-    return _exec(context.state, _named_host(context))
+    return BareHost(state, arguments.host).execute(hosts.command_in(arguments))
 
 
 def _check_options(parser: argparse.ArgumentParser) -> None:

@@ -9,7 +9,6 @@ from pathlib import Path
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.gateway import urls
 from deploy.machines import nodeports
-from deploy.machines.remote import Machine
 from hardway.chaos.cluster import Cluster
 from hardway.cli import namespaces, output
 from hardway.cli.context import Context
@@ -115,6 +114,6 @@ def _serve_console(context: Context, watcher: Watcher, faults: FaultInjector) ->
         watcher=watcher,
         injector=faults,
         traces=Traces(context.topology, context.state, output.warn),
-        access=Machine if context.topology.on_machines else context.control,
+        access=context.access,
     )
     return command.console(subject, context.arguments.port, context.arguments.prometheus)

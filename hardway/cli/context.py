@@ -15,11 +15,10 @@ from pathlib import Path
 from deploy.access.control import Control
 from deploy.access.host import ClusterHost
 from deploy.bringup import applied, clusters, selection
-from deploy.gateway.plan import router_host
-from deploy.hostkinds import Chooser, access_to
+from deploy.hostkinds import Chooser, access_to, named_host
 from deploy.machines import lock
 from deploy.plan.state import State
-from deploy.topology import DEFAULT_NAME, ROUTER, TOPOLOGIES, Host, Topology
+from deploy.topology import DEFAULT_NAME, TOPOLOGIES, Host, Topology
 
 _CALL = re.compile(r"(?<![\w/.-])hardway (?=[a-z])")
 
@@ -68,11 +67,8 @@ class Context:
         return Control(name, self.state.socket(name))
 
     def host(self) -> Host:
-        """The named host. The router counts as one, because it runs daemons too. Raises TopologyError."""
-        name = self.arguments.host
-        if name == ROUTER and not self.topology.on_machines:
-            return router_host(self.topology)
-        return self.topology.host(name)
+        """The host that the arguments name. Raises ValueError."""
+        return named_host(self.topology, self.arguments.host)
 
     def for_this_cluster(self, text: str) -> str:
         """The text with the options that its `hardway` commands need to reach this cluster."""

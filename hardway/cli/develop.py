@@ -25,6 +25,8 @@ def restart_options(parser: argparse.ArgumentParser) -> None:
 
 def restart(context: Context) -> int:
     arguments = context.arguments
+    if not context.access(context.topology.hosts[0]).runs_local_sources:
+        return _restart_installed(context)
     work = Restart(
         Plan(context.topology, context.state),
         arguments.unit,
@@ -41,13 +43,15 @@ def restart(context: Context) -> int:
     return 0
 
 
-def restart_on_machines(context: Context) -> int:
+def _restart_installed(context: Context) -> int:
     if context.arguments.watch or not context.arguments.host:
         raise ValueError(
             "restart: machines have their own copy of the code, which `hardway up` replaces; "
             "name a host and a unit, without --watch"
         )
-    return hosts.systemctl(context)
+    host, unit = hosts.named_unit(context)
+    host.restart_unit(unit, hosts.signal_number(context.arguments.signal))
+    return 0
 
 
 def debug_options(parser: argparse.ArgumentParser) -> None:

@@ -8,13 +8,14 @@ import re
 from collections.abc import Iterable
 
 from componentbase.log import one_line
+from deploy.access.host import ClusterHost
+from deploy.access.logs import LogFiles
 from deploy.plan.units import TRACE_COLLECTOR
-from deploy.topology import Host
+from deploy.systemd import OUR_NAMES
 from hardway.cli import hosts, namespaces, output
 from hardway.cli.context import Context
 from hardway.cli.why import KINDS
-from hardway.observe import logfiles, mergedlogs
-from hardway.probes.daemons import OUR_NAMES
+from hardway.observe import mergedlogs
 
 
 class _LinesOrNamespace(argparse.Action):
@@ -58,22 +59,32 @@ def options(parser: argparse.ArgumentParser) -> None:
 
 
 def logs(context: Context) -> int:
-    arguments = context.arguments
+    if not context.arguments.unit or context.arguments.object:
+        return merged(context)
+    _check(context.arguments)
+    return hosts.logs(context)
+
+
+def _check(arguments: argparse.Namespace) -> None:
     if arguments.namespace and not arguments.object:
         raise ValueError("logs: a namespace needs --for NAME; `kubectl logs` shows the log of a pod")
-    if arguments.unit and not arguments.object and not context.topology.is_bare:
-        return hosts.logs_on_machines(context) if context.topology.on_machines else hosts.logs(context)
     if arguments.lines < 0:
         raise ValueError("--lines must not be negative")
+
+
+def merged(context: Context) -> int:
+    """Print each line after its host and unit."""
+    arguments = context.arguments
+    _check(arguments)
     chosen = _chosen_logs(context)
     if not context.state.root.exists():
         raise ValueError("there is no cluster yet: `hardway up` makes it")
     wanted = _filter(arguments.object, arguments.namespace or "") if arguments.object else None
-    merged = mergedlogs.MergedLogs(chosen, wanted, output.warn)
-    width = max(len(f"{logs.host.name}/{unit}") for logs in chosen for unit in logs.paths)
-    _print(merged.past(arguments.lines), width)
+    reader = mergedlogs.MergedLogs(chosen, wanted, output.warn)
+    width = max(len(f"{logs.host}/{unit}") for logs in chosen for unit in logs.paths)
+    _print(reader.past(arguments.lines), width)
     if arguments.follow:
-        with contextlib.closing(merged.follow()) as later:
+        with contextlib.closing(reader.follow()) as later:
             _print(later, width)
     return 0
 
@@ -85,41 +96,36 @@ def _print(lines: Iterable[mergedlogs.Line], width: int) -> None:
         print(f"{source:{width}} {one_line(line.text.expandtabs())}", flush=True)
 
 
-def _chosen_logs(context: Context) -> list[logfiles.HostLogs]:
-    """Raises TopologyError for an unknown host, and ValueError for an unknown unit."""
+def _chosen_logs(context: Context) -> list[LogFiles]:
+    """Raises ValueError for an unknown host or unit."""
     chosen_hosts, unit = _hosts_and_unit(context)
-    chosen = []
-    for host in chosen_hosts:
-        units = logfiles.units_of(context.topology, host)
-        if unit:
-            units = [name for name in units if name == unit]
-        else:
-            units = [name for name in units if name != TRACE_COLLECTOR]  # its log is the spans
-        chosen += logfiles.sources(context.topology, context.state, host, units)
-    if not chosen and context.topology.is_bare:
-        names = ", ".join(host.name for host in chosen_hosts)
+    if unit and not any(_log_names(host, unit) for host in chosen_hosts):
+        first = chosen_hosts[0]
+        raise ValueError(f"{first.host} has no unit {unit!r} (there are {', '.join(first.log_names())})")
+    chosen = [source for host in chosen_hosts for source in host.log_sources(_log_names(host, unit))]
+    if not chosen:
+        names = ", ".join(host.host for host in chosen_hosts)
         raise ValueError(
             f"no log of {unit or 'any daemon'} on {names}: it never ran there, or the host is down"
         )
-    if not chosen:
-        known = ", ".join(logfiles.units_of(context.topology, chosen_hosts[0]))
-        raise ValueError(f"{chosen_hosts[0].name} has no unit {unit!r} (there are {known})")
     return chosen
 
 
-def _hosts_and_unit(context: Context) -> tuple[tuple[Host, ...], str]:
-    """What the operands name. No unit means all."""
-    arguments = context.arguments
-    all_hosts = context.topology.hosts
-    if arguments.host is None:
-        return all_hosts, ""
-    if arguments.unit:
-        return (context.host(),), OUR_NAMES.get(arguments.unit, arguments.unit)
-    unit = OUR_NAMES.get(arguments.host, arguments.host)
-    is_host = any(host.name == arguments.host for host in all_hosts)
-    if not is_host and any(unit in logfiles.units_of(context.topology, host) for host in all_hosts):
-        return all_hosts, unit
-    return (context.host(),), ""
+def _log_names(host: ClusterHost, unit: str) -> list[str]:
+    """The host's names for a unit, which may have our name or the upstream name. No unit means all."""
+    if not unit:
+        return [name for name in host.log_names() if name != TRACE_COLLECTOR]  # its log is the spans
+    return [name for name in host.log_names() if OUR_NAMES.get(name, name) == OUR_NAMES.get(unit, unit)]
+
+
+def _hosts_and_unit(context: Context) -> tuple[list[ClusterHost], str]:
+    """What the operands name. A single operand may be a host or a unit."""
+    first, unit = context.arguments.host, context.arguments.unit
+    if not unit and first not in {host.name for host in context.topology.hosts}:
+        all_hosts = [context.access(host) for host in context.topology.hosts]
+        if first is None or (first and any(_log_names(host, first) for host in all_hosts)):
+            return all_hosts, first or ""
+    return [context.access()], unit or ""
 
 
 def _filter(reference: str, default_namespace: str) -> mergedlogs.Filter:

@@ -7,10 +7,7 @@ from collections.abc import Mapping
 
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.gateway import urls
-from deploy.machines import roster
-from deploy.machines.ssh import MachineError, Remote
-from deploy.machines.up import each
-from deploy.topology import Host
+from deploy.hostkinds import all_nodes
 from hardway.cli import checks, namespaces
 from hardway.cli.context import Context
 from hardway.probes.snapshot import snapshot
@@ -36,20 +33,8 @@ def trace(context: Context) -> int:
         raise ValueError(
             "trace: it knows only our rules, so not with `proxyMode: none` or `podNetwork: none`"
         )
-    return _traced(context, proxy_modes(context.state, context.topology))
-
-
-def trace_on_machines(context: Context) -> int:
-    from hardway.trace.packet import PROXY_CONFIG, modes_in
-
-    def configuration(host: Host) -> tuple[str, str]:
-        try:
-            return host.name, Remote(host).run(f"cat /{PROXY_CONFIG}")[1]
-        except MachineError:  # then its proxy has the mode of the topology
-            return host.name, ""
-
-    hosts = roster.workers(context.topology, context.admin_kubeconfig)
-    return _traced(context, modes_in(dict(each(hosts, configuration))))
+    nodes = all_nodes(context.topology, context.admin_kubeconfig)
+    return _traced(context, proxy_modes([context.access(node) for node in nodes]))
 
 
 def _traced(context: Context, modes: Mapping[str, str]) -> int:

@@ -9,11 +9,10 @@ from dataclasses import replace
 from apimachinery import objects as o
 from componentbase.tracing.objects import last_write
 from deploy.access.api import Unreachable
-from deploy.access.host import HostAccess
+from deploy.access.host import HOST_ERRORS, HostAccess
 from deploy.addons import leftout
 from deploy.machines.remote import Machine
-from deploy.machines.ssh import MachineError
-from hardway.cli import checks, hosts, output
+from hardway.cli import checks, output
 from hardway.cli.context import Context
 from hardway.develop import tracebacks
 from hardway.observe import waterfall
@@ -115,9 +114,10 @@ def _logs(context: Context, reader: Reader, cause: Step) -> dict[str, list[str]]
     logs = {f"container {cause.log.container}": reader.last_lines(cause)} if cause.log else {}
     for host in context.topology.hosts if cause.silent else ():
         if host.name == o.name(cause.obj) if cause.obj["kind"] == "Node" else host.role == "controller":
-            with contextlib.suppress(OSError, MachineError):
-                unit = OUR_NAMES.get(cause.silent, cause.silent)
-                logs[f"{cause.silent} on {host.name}"] = hosts.last_lines(context, host, unit, LOG_LINES)
+            with contextlib.suppress(OSError, ValueError, *HOST_ERRORS):
+                access = context.access(host)
+                lines = access.log_tail(access.unit_name(cause.silent), LOG_LINES)
+                logs[f"{cause.silent} on {host.name}"] = lines
     return {title: lines for title, lines in logs.items() if lines}
 
 

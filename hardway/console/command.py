@@ -14,7 +14,7 @@ from componentbase.accounts import Accounts
 from componentbase.http import server as http
 from componentbase.listening import listen
 from componentbase.portguard import Guard
-from deploy.access.host import HostAccess
+from deploy.access.host import ClusterHost
 from deploy.gateway import router
 from deploy.topology import Host, Topology
 from hardway.console import prometheus
@@ -37,7 +37,7 @@ class Subject:
     watcher: Watcher
     injector: FaultInjector
     traces: Traces
-    access: Callable[[Host], HostAccess]
+    access: Callable[[Host], ClusterHost]
 
 
 def console(subject: Subject, port: int, prometheus_file: Path | None) -> int:

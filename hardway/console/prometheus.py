@@ -27,11 +27,9 @@ from apimachinery.errors import StatusError
 from componentbase import wellknown
 from deploy.access import probes
 from deploy.access.api import tls_context
-from deploy.access.control import HostDown
-from deploy.access.host import HostAccess
+from deploy.access.host import HOST_ERRORS, ClusterHost
 from deploy.system import invoker
 from deploy.topology import Host, Topology
-from hardway.observe import logfiles
 from kubeclient.http1.message import ConnectionFailed
 from kubeclient.resources import PODS
 from kubeclient.rest import RestClient
@@ -85,7 +83,7 @@ class Scrapes:
     """The routes for Prometheus: its discovery over HTTP, and the metrics of each target."""
 
     def __init__(
-        self, topology: Topology, access: Callable[[Host], HostAccess], admin: Path, client: RestClient
+        self, topology: Topology, access: Callable[[Host], ClusterHost], admin: Path, client: RestClient
     ) -> None:
         self._cluster = topology.name
         self._client = client
@@ -93,7 +91,7 @@ class Scrapes:
             (host.name, name): access(host)
             for host in topology.hosts
             for name, job in JOBS.items()
-            if job.unit in logfiles.units_of(topology, host)
+            if job.unit in access(host).log_names()
         }
         # Some daemons make a new certificate at each start. The host's loopback identifies them instead.
         self._tls = tls_context(kubeconfig.load(admin))
@@ -149,11 +147,11 @@ class Scrapes:
         try:
             async with asyncio.timeout(TIMEOUT):
                 status, body = await loop.run_in_executor(thread, self._get, host, JOBS[job])
-        except (HostDown, OSError, http.client.HTTPException) as error:
+        except (*HOST_ERRORS, OSError, http.client.HTTPException) as error:
             return _unreachable(error)
         return Response(body, status, HEADERS)
 
-    def _get(self, host: HostAccess, job: Job) -> tuple[int, bytes]:
+    def _get(self, host: ClusterHost, job: Job) -> tuple[int, bytes]:
         with host.dial(job.port, TIMEOUT) as connection:
             return probes.get(connection, "127.0.0.1", job.path, self._tls if job.has_tls else None)
 

@@ -89,10 +89,10 @@ def on_host(plan: Plan, host: Host, given_name: str) -> Instance | None:
     if name in staticpods.names(plan.topology, host):
         manifest = plan.root(host) / staticpods.manifest_path(name).lstrip("/")
         return Instance(host, name, is_static_pod=True, is_stopped=not manifest.exists())
-    units = plan.control(host).call("status")["units"]
+    units = plan.control(host).units()
     if name not in units:
         return None
-    return Instance(host, name, is_stopped=units[name]["state"] == "stopped")
+    return Instance(host, name, is_stopped=units[name].is_stopped)
 
 
 def find(plan: Plan, name: str, only: Host | None = None) -> list[Instance]:
@@ -100,7 +100,7 @@ def find(plan: Plan, name: str, only: Host | None = None) -> list[Instance]:
     if only is not None:
         instance = on_host(plan, only, name)
         if instance is None:
-            units = [*plan.control(only).call("status")["units"], *staticpods.names(plan.topology, only)]
+            units = [*plan.control(only).units(), *staticpods.names(plan.topology, only)]
             raise ValueError(f"{only.name}: no unit {name!r} (there are {', '.join(units) or 'none'})")
         return [instance]
     if not plan.state.router_netns.exists():

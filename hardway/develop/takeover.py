@@ -194,9 +194,9 @@ class Takeover:
             if not self._pod_runs(instance):
                 return "its pod does not run yet"
         else:
-            life = self._plan.control(instance.host).call("status")["units"][instance.name]
-            if life["reserved"] or life["state"] != "running":
-                return f"it is {life['state']} ({life['last_exit']})"
+            unit = self._plan.control(instance.host).units()[instance.name]
+            if unit.reserved or not unit.is_running:
+                return f"it is {unit.state} ({unit.last_exit})"
         if instance.name not in health.CHECKS:
             return None
         return health.check_lacking(self._plan, instance, daemons.describe(self._plan, instance).argv)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import json
-import os
+import math
 import re
 import time
 from collections.abc import Iterable, Iterator
@@ -18,7 +18,9 @@ from pathlib import Path
 from componentbase import stacks
 from componentbase.log import one_line
 from deploy import systemd
-from deploy.access.control import Control, HostDown, Refused
+from deploy.access.host import HOST_ERRORS, ClusterHost
+from deploy.access.logs import CONTAINER_PREFIX, last_lines
+from deploy.hostkinds import Chooser, access_to
 from deploy.hosts import staticpods
 from deploy.plan.state import State
 from deploy.topology import Host, Topology
@@ -26,9 +28,8 @@ from hardway.develop.daemons import Instance
 
 RECENT = 1200.0  # seconds; a key that keeps failing is retried within 1000
 LONG_STALL = 15.0  # seconds; a shorter one may be a slow start
-TAIL_BYTES = 256 * 1024
+TAIL_LINES = 2000
 SHOWN_LINES = 10
-_CONTAINER_PREFIX = re.compile(r"^\S+ std(?:out|err) [FP] ")
 _RECORD = re.compile(r"(\d{4}-\S+Z) ([A-Z]+) (.*)")
 _FRAME = re.compile(r'File "(.+)", line (\d+), in (\S+)')
 _STANDARD_KEYS = ("ts", "v", "level", "caller", "msg", "stacktrace")
@@ -66,7 +67,7 @@ def _parse(lines: Iterable[str]) -> list[Record]:
     """The records, in any of the formats of `componentbase.log`. Other lines are skipped."""
     records: list[Record] = []
     for line in lines:
-        text = _CONTAINER_PREFIX.sub("", line)
+        text = CONTAINER_PREFIX.sub("", line)
         with contextlib.suppress(ValueError, KeyError, TypeError):
             if text.startswith("{"):
                 records.append(_parse_json(text))
@@ -103,50 +104,36 @@ def find(lines: Iterable[str], since: float) -> list[Record]:
 
 def lasting_stall(log: Path, since: float) -> Record | None:
     """The stall that a daemon has been in for long, if there is one."""
-    for record in find(_read_tail(log), since):
+    for record in find(last_lines(log, TAIL_LINES), since):
         if record.is_stall and record.time < time.time() - LONG_STALL:
             return record
     return None
 
 
-def of_cluster(topology: Topology, state: State, only: str = "") -> Iterator[tuple[Instance, list[Record]]]:
+def of_cluster(
+    topology: Topology, state: State, only: str = "", chooser: Chooser = access_to
+) -> Iterator[tuple[Instance, list[Record]]]:
     """The daemons with such errors since their last start: all, or `only` those of one name."""
-    if topology.on_machines or topology.is_bare:
-        return
     now = time.time()
     for host in topology.hosts:
-        for instance, log, age in _running_daemons(topology, state, host):
+        access = chooser(topology, state, host)
+        for instance, age in _running_daemons(topology, host, access) if access.runs_local_sources else ():
             if only and only not in (instance.name, systemd.REAL_NAMES.get(instance.name)):
                 continue
-            records = find(_read_tail(log), now - age)
-            if records and (records[-1].time > now - RECENT or records[-1].is_stall):
-                yield instance, records
+            with contextlib.suppress(OSError):
+                records = find(access.log_tail(instance.name, TAIL_LINES), now - age)
+                if records and (records[-1].time > now - RECENT or records[-1].is_stall):
+                    yield instance, records
 
 
-def _running_daemons(topology: Topology, state: State, host: Host) -> Iterator[tuple[Instance, Path, float]]:
-    """Each with its log, and the seconds since its start."""
+def _running_daemons(topology: Topology, host: Host, access: ClusterHost) -> Iterator[tuple[Instance, float]]:
+    """Each daemon that runs, and the seconds since its start."""
     try:
-        units = Control(host.name, state.socket(host.name)).call("status")["units"]
-    except (HostDown, Refused):
+        units = access.units()
+    except HOST_ERRORS:
         return
-    for name, unit in units.items():
-        if unit["state"] == "running":
-            yield Instance(host, name), state.log(host.name, name), unit["seconds"]
+    for unit in units.values():
+        if unit.is_running and unit.seconds is not None:
+            yield Instance(host, unit.name), unit.seconds
     for name in staticpods.names(topology, host):
-        with contextlib.suppress(OSError):
-            if log := staticpods.log_of(state, host, name):
-                yield (
-                    Instance(host, name, is_static_pod=True),
-                    log,
-                    float("inf"),
-                )  # each start has its own log
-
-
-def _read_tail(log: Path) -> list[str]:
-    try:
-        with log.open("rb") as file:
-            size = file.seek(0, os.SEEK_END)
-            file.seek(max(size - TAIL_BYTES, 0))
-            return file.read(TAIL_BYTES).decode(errors="replace").splitlines()
-    except OSError:
-        return []
+        yield Instance(host, name, is_static_pod=True), math.inf  # each start has its own log

@@ -137,7 +137,7 @@ class CheckResult:
 
 @dataclass(frozen=True)
 class Run:
-    """A drill on a cluster. Its methods raise DrillError, HostDown, Refused and the errors of the API."""
+    """A drill on a cluster. Its methods raise DrillError, HOST_ERRORS and the errors of the API."""
 
     executor: Executor
     drill: Drill
@@ -148,7 +148,7 @@ class Run:
         with _api(executor.state) as api:
             node = api.get(f"/api/v1/nodes/{executor.worker}")
         meta = {key: node["metadata"].get(key) for key in ("name", "labels", "annotations")}
-        hosts = {host.name: hostfiles.remember(executor.control(host)) for host in executor.topology.hosts}
+        hosts = {host.name: hostfiles.remember(executor.access(host)) for host in executor.topology.hosts}
         return Memory(hosts=hosts, node={"metadata": meta, "spec": node["spec"]})
 
     def plant(self) -> None:
@@ -192,17 +192,17 @@ class Run:
 
     def heal(self, before: Memory, aside: Path) -> None:
         """Make the cluster healthy, whatever has been repaired. `aside` gets the files that hosts lose."""
-        executor, hosts, on_hosts = self.executor, before["hosts"], self.drill.changes_hosts
-        controls = [executor.control(host) for host in executor.topology.hosts if host.name in hosts]
-        if down := [control.host for control in controls if not control.is_up()]:
+        executor, saved, on_hosts = self.executor, before["hosts"], self.drill.changes_hosts
+        hosts = [executor.access(host) for host in executor.topology.hosts if host.name in saved]
+        if down := [host.host for host in hosts if not host.is_up()]:
             raise DrillError(
                 f"hosts are down ({', '.join(down)}): run `hardway up`, which may fail at the drill's fault. "
                 "Then reset again"
             )
-        for control in controls if on_hosts else ():
-            hostfiles.restore_files(control, hosts[control.host], aside)
-        for control in controls:
-            hostfiles.restart_units(control, hosts[control.host], only_stopped=not on_hosts)
+        for host in hosts if on_hosts else ():
+            hostfiles.restore_files(host, saved[host.host], aside)
+        for host in hosts:
+            hostfiles.restart_units(host, saved[host.host], only_stopped=not on_hosts)
         executor.run(self.drill.reset, "reset")
         for probe in (
             lambda: readiness.refused(lambda: self._restore_node(before["node"])) or "",
@@ -227,7 +227,7 @@ class Run:
                 if nodes:
                     api.request("DELETE", path)
                 api.request("POST", "/api/v1/nodes", before)
-            hostfiles.restart(self.executor.control(host), "kubelet")
+            self.executor.access(host).restart_unit("kubelet")
 
     def _remove_namespace(self) -> str:
         """Delete the namespace if it is still ours. Returns why it is not gone yet."""

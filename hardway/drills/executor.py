@@ -5,19 +5,16 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import signal
 import subprocess
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from componentbase import interrupts
-from deploy.access.control import Control
-from deploy.bare import layout
-from deploy.bare.access import BareHost
+from deploy.access.host import LocalHost
+from deploy.hostkinds import local_access_to
+from deploy.hosts.access import kill_group
 from deploy.plan.state import State
-from deploy.plan.units import ETC
-from deploy.system import namespaces
 from deploy.topology import Host, Topology
 from hardway.drills.schema import DrillError, Step
 from pki.layout import INSIDE_KUBECONFIG
@@ -41,11 +38,10 @@ class Executor:
     state: State
     namespace: str
     worker: str
+    chooser: Callable[[Topology, State, Host], LocalHost] = local_access_to
 
-    def control(self, host: Host) -> Control | BareHost:
-        if self.topology.is_bare:
-            return BareHost(self.state, host.name)
-        return Control(host.name, self.state.socket(host.name))
+    def access(self, host: Host) -> LocalHost:
+        return self.chooser(self.topology, self.state, host)
 
     def hosts(self, place: str) -> Sequence[Host]:
         """The hosts that run a step. The first controller runs those that only use the API."""
@@ -68,9 +64,7 @@ class Executor:
             "WORKER": self.worker,
             "DNS": network.cluster_dns,
             "DOMAIN": network.cluster_domain,
-            "KUBELET_CONFIG": layout.KUBELET_CONFIG
-            if self.topology.is_bare
-            else f"{ETC}/kubelet-config.yaml",
+            "KUBELET_CONFIG": self.access(self.topology.hosts[0]).kubelet_config,
         }
         found["CONTROLLER_ADDRESSES"] = " ".join(each.address for each in self.hosts("controllers"))
         named = {
@@ -101,10 +95,7 @@ class Executor:
             HELPERS.read_text(),
             self.fill(script, host),
         ]
-        control = self.control(host)
-        if isinstance(control, BareHost):
-            return control.command(command)
-        return namespaces.inside(control.pid(), command)
+        return self.access(host).command(command)
 
     def attempt(self, script: str, host: Host, timeout: float = STEP_TIMEOUT) -> tuple[bool, str]:
         """Run a script on a host. Returns whether it succeeded, and its output. Raises HostDown."""
@@ -124,7 +115,7 @@ class Executor:
                     start_new_session=True,
                 )
                 cleanup.enter_context(process)
-                cleanup.callback(_kill_if_running, process)
+                cleanup.callback(kill_group, process)
             try:
                 output = process.communicate(timeout=timeout)[0]
             except subprocess.TimeoutExpired:
@@ -144,8 +135,3 @@ class Executor:
         for step in steps:
             for host in self.hosts(step.place):
                 self.must(step.script, host, field)
-
-
-def _kill_if_running(step: subprocess.Popen[str]) -> None:
-    if step.returncode is None:
-        os.killpg(step.pid, signal.SIGKILL)

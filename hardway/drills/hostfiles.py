@@ -15,10 +15,8 @@ from pathlib import Path
 from typing import TypedDict
 
 from deploy import systemd
-from deploy.access.control import Control
-from deploy.bare import installed, layout
-from deploy.bare.access import BareHost
-from deploy.bringup import renewal
+from deploy.access.host import LocalHost
+from deploy.bare import installed
 from deploy.hosts import programs
 from deploy.hosts.edits import Edits
 from deploy.hosts.files import write_file
@@ -35,11 +33,6 @@ WATCHED = (
     systemd.DIRECTORY,
     KUBELET_DEFAULTS,
 )
-OF_KUBEADM = (
-    layout.KUBELET_CONFIG,
-    "/var/lib/kubelet/kubeadm-flags.env",
-    f"{layout.UNITS}/kubelet.service.d",
-)
 # A kubelet also runs the copy that a user keeps beside a manifest.
 COPIED_MANIFESTS = tuple(f"{ETC}/manifests/{name}" for name in installed.CONTROL_PLANE)
 # Add-ons are the user's objects. With an older key for encryption, the user's Secrets could not be read.
@@ -55,20 +48,16 @@ class Before(TypedDict):
     processes: dict[str, str]  # unit -> a text that changes when it restarts
 
 
-def _root(control: Control | BareHost) -> Path:
-    return control.root if isinstance(control, BareHost) else Path(f"/proc/{control.pid()}/root")
-
-
 def _has_link(root: Path, path: str) -> bool:
     """True if a part of a host's path is a link. From here, it could lead to the machine's files."""
     parts = Path(path).parts[1:]
     return any(root.joinpath(*parts[: at + 1]).is_symlink() for at in range(len(parts)))
 
 
-def _files(control: Control | BareHost) -> Iterator[tuple[str, Path]]:
+def _files(host: LocalHost) -> Iterator[tuple[str, Path]]:
     """The watched files, without links."""
-    root = _root(control)
-    watched = (*WATCHED, *OF_KUBEADM) if isinstance(control, BareHost) else WATCHED
+    root = host.root
+    watched = (*WATCHED, *host.kubeadm_paths)
     for start in (root / top.lstrip("/") for top in watched if not _has_link(root, top)):
         below = (Path(folder, name) for folder, _, names in os.walk(start) for name in names)
         for file in (start, *below):
@@ -86,21 +75,21 @@ def _acts_by_itself(path: str) -> bool:
     )
 
 
-def _processes(control: Control | BareHost) -> dict[str, str]:
-    first = (control.control if isinstance(control, BareHost) else control).pid()
-    return {name: f"{first}/{unit.pid}" for name, unit in control.units().items() if unit.is_running}
+def _processes(host: LocalHost) -> dict[str, str]:
+    first, units = host.init_pid(), host.units().values()
+    return {unit.name: f"{first}/{unit.pid}" for unit in units if unit.is_running and unit.supervised}
 
 
 def _link(root: Path, unit: str) -> Path:
     return root / systemd.WANTS.lstrip("/") / f"{unit}.service"
 
 
-def remember(control: Control | BareHost) -> Before:
-    """The present set-up of a host. Raises HostDown, OSError."""
-    root, processes = _root(control), _processes(control)
+def remember(host: LocalHost) -> Before:
+    """The present set-up of a host. Raises HOST_ERRORS, OSError."""
+    root, processes = host.root, _processes(host)
     files = {
         path: (base64.b64encode(file.read_bytes()).decode(), stat.S_IMODE(file.stat().st_mode))
-        for path, file in _files(control)
+        for path, file in _files(host)
     }
     enabled = [unit for unit in processes if _link(root, unit).is_symlink()]
     edited = [path for path in Edits(root, runs=True).edited() if path in files]
@@ -118,56 +107,38 @@ def _settle_links(root: Path) -> None:
         programs.link_paths(paths, mark)
 
 
-def restore_files(control: Control | BareHost, before: Before, aside: Path) -> None:
+def restore_files(host: LocalHost, before: Before, aside: Path) -> None:
     """Give a host its files back. Those that it loses are copied below `aside`.
 
-    Raises HostDown, Refused, OSError.
+    Raises HOST_ERRORS, OSError.
     """
-    root = _root(control)
+    root = host.root
     _settle_links(root)
     wanted = {path: (base64.b64decode(content), mode) for path, (content, mode) in before["files"].items()}
     written = Edits(root, runs=True).written()
-    for path, file in _files(control):
+    for path, file in _files(host):
         content = file.read_bytes()
         if path in wanted and content == wanted[path][0]:
             continue
         if path not in before["edited"] and written.get(path) == hashlib.sha256(content).hexdigest():
             wanted.pop(path, None)  # `up` has written it since, for a newer topology
         elif path in wanted or _acts_by_itself(path):
-            write_file(aside, aside / control.host / path.lstrip("/"), content, 0o600)
+            write_file(aside, aside / host.host / path.lstrip("/"), content, 0o600)
             file.unlink()
     for path, (content, mode) in wanted.items():
         write_file(root, root / path.lstrip("/"), content, mode)
-    _enable_and_reload(control, [unit for unit in before["enabled"] if not _link(root, unit).is_symlink()])
+    for unit in before["enabled"]:
+        if not _link(root, unit).is_symlink():
+            host.enable_unit(unit)
+    host.reload_units()
 
 
-def _enable_and_reload(control: Control | BareHost, units: list[str]) -> None:
-    if isinstance(control, BareHost):
-        for unit in units:
-            control.systemctl("enable", unit)
-        control.systemctl("daemon-reload")
-        return
-    for unit in units:
-        _link(_root(control), unit).symlink_to(f"{systemd.DIRECTORY}/{unit}.service")
-    control.call("reload")
-
-
-def restart(control: Control | BareHost, unit: str) -> None:
-    """Raises HostDown, Refused, OSError."""
-    if isinstance(control, BareHost):
-        control.systemctl("reset-failed")  # systemd refuses a unit that has failed too often
-        control.systemctl("restart", unit)
-    else:
-        renewal.restart(control, [unit])
-
-
-def restart_units(control: Control | BareHost, before: Before, *, only_stopped: bool) -> None:
+def restart_units(host: LocalHost, before: Before, *, only_stopped: bool) -> None:
     """Start the units that ran before. One that has restarted since then may have read a wrong file.
 
-    Raises HostDown, Refused.
+    Raises HOST_ERRORS.
     """
-    now = _processes(control)
-    known = installed.DAEMONS if isinstance(control, BareHost) else control.call("status")["units"]
+    now, known = _processes(host), host.units()
     for unit, process in before["processes"].items():
         if unit in known and (unit not in now if only_stopped else now.get(unit) != process):
-            restart(control, unit)
+            host.restart_unit(unit)

@@ -137,9 +137,9 @@ class Prepare:
         control = systemctl.RetryingControl(host.name, self.plan.state.socket(host.name))
         try:
             control.call("reload")
-            state = control.call("status")["units"].get(unit.name)
-            if state and state["state"] == "running":
-                running = commandlines.running(root, int(state["pid"]))
+            status = control.units().get(unit.name)
+            if status and status.is_running and status.pid:
+                running = commandlines.running(root, status.pid)
                 if restarts or commandlines.difference(commandlines.wanted(unit), running):
                     systemctl.stop(control, unit.name)
             control.call("start", unit=unit.name)

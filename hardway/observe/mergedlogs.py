@@ -18,15 +18,13 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from operator import attrgetter
 from typing import NamedTuple
 
+from deploy.access.logs import CONTAINER_PREFIX, LogFiles
 from deploy.systemd.journalctl import time_of
-from hardway.observe.logfiles import HostLogs
 
 WINDOW = 0.25  # seconds
 OVERLAP = 200  # lines that following reads again, so that none is lost between the past and the present
 MAX_LINE = 1 << 20
 SSH_FAILED = 255
-# The runtime puts this before each line of a static pod.
-CONTAINER_PREFIX = re.compile(r"\S+ std(?:out|err) [FP] ")
 # What controllers append to an owner's name: random letters without vowels, an ordinal or a schedule's time.
 GENERATED_SUFFIX = r"-(?:[bcdfghjklmnpqrstvwxz2456789]{5,10}|[0-9]+)"
 
@@ -51,8 +49,8 @@ def naming(name: str, namespace: str = "") -> Filter:
 class _Parser:
     """Turns the output of one host's `tail` into lines."""
 
-    def __init__(self, logs: HostLogs, wanted: Filter | None) -> None:
-        self._host = logs.host.name
+    def __init__(self, logs: LogFiles, wanted: Filter | None) -> None:
+        self._host = logs.host
         self._wanted = wanted
         self._unit_by_title = {
             f"==> {path}{rotated} <==": unit for unit, path in logs.paths.items() for rotated in ("", ".1")
@@ -73,8 +71,7 @@ class _Parser:
                 yield line
 
     def _parse(self, text: str) -> Line | None:
-        if prefix := CONTAINER_PREFIX.match(text):
-            text = text[prefix.end() :]
+        text = CONTAINER_PREFIX.sub("", text)
         continues_record = text.startswith((" ", "\t"))  # as a traceback does
         if self._wanted is not None and not continues_record:
             self._in_wanted_record = self._wanted(text)
@@ -89,7 +86,7 @@ class _Parser:
 class MergedLogs:
     """Reads the logs of these hosts. `warn` is told about each host that cannot be reached."""
 
-    def __init__(self, hosts: Sequence[HostLogs], wanted: Filter | None, warn: Callable[[str], None]) -> None:
+    def __init__(self, hosts: Sequence[LogFiles], wanted: Filter | None, warn: Callable[[str], None]) -> None:
         self._hosts = hosts
         self._wanted = wanted
         self._warn = warn
@@ -132,7 +129,7 @@ class MergedLogs:
                 stack.enter_context(process)
                 stack.callback(process.kill)
                 assert process.stdout is not None
-                reader = (logs.host.name, process, _Parser(logs, self._wanted))
+                reader = (logs.host, process, _Parser(logs, self._wanted))
                 selector.register(process.stdout, selectors.EVENT_READ, reader)
             while selector.get_map():
                 yield self._read_window(selector)

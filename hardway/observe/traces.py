@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
+from deploy.hostkinds import access_to
 from deploy.plan.state import State
 from deploy.plan.units import TRACE_COLLECTOR
 from deploy.topology import Topology
 from deploy.tracecollector.spans import ROOT, Span
-from hardway.observe import logfiles
 from hardway.observe.mergedlogs import MergedLogs
 
 TRACE_ID = re.compile(r"[0-9a-f]{32}")
@@ -22,11 +22,9 @@ class Traces:
 
     def __init__(self, topology: Topology, state: State, warn: Callable[[str], None]) -> None:
         self._warn = warn
-        self._logs = [
-            logfiles.of_units(topology, state, host, [TRACE_COLLECTOR])
-            for host in topology.hosts
-            if TRACE_COLLECTOR in logfiles.units_of(topology, host)
-        ]
+        hosts = (access_to(topology, state, host) for host in topology.hosts)
+        collecting = (host for host in hosts if TRACE_COLLECTOR in host.log_names())
+        self._logs = [source for host in collecting for source in host.log_sources([TRACE_COLLECTOR])]
 
     @property
     def are_collected(self) -> bool:

@@ -27,7 +27,7 @@ ETCD_TLS = (
 
 @dataclass(slots=True)
 class Context:
-    """The data that all checks share. `on_host` runs a command on a simulated host and returns its output."""
+    """The data that all checks share. `on_host` runs a command on a host and returns its output."""
 
     client: Client
     namespace: str

@@ -32,6 +32,11 @@ def run(argv: Sequence[str], *, stdin: str = "", timeout: float = TIMEOUT) -> st
         )
     except subprocess.TimeoutExpired:
         raise Failed(f"{argv[0]}: no exit within {timeout:g}s") from None
+    return output_of(argv, done)
+
+
+def output_of(argv: Sequence[str], done: subprocess.CompletedProcess[str]) -> str:
+    """The output of a program that has succeeded. Raises Failed."""
     if done.returncode != 0:
         raise Failed((done.stderr or done.stdout).strip() or f"{argv[0]} exited with {done.returncode}")
     return done.stdout

@@ -6,10 +6,9 @@ import argparse
 import contextlib
 import datetime
 import os
-import sys
+import subprocess
 import time
 from collections.abc import Sequence
-from functools import partial
 from pathlib import Path
 
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -17,13 +16,13 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from apimachinery import atomicfile
 from apimachinery.atomicfile import PRIVATE
 from deploy.access.api import Api, Unreachable
-from deploy.access.control import Control, HostDown
+from deploy.access.host import HOST_ERRORS, ClusterHost
 from deploy.addons import leftout
+from deploy.hostkinds import access_to
 from deploy.plan.state import State
-from deploy.system import namespaces
 from deploy.topology import Topology
 from hardway.smoke.checks import CHECKS, DUAL_STACK_CHECKS, NEEDS, Context
-from hardway.smoke.clients import Client, Curl, Failed, Kubectl, has_kubectl, run
+from hardway.smoke.clients import TIMEOUT, Client, Curl, Failed, Kubectl, has_kubectl, output_of
 from pki import kubeconfig
 from pki.ca import Authority, certificate_pem, key_pem, load_certificate, load_key
 from pki.certs import Profile
@@ -50,27 +49,20 @@ def unbound_kubeconfig(state: State, topology: Topology) -> Path:
     return path
 
 
-def _on_host(state: State, topology_file: Path | None, host: str, argv: Sequence[str]) -> str:
+def on_host(host: ClusterHost, argv: Sequence[str]) -> str:
     """Run a command on a host, and return its output. Raises Failed."""
-    where = ["--state", str(state.root)]
-    if topology_file is not None:
-        where += ["--topology", str(topology_file)]
-    return run([sys.executable, "-m", "hardway", *where, "exec", host, "--", *argv])
-
-
-def _on_simulated_host(state: State, host: str, argv: Sequence[str]) -> str:
-    """The same without another `hardway`, whose start takes longer than most commands."""
     try:
-        return run(namespaces.inside(Control(host, state.socket(host)).pid(), argv))
-    except HostDown as error:
+        return output_of(argv, host.run(argv, timeout=TIMEOUT))
+    except subprocess.TimeoutExpired:
+        raise Failed(f"{argv[0]}: no exit within {TIMEOUT:g}s") from None
+    except HOST_ERRORS as error:
         raise Failed(str(error)) from None
 
 
-def _of_kubelet(state: State, topology: Topology, host: str) -> Path:
+def _of_kubelet(state: State, host: str) -> Path:
     """The kubeconfig of a worker's kubelet. That of a machine is only in our PKI."""
-    if topology.on_machines:
-        return state.root / "pki" / host / "kubelet.kubeconfig"
-    return state.host(host) / "etc" / "kubernetes" / "kubelet.kubeconfig"
+    on_the_host = state.host(host) / "etc" / "kubernetes" / "kubelet.kubeconfig"
+    return on_the_host if state.host(host).exists() else state.root / "pki" / host / "kubelet.kubeconfig"
 
 
 def smoke(state: State, topology: Topology, admin: Path, arguments: argparse.Namespace) -> int:
@@ -87,13 +79,9 @@ def smoke(state: State, topology: Topology, admin: Path, arguments: argparse.Nam
         controllers=[host.name for host in topology.by_role("controller")],
         workers=workers,
         addresses={host.name: host.address for host in topology.hosts},
-        on_host=(
-            partial(_on_host, state, arguments.topology)
-            if topology.on_machines
-            else partial(_on_simulated_host, state)
-        ),
+        on_host=lambda name, argv: on_host(access_to(topology, state, topology.host(name)), argv),
         unbound_kubeconfig=unbound_kubeconfig(state, topology),
-        kubelet_kubeconfig=_of_kubelet(state, topology, workers[0]),
+        kubelet_kubeconfig=_of_kubelet(state, workers[0]),
         outside_server=topology.outside_server,
         domain=topology.network.cluster_domain,
         has_policies=topology.network.proxy_mode != "userspace",

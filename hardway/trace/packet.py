@@ -10,7 +10,8 @@ import contextlib
 import ipaddress
 import re
 import socket
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import NamedTuple
@@ -22,8 +23,8 @@ from apimachinery import objects as o
 from apimachinery.api import Pod, Service
 from apimachinery.objects import AnyObject
 from clusterdns.records import Records, Result, Status
+from deploy.access.host import HOST_ERRORS, ClusterHost
 from deploy.gateway.plan import INTERFACE, LINK_LOCAL
-from deploy.plan.state import State
 from deploy.topology import Topology
 from hardway.probes.snapshot import Snapshot, pod_addresses
 from hardway.trace.hops import Sent, Trace, TraceError
@@ -42,7 +43,8 @@ MAX_HOPS = 8
 """A packet that passes more nodes than this is in a loop."""
 MAX_ENDPOINTS = 10
 """Of a Service with more endpoints, only so many ways are computed."""
-PROXY_CONFIG = "etc/kubernetes/kube-proxy-config.yaml"
+AT_ONCE = 32
+PROXY_CONFIG = "/etc/kubernetes/kube-proxy-config.yaml"
 
 
 class _End(NamedTuple):
@@ -478,22 +480,16 @@ def follow(
     return first
 
 
-def proxy_modes(state: State, topology: Topology) -> dict[str, str]:
-    """The proxy mode in each worker's configuration file. Hosts without the file are left out."""
-    texts = {}
-    for host in topology.nodes:
-        with contextlib.suppress(OSError):
-            texts[host.name] = (state.host(host.name) / PROXY_CONFIG).read_text()
-    return modes_in(texts)
+def proxy_modes(nodes: Sequence[ClusterHost]) -> dict[str, str]:
+    """Read the proxy mode in each node's configuration. Nodes whose file cannot be read are left out."""
 
+    def mode_of(node: ClusterHost) -> str:
+        with contextlib.suppress(*HOST_ERRORS, yaml.YAMLError, KeyError, TypeError):
+            return str(yaml.safe_load(node.read_config(PROXY_CONFIG) or "")["mode"])
+        return ""
 
-def modes_in(configurations: Mapping[str, str]) -> dict[str, str]:
-    """The proxy mode in each configuration. Those without one are left out. Pure."""
-    found = {}
-    for name, text in configurations.items():
-        with contextlib.suppress(yaml.YAMLError, KeyError, TypeError):
-            found[name] = str(yaml.safe_load(text)["mode"])
-    return found
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        return {node.host: mode for node, mode in zip(nodes, pool.map(mode_of, nodes), strict=True) if mode}
 
 
 def _destination(packet: Packet) -> str:

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from deploy.hostkinds import access_to
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, parse
 from hardway.probes.snapshot import Snapshot
@@ -251,10 +252,10 @@ def test_a_node_is_traced_in_the_mode_of_its_own_proxy() -> None:
 def test_modes_are_read_from_the_hosts(tmp_path: Path) -> None:
     state = State("lab", tmp_path)
     for name, text in ((NODE_0, "mode: userspace"), (NODE_1, "mode: [")):
-        file = state.host(name) / PROXY_CONFIG
+        file = state.host(name) / PROXY_CONFIG[1:]
         file.parent.mkdir(parents=True)
         file.write_text(text)
-    assert proxy_modes(state, TOPOLOGY) == {NODE_0: "userspace"}
+    assert proxy_modes([access_to(TOPOLOGY, state, node) for node in TOPOLOGY.nodes]) == {NODE_0: "userspace"}
 
 
 @pytest.mark.parametrize(("mode", "ends_at"), [("nftables", NODE_0), ("iptables", "router")])

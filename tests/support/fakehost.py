@@ -1,10 +1,11 @@
-"""A fake `ClusterHost`, for tests of commands. It passes the contract of tests/deploy/hostcontract.py."""
+"""A fake `ClusterHost` for tests of commands. It passes tests/deploy/test_host_contract.py."""
 
 from __future__ import annotations
 
 import shutil
 import signal as signals
 import socket
+import subprocess
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from itertools import count
@@ -14,7 +15,7 @@ from typing import Any
 from deploy import systemd
 from deploy.access import logs
 from deploy.access.control import HostDown, Refused
-from deploy.access.host import ClusterHost, HostUnreachable
+from deploy.access.host import HostUnreachable, LocalHost
 from deploy.access.logs import LogFiles
 from deploy.access.unitstatus import Phase, UnitStatus
 from deploy.plan.state import State
@@ -24,11 +25,13 @@ from deploy.topology import Host, Topology
 HARMLESS = (signals.SIGSTOP, signals.SIGCONT, signals.SIGWINCH, signals.SIGCHLD)
 
 
-class FakeHost(ClusterHost):
-    """Its units are values in `statuses`, and its logs and programs are files below `folder`.
+class FakeHost(LocalHost):
+    """Its units are values in `statuses`, and its file tree, logs and programs are below `folder`.
 
     It runs only the programs that a test has installed or allowed. They run on this machine, in `folder`.
     """
+
+    kubelet_config = "/etc/kubernetes/kubelet-config.yaml"
 
     def __init__(self, name: str, folder: Path, units: Iterable[str] = ()) -> None:
         self.host, self.folder = name, folder
@@ -37,9 +40,11 @@ class FakeHost(ClusterHost):
         self.commands: list[list[str]] = []
         self.ports: dict[int, int] = {}  # a port of the host -> a port of this machine's loopback
         self.inspection = ""  # the output of `inspect`
+        self.reloads = 0
         self._pids = count(100)
         self.statuses = {unit: self._started(unit, seconds=60.0) for unit in units}
         (folder / "bin").mkdir(parents=True)
+        (folder / "root").mkdir()
 
     # -- for tests ------------------------------------------------------------------------------------------
 
@@ -90,6 +95,33 @@ class FakeHost(ClusterHost):
     def _log(self, unit: str) -> Path:
         return self.folder / f"{unit}.log"
 
+    def is_up(self) -> bool:
+        return self.error is None
+
+    def init_pid(self) -> int:
+        self._reach()
+        return 1
+
+    @property
+    def root(self) -> Path:
+        return self.folder / "root"
+
+    def enable_unit(self, unit: str) -> None:
+        link = self.root / systemd.WANTS.lstrip("/") / f"{self._status(unit).name}.service"
+        link.parent.mkdir(parents=True, exist_ok=True)
+        link.unlink(missing_ok=True)
+        link.symlink_to(f"../{unit}.service")
+
+    def reload_units(self) -> None:
+        self._reach()
+        self.reloads += 1
+
+    def read_config(self, path: str) -> str | None:
+        if isinstance(self.error, HostUnreachable):
+            raise self.error
+        file = self.root / path.lstrip("/")
+        return file.read_text() if file.exists() else None
+
     def units(self) -> dict[str, UnitStatus]:
         self._reach()
         return dict(self.statuses)
@@ -139,6 +171,12 @@ class FakeHost(ClusterHost):
         self.commands.append(list(command))
         program = self.folder / "bin" / Path(command[0]).name
         return ["env", "-C", str(self.folder), str(program), *command[1:]]
+
+    def execute(self, command: Sequence[str]) -> int:
+        return subprocess.call(self.command(command), stdin=subprocess.DEVNULL)
+
+    def shell(self) -> int:
+        return self.execute(["sh"])
 
     def inspect(self, argument: str, timeout: float) -> str:
         self._reach()

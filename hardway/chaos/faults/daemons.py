@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from deploy.access.control import HostDown, Refused
+from deploy.access.unitstatus import Phase
 from hardway.chaos.cluster import Cluster, Layout
 from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.targets import Target
@@ -37,7 +38,7 @@ def stop(cluster: Cluster, host: str, unit: str, number: int = signal.SIGTERM) -
 
 def _wait_while_stopping(cluster: Cluster, host: str, unit: str) -> None:
     deadline = time.monotonic() + STOP_TIMEOUT
-    while cluster.control(host).call("status")["units"][unit]["state"] == "stopping":
+    while cluster.control(host).units()[unit].phase is Phase.STOPPING:
         if time.monotonic() > deadline:
             raise FaultError(f"{host}: {unit} did not stop in {STOP_TIMEOUT:.0f} s")
         time.sleep(POLL)

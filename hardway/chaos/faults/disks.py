@@ -59,7 +59,7 @@ def is_small(cluster: Cluster, host: str) -> bool:
 def is_watched(cluster: Cluster, host: str) -> bool:
     """True if the member runs under the system call filter of `watched`."""
     try:
-        pid = cluster.control(host).call("status")["units"][UNIT]["pid"]
+        pid = cluster.control(host).units()[UNIT].pid
         status = (cluster.root(host) / "proc" / str(pid) / "status").read_text()
     except (OSError, HostDown):
         return False

@@ -137,7 +137,7 @@ def stalled(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, 
 
 def _open_files(cluster: Cluster, target: Target) -> set[str]:
     """The names that /proc has for the open files of a unit's process. Raises HostDown."""
-    pid = cluster.control(target.host).call("status")["units"][target.unit]["pid"]
+    pid = cluster.control(target.host).units()[str(target.unit)].pid
     names = set()
     for link in (cluster.root(target.host) / f"proc/{pid}/fd").glob("*"):
         with contextlib.suppress(FileNotFoundError):  # it was closed meanwhile

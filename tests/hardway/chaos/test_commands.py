@@ -28,7 +28,7 @@ def test_without_a_name_all_shipped_scenarios_run_that_fit_the_cluster(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     fitting, unfit = draining("worker-0"), draining("worker-9")
-    supervisor = Mock(is_up=lambda: True, call=lambda _: {"units": {}})
+    supervisor = Mock(is_up=lambda: True, units=dict)
     run = Mock(return_value=True)
     monkeypatch.setattr(schema, "for_the_cluster", lambda: [unfit, fitting])
     monkeypatch.setattr(Cluster, "control", lambda *_: supervisor)

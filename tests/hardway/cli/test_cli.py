@@ -34,7 +34,8 @@ def _no_other_clusters(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "number"), [("KILL", 9), ("sigstop", 19), ("15", 15), ("CONT", signal.SIGCONT)]
+    ("text", "number"),
+    [("KILL", 9), ("sigstop", 19), ("15", 15), ("CONT", signal.SIGCONT), ("RTMIN+2", signal.SIGRTMIN + 2)],
 )
 def test_signals(text: str, number: int) -> None:
     assert signal_number(text) == number

@@ -13,6 +13,7 @@ from unittest.mock import Mock
 import pytest
 
 from deploy.access.api import Api
+from deploy.access.unitstatus import Phase, UnitStatus
 from deploy.hosts.edits import Edits
 from deploy.hosts.files import write_unedited
 from deploy.plan.state import Busy, State
@@ -23,6 +24,7 @@ from hardway.drills import engine, hostfiles
 from hardway.drills.records import FOLDER, REPAIRED, SHOWN, TRIED, Current, Records
 from hardway.drills.schema import DrillError
 from tests.hardway.drills.examples import SHIPPED, TOPOLOGY
+from tests.support.fakehost import FakeHost
 
 CONFIG = "/etc/kubernetes/kubelet-config.yaml"
 DROP_IN = "/etc/systemd/system/kubelet.service.d/mine.conf"
@@ -30,11 +32,11 @@ CURRENT = Current("one", "drill", "worker-0", is_secret=False, is_planted=True)
 
 
 class Host:
-    """A folder in the place of a host, with one file that `up` has written."""
+    """A fake host, with one file that `up` has written."""
 
     def __init__(self, folder: Path) -> None:
-        self.root, self.aside = folder / "root", folder / "aside"
-        self.control = Mock(host="worker-0", call=Mock(return_value={"units": {}}))
+        self.access = FakeHost("worker-0", folder, ["containerd", "kubelet", "kubeproxy"])
+        self.root, self.aside = self.access.root, folder / "aside"
         self.config = self.root / CONFIG[1:]
         self.up("planned")
 
@@ -43,21 +45,19 @@ class Host:
 
     def reset(self, before: hostfiles.Before) -> dict[str, str]:
         """Restore the files. Returns those that were put aside."""
-        hostfiles.restore_files(self.control, before, self.aside)
+        hostfiles.restore_files(self.access, before, self.aside)
         files = (path for path in self.aside.rglob("*") if path.is_file())
         return {f"/{path.relative_to(self.aside / 'worker-0')}": path.read_text() for path in files}
 
 
 @pytest.fixture
-def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Host:
-    made = Host(tmp_path)
-    monkeypatch.setattr(hostfiles, "_root", lambda control: made.root)
-    return made
+def host(tmp_path: Path) -> Host:
+    return Host(tmp_path)
 
 
 def test_edits_are_put_aside_and_harmless_new_files_stay(host: Host) -> None:
     before, notes, drop_in = (
-        hostfiles.remember(host.control),
+        hostfiles.remember(host.access),
         host.config.with_name("notes"),
         host.root / DROP_IN[1:],
     )
@@ -69,14 +69,14 @@ def test_edits_are_put_aside_and_harmless_new_files_stay(host: Host) -> None:
 
 
 def test_a_file_gets_its_mode_back(host: Host) -> None:
-    before = hostfiles.remember(host.control)
+    before = hostfiles.remember(host.access)
     host.config.chmod(0o666)
     assert host.reset(before) == {}
     assert host.config.stat().st_mode & 0o777 == 0o600
 
 
 def test_a_file_of_a_newer_topology_stays(host: Host) -> None:
-    before = hostfiles.remember(host.control)
+    before = hostfiles.remember(host.access)
     host.up("newer")
     assert host.reset(before) == {}
     assert host.config.read_text() == "newer"
@@ -84,11 +84,40 @@ def test_a_file_of_a_newer_topology_stays(host: Host) -> None:
 
 def test_an_edit_from_before_the_drill_comes_back_after_up_has_written_the_file_anew(host: Host) -> None:
     host.config.write_text("mine")
-    before = hostfiles.remember(host.control)
+    before = hostfiles.remember(host.access)
     host.config.unlink()
     host.up("planned")
     host.reset(before)
     assert host.config.read_text() == "mine"
+
+
+def test_a_unit_that_was_disabled_during_the_drill_is_enabled_again(host: Host) -> None:
+    host.access.enable_unit("kubelet")
+    before = hostfiles.remember(host.access)
+    (link,) = host.root.glob("etc/systemd/system/*.wants/*")
+    link.unlink()
+    host.reset(before)
+    assert (list(link.parent.iterdir()), host.access.reloads) == ([link], 1)
+
+
+@pytest.mark.parametrize(
+    ("only_stopped", "restarted"), [(True, {"kubelet"}), (False, {"kubelet", "kubeproxy"})]
+)
+def test_the_units_that_ran_before_the_drill_run_again(
+    host: Host, only_stopped: bool, restarted: set[str]
+) -> None:
+    fake = host.access
+    fake.statuses["stopped-before"] = UnitStatus("stopped-before", Phase.STOPPED, "stopped")
+    fake.statuses["etcd"] = UnitStatus("etcd", Phase.RUNNING, "running", supervised=False)
+    before = hostfiles.remember(fake)
+    fake.stop_unit("kubelet")
+    fake.restart_unit("kubeproxy")
+    fake.change("etcd", phase=Phase.STOPPED)
+    during = fake.units()
+    hostfiles.restart_units(fake, before, only_stopped=only_stopped)
+    after = fake.units()
+    assert {name for name in after if after[name] != during[name]} == restarted
+    assert {name for name in after if after[name].is_running} == {"containerd", "kubelet", "kubeproxy"}
 
 
 def test_a_pod_is_at_risk_unless_an_owner_controls_it() -> None:

@@ -7,10 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from deploy.hostkinds import access_to
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES, load
 from hardway.cli.app import main
-from hardway.observe import logfiles, mergedlogs
+from hardway.observe import mergedlogs
 
 LOGS = {
     ("controller-0", "controllers"): "2026-01-02T03:04:01.000Z INFO first replicaSet=shop/web-x7k2p9qz\n",
@@ -64,7 +65,7 @@ def test_the_lines_come_in_the_order_of_time(
 
 def test_following_loses_and_repeats_no_line(state: State) -> None:
     topology = load(TOPOLOGIES / "lab.yaml")
-    hosts = [logfiles.of_units(topology, state, host, ["kubelet"]) for host in topology.nodes]
+    hosts = [access_to(topology, state, host).log_sources(["kubelet"])[0] for host in topology.nodes]
     merged = mergedlogs.MergedLogs(hosts, None, pytest.fail)
     assert len(merged.past(1)) == 1
     with contextlib.closing(merged.follow()) as later:
