@@ -91,13 +91,14 @@ def wait_for_unit(plan: Plan, instance: Instance, argv: Sequence[str]) -> None:
     log = plan.state.log(instance.host.name, instance.name)
 
     def lacking() -> str | None:
-        life = plan.control(instance.host).call("status")["units"][instance.name]
-        if life["failures"] or life["failed"]:
-            raise NotWorking(f"{instance} has exited ({life['last_exit']}){last_lines(log)}")
-        if stall := tracebacks.lasting_stall(log, time.time() - life["seconds"]):
+        unit = plan.control(instance.host).units()[instance.name]
+        seconds = unit.seconds or 0.0
+        if unit.failures or unit.failed:  # new code has no second try
+            raise NotWorking(f"{instance} has exited ({unit.last_exit}){last_lines(log)}")
+        if stall := tracebacks.lasting_stall(log, time.time() - seconds):
             raise NotWorking("\n    ".join([f"{instance} hangs:", *stall.lines()]))
         if instance.name in CHECKS:
             return check_lacking(plan, instance, argv)
-        return None if life["seconds"] >= WITHOUT_CHECK else f"it is {life['state']}"
+        return None if seconds >= WITHOUT_CHECK else f"it is {unit.state}"
 
     wait_for(str(instance), lacking, log)
