@@ -1,4 +1,4 @@
-"""A host of each kind, with two sample units, for the contract of `ClusterHost`.
+"""A host of each kind, with sample units, for the contract of `ClusterHost`.
 
 The kinds "machine" and "bare" need no systemd. They are simulated hosts that `Machine` and `BareHost` reach
 in their usual ways: ssh is a script, and `systemctl` is ours. The "real-" kinds boot the real systemd.
@@ -41,10 +41,10 @@ DAEMON = f"""\
 import os, signal, socket, sys, time
 def leave(*_):
     time.sleep(0.2)
-    print("got signal", signal.SIGUSR2.value, flush=True)
+    print(os.getpid(), "got signal", signal.SIGUSR2.value, flush=True)
     sys.exit()
 signal.signal(signal.SIGUSR2, leave)
-signal.signal(signal.SIGWINCH, lambda number, _: print("got signal", number, flush=True))
+signal.signal(signal.SIGWINCH, lambda number, _: print(os.getpid(), "got signal", number, flush=True))
 server = socket.create_server(("127.0.0.1", {PORT}))
 print(*{FIRST_LINES!a}, "ready as %d" % os.getpid(), sep="\\n", flush=True)
 while True:
@@ -96,7 +96,7 @@ LOCAL: dict[str, object] = {
 
 @dataclass(frozen=True)
 class Sample:
-    """A host with the stopped units kubeproxy, which is DAEMON, and kubelet, which exits at once.
+    """A host with three units: kubeproxy is DAEMON, kubelet exits at once, and containerd only sleeps.
 
     `absent` is another host of its kind, for which all requests raise `absent_error`.
     """
@@ -119,18 +119,20 @@ def _install_units(host: ClusterHost, proxy: str, *, to_files: bool = False) -> 
     """`proxy` is the name of the daemon on this host. Only a bare host's units log to the journal."""
     _write(host, CONFIG, CONFIG_TEXT)
     _write(host, "/etc/sample.py", DAEMON)
-    commands = {proxy: "/usr/bin/env python3 -IS -X utf8 /etc/sample.py", "kubelet": "/bin/false"}
+    commands = {
+        proxy: "/usr/bin/env python3 -IS -X utf8 /etc/sample.py",
+        "kubelet": "/bin/false",
+        "containerd": "/bin/sleep infinity",
+    }
     for name, command in commands.items():
         output = f"StandardOutput=append:/var/log/{name}.log\n" if to_files else ""
         _write(host, f"/etc/systemd/system/{name}.service", UNIT % command + output)
     _must(host, "systemctl", "daemon-reload")
-    for name in commands:  # a supervisor lists a unit only after its first start
-        host.start_unit(name)
-        host.stop_unit(name)
+    _must(host, "systemctl", "start", proxy, "containerd")
 
 
 class _FakeWithUnits(FakeHost):
-    """Does what the two sample programs do."""
+    """Does what the sample programs do."""
 
     def start_unit(self, unit: str, *, fresh: bool = False) -> None:
         was_running = self._status(unit).is_running
@@ -141,25 +143,25 @@ class _FakeWithUnits(FakeHost):
             self.write_log(unit, *FIRST_LINES, f"ready as {self.statuses[unit].pid}")
 
     def signal(self, unit: str, number: int) -> None:
+        self.write_log(unit, f"{self._status(unit).pid} got signal {number}")
         super().signal(unit, number)
-        self.write_log(unit, f"got signal {number}")
 
     def stop_unit(self, unit: str, number: int = 15) -> None:
+        if self._status(unit).is_running:
+            self.write_log(unit, f"{self._status(unit).pid} got signal {number}")
         super().stop_unit(unit, number)
-        self.write_log(unit, f"got signal {number}")
 
 
 @contextlib.contextmanager
 def _fake(folder: Path) -> Iterator[Sample]:
     host, absent = (
-        _FakeWithUnits("fake", folder / "up", ["kubeproxy", "kubelet"]),
+        _FakeWithUnits("fake", folder / "up", ["kubeproxy", "kubelet", "containerd"]),
         FakeHost("x", folder / "x"),
     )
     host.allow("sh", "printf", "sleep")
     (host.root / "etc").mkdir()
     (host.root / CONFIG[1:]).write_text(CONFIG_TEXT)
-    for name in host.units():
-        host.stop_unit(name)
+    host.restart_unit("kubeproxy")
     absent.go_down()
     with socket.create_server(("127.0.0.1", 0)) as server:
         host.ports[PORT] = server.getsockname()[1]

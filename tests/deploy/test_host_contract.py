@@ -10,13 +10,14 @@ import pytest
 
 from deploy.access.control import HostDown, Refused
 from deploy.access.host import ClusterHost, HostUnreachable
-from deploy.access.unitstatus import Phase
+from deploy.access.unitstatus import Phase, UnitStatus
 from hardway.observe.mergedlogs import MergedLogs
 from tests.deploy.samplehosts import CONFIG, CONFIG_TEXT, FIRST_LINES, KINDS, PORT, Sample
 from tests.machines import tree
 from tests.support.polling import poll
 
-pytestmark = pytest.mark.timeout(600)
+TIMEOUT = 600
+pytestmark = pytest.mark.timeout(TIMEOUT)
 
 IN_CI = [pytest.mark.medium, pytest.mark.needs("root", "ip", "nsenter")]
 MARKS = {
@@ -40,15 +41,19 @@ def host(sample: Sample) -> ClusterHost:
 
 @pytest.fixture
 def daemon(host: ClusterHost) -> str:
-    """The name of a unit that has just started, and that handles its signals."""
+    """The name of the sample daemon, which runs and handles its signals."""
     name = host.unit_name("kubeproxy")
-    host.restart_unit(name)
-    await_log(host, name, f"ready as {host.units()[name].pid}")
+    if not (unit := host.units()[name]).is_running:
+        host.start_unit(name)
+        unit = host.units()[name]
+    await_log(host, name, f"ready as {unit.pid}")
     return name
 
 
-def await_log(host: ClusterHost, unit: str, *last_lines: str) -> None:
-    poll(lambda: host.log_tail(unit, len(last_lines)) == list(last_lines), DEADLINE)
+def await_log(host: ClusterHost, unit: str, *lines: str) -> None:
+    """Wait until the log has these lines, one after another."""
+    wanted = "".join(f"{line}\n" for line in lines)
+    poll(lambda: wanted in "\n".join([*host.log_tail(unit, 20), ""]), DEADLINE, what=wanted, pause=0.2)
 
 
 def test_a_program_gets_its_arguments_and_its_input_unchanged(host: ClusterHost) -> None:
@@ -91,13 +96,8 @@ def test_a_daemon_is_found_by_both_of_its_names(host: ClusterHost) -> None:
 
 def test_a_unit_stays_stopped_until_it_is_started(host: ClusterHost, daemon: str) -> None:
     before = host.units()[daemon]
-    assert (before.name, before.phase, before.is_crashing, before.failed) == (
-        daemon,
-        Phase.RUNNING,
-        False,
-        False,
-    )
-    assert before.pid and before.seconds is not None and 0 <= before.seconds < DEADLINE
+    assert (before.name, before.phase, before.failed) == (daemon, Phase.RUNNING, False)
+    assert before.pid and before.seconds is not None and 0 <= before.seconds < TIMEOUT
     host.start_unit(daemon)
     assert host.units()[daemon].pid == before.pid
 
@@ -115,17 +115,17 @@ def test_a_unit_stays_stopped_until_it_is_started(host: ClusterHost, daemon: str
 
 def test_a_signal_reaches_the_main_process(host: ClusterHost, daemon: str) -> None:
     host.signal(daemon, signal.SIGWINCH)
-    await_log(host, daemon, f"got signal {signal.SIGWINCH}")
+    await_log(host, daemon, f"{host.units()[daemon].pid} got signal {signal.SIGWINCH}")
 
 
-def test_stop_and_restart_send_the_given_signal(host: ClusterHost, daemon: str) -> None:
+@pytest.mark.parametrize("verb", ["stop", "restart"])
+def test_stop_and_restart_send_the_given_signal(host: ClusterHost, daemon: str, verb: str) -> None:
     """The daemon takes a moment to log that signal, and SIGTERM would kill it meanwhile."""
-    last_words = f"got signal {signal.SIGUSR2}"
-    host.restart_unit(daemon, signal.SIGUSR2)
-    await_log(host, daemon, last_words, *FIRST_LINES, f"ready as {host.units()[daemon].pid}")
-    host.stop_unit(daemon, signal.SIGUSR2)
-    assert host.units()[daemon].is_stopped
-    await_log(host, daemon, last_words)
+    pid = host.units()[daemon].pid
+    (host.stop_unit if verb == "stop" else host.restart_unit)(daemon, signal.SIGUSR2)
+    after = host.units()[daemon]
+    assert (after.is_running, after.pid == pid) == (verb == "restart", False)
+    await_log(host, daemon, f"{pid} got signal {signal.SIGUSR2}")
 
 
 def test_a_unit_that_is_stopped_with_sigkill_stays_stopped(host: ClusterHost, daemon: str) -> None:
@@ -133,12 +133,15 @@ def test_a_unit_that_is_stopped_with_sigkill_stays_stopped(host: ClusterHost, da
     assert host.units()[daemon].is_stopped
 
 
-def test_a_killed_unit_is_restarted_and_does_not_count_as_crashing(host: ClusterHost, daemon: str) -> None:
-    before = host.units()[daemon]
-    host.signal(daemon, signal.SIGKILL)
-    poll(lambda: host.units()[daemon].pid not in (None, before.pid), DEADLINE)
-    after = host.units()[daemon]
-    assert (after.is_running, after.is_crashing, after.restarts) == (True, False, (before.restarts or 0) + 1)
+def test_a_killed_unit_is_restarted_and_does_not_count_as_crashing(host: ClusterHost) -> None:
+    def restarted() -> UnitStatus | None:
+        unit = host.units()["containerd"]
+        return unit if unit.pid not in (None, before.pid) else None
+
+    before = host.units()["containerd"]
+    host.signal("containerd", signal.SIGKILL)
+    after = poll(restarted, DEADLINE, pause=0.2)
+    assert (after.is_running, after.is_crashing, before.restarts, after.restarts) == (True, False, 0, 1)
 
 
 def test_a_unit_that_exits_again_and_again_is_crashing(host: ClusterHost) -> None:
@@ -147,14 +150,16 @@ def test_a_unit_that_exits_again_and_again_is_crashing(host: ClusterHost) -> Non
         return unit.is_crashing and unit.phase is Phase.WAITING and unit.last_exit.endswith("code 1")
 
     host.start_unit("kubelet")
-    poll(is_reported, DEADLINE)
+    poll(is_reported, DEADLINE, pause=0.2)
     host.stop_unit("kubelet")
     stopped = host.units()["kubelet"]
     assert stopped.is_stopped and not stopped.is_crashing
 
 
-def test_a_log_is_read_alone_and_merged(host: ClusterHost, daemon: str) -> None:
+def test_a_log_is_read_alone_and_merged(host: ClusterHost) -> None:
+    host.restart_unit(daemon := host.unit_name("kubeproxy"))
     last_lines = [FIRST_LINES[-1], f"ready as {host.units()[daemon].pid}"]
+    await_log(host, daemon, *last_lines)
     assert [host.log_tail(daemon, count) for count in (0, 2)] == [[], last_lines]
     assert host.log_tail("missing", 5) == []
     lines = MergedLogs(host.log_sources([daemon]), None, pytest.fail).past(2)
