@@ -1,0 +1,82 @@
+"""HTTP servers on loopback that stand for the API and the other daemons of a cluster."""
+
+from __future__ import annotations
+
+import contextlib
+import email.utils
+import http.server
+import json
+import ssl
+import threading
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from apimachinery.objects import Object
+from deploy.access.api import APIError
+from hardway.probes.snapshot import PATHS
+from tests.hardway.why.cluster import NOW, FakeApi
+
+Respond = Callable[[str], tuple[int, object]]
+"""Returns the status code and the body for a path. A body that is not a string is sent as JSON."""
+
+
+def tls(certificate: Path, client_ca: Path | None = None) -> ssl.SSLContext:
+    """Return a server's context. With `client_ca`, the server accepts only clients with a certificate."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(certificate, certificate.with_name(f"{certificate.stem}-key.pem"))
+    if client_ca:
+        context.load_verify_locations(client_ca)
+        context.verify_mode = ssl.CERT_REQUIRED
+    return context
+
+
+@contextlib.contextmanager
+def serving(respond: Respond, context: ssl.SSLContext | None = None) -> Iterator[int]:
+    """Serve during the block, and yield the port. The server's clock stands at NOW."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            code, found = respond(self.path)
+            body = (found if isinstance(found, str) else json.dumps(found)).encode()
+            self.send_response_only(code)
+            self.send_header("Date", email.utils.formatdate(NOW, usegmt=True))
+            self.send_header("Content-Length", str(len(body)))
+            self.send_header("Connection", "close")
+            self.end_headers()
+            self.wfile.write(body)
+
+        do_POST = do_GET  # noqa: N815 - the library's name
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        if context:
+            server.socket = context.wrap_socket(server.socket, server_side=True)
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+        thread.start()
+        try:
+            yield server.server_port
+        finally:
+            server.shutdown()
+            thread.join()
+
+
+class ServedApi:
+    """An API that serves `objects`. `responses` overrides single paths, and `failure` all of them."""
+
+    def __init__(self, objects: list[Object]) -> None:
+        self.objects = objects
+        self.responses: dict[str, tuple[int, object]] = {}
+        self.failure: tuple[int, object] | None = None
+        self.asked: list[str] = []
+
+    def __call__(self, path: str) -> tuple[int, object]:
+        self.asked.append(path)
+        if response := self.failure or self.responses.get(path):
+            return response
+        if path.endswith(("/readyz", "/healthz")):
+            return 200, "ok"
+        try:
+            return 200, FakeApi(self.objects).get(path)
+        except APIError as error:
+            is_list = path in PATHS.values() or path.endswith("/leases")
+            return (200, {"items": []}) if is_list else (error.code, {"message": "not found"})
