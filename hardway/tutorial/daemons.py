@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import base64
-import datetime
 from typing import Any
 
+from apimachinery import leases
 from hardway.tutorial import network
 from hardway.tutorial.facts import (
     CONTROL_PLANE,
@@ -28,7 +28,7 @@ DOWNLOADS = {
     "worker": (*WORKER, "runc"),
 }
 SETTLED = 20.0  # seconds; a unit that fails in a loop is active for a moment in each round
-LEASE_AGE = datetime.timedelta(seconds=60)  # of a lease in use, when even the slowest probe has finished
+PROBE_TIME = 45.0  # seconds that can pass between reading the leases and the end of the slowest probe
 
 
 def downloads(facts: Facts) -> None:
@@ -106,10 +106,9 @@ def control_plane(facts: Facts) -> None:
     """Chapter 8: the API responds, its two clients lead, and it may call kubelets."""
     for name in CONTROL_PLANE:
         _runs(facts, SERVER, name)
-    leases = _objects(facts, "leases")
+    leaders = leases.by_name(_body(facts, "leases"), facts.now.timestamp() - PROBE_TIME)
     for name in CONTROL_PLANE[1:]:
-        renewed = leases.get(name, {}).get("spec", {}).get("renewTime")
-        leads = renewed and facts.now - datetime.datetime.fromisoformat(renewed) < LEASE_AGE
+        leads = name in leaders and leaders[name].is_held
         if not leads and "--leader-elect=false" not in facts.hosts[SERVER].units[name]["argv"]:
             raise _blame(facts, SERVER, name, f"{name} runs, but does not hold its lease in the API")
     review = _body(facts, "access")

@@ -22,6 +22,7 @@ from typing import Any
 
 from cryptography import x509
 
+from apimachinery.leases import LEADER_LEASES
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.hosts import inspection
 from hardway.probes.daemons import complaint
@@ -48,7 +49,7 @@ PROPERTIES = (
 IGNORED_LINE = re.compile(r"\.service:\d+: (Unknown key|Missing '=')")
 REVIEWS = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 PATHS = {
-    "leases": "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases",
+    "leases": LEADER_LEASES,
     "nodes": "/api/v1/nodes",
     "pods": "/api/v1/namespaces/default/pods?labelSelector=app%3Dnginx",
     "secret": f"/api/v1/namespaces/default/secrets/{facts.SECRET}",

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from apimachinery import objects as o
+from apimachinery.leases import Leadership
 from apimachinery.objects import Object
 from hardway.why.chain import Chain, Step
 from hardway.why.clusterstate import ClusterState
@@ -19,14 +20,12 @@ def leader(cluster: ClusterState, daemon: str) -> Chain:
     lease = cluster.get(LEASES, "kube-system", daemon)
     if lease is None:
         return []
-    spec = o.spec(lease)
-    silence = cluster.since(spec.get("renewTime"))
-    if not spec.get("holderIdentity"):
-        words = "Its last leader has given up the lease, and no other has taken it."
-    elif silence > spec.get("leaseDurationSeconds", 0):
-        words = f"{spec['holderIdentity']} renewed the lease last {silence:.0f} s ago."
-    else:
+    leadership = Leadership.from_lease(lease, cluster.now)
+    if leadership.is_held:
         return []
+    words = "Its last leader has given up the lease, and no other has taken it."
+    if leadership.holder:
+        words = f"{leadership.holder} renewed the lease last {leadership.silence:.0f} s ago."
     advice = (
         f"On a controller, see `systemctl status {daemon}` and `journalctl -u {daemon}`. "
         "For a static pod, see `crictl ps -a` and its file in /etc/kubernetes/manifests."

@@ -105,7 +105,7 @@ def listing(*names: str, ready: str = "True", **spec: Any) -> dict[str, Any]:
 def _responses() -> dict[str, Response]:
     bodies = {
         "etcd": {"kvs": [{"value": base64.b64encode(b"k8s:enc:aescbc")}]},
-        "leases": listing(*CONTROL_PLANE[1:], renewTime=NOW.isoformat()),
+        "leases": listing(*CONTROL_PLANE[1:], renewTime=NOW.isoformat(), holderIdentity="server"),
         "access": {"status": {"allowed": True}},
         "nodes": listing(*NODES),
         "pods": listing("nginx-1", nodeName="node-1"),

@@ -112,7 +112,10 @@ MISTAKES: list[tuple[int, Change, str]] = [
     (8, drop("server", "/etc/kube-scheduler"), "/etc/kube-scheduler is missing"),
     (
         8,
-        response("leases", body=listing("kube-controller-manager", renewTime="2020-01-01T00:00:00Z")),
+        response(
+            "leases",
+            body=listing("kube-controller-manager", renewTime="2020-01-01T00:00:00Z", holderIdentity="a"),
+        ),
         "manager runs",
     ),
     (8, response("access", body={"spec": {"user": "api"}, "status": {}}), "user api call kubelets"),
