@@ -2,18 +2,47 @@
 
 from __future__ import annotations
 
+import contextlib
 import http.client
 import json
 import socket
 import ssl
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from dnslib import DNSError, DNSRecord
 
 from componentbase import wellknown
+from deploy.access.host import HOST_ERRORS, ClusterHost
 from deploy.system import namespaces
 
 TIMEOUT = 1.0
+SHOWN = 160  # characters of a response or an error
+Place = ClusterHost | Path | str  # a host, or the file of a network namespace
+Connect = Callable[[], contextlib.AbstractContextManager[socket.socket]]
+
+
+@dataclass(frozen=True)
+class Reply:
+    """The result of a request to a daemon: its response, or else the error, with the code 0."""
+
+    code: int = 0
+    body: str = ""
+    error: Exception | None = None
+
+    @property
+    def failed_checks(self) -> str:
+        """The body in one line, without the checks that a health endpoint lists as passed."""
+        return " ".join(line for line in self.body.splitlines() if not line.startswith("[+]"))[:SHOWN]
+
+    @property
+    def problem(self) -> str:
+        """Describe what is wrong. The result is empty if the code is 200."""
+        if self.error is not None:
+            return (str(self.error) or type(self.error).__name__).splitlines()[0][:SHOWN]
+        return "" if self.code == http.HTTPStatus.OK else f"{self.code} {self.failed_checks}"
 
 
 class _Dialled(http.client.HTTPConnection):
@@ -62,27 +91,53 @@ def get(
         connection.close()
 
 
+def ask(
+    connect: Connect,
+    address: str,
+    path: str,
+    context: ssl.SSLContext | None = None,
+    body: bytes | None = None,
+) -> Reply:
+    """Send one request over a new connection. A failure is part of the result, and is not raised."""
+    try:
+        with connect() as sock:
+            code, response = get(sock, address, path, context, body)
+    except (*HOST_ERRORS, OSError, http.client.HTTPException) as error:
+        return Reply(error=error)
+    return Reply(code, response.decode(errors="replace"))
+
+
+def ask_in(
+    place: Place,
+    address: str,
+    port: int,
+    path: str,
+    context: ssl.SSLContext | None = None,
+    timeout: float = TIMEOUT,
+) -> Reply:
+    """Send GET from a host, or from inside a network namespace."""
+    if isinstance(place, ClusterHost):
+        return ask(partial(place.dial, port, timeout, address), address, path, context)
+    return ask(partial(namespaces.dial, place, address, port, timeout), address, path, context)
+
+
 def lacking(
-    namespace: str | Path, address: str, port: int, path: str, context: ssl.SSLContext | None = None
+    place: Place, address: str, port: int, path: str, context: ssl.SSLContext | None = None
 ) -> str | None:
     """None if `path` responds with 200, else a short description of the problem."""
-    try:
-        status, body = fetch(namespace, address, port, path, context)
-    except (OSError, http.client.HTTPException) as error:
-        return f"{address}:{port}{path}: {str(error) or type(error).__name__}"
-    if status == 200:
-        return None
-    return f"{address}:{port}{path}: {status} {body[:200].decode(errors='replace').strip()}"
+    problem = ask_in(place, address, port, path, context).problem
+    return f"{address}:{port}{path}: {problem}" if problem else None
 
 
-def etcd_lacking(namespace: str | Path) -> str | None:
+def etcd_lacking(place: Place) -> str | None:
     """None if the etcd member of this host reports on its metrics port that it is healthy."""
-    try:
-        status, body = fetch(namespace, "127.0.0.1", wellknown.ETCD_METRICS_PORT, "/health")
-        healthy = str(json.loads(body).get("health")).lower() == "true"
-    except (OSError, http.client.HTTPException, ValueError, AttributeError) as error:
-        return f"127.0.0.1:{wellknown.ETCD_METRICS_PORT}/health: {str(error) or type(error).__name__}"
-    return None if status == 200 and healthy else f"/health: {body[:200].decode(errors='replace').strip()}"
+    reply = ask_in(place, "127.0.0.1", wellknown.ETCD_METRICS_PORT, "/health")
+    if reply.error is not None:
+        return f"127.0.0.1:{wellknown.ETCD_METRICS_PORT}/health: {reply.problem}"
+    with contextlib.suppress(ValueError, AttributeError):
+        if not reply.problem and str(json.loads(reply.body).get("health")).lower() == "true":
+            return None
+    return f"/health: {reply.failed_checks}"
 
 
 def dns_lacking(namespace: str | Path, server: str, name: str) -> str | None:

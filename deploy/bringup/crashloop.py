@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 from deploy.access.control import Control, HostDown, Refused
 from deploy.access.goals import last_lines
+from deploy.access.unitstatus import UnitStatus
 from deploy.plan.state import State
 from deploy.topology import ROUTER
 
@@ -46,9 +46,9 @@ class Streak:
         return failures > before and failures >= FAILURES and now - self.since >= SPAN
 
 
-def is_doubtful(unit: Mapping[str, Any]) -> bool:
-    """True if a unit has failed and has not run for long since, by its entry in its host's status. Pure."""
-    return bool(unit.get("failures")) and unit["seconds"] < SETTLED
+def is_doubtful(unit: UnitStatus) -> bool:
+    """True if a unit has failed and has not run for long since. Pure."""
+    return unit.failures > 0 and (unit.seconds or 0) < SETTLED
 
 
 @dataclass
@@ -83,17 +83,17 @@ class Watch:
         doubts = False
         for control in self.controls:
             with contextlib.suppress(HostDown, Refused):  # the goals report such a host
-                for name, unit in control.call("status")["units"].items():
+                for name, unit in control.units().items():
                     doubts |= self._evaluate(control.host, name, unit)
         self._due = self.clock() + INTERVAL
         return doubts
 
-    def _evaluate(self, host: str, name: str, unit: Mapping[str, Any]) -> bool:
+    def _evaluate(self, host: str, name: str, unit: UnitStatus) -> bool:
         if host == ROUTER and name in self._warned:
             return False
-        failures = unit.get("failures", 0)  # a host of an earlier version does not count them
+        failures = unit.failures
         if self._streaks.setdefault((host, name), Streak()).is_hopeless(failures, self.clock()):
-            cause = f"{host}: {name} cannot start: it failed {failures} times in a row ({unit['last_exit']})"
+            cause = f"{host}: {name} cannot start: it failed {failures} times in a row ({unit.last_exit})"
             text = f"{cause}\n{last_lines(self.state.log(host, name))}"
             if host != ROUTER:
                 raise CannotStart(f"{text}\n\nAfter a change of the topology: `hardway down`, `hardway up`.")

@@ -7,15 +7,14 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from deploy.access.control import Control, HostDown, Refused
 from deploy.access.goals import tail
+from deploy.access.unitstatus import UnitStatus
 from deploy.bringup.checkresult import CheckResult
-from deploy.hosts.restarts import STABLE
 from deploy.plan.configs import CNI_CONF
 from deploy.plan.state import State
 from deploy.system import rootless
@@ -63,24 +62,21 @@ def disk(path: Path, left: FreeSpace) -> CheckResult:
     return CheckResult("disk", left.size >= WANTED_BYTES, detail, remedy, fatal=False)
 
 
-def is_crashing(unit: Mapping[str, Any]) -> bool:
-    """True if a unit has exited twice in a row, and has not run for long since. Pure."""
-    return bool(unit.get("failures", 0) >= 2 and unit["seconds"] < STABLE)
+def crash(host: str, unit: UnitStatus, log: Sequence[str]) -> CheckResult:
+    """Describe a unit that keeps crashing, with the last line of its log. Pure."""
+    said = "".join(f": {line[:200]}" for line in log[-1:])
+    detail = f"{host}: {unit.name} has exited {unit.failures} times in a row"
+    detail += f" ({unit.last_exit}){said}" if unit.last_exit else said
+    return CheckResult("units", False, detail, f"hardway logs {host} {unit.name}", fatal=host != ROUTER)
 
 
 def crashes(topology: Topology, state: State) -> Iterator[CheckResult]:
-    """One result for each unit that keeps crashing, with the last line of its log."""
+    """One result for each unit of a simulated host that keeps crashing."""
     for host in (*(each.name for each in topology.hosts), ROUTER):
-        units: dict[str, Any] = {}
         with contextlib.suppress(HostDown, Refused):
-            units = Control(host, state.socket(host)).call("status")["units"]
-        for name, unit in units.items():
-            if is_crashing(unit):
-                said = "".join(f": {line[:200]}" for line in tail(state.log(host, name), 1))
-                detail = (
-                    f"{host}: {name} has exited {unit['failures']} times in a row ({unit['last_exit']}){said}"
-                )
-                yield CheckResult("units", False, detail, f"hardway logs {host} {name}", fatal=host != ROUTER)
+            for name, unit in Control(host, state.socket(host)).units().items():
+                if unit.is_crashing:
+                    yield crash(host, unit, tail(state.log(host, name), 1))
 
 
 def hidden_networks(topology: Topology, state: State) -> Iterator[CheckResult]:
@@ -98,8 +94,12 @@ def hidden_networks(topology: Topology, state: State) -> Iterator[CheckResult]:
             return
 
 
+def of_machine(topology: Topology, state: State) -> list[CheckResult]:
+    """The problems that the files of this machine show. No host is asked."""
+    results = [disk(state.root, free_space(state.root)), *hidden_networks(topology, state)]
+    return [each for each in results if not each.ok]
+
+
 def found(topology: Topology, state: State) -> list[CheckResult]:
     """All problems of this moment."""
-    results = [disk(state.root, free_space(state.root)), *crashes(topology, state)]
-    results += hidden_networks(topology, state)
-    return [each for each in results if not each.ok]
+    return [*of_machine(topology, state), *crashes(topology, state)]

@@ -17,19 +17,17 @@ from deploy.machines.up import Up, each
 from deploy.system import packages, provide
 from hardway.cli import output
 from hardway.cli.context import Context
-from hardway.labs import solo
-from hardway.labs.solostatus import SoloInspector
-from hardway.status import bare
-from hardway.status.machines import MachineInspector
-from hardway.status.report import Inspector, Report
+from hardway.status.inspector import Inspector
+from hardway.status.report import Report
 
 MAX_CAUSES = 4
-EXIT_CODES = {"healthy": 0, "down": 3, "degraded": 4}  # of `status`; 3 is also that of `systemctl status`
+# The exit codes of `status`. `systemctl status` also exits with 3 for a service that is down.
+EXIT_CODES = {"healthy": 0, "unknown": 1, "down": 3, "degraded": 4}
 
 
 def status(context: Context) -> int:
     found = report(context)
-    sections = {each.key: output.records(each.header, each.rows) for each in found.sections}
+    sections = {each.key: output.records(each.header, each.rows) for each in found.sections()}
     data = {
         "name": found.name,
         "state": found.state,
@@ -42,13 +40,7 @@ def status(context: Context) -> int:
 
 
 def inspector(context: Context) -> Inspector:
-    """Choose the inspector for this kind of cluster."""
-    topology, state = context.topology, context.state
-    if topology.on_machines:
-        return MachineInspector(topology, state)
-    if solo.is_its_topology(topology):
-        return SoloInspector(topology, state)
-    return bare.inspector(topology, state)
+    return Inspector(context.topology, context.state, context.chooser)
 
 
 def report(context: Context) -> Report:
@@ -58,7 +50,7 @@ def report(context: Context) -> Report:
 
 @contextlib.contextmanager
 def explained_api(context: Context) -> Iterator[Api]:
-    """Connect to the API. If it fails as a whole, the error names the cause and the cure."""
+    """Connect to the API. If it fails as a whole, the error names the cause and the fix."""
     looker = inspector(context)
     with contextlib.closing(looker.api()) as api:
         try:
@@ -80,7 +72,7 @@ def explained_api(context: Context) -> Iterator[Api]:
 
 def machine_notes(context: Context) -> list[str]:
     """One sentence for each way in which the machine holds a local cluster back."""
-    if context.topology.on_machines:
+    if not inspector(context).layout.is_local:
         return []
     state = context.state
     disk = diagnostics.disk(state.root, diagnostics.free_space(state.root))

@@ -9,15 +9,14 @@ from dataclasses import replace
 from apimachinery import objects as o
 from componentbase.tracing.objects import last_write
 from deploy.access.api import Unreachable
-from deploy.access.host import HOST_ERRORS, HostAccess
+from deploy.access.host import HOST_ERRORS
 from deploy.addons import leftout
-from deploy.machines.remote import Machine
+from deploy.systemd import OUR_NAMES
 from hardway.cli import checks, output
 from hardway.cli.context import Context
 from hardway.develop import tracebacks
 from hardway.observe import waterfall
 from hardway.observe.traces import TRACE_ID, Traces
-from hardway.probes.daemons import OUR_NAMES
 from hardway.why import components, rules, scheduling
 from hardway.why import story as stories
 from hardway.why.chain import Explanation, Step
@@ -99,13 +98,9 @@ def _without_api(context: Context, error: Unreachable) -> int:
 
 
 def _decision(context: Context, pod: str) -> str:
-    topology = context.topology
     if not context.admin_kubeconfig.exists():  # as in lab 00
         raise scheduling.Unknown("nothing, since this cluster has no certificate to ask them with")
-    controllers: list[HostAccess] = [
-        Machine(host) if topology.on_machines else context.control(host)
-        for host in topology.by_role("controller")
-    ]
+    controllers = [context.access(host) for host in context.topology.by_role("controller")]
     return scheduling.ask(controllers, context.admin_kubeconfig, pod)
 
 
@@ -127,7 +122,7 @@ def _tracebacks(context: Context, explanation: Explanation) -> dict[str, list[st
     names = {o.key(obj) for obj in objects}
     daemons = {OUR_NAMES.get(step.by.daemon, step.by.daemon) for step in explanation.chain}
     found = {}
-    for instance, records in tracebacks.of_cluster(context.topology, context.state):
+    for instance, records in tracebacks.of_cluster(context.topology, context.state, chooser=context.chooser):
         for record in records:
             if record.mentions(names) or (record.is_stall and instance.name in daemons):
                 found[f"a traceback of {instance}"] = record.lines()

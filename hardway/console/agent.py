@@ -1,7 +1,7 @@
-"""Prints the state of this machine's units and of its etcd member, one line of JSON each time.
+"""Runs some commands again and again, and prints their results as one line of JSON each time.
 
-The console runs it on each machine, which needs only Python's standard library for it. It exits at the first
-line that nobody reads. Arguments: the units as JSON, then the command that asks the member, if there is one.
+The console runs this on each machine, so that it needs only one ssh connection and Python's standard library.
+The program exits at the first line that nobody reads. Its argument is a JSON list of command lines.
 """
 
 from __future__ import annotations
@@ -10,50 +10,15 @@ import json
 import subprocess
 import sys
 import time
-from collections.abc import Sequence
-from typing import Any
 
 INTERVAL = 2.0
 
 
-def units(shown: str) -> dict[str, Any]:
-    """The units in the output of `systemctl show`."""
-    found = {}
-    for block in shown.strip().split("\n\n"):
-        values = dict(line.partition("=")[::2] for line in block.splitlines())
-        found[values["Id"].rpartition(".")[0]] = {
-            "state": values["SubState"],
-            "restarts": int(values["NRestarts"] or 0),
-        }
-    return found
-
-
-def member(command: Sequence[str]) -> dict[str, Any]:
-    """The status of the etcd member, or {"error": reason}."""
-    done = subprocess.run(command, capture_output=True, text=True)
-    if done.returncode != 0:
-        return {"error": (done.stderr.strip().splitlines() or ["does not respond"])[-1][:160]}
-    status = json.loads(done.stdout)[0]["Status"]
-    return {
-        "member": status["header"]["member_id"],
-        "leader": status.get("leader", 0),
-        "term": status.get("raftTerm", 0),
-        "index": status.get("raftIndex", 0),
-        "applied": status.get("raftAppliedIndex", 0),
-        "revision": status["header"].get("revision", 0),
-        "size": status.get("dbSize", 0),
-        "learner": status.get("isLearner", False),
-    }
-
-
-def main(names: str, *ask: str) -> None:
-    """Print lines until nobody reads them."""
-    show = ["systemctl", "show", "-p", "Id,SubState,NRestarts", *json.loads(names)]
+def main(commands: str) -> None:
     while True:
-        reading = {"units": units(subprocess.run(show, capture_output=True, text=True, check=True).stdout)}
-        if ask:
-            reading["member"] = member(ask)
-        print(json.dumps(reading), flush=True)
+        runs = [subprocess.run(each, capture_output=True, errors="replace") for each in json.loads(commands)]
+        results = [(done.returncode, done.stdout, done.stderr) for done in runs]
+        print(json.dumps({"now": time.monotonic(), "results": results}), flush=True)
         time.sleep(INTERVAL)
 
 

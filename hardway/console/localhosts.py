@@ -1,23 +1,22 @@
-"""Watches the hosts of a local cluster: supervisors through their sockets, etcd through the observer."""
+"""Watches the hosts and the etcd members of a local cluster."""
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import os
-import sys
+import ssl
 from dataclasses import dataclass
+from functools import partial
 
-import orjson
-
-from componentbase import wellknown
-from deploy.access.control import Control, HostDown, Refused
-from deploy.addons import leftout
+from componentbase.wellknown import ETCD_PORT
+from deploy.access import etcdmember
+from deploy.hostkinds import Chooser, access_to
 from deploy.plan.state import State
-from deploy.topology import Topology
-from hardway.console.watcher import Reading, Show
+from deploy.system import namespaces
+from deploy.topology import Host, Topology
+from hardway.console.watcher import Show
+from hardway.probes import units
 
-OBSERVER_LINE = 1 << 16
+TIMEOUT = 1.5
 
 
 @dataclass(frozen=True)
@@ -26,45 +25,22 @@ class LocalHosts:
 
     topology: Topology
     state: State
+    chooser: Chooser = access_to
 
-    def host(self, name: str) -> Reading:
-        """The response of a supervisor."""
-        try:
-            reading = Control(name, self.state.socket(name)).call("status")
-        except (HostDown, Refused, OSError) as error:
-            return {"error": str(error)}
-        metrics = reading["units"].get(leftout.METRICS_UNIT)
-        is_stopped = metrics is not None and metrics["state"] != "running"
-        if is_stopped and leftout.METRICS in leftout.causes(self.topology, self.state):
-            del reading["units"][leftout.METRICS_UNIT]  # the user wants it so, and it is no failure
-        return reading
+    def host(self, host: Host) -> units.HostUnits:
+        return units.read(self.topology, self.state, host, self.chooser)
 
     async def members(self, show: Show) -> None:
-        """Run the observer until it exits. Raises RuntimeError."""
-        endpoints = {
-            f"https://{host.address}:{wellknown.ETCD_PORT}": host.name
-            for host in self.topology.by_role("controller")
-        }
-        command = [
-            *(sys.executable, "-m", "hardway.console.observer"),
-            *("--network", os.fspath(self.state.router_netns)),
-            *("--certificates", os.fspath(self.state.root / "pki"), *endpoints),
-        ]
-        process = await asyncio.create_subprocess_exec(
-            *command,
-            stdin=asyncio.subprocess.PIPE,
-            stdout=asyncio.subprocess.PIPE,
-            limit=OBSERVER_LINE,
-        )
-        try:
-            assert process.stdout is not None
-            while line := await process.stdout.readline():
-                readings = orjson.loads(line)
-                show({name: readings[endpoint] for endpoint, name in endpoints.items()})
-        finally:
-            if process.stdin is not None:
-                process.stdin.close()
-            with contextlib.suppress(ProcessLookupError):
-                process.terminate()
-            await process.wait()
-        raise RuntimeError(f"the observer exited with {process.returncode}")
+        """Ask all members in parallel, so that a silent member does not delay the others. Raises OSError."""
+        context = await asyncio.to_thread(etcdmember.client_context, self.state.root / "pki")
+        async with asyncio.TaskGroup() as group:
+            asked = [
+                group.create_task(asyncio.to_thread(self._ask, host, context), name=f"etcd on {host.name}")
+                for host in self.topology.by_role("controller")
+            ]
+        show([task.result() for task in asked])
+
+    def _ask(self, host: Host, context: ssl.SSLContext) -> etcdmember.Member:
+        """The request comes from the router, so a member that is cut off from the network is silent."""
+        connect = partial(namespaces.dial, self.state.router_netns, host.address, ETCD_PORT, TIMEOUT)
+        return etcdmember.ask(host.name, connect, host.address, context)

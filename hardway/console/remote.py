@@ -6,19 +6,26 @@ import asyncio
 import contextlib
 import json
 import shlex
+import signal
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from componentbase import tasks
+from deploy.access import unitstatus
+from deploy.access.etcdmember import Member, MemberStatus
+from deploy.access.host import HOST_ERRORS, HostUnreachable
 from deploy.machines import plan
-from deploy.machines.ssh import MachineError, Remote, command_line, explain, user_of
+from deploy.machines.remote import Machine
+from deploy.machines.ssh import command_line, explain, user_of
 from deploy.plan.units import ETCDCTL
 from deploy.topology import Host, Topology
 from hardway.console import agent
 from hardway.console.faults import Data, Refused
-from hardway.console.watcher import Reading, Show
+from hardway.console.watcher import Show
+from hardway.probes.units import HostUnits
 
 AGAIN = 5.0  # seconds until a machine is tried again
 ASK = (*ETCDCTL, "--command-timeout=2s", "endpoint", "status", "-w", "json")
@@ -30,12 +37,12 @@ class MachineHosts:
 
     def __init__(self, topology: Topology) -> None:
         self._topology = topology
-        self._readings: dict[str, Reading] = {}
-        self._controllers = [host.name for host in topology.by_role("controller")]
+        self._hosts = {host.name: HostUnits(host, Machine(host)) for host in topology.hosts}
+        self._members: dict[str, Member] = {}
 
-    def host(self, name: str) -> Reading:
-        """The last reading. A machine that has not responded yet has no units."""
-        return self._readings.get(name, {"units": {}})
+    def host(self, host: Host) -> HostUnits:
+        """Return the last reading. A machine that has not responded yet has no units."""
+        return self._hosts[host.name]
 
     async def members(self, show: Show) -> None:
         """Watch all machines."""
@@ -46,8 +53,16 @@ class MachineHosts:
 
     async def _watch(self, host: Host, show: Show) -> None:
         """Watch one machine until the connection closes."""
+        names = [unit.name for unit in plan.units(self._topology, host)]
+        commands = [unitstatus.show_command(names), *([ASK] if host.role == "controller" else [])]
+        program = [
+            "python3",
+            "-c",
+            await asyncio.to_thread(Path(agent.__file__).read_text),
+            json.dumps(commands),
+        ]
         process = await asyncio.create_subprocess_exec(
-            *command_line(host, f"exec {shlex.join(self._program(host))}"),
+            *command_line(host, f"exec {shlex.join(program)}"),
             stdin=asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
@@ -55,27 +70,40 @@ class MachineHosts:
         assert process.stdout is not None and process.stderr is not None
         try:
             while line := await process.stdout.readline():
-                self._note(host, json.loads(line), show)
-            words = (await process.stderr.read()).decode(errors="replace")
+                self._note(*_parse(host, names, json.loads(line)), show)
+            cause = explain(user_of(host), (await process.stderr.read()).decode(errors="replace"))
             await process.wait()
-            problem = {"error": explain(user_of(host), words)}
-            self._note(host, {**problem, "member": problem}, show)
+            seen = HostUnits(host, Machine(host), error=HostUnreachable(host.name, cause))
+            self._note(seen, Member(host.name, error=cause), show)
         finally:
             if process.returncode is None:
                 with contextlib.suppress(ProcessLookupError):
                     process.terminate()
                 await process.wait()
 
-    def _program(self, host: Host) -> list[str]:
-        """The program that watches a machine, as a command there."""
-        names = json.dumps([unit.name for unit in plan.units(self._topology, host)])
-        ask = ASK if host.role == "controller" else ()
-        return ["python3", "-c", Path(agent.__file__).read_text(), names, *ask]
+    def _note(self, seen: HostUnits, member: Member, show: Show) -> None:
+        self._hosts[seen.host.name], self._members[seen.host.name] = seen, member
+        controllers = [host.name for host in self._topology.by_role("controller")]
+        if seen.host.name in controllers and all(name in self._members for name in controllers):
+            show([self._members[name] for name in controllers])
 
-    def _note(self, host: Host, reading: Reading, show: Show) -> None:
-        self._readings[host.name] = reading
-        if host.name in self._controllers and all(name in self._readings for name in self._controllers):
-            show({name: self._readings[name]["member"] for name in self._controllers})
+
+def _parse(host: Host, names: Sequence[str], reading: Mapping[str, Any]) -> tuple[HostUnits, Member]:
+    """Convert one line of the agent. Only on a controller does it have the result of etcdctl."""
+    (_, shown, complaint), *of_etcdctl = reading["results"]
+    try:
+        seen = HostUnits(host, Machine(host), unitstatus.from_systemd(names, shown, reading["now"]))
+    except ValueError as error:
+        seen = HostUnits(
+            host, Machine(host), error=HostUnreachable(host.name, complaint.strip() or str(error))
+        )
+    member = Member(host.name)
+    for code, output, errors in of_etcdctl:
+        if code == 0:
+            member = Member(host.name, MemberStatus.from_json(json.loads(output)[0]["Status"]))
+        else:
+            member = Member(host.name, error=(errors.strip().splitlines() or ["does not respond"])[-1][:160])
+    return seen, member
 
 
 @dataclass(frozen=True)
@@ -103,8 +131,8 @@ class MachineFaults:
             raise Refused(f"there is no daemon {target!r}")
         host, _, unit = target.partition("/")
         try:
-            Remote(self.topology.host(host)).run(f"systemctl kill --kill-who=main --signal=KILL {unit}")
-        except MachineError as error:
+            Machine(self.topology.host(host)).signal(unit, signal.SIGKILL)
+        except HOST_ERRORS as error:
             raise Refused(str(error)) from error
 
     def undo(self, identifier: str) -> None:

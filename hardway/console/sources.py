@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import logging
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -15,11 +15,13 @@ import orjson
 from apimachinery.errors import StatusError
 from componentbase import tasks
 from componentbase.backoff import Backoff
+from deploy.access.etcdmember import Member
 from deploy.topology import Topology
 from hardway.console import view
 from hardway.console.faults import FaultInjector
 from hardway.console.timeline import Timeline
-from hardway.console.watcher import Reading, Watcher
+from hardway.console.watcher import Watcher
+from hardway.probes.units import HostUnits
 from kubeclient.informer import Informer
 from kubeclient.resources import EVENTS, NODES, PODS
 from kubeclient.rest import ConnectionFailed, RestClient
@@ -27,6 +29,7 @@ from kubeclient.rest import ConnectionFailed, RestClient
 log = logging.getLogger(__name__)
 
 LOOK_INTERVAL = 1.0
+MEMBER_INTERVAL = 0.5
 HEALTH_TIMEOUT = 2.0
 
 
@@ -78,7 +81,7 @@ class Sources:
         self.timeline = Timeline()
         self._topology, self._watcher, self._client, self._injector = topology, watcher, client, injector
         self._clock = clock
-        self._hosts: list[view.Data] = []
+        self._hosts: list[HostUnits] = []
         self._nodes, self._pods, self._events = (Informer(client, gvr) for gvr in (NODES, PODS, EVENTS))
         self.picture.show("cluster", {"name": topology.name})
 
@@ -95,7 +98,7 @@ class Sources:
         async with asyncio.TaskGroup() as group:
             for informer in (self._nodes, self._pods, self._events):
                 group.create_task(informer.run(), name=f"informer of {informer.gvr.resource}")
-            group.create_task(tasks.forever("observer", observe, LOOK_INTERVAL), name="etcd")
+            group.create_task(tasks.forever("etcd", observe, MEMBER_INTERVAL), name="etcd")
             for name, step in steps.items():
                 group.create_task(
                     tasks.forever(name, step, LOOK_INTERVAL, backoff=calm), name=f"look at {name}"
@@ -105,14 +108,11 @@ class Sources:
         """Ask all hosts at the same time, so that one that hangs does not delay the others."""
         async with asyncio.TaskGroup() as group:
             asked = [
-                group.create_task(asyncio.to_thread(self._watcher.host, host.name), name=f"ask {host.name}")
+                group.create_task(asyncio.to_thread(self._watcher.host, host), name=f"ask {host.name}")
                 for host in self._topology.hosts
             ]
-        hosts = [
-            view.host(host.name, host.role, host.address, task.result())
-            for host, task in zip(self._topology.hosts, asked, strict=True)
-        ]
-        self._hosts = hosts
+        self._hosts = [task.result() for task in asked]
+        hosts = list(map(view.host, self._hosts))
         self.timeline.hosts(self._clock(), hosts)
         self.picture.show("hosts", hosts)
 
@@ -144,8 +144,8 @@ class Sources:
     async def _draw(self) -> None:
         self.picture.show("timeline", self.timeline.data(self._clock()))
 
-    def _show_members(self, readings: Mapping[str, Reading]) -> None:
-        members = [view.member(name, reading) for name, reading in readings.items()]
+    def _show_members(self, found: Sequence[Member]) -> None:
+        members = list(map(view.member, found))
         self.timeline.members(self._clock(), members)
         self.picture.show("members", members)
-        self.picture.show("quorum", view.lost_quorum(members, self._hosts))
+        self.picture.show("quorum", view.lost_quorum(found, self._hosts))

@@ -54,7 +54,11 @@ class Timeline:
 
     def hosts(self, now: float, hosts: Sequence[Data]) -> None:
         """Add an observation of the hosts: those that are off, and units that do not run."""
-        problem = {("hosts", f"{each['name']} off") for each in hosts if not each["up"]}
+        problem = {
+            ("hosts", f"{each['name']} {'not reachable' if each.get('unreachable') else 'off'}")
+            for each in hosts
+            if not each["up"]
+        }
         problem |= {
             ("hosts", f"{each['name']}: {unit['name']} {unit['state']}")
             for each in hosts

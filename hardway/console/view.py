@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from deploy.access.etcdmember import Member
+from hardway.probes.units import HostUnits
 from hardway.status import certificates, quorum
 
 Object = Mapping[str, Any]
@@ -16,55 +18,34 @@ MAX_PODS = 1000
 """The number of pods that the page shows. It says so if there are more."""
 
 
-def member(host: str, reading: Mapping[str, Any]) -> Data:
-    """An etcd member. `reading` is its Maintenance/Status response, or {"error": reason}."""
-    if "error" in reading:
-        return {"host": host, "role": "unreachable", "error": reading["error"]}
-    if reading["learner"]:
-        role = "learner"
-    elif not reading["leader"]:
-        role = "no leader"
-    else:
-        role = "leader" if reading["leader"] == reading["member"] else "follower"
-    kept = ("term", "index", "applied", "revision", "size")
-    return {"host": host, "role": role, "id": f"{reading['member']:x}", **{key: reading[key] for key in kept}}
+def member(found: Member) -> Data:
+    """An etcd member."""
+    status = found.status
+    if status is None:
+        return {"host": found.host, "role": "unreachable", "error": found.error}
+    numbers = {key: getattr(status, key) for key in ("term", "index", "applied", "revision", "size")}
+    return {"host": found.host, "role": status.role, "id": f"{status.id:x}", **numbers}
 
 
-def _state_of_member(its_host: Data) -> str:
-    if not its_host["up"]:
-        return quorum.HOST_DOWN
-    return next((unit["state"] for unit in its_host["units"] if unit["name"] == quorum.UNIT), "")
-
-
-def lost_quorum(members: Sequence[Data], hosts: Sequence[Data]) -> str:
-    """The cause and the way back if etcd has no quorum, else nothing. See `member` and `host`."""
+def lost_quorum(members: Sequence[Member], hosts: Sequence[HostUnits]) -> str:
+    """The cause and the fix if etcd has no quorum, else nothing."""
     # A member that fails the handshake has responded, so nothing is known of the quorum.
-    for each in members:
-        if certificates.is_cause(each.get("error", "")):
-            refusal = certificates.refused(each["host"], "etcd", each["error"])
-            return f"{refusal.detail}. {refusal.remedy}"
-    states = {each["name"]: _state_of_member(each) for each in hosts}
-    problem = quorum.lost(
-        [
-            quorum.Member(
-                each["host"],
-                responds=each["role"] != "unreachable",
-                has_leader=each["role"] not in ("unreachable", "no leader"),
-                state=states.get(each["host"], ""),
-            )
-            for each in members
-        ]
+    refusals = (
+        certificates.refused(each.host, "etcd", each.error)
+        for each in members
+        if certificates.is_cause(each.error)
     )
+    problem = next(refusals, None) or quorum.lost(members, hosts)
     return f"{problem.detail}. {problem.remedy}" if problem else ""
 
 
-def host(name: str, role: str, address: str, reading: Mapping[str, Any]) -> Data:
-    """A host with its units. `reading` is its supervisor's response, or {"error": reason}."""
+def host(seen: HostUnits) -> Data:
+    """A host with its units. A host that is not `up` is off, unless it is `unreachable`."""
     units = [
-        {"name": unit, "state": found["state"], "restarts": found["restarts"]}
-        for unit, found in (reading.get("units") or {}).items()
+        {"name": name, "state": unit.state, "restarts": unit.restarts} for name, unit in seen.units.items()
     ]
-    return {"name": name, "role": role, "address": address, "up": "error" not in reading, "units": units}
+    about = {"name": seen.host.name, "role": seen.host.role, "address": seen.host.address}
+    return {**about, "up": seen.error is None, "unreachable": seen.is_unknown, "units": units}
 
 
 def node(obj: Object) -> Data:

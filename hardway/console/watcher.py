@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from typing import Any, Protocol
+from collections.abc import Callable, Sequence
+from typing import Protocol
 
-Reading = Mapping[str, Any]
-Show = Callable[[Mapping[str, Reading]], None]
+from deploy.access.etcdmember import Member
+from deploy.topology import Host
+from hardway.probes.units import HostUnits
+
+Show = Callable[[Sequence[Member]], None]
 
 
 class Watcher(Protocol):
     """Looks at the hosts, and at the etcd members."""
 
-    def host(self, name: str) -> Reading:
-        """The units of a host, {"units": {name: {"state", "restarts"}}}, or {"error": reason}. May block."""
+    def host(self, host: Host) -> HostUnits:
+        """Return the units of a host. This may block."""
 
     async def members(self, show: Show) -> None:
-        """Call `show` again and again with a reading of each controller's member (see `view.member`)."""
+        """Call `show` with the members of all controllers, at least once. The caller repeats this."""

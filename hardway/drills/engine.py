@@ -20,7 +20,7 @@ from deploy.topology import Topology
 from hardway.drills import hostfiles, needs
 from hardway.drills.executor import Executor
 from hardway.drills.schema import Drill, DrillError
-from hardway.status.bare import inspector
+from hardway.status.inspector import Inspector
 
 NAMESPACE = "drill"
 LABEL = "hardway.dev/drill"
@@ -49,7 +49,7 @@ def _api(state: State) -> Iterator[Api]:
 
 def health_problem(topology: Topology, state: State) -> str:
     """The first part of the cluster that does not work, or nothing."""
-    report = inspector(topology, state).report()
+    report = Inspector(topology, state).report()
     if report.state == "down":
         return "it is down"
     if report.cause:

@@ -6,10 +6,9 @@ daemons, files are written on running hosts, and daemons are services that the h
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
 
 from deploy import systemd
 from deploy.access.control import Refused
@@ -30,12 +29,6 @@ from deploy.topology import Host
 from hardway.labs import commandlines, given
 
 ENCRYPTION_CONFIG = ENCRYPTION.files[0]
-
-
-def states(plan: Plan, host: Host) -> Mapping[str, Mapping[str, Any]]:
-    """The state of each unit that the host's supervisor knows. Raises HostDown."""
-    units: Mapping[str, Mapping[str, Any]] = plan.control(host).call("status")["units"]
-    return units
 
 
 def _content(root: Path, path: str) -> bytes | None:

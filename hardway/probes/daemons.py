@@ -2,30 +2,27 @@
 
 from __future__ import annotations
 
-import os
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from pathlib import Path
-from typing import Any
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
-from deploy import systemd
-from deploy.access.control import RESERVED, Control, HostDown, Refused
-from deploy.addons import leftout
-from deploy.plan.state import State
-from deploy.plan.units import Unit
-from deploy.topology import ROUTER, Host, Topology
+from deploy.access.control import RESERVED
+from deploy.access.host import HOST_ERRORS, ClusterHost
+from deploy.access.unitstatus import UnitStatus
+from deploy.systemd import OUR_NAMES, REAL_NAMES
+from deploy.topology import ROUTER
 from hardway.develop import health
 from hardway.probes.facts import Finding, HostFacts, Topic
+from hardway.probes.layout import Layout
+from hardway.probes.units import HostUnits, process_of, works
 
 COMPLAINT = re.compile(r"^[EFW]\d{4} |error|fail|fatal|invalid|unknown|refused|denied|forbidden|cannot", re.I)
-OUR_NAMES = {real: ours for ours, real in systemd.REAL_NAMES.items()}
-LOG_END = 1 << 15  # bytes
+LOG_END = 500  # lines; some programs print all their help after an error
 LAST_LINES = 3
 LINES_OF_A_START = 200
 STARTING = 5.0  # seconds in which a unit has executed its program
 SLOW_START = 120.0  # seconds in which a daemon opens its first port, also on a busy machine
-Units = Mapping[str, Mapping[str, Any]]
-"""The units of a simulated host by their names, as its supervisor reports them."""
+WITHOUT_PORTS = {"--secure-port=0", "--policies-only", "--policies-only=true"}
 
 
 def complaint(lines: Sequence[str], *, has_exited: bool = True) -> str:
@@ -37,33 +34,21 @@ def complaint(lines: Sequence[str], *, has_exited: bool = True) -> str:
     return "".join(complaints[-1:])[:400]
 
 
-def last_complaint(log: Path, count: int = LAST_LINES) -> str:
-    """Read why a daemon has exited. Only the last lines count: an earlier error may be of an earlier run."""
-    try:
-        with log.open("rb") as file:
-            file.seek(max(file.seek(0, os.SEEK_END) - LOG_END, 0))
-            lines = file.read().decode(errors="replace").splitlines()
-    except OSError:
-        return ""
+def last_complaint(lines: Sequence[str], count: int = LAST_LINES) -> str:
+    """Find why a daemon has exited. Only the last lines count: an earlier error may be of an earlier run."""
     return complaint([line for line in lines if line[:1].strip()][-count:])
 
 
+def log_end(access: ClusterHost, unit: str) -> list[str]:
+    """Read the end of a daemon's log. The result is empty if the log cannot be read."""
+    try:
+        return access.log_tail(unit, LOG_END)
+    except (*HOST_ERRORS, OSError):
+        return []
+
+
 def real_name(unit: str) -> str:
-    return systemd.REAL_NAMES.get(unit, unit)
-
-
-def units_of(topology: Topology, state: State, host: Host) -> Units:
-    """Ask a simulated host for the units that it should run. Raises HostDown."""
-    units = dict(Control(host.name, state.socket(host.name)).call("status")["units"])
-    is_stopped = leftout.METRICS_UNIT in units and units[leftout.METRICS_UNIT]["state"] != "running"
-    if is_stopped and leftout.METRICS in leftout.causes(topology, state):
-        del units[leftout.METRICS_UNIT]
-    return units
-
-
-def host_down(host: str, cause: str) -> Finding:
-    cure = "`hardway chaos undo` ends a fault, and `hardway up` starts the hosts that are down."
-    return Finding(Topic.HOST, host, f"the host is down ({cause})", cure, fatal=host != ROUTER)
+    return REAL_NAMES.get(unit, unit)
 
 
 def not_running(host: str, unit: str, unit_state: str, last_words: str = "") -> Finding:
@@ -74,46 +59,53 @@ def not_running(host: str, unit: str, unit_state: str, last_words: str = "") -> 
     return Finding(Topic.DAEMON, host, text, cure, OUR_NAMES.get(unit, unit), fatal=host != ROUTER)
 
 
-def problems(state: State, host: str, units: Units, facts: HostFacts | None) -> Iterator[Finding]:
-    """Judge the units of a simulated host by their states and their processes."""
-    for name, unit in units.items():
-        is_crashing = unit.get("failures", 0) >= 2 and unit["seconds"] < STARTING
-        if unit.get("reserved") and unit["state"] != "running":
+def problems(layout: Layout, seen: HostUnits, facts: HostFacts | None = None) -> Iterator[Finding]:
+    """Judge a host by the states of its units. With `facts`, their processes are judged too."""
+    host = seen.host.name
+    if seen.is_down:
+        yield Finding(
+            Topic.HOST, host, f"the host is down ({seen.cause})", layout.host_fix, fatal=host != ROUTER
+        )
+    elif seen.is_unknown:
+        text, cure = f"the host could not be reached ({seen.cause})", "`hardway chaos undo` ends a fault."
+        if not layout.is_local:
+            cure = f"Check that ssh can log in to {seen.host.machine}. The daemons there may work well."
+        yield Finding(Topic.HOST, host, text, cure, fatal=host != ROUTER)
+    for name, unit in seen.units.items():
+        if unit.reserved and not unit.is_running:
             yield Finding(Topic.DAEMON, host, f"{real_name(name)} {RESERVED}", unit=name, fatal=False)
-        elif unit["state"] != "running" or is_crashing:
-            has_failed = unit["state"] != "stopped" or unit.get("failed")
-            # In a crash loop, the next run may already have logged its start.
-            count = LINES_OF_A_START if unit.get("failures", 0) >= 2 else LAST_LINES
-            last_words = last_complaint(state.log(host, name), count) if has_failed else ""
-            shown = "restarting" if unit["state"] == "running" else unit["state"]
-            yield not_running(host, name, shown, last_words)
-        elif facts is not None and (finding := _idle(state, facts, name, unit)):
+        elif not works(unit) or unit.is_crashing:
+            yield _out_of_service(layout, seen.access, unit)
+        elif facts is not None and unit.supervised and (finding := _idle(seen.access, facts, unit)):
             yield finding
 
 
-def _idle(state: State, facts: HostFacts, name: str, unit: Mapping[str, Any]) -> Finding | None:
+def _out_of_service(layout: Layout, access: ClusterHost, unit: UnitStatus) -> Finding:
+    last_words = ""
+    if unit.supervised and (unit.failed or not unit.is_stopped):
+        # In a crash loop, the next run may already have logged its start.
+        count = LINES_OF_A_START if unit.is_crashing else LAST_LINES
+        last_words = last_complaint(log_end(access, unit.name), count)
+    finding = not_running(access.host, unit.name, "restarting" if works(unit) else unit.state, last_words)
+    fix = layout.unit_fix or ("" if unit.supervised else layout.unsupervised_fix)
+    return replace(finding, cure=fix.format(host=access.host, unit=unit.name)) if fix else finding
+
+
+def _idle(access: ClusterHost, facts: HostFacts, unit: UnitStatus) -> Finding | None:
     """Check a unit that has a process. Each unit is a session of its own."""
-    host = facts.host
-    processes = [each for each in facts.processes if each.session == unit["pid"]]
-    if any(each.is_stopped and each.pid == unit["pid"] for each in processes):
-        cure = f"Run `hardway chaos undo`, or `hardway exec {host} -- kill -CONT {unit['pid']}`."
-        return Finding(Topic.DAEMON, host, f"{real_name(name)} is paused by a signal", cure, name)
+    host, name, ours = facts.host, unit.name, OUR_NAMES.get(unit.name, unit.name)
+    processes = [each for each in facts.processes if each.session == unit.pid]
+    if any(each.is_stopped and each.pid == unit.pid for each in processes):
+        cure = f"Run `hardway chaos undo`, or `hardway exec {host} -- kill -CONT {unit.pid}`."
+        return Finding(Topic.DAEMON, host, f"{real_name(name)} is paused by a signal", cure, ours)
     is_silent = processes and not any(each.ports for each in processes)
     # The kernel cuts the name of a process. Ours take theirs only after their imports.
     is_its_program = any(real_name(name).startswith(each.name) or "python" in each.name for each in processes)
     patience = SLOW_START if is_its_program else STARTING
-    if name not in health.CHECKS or unit["seconds"] < patience or not is_silent:
+    if name not in health.CHECKS or (unit.seconds or 0) < patience or not is_silent:
         return None
-    if {"--secure-port=0", "--policies-only", "--policies-only=true"} & set(arguments(state, host, name)):
+    if (process := process_of(access, unit)) and WITHOUT_PORTS.intersection(process.argv):
         return None
     text = f"{real_name(name)} listens on no port; its unit runs the program {processes[0].name}"
     cure = f"Read `hardway logs {host} {name}`, and `hardway exec {host} -- systemctl cat {name}`."
     return Finding(Topic.DAEMON, host, text, cure, name)
-
-
-def arguments(state: State, host: str, name: str) -> Sequence[str]:
-    """Ask a simulated host for the command line of a unit. It is empty if the host does not tell."""
-    try:
-        return Unit.from_json(Control(host, state.socket(host)).call("describe", unit=name)["unit"]).argv
-    except (HostDown, Refused, OSError):
-        return ()

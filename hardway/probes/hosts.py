@@ -11,7 +11,6 @@ from typing import Any
 
 from deploy.access.host import HOST_ERRORS, HostUnreachable
 from deploy.hostkinds import Chooser, access_to
-from deploy.hostkinds import all_hosts as all_hosts
 from deploy.plan.state import State
 from deploy.plan.units import ROUTER_NETNS
 from deploy.topology import ROUTER, Host, Topology

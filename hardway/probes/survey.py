@@ -4,22 +4,23 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import NamedTuple
 
 from apimachinery import objects as o
 from apimachinery.api import Pod, Service
 from deploy.access.api import Api
-from deploy.access.control import HostDown
+from deploy.hostkinds import Chooser, access_to
 from deploy.machines import roster
 from deploy.plan.state import State
-from deploy.topology import Host, Topology
-from hardway.probes import connections, daemons, hosts
+from deploy.topology import ROUTER, Topology
+from hardway.probes import connections, daemons, hosts, units
 from hardway.probes.connections import Connection
 from hardway.probes.facts import Finding, Topic
+from hardway.probes.layout import Layout, layout_of
 from hardway.probes.observation import MAPS, End, Observation
 from hardway.probes.snapshot import Snapshot, snapshot
+from hardway.probes.units import HostUnits
 from kubeproxy.family import FAMILIES, IPV4, IPFamily
 
 NEIGHBOURS = 7  # each host tries so many others, so that the work grows only with the number of hosts
@@ -41,23 +42,30 @@ def observe(
     objects: Snapshot,
     tried: Iterable[Connection] = (),
     only: Collection[str] | None = None,
-    unsupervised: Sequence[Finding] = (),
+    chooser: Chooser = access_to,
+    known: Sequence[HostUnits] = (),
 ) -> Observation:
     """Inspect all hosts, or `only` some, and make these connections.
 
-    `unsupervised` are the findings on daemons that no supervisor of ours starts.
+    `known` has the units of all hosts, if the caller has just read them.
     """
-    chosen = hosts.all_hosts(topology)
-    if topology.on_machines:
-        chosen += roster.joined_among(topology, objects.nodes)
-    chosen = [host for host in chosen if only is None or host.name in only]
-    units, down = _units(topology, state, chosen)
-    reachable = [host for host in chosen if host.name not in down]
-    facts, missed = hosts.inspect_all(topology, state, reachable, _requests(topology, objects, tried))
-    found = [daemons.host_down(name, cause) for name, cause in down.items()]
-    for name, its_units in units.items():
-        found += daemons.problems(state, name, its_units, facts.get(name))
-    return Observation(topology, objects, facts, missed | down, [*found, *unsupervised])
+    layout = layout_of(topology, state)
+    joined = [] if layout.is_local else roster.joined_among(topology, objects.nodes)
+    chosen = [host for host in (*layout.hosts, *joined) if only is None or host.name in only]
+    listed = [each for each in known if each.host in chosen] or units.read_all(
+        topology, state, [host for host in chosen if host not in joined], chooser
+    )
+    failed = {each.host.name: each.cause for each in listed if each.error}
+    reachable = [host for host in chosen if host.name not in failed]
+    facts, missed = hosts.inspect_all(
+        topology, state, reachable, _requests(topology, objects, tried), chooser
+    )
+    # A machine that ssh cannot reach may work well, so that is no cause of anything. It is only `missed`.
+    judged = [each for each in listed if layout.is_local or not each.is_unknown]
+    found = [
+        finding for each in judged for finding in daemons.problems(layout, each, facts.get(each.host.name))
+    ]
+    return Observation(topology, objects, facts, missed | failed, found)
 
 
 def _requests(topology: Topology, objects: Snapshot, tried: Iterable[Connection]) -> dict[str, hosts.Request]:
@@ -70,25 +78,6 @@ def _requests(topology: Topology, objects: Snapshot, tried: Iterable[Connection]
             if end.address not in requests[end.host].pods:
                 requests[end.host].pods.append(end.address)
     return requests
-
-
-def _units(
-    topology: Topology, state: State, chosen: Sequence[Host]
-) -> tuple[dict[str, daemons.Units], dict[str, str]]:
-    """Ask simulated hosts for their units. Also returns why each of the others is down."""
-    if topology.on_machines or topology.is_bare:
-        return {}, {}
-    with ThreadPoolExecutor(hosts.AT_ONCE) as pool:
-        jobs = {host.name: pool.submit(daemons.units_of, topology, state, host) for host in chosen}
-    units, down = {}, {}
-    for name, job in jobs.items():
-        try:
-            units[name] = job.result()
-        except HostDown as error:
-            down[name] = str(error)
-        except PermissionError:  # the inspection then fails too, and names the cause
-            continue
-    return units, down
 
 
 def confirmed(
@@ -110,13 +99,14 @@ def survey(
     state: State,
     api: Api | None,
     only: Collection[str] | None = None,
-    unsupervised: Sequence[Finding] = (),
+    chooser: Chooser = access_to,
+    known: Sequence[HostUnits] = (),
 ) -> Survey:
     """Look at everything. Without an API, only the hosts are looked at. Raises Unreachable, APIError."""
-    objects = snapshot(api) if api else Snapshot()
-    tried = [*between_hosts(topology), *between_pods(topology, objects), *to_dns(topology, objects)]
+    objects, layout = snapshot(api) if api else Snapshot(), layout_of(topology, state)
+    tried = [*between_hosts(layout), *between_pods(topology, objects), *to_dns(topology, objects)]
     tried = [each for each in tried if only is None or each.target.host in ("", *only)]
-    seen = observe(topology, state, objects, tried, only, unsupervised)
+    seen = observe(topology, state, objects, tried, only, chooser, known)
 
     def judge(seen: Observation) -> Iterator[Finding]:
         yield from seen.daemons
@@ -124,7 +114,7 @@ def survey(
             yield from of_host(seen, host)
         # The API may show pods that no host has: those of simulated nodes, or of a node that has just booted.
         yield from failures(seen, [each for each in tried if not each.target.pod or seen.inside(each.target)])
-        for rules in seen.rules.values() if seen.has_our_network and not topology.on_machines else ():
+        for rules in seen.rules.values() if seen.has_our_network and layout.is_local else ():
             yield from rules.firewalls()
 
     return Survey(one_of_each_kind(confirmed(api, seen, judge) if api else judge(seen)), seen)
@@ -147,10 +137,10 @@ def _ring(ends: Sequence[End]) -> Iterator[Connection]:
         yield from (Connection(source, target) for target in following[:NEIGHBOURS])
 
 
-def between_hosts(topology: Topology) -> Iterator[Connection]:
+def between_hosts(layout: Layout) -> Iterator[Connection]:
     """Connect the hosts with each other. A firewall between real machines may rightly drop that."""
-    if not topology.on_machines:
-        yield from _ring([End(host.name, host.address) for host in topology.hosts])
+    if layout.is_local:
+        yield from _ring([End(host.name, host.address) for host in layout.hosts if host.name != ROUTER])
 
 
 def clients(objects: Snapshot, family: IPFamily = IPV4) -> list[Pod]:

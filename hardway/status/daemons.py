@@ -3,92 +3,144 @@
 from __future__ import annotations
 
 import contextlib
-import http.client
+import http
+import json
+import subprocess
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 from apimachinery import objects as o
+from apimachinery.api import Pod
+from apimachinery.leases import Leadership
 from componentbase.log import one_line
 from deploy.access import probes
-from deploy.access.api import Api
-from deploy.access.control import Control, HostDown, Refused
+from deploy.access.host import HOST_ERRORS, ClusterHost
 from deploy.bringup.checkresult import CheckResult
 from deploy.bringup.plan import Plan
+from deploy.hostkinds import Chooser
+from deploy.hosts import staticpods
+from deploy.machines import scripts
 from deploy.plan.state import State
-from deploy.topology import Topology
+from deploy.systemd import OUR_NAMES
+from deploy.topology import ROUTER, Topology
 from hardway.develop import daemons, health, tracebacks
 from hardway.develop.daemons import Instance
-from hardway.probes.daemons import OUR_NAMES, arguments, real_name
+from hardway.probes.daemons import real_name
+from hardway.probes.units import AT_ONCE, HostUnits, Process, planned_arguments, process_of, works
 
 TIMEOUT = 5.0
+SELF_CHECK_TIMEOUT = 120.0  # a machine checks its units one after the other
 ELECTED = ("controllers", "scheduler")
-LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
 _WITH_OWN_SECTION = ("etcdlite", "apiserver")
 
 
-def unhealthy(topology: Topology, state: State, running: Iterable[Instance]) -> list[CheckResult]:
-    """Ask all at once, since each one that hangs takes the whole timeout."""
+def unhealthy(topology: Topology, state: State, hosts: Sequence[HostUnits]) -> list[CheckResult]:
+    """Ask the health endpoints on local hosts in parallel, since each that hangs takes the whole timeout."""
 
-    def ask(instance: Instance) -> CheckResult | None:
+    def ask(access: ClusterHost, instance: Instance) -> CheckResult | None:
         name = OUR_NAMES.get(instance.name, instance.name)
         if name not in health.CHECKS or name in _WITH_OWN_SECTION:
             return None
-        argv: Sequence[str] = ()
-        with contextlib.suppress(HostDown, Refused, ValueError, OSError):  # then the usual port is tried
-            argv = () if topology.is_bare else daemons.describe(Plan(topology, state), instance).argv
-        control = Control(instance.host.name, state.socket(instance.host.name))
-        problem = problem_of(control, health.check_of(name, argv))
-        if problem is None:
-            return None
-        return CheckResult("health", False, f"{instance}: {problem}", _logs_command(instance))
+        argv = planned_arguments(access, instance.name)
+        if instance.is_static_pod:
+            with contextlib.suppress(*HOST_ERRORS, ValueError, OSError):  # then the usual port is tried
+                argv = daemons.describe(Plan(topology, state), instance).argv
+        problem = problem_of(access, health.check_of(name, argv))
+        return CheckResult("health", False, f"{instance}: {problem}", _logs(instance)) if problem else None
 
-    with ThreadPoolExecutor(16) as pool:
-        return [result for result in pool.map(ask, running) if result is not None]
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        jobs = [pool.submit(ask, seen.access, each) for seen in hosts for each in _running(topology, seen)]
+    return [result for job in jobs if (result := job.result())]
 
 
-def problem_of(control: Control, check: health.Check) -> str | None:
-    """What is wrong at a health endpoint, or None."""
+def _running(topology: Topology, seen: HostUnits) -> Iterator[Instance]:
+    if seen.host.name == ROUTER or seen.error:
+        return
+    yield from (Instance(seen.host, name) for name, unit in seen.units.items() if works(unit))
+    if all(unit.supervised for unit in seen.units.values()):  # else the host lists its static pods itself
+        names = staticpods.names(topology, seen.host)
+        yield from (Instance(seen.host, name, is_static_pod=True) for name in names)
+
+
+def problem_of(access: ClusterHost, check: health.Check) -> str | None:
+    """Describe what is wrong at a health endpoint, or return None."""
     context = health.unverified_context() if check.has_tls else None
-    try:
-        with control.dial(check.port, TIMEOUT, check.address) as connection:
-            code, body = probes.get(connection, check.address, check.path, context)
-    except TimeoutError:
+    connect = partial(access.dial, check.port, TIMEOUT, check.address)
+    reply = probes.ask(connect, check.address, check.path, context)
+    if isinstance(reply.error, TimeoutError):
         return f"{check.path} does not respond within {TIMEOUT:g} s"
-    except (HostDown, Refused, OSError, http.client.HTTPException):
-        # A configuration file may move the port or close it. That of a daemon that hangs stays open.
+    # A configuration file may move or close the port, and a daemon may refuse anonymous requests.
+    if reply.code < http.HTTPStatus.INTERNAL_SERVER_ERROR:
         return None
-    if code < http.HTTPStatus.INTERNAL_SERVER_ERROR:  # it may refuse anonymous requests
-        return None
-    failed = [line for line in body.decode(errors="replace").splitlines() if not line.startswith("[+]")]
-    return one_line(f"{check.path} responds {code}: {' '.join(failed)[:160]}")
+    return one_line(f"{check.path} responds {reply.code}: {reply.failed_checks}")
 
 
-def leaderless(state: State, api: Api, units: Sequence[Sequence[str]]) -> Iterator[CheckResult]:
-    """Find the daemons that have run long enough to take their lease, and have not. Raises as `api` does."""
-    leases = {o.name(each): each for each in api.get(LEASES)["items"]}
-    for host, _, unit, unit_state, age, *_ in units:
-        lease = leases.get(real_name(unit))
-        if unit not in ELECTED or unit_state != "running" or lease is None or not age.endswith("s"):
-            continue
-        # A new process first waits for the lease's whole duration.
-        patience = 2 * max(o.spec(lease).get("leaseDurationSeconds", 0), TIMEOUT)
-        silence = api.date - o.parse_time(o.spec(lease).get("renewTime"))
-        if min(float(age[:-1]), silence) > patience and "--leader-elect=false" not in arguments(
-            state, host, unit
-        ):
-            detail = f"{host}: {real_name(unit)} runs, but nobody has renewed its lease for {silence:.0f} s"
-            yield CheckResult("health", False, detail, f"hardway logs {host} {unit}")
+def self_check(seen: HostUnits) -> Mapping[str, str] | Exception:
+    """Let a machine ask its own health endpoints, since its ssh server may forward no connections.
+
+    Returns the problem of each unit, which is empty for a healthy unit, or else the error.
+    """
+    if not seen.units:
+        return {}
+    try:
+        source = scripts.whole(scripts.INSTALL).decode()
+        done = seen.access.run(["python3", "-", "status"], source, SELF_CHECK_TIMEOUT)
+        if done.returncode != 0:
+            return OSError(done.stderr.strip().rpartition("\n")[2] or f"exit code {done.returncode}")
+        return {unit["name"]: unit["lacking"] for unit in json.loads(done.stdout)}
+    except subprocess.TimeoutExpired:
+        return TimeoutError(f"no response within {SELF_CHECK_TIMEOUT:g} s")
+    except (*HOST_ERRORS, ValueError) as error:
+        return error
 
 
-def exceptions(topology: Topology, state: State) -> Iterator[CheckResult]:
+def leaderless(
+    leaders: Mapping[str, Leadership], hosts: Sequence[HostUnits], pods: Sequence[Pod], now: float
+) -> Iterator[CheckResult]:
+    """Find the daemons that have run long enough to acquire their lease, although nobody renews it."""
+    for seen in hosts:
+        for daemon in map(real_name, ELECTED):
+            leadership = leaders.get(daemon)
+            if leadership is None or not leadership.is_overdue():
+                continue
+            name, process = _candidate(seen, daemon, pods, now)
+            if process and leadership.is_overdue(process.seconds) and _elects(process.argv):
+                host, silence = seen.host.name, leadership.silence
+                detail = f"{host}: {daemon} runs, but nobody has renewed its lease for {silence:.0f} s"
+                yield CheckResult("health", False, detail, f"hardway logs {host} {name}")
+
+
+def _elects(argv: Sequence[str]) -> bool:
+    return "--leader-elect=false" not in argv
+
+
+def _candidate(seen: HostUnits, daemon: str, pods: Sequence[Pod], now: float) -> tuple[str, Process | None]:
+    """Find a daemon on a host, as a unit or as a static pod. Returns its name there, and its process."""
+    name = daemon if daemon in seen.units else OUR_NAMES[daemon]
+    unit = seen.units.get(name)
+    if seen.error or (unit and not works(unit)):
+        return name, None
+    if unit and unit.pid:
+        return name, process_of(seen.access, unit)
+    for pod in pods:
+        if o.key(pod) == f"kube-system/{daemon}-{seen.host.name}":
+            container, statuses = pod["spec"]["containers"][0], o.status(pod).get("containerStatuses")
+            if started := statuses and o.dig(statuses[0], "state", "running", "startedAt"):
+                argv = [*container.get("command", ()), *container.get("args", ())]
+                return name, Process(now - o.parse_time(started), argv)
+    return name, None
+
+
+def exceptions(topology: Topology, state: State, chooser: Chooser) -> Iterator[CheckResult]:
     """A warning for each daemon that has logged a traceback."""
-    for instance, records in tracebacks.of_cluster(topology, state):
+    for instance, records in tracebacks.of_cluster(topology, state, chooser=chooser):
         last = records[-1]
         age = max(time.time() - last.time, 0)
         detail = one_line(f"{instance}, {age:.0f} s ago: {last.traceback[-1][:160]} (at {last.place})")
-        yield CheckResult("traceback", False, detail, _logs_command(instance), fatal=False)
+        yield CheckResult("traceback", False, detail, _logs(instance), fatal=False)
 
 
-def _logs_command(instance: Instance) -> str:
+def _logs(instance: Instance) -> str:
     return f"hardway logs {instance.host.name} {instance.name}"

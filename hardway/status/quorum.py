@@ -1,52 +1,49 @@
-"""Tells that etcd has lost its quorum, and how to regain it. `status`, `why` and the console say it. Pure."""
+"""Explains why etcd has no quorum, and how to regain it. `status`, `why` and the console use this. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import NamedTuple
+from collections.abc import Iterable, Sequence
 
+from deploy.access.etcdmember import Member
 from deploy.bringup.checkresult import CheckResult
+from hardway.probes.units import HostUnits
 
 UNIT = "etcdlite"
-HOST_DOWN = "down"
-STOPPED = ("stopped", "dead", "failed")  # as our supervisor and systemd call it
 
 
-class Member(NamedTuple):
-    """`state` is that of its unit, HOST_DOWN, or empty if Hardway does not start it."""
+def lost(members: Sequence[Member], hosts: Iterable[HostUnits]) -> CheckResult | None:
+    """Return the problem, unless a member has a leader or too little is known.
 
-    host: str
-    responds: bool
-    has_leader: bool
-    state: str = ""
-
-
-def lost(members: Sequence[Member]) -> CheckResult | None:
-    """The problem, unless a member has a leader. One without a majority forgets its leader within seconds."""
+    A member without a majority forgets its leader within seconds.
+    """
     if not members or any(member.has_leader for member in members):
         return None
-    needed = len(members) // 2 + 1
-    silent = [member for member in members if not member.responds]
-    responding = len(members) - len(silent)
-    if responding >= needed:
+    by_name, needed = {each.host.name: each for each in hosts}, len(members) // 2 + 1
+    silent = [member.host for member in members if member.status is None]
+    unknown = [host for host in silent if host in by_name and by_name[host].is_unknown]
+    if len(silent) == len(members) and len(unknown) >= needed:
+        return None
+    if len(members) - len(silent) >= needed:
         cause = f"no member has a leader. {needed} of {len(members)} must reach each other to elect one"
         steps = ["If this lasts, check the network between them. `hardway chaos undo` ends all faults."]
     else:
-        names = ", ".join(member.host for member in silent)
-        cause = f"it needs {needed} of {len(members)} members, and there is no response from {names}"
+        cause = (
+            f"it needs {needed} of {len(members)} members, and there is no response from {', '.join(silent)}"
+        )
         steps = [
-            *dict.fromkeys(map(_way_back, silent)),
+            *dict.fromkeys(_fix(host, by_name.get(host)) for host in silent),
             "If their data is lost, see `hardway restore --help`.",
         ]
     detail = f"etcd has no quorum: {cause}. So the API can neither read nor write; running pods go on"
     return CheckResult("etcd", False, detail, " ".join(steps))
 
 
-def _way_back(member: Member) -> str:
-    if member.state == HOST_DOWN:
+def _fix(host: str, seen: HostUnits | None) -> str:
+    if seen and seen.is_down:
         return "`hardway up` starts the hosts that are down."
-    if member.state in STOPPED:
-        return f"Run `hardway start {member.host} {UNIT}`."
-    if not member.state:
-        return f"Start etcd on {member.host}, or read its log there."
-    return f"Read `hardway logs {member.host} {UNIT}`, and `hardway chaos active` for faults."
+    unit = seen.units.get(UNIT) if seen else None
+    if unit is None:  # Hardway does not start this member, or cannot reach its host
+        return f"Start etcd on {host}, or read its log there."
+    if unit.is_stopped:
+        return f"Run `hardway start {host} {UNIT}`."
+    return f"Read `hardway logs {host} {UNIT}`, and `hardway chaos active` for faults."

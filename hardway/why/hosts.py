@@ -19,7 +19,7 @@ from hardway.probes.daemons import real_name
 from hardway.probes.facts import Finding, Topic
 from hardway.probes.observation import MAPS, End, Observation
 from hardway.probes.snapshot import Snapshot, snapshot
-from hardway.status.report import Inspector
+from hardway.status.inspector import Inspector
 from hardway.why import components as by
 from hardway.why.chain import Explanation, Ref, Step
 from hardway.why.components import Component
@@ -79,6 +79,10 @@ def _step(obj: Object, finding: Finding) -> Step:
     return Step(obj, title.rstrip("."), decider, advice=finding.cure)
 
 
+def _missed(seen: Observation) -> list[str]:
+    return [f"{host} could not be looked at: {cause}." for host, cause in seen.missed.items()]
+
+
 def _conclude(explanation: Explanation, findings: Iterable[Finding], seen: Observation) -> Explanation:
     """Make the first finding the cause. What may be meant, or concerns other objects, becomes a note."""
     ranked = survey.one_of_each_kind(findings)
@@ -87,11 +91,10 @@ def _conclude(explanation: Explanation, findings: Iterable[Finding], seen: Obser
     if not causes and _is(explanation.obj, "Node", "Service"):
         others += [each for each in seen.daemons if each.fatal]
     notes = [f"On {each.host}, {each.text}; see `hardway status`." for each in others]
-    notes += [f"{host} could not be looked at: {cause}." for host, cause in seen.missed.items()]
     return replace(
         explanation,
         chain=[_step(explanation.obj, each) for each in causes] or explanation.chain,
-        notes=[*explanation.notes, *notes],
+        notes=[*explanation.notes, *notes, *_missed(seen)],
         inspected=list(seen.facts),
         missed=list(seen.missed),
     )
@@ -132,14 +135,15 @@ def _deepen(inspector: Inspector, api: Api, explanation: Explanation) -> Explana
             causes = [Finding(Topic.DAEMON, "", each.detail, each.remedy, "etcdlite") for each in alarms]
     elif _is(last.obj, "Pod") and last.by == by.STARTING and not last.field:
         node = o.spec(last.obj).get("nodeName", "")
-        findings, seen = survey.survey(inspector.topology, inspector.state, api, [node])
+        findings, seen = inspector.survey(api, [node])
         causes = [
             each for each in findings if each.unit in RUN_PODS or each.topic in (Topic.HOST, Topic.POD_RANGE)
         ]
     else:
         return explanation
     steps = [_step(last.obj, each) for each in causes if each.fatal]
-    return replace(explanation, chain=[*explanation.chain, *steps[:1]], inspected=list(seen.facts))
+    chain, notes = [*explanation.chain, *steps[:1]], [*explanation.notes, *([] if steps else _missed(seen))]
+    return replace(explanation, chain=chain, notes=notes, inspected=list(seen.facts))
 
 
 def _behind_silent_node(
@@ -164,7 +168,7 @@ def _of_traffic(
     unseen = Observation(topology, objects, {})
     direct = [each for service in _services(objects, names) for each in _to_endpoints(unseen, service)]
     tried = [*direct, *_attempts(unseen, obj, names)]
-    seen = survey.observe(topology, inspector.state, objects, tried, inspector.only, inspector.unsupervised())
+    seen = survey.observe(topology, inspector.state, objects, tried, chooser=inspector.chooser)
     findings = survey.confirmed(api, seen, lambda seen: judge(seen, obj, names, tried))
     if not findings:
         findings += throughapi.corefile(api, _pods(objects, obj, names)) or ()

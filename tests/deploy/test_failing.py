@@ -12,6 +12,7 @@ import pytest
 
 from deploy import ROOT
 from deploy.access.goals import Goal, pursue
+from deploy.access.unitstatus import UnitStatus, from_supervisor
 from deploy.bringup import crashloop as failing
 from deploy.bringup import doctor
 from deploy.bringup.crashloop import CannotStart, Watch
@@ -33,7 +34,7 @@ class Host:
         self.life, self.asked = Life(), 0
         self.life.become_running(1, time.now)
 
-    def call(self, command: str) -> dict[str, Any]:
+    def units(self) -> dict[str, UnitStatus]:
         self.asked += 1
         life, now = self.life, self.time.now
         while True:
@@ -42,7 +43,7 @@ class Host:
             elif life.due is not None and life.due <= now:
                 life.become_running(1, life.due)
             else:
-                return {"units": {"store": life.to_json(now)}}
+                return {"store": from_supervisor("store", life.to_json(now))}
 
 
 def up(folder: Path, host: Any, needs: float, warn: Callable[[str], None] = pytest.fail) -> float:

@@ -14,7 +14,6 @@ from deploy.bringup import diagnostics, doctor
 from deploy.bringup.diagnostics import FreeSpace
 from deploy.plan import configs
 from deploy.system import cgroups, kernel, rootless, statedir
-from hardway.status.report import member_row
 
 
 def program(path: Path, *segments: int) -> Path:
@@ -83,32 +82,6 @@ def test_the_version_of_containerd_is_checked(said: str, ok: bool, fatal: bool, 
 def test_a_full_disk_is_named(free: FreeSpace, ok: bool, stops: bool) -> None:
     result = diagnostics.disk(Path("/state"), free)
     assert (result.ok, result.fatal, "is full" in result.detail) == (ok, stops, stops)
-
-
-@pytest.mark.parametrize(
-    ("failures", "seconds", "crashing"), [(1, 0, False), (3, 0.5, True), (3, 600, False)]
-)
-def test_a_unit_that_runs_again_is_not_crashing(failures: int, seconds: float, crashing: bool) -> None:
-    assert diagnostics.is_crashing({"failures": failures, "seconds": seconds}) is crashing
-
-
-def test_a_member_shows_its_own_complaints() -> None:
-    status = {
-        "header": {"member_id": "255", "revision": "7"},
-        "leader": "255",
-        "raftTerm": "2",
-        "dbSize": "4096",
-    }
-    assert member_row("c", {**status, "errors": ["disk full"]}) == (
-        "c",
-        "ff",
-        "leader",
-        "2",
-        "7",
-        "4 KiB; disk full",
-    )
-    assert member_row("c", {"header": {"member_id": "1"}, "leader": "2"})[2] == "follower"
-    assert member_row("c", {"header": {"member_id": "1"}})[2] == "no leader"
 
 
 def test_without_the_bridge_filter_pods_reach_their_neighbours_through_the_node() -> None:

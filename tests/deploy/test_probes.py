@@ -60,9 +60,5 @@ def test_a_closed_port_is_named() -> None:
     assert found == f"127.0.0.1:{port}/readyz: [Errno 111] Connection refused"
 
 
-def test_a_failure_without_a_text_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
-    def fetch(*_: object) -> tuple[int, bytes]:
-        raise TimeoutError
-
-    monkeypatch.setattr(probes, "fetch", fetch)
-    assert probes.lacking(HERE, "127.0.0.1", 1, "/readyz") == "127.0.0.1:1/readyz: TimeoutError"
+def test_a_failure_without_a_text_is_named() -> None:
+    assert probes.Reply(error=TimeoutError()).problem == "TimeoutError"

@@ -80,7 +80,7 @@ def test_a_balancer_is_installed_from_its_archive(far: World, tmp_path: Path) ->
 
     stop = "systemctl stop haproxy && echo 'a  b'"
     assert _sh(far, tmp_path, f'{hardway} exec balancer -- sh -c "{stop}"') == "a  b\n"
-    assert "does not run" in _sh(far, tmp_path, f"{hardway} status", code=3)
+    assert "does not run" in _sh(far, tmp_path, f"{hardway} status", code=1)
     # The other machine does not exist: `up` says so, and changes nothing.
     assert "controller-0: it is not reachable" in _sh(far, tmp_path, f"{hardway} up", code=1)
 

@@ -75,9 +75,10 @@ function drawHost(host) {
   const units = host.units.map((unit) => element("li",
     { class: `chip ${unit.state === "running" ? "good" : "bad"}`, title: `${unit.state}, ${unit.restarts} restarts` },
     unit.restarts ? `${unit.name} ×${unit.restarts}` : unit.name));
+  const absence = host.unreachable ? "not reachable" : "off";
   const running = host.up && host.units.every((unit) => unit.state === "running");
   return element("li", { class: running ? "good" : "bad", "data-host": host.name },
-    element("strong", {}, host.name), element("span", { class: "role" }, host.up ? `${host.role}, ${host.address}` : "off"),
+    element("strong", {}, host.name), element("span", { class: "role" }, host.up ? `${host.role}, ${host.address}` : absence),
     element("ul", { class: "units" }, ...units));
 }
 

@@ -1,7 +1,7 @@
 """Runs the commands of the marks `done` and `check`.
 
 A command is bash, and its exit code counts. It must change nothing, and must not wait. It has the functions
-of `hardway lab env`, those below, and a kubectl for the checked cluster. It has nothing of the page.
+of `hardway lab env`, those below, and a kubectl for the checked cluster. The page's variables are not set.
 """
 
 from __future__ import annotations

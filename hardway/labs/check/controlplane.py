@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import datetime
-import http.client
 import ipaddress
 import json
 import ssl
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from apimachinery import leases
 from componentbase.wellknown import API_PORT, ETCD_PORT
 from deploy.access import probes
 from deploy.access.api import APIError, collection_path, tls_context
@@ -36,7 +35,7 @@ def members(work: Work, *names: str) -> Observations:
     for host in (host for host in hosts if host.name in names):
         if problem := daemons.not_running(work, host, "etcdlite"):
             yield problem
-        elif lacking := probes.etcd_lacking(work.network(host)):
+        elif lacking := probes.etcd_lacking(work.access(host)):
             cure = BEGIN_ANEW if is_unused else last_words(state, host.name, "etcdlite")
             text = f"{host.name}: the etcd member is not healthy: {lacking}"
             yield Problem(text, cure, may_pass=True, failing="etcdlite")
@@ -46,13 +45,13 @@ def members(work: Work, *names: str) -> Observations:
 
 def _etcd_service(work: Work, host: Host) -> Problem | None:
     """Call a member as its clients will, and then without a certificate."""
-    pki, network, name = work.plan.inventory.path, work.network(host), f"{host.name}: the etcd member"
+    pki, access, name = work.plan.inventory.path, work.access(host), f"{host.name}: the etcd member"
     client, stranger = (ssl.create_default_context(cafile=pki("etcd-ca.pem")) for _ in range(2))
     client.load_cert_chain(pki("apiserver-etcd-client.pem"), pki("apiserver-etcd-client-key.pem"))
     for address in (host.address, "127.0.0.1"):
-        if lacking := probes.lacking(network, address, ETCD_PORT, "/health", client):
+        if lacking := probes.lacking(access, address, ETCD_PORT, "/health", client):
             return Problem(f"{name} does not serve clients: {lacking}", may_pass=True, failing="etcdlite")
-    if probes.lacking(network, host.address, ETCD_PORT, "/health", stranger) is None:
+    if probes.lacking(access, host.address, ETCD_PORT, "/health", stranger) is None:
         return Problem(f"{name} serves a client that has no certificate", failing="etcdlite")
     if not work.file(host, "/var/lib/etcd/member").is_dir():
         return Problem(f"{name} has no data in /var/lib/etcd, where backups look", failing="etcdlite")
@@ -64,26 +63,21 @@ def _etcd_service(work: Work, host: Host) -> Problem | None:
     return None
 
 
-def _ask(work: Work, host: Host, path: str, user: str = "admin-inside") -> tuple[int, str]:
-    """Send GET to the API server of one host, with a user's kubeconfig. The code is 0 without a response."""
+def _ask(work: Work, host: Host, path: str, user: str = "admin-inside") -> probes.Reply:
+    """Send GET to the API server of one host, with a user's kubeconfig."""
     context = tls_context(kubeconfig.load(work.plan.inventory.path(f"{user}.kubeconfig")))
-    try:
-        code, body = probes.fetch(work.network(host), host.address, API_PORT, path, context, TIMEOUT)
-    except (OSError, http.client.HTTPException) as error:
-        return 0, str(error) or type(error).__name__
-    return code, body.decode(errors="replace")
+    return probes.ask_in(work.access(host), host.address, API_PORT, path, context, TIMEOUT)
 
 
 def _not_serving(work: Work, host: Host) -> Problem | None:
     if problem := daemons.not_running(work, host, "apiserver"):
         return problem
     for path in ("/readyz", "/api/v1/namespaces/default/services/kubernetes"):
-        code, body = _ask(work, host, path)
-        if code != 200:
-            said = next((line for line in body.splitlines() if not line.startswith("[+]")), "")
-            text = f"{host.name}: apiserver fails on {path}: {said[:200]}"
+        reply = _ask(work, host, path)
+        if reply.problem:
+            text = f"{host.name}: apiserver fails on {path}: {reply.failed_checks or reply.problem}"
             return Problem(text, last_words(work.plan.state, host.name, "apiserver"), may_pass=True)
-    found, network = json.loads(body)["spec"]["clusterIP"], work.plan.topology.network
+    found, network = json.loads(reply.body)["spec"]["clusterIP"], work.plan.topology.network
     if ipaddress.ip_address(found) != network.services[1]:
         return Problem(
             f"{host.name}: apiserver has given the Service kubernetes {found}, must be {network.services[1]}",
@@ -106,7 +100,7 @@ def apiservers(work: Work) -> Observations:
         flags = [argument.partition("=")[0] for argument in daemons.arguments(work, host, "apiserver")]
         if problem := _not_serving(work, host):
             yield problem
-        elif _ask(work, host, "/api/v1/namespaces/default/secrets?limit=1", "scheduler")[0] == 200:
+        elif _ask(work, host, "/api/v1/namespaces/default/secrets?limit=1", "scheduler").code == 200:
             yield Problem(f"{host.name}: apiserver lets the scheduler read Secrets")
         elif flags and "--encryption-provider-config" not in flags:
             yield Problem(f"{host.name}: apiserver runs without --encryption-provider-config")
@@ -124,11 +118,9 @@ def balancer(work: Work) -> Observations:
 
 def leader(work: Work, unit: str, lease: str) -> Observations:
     """See that one of a daemon's copies renews its Lease."""
-    leases = work.api.get("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases")["items"]
-    for spec in (each["spec"] for each in leases if each["metadata"]["name"] == lease):
-        renewed = datetime.datetime.fromisoformat(spec["renewTime"]).timestamp()
-        if spec.get("holderIdentity") and work.api.date <= renewed + spec["leaseDurationSeconds"]:
-            return
+    leadership = leases.by_name(work.api.get(leases.LEADER_LEASES), work.api.date).get(lease)
+    if leadership and leadership.is_held:
+        return
     host = work.hosts_of(unit)[0].name
     text = f"{host}: {unit} runs, but nobody holds the Lease {lease}"
     yield Problem(text, last_words(work.plan.state, host, unit), may_pass=True)

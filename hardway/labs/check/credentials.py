@@ -61,7 +61,9 @@ def _how_to_remake(name: str) -> str:
     if name == ENCRYPTION:
         return "Correct it in an editor, since its block overwrites nothing. Then send it again"
     if name.endswith("-key.pem") or name.removesuffix(".pem") in layout.AUTHORITIES:
-        return "Its block overwrites no such file. So move it away, and repeat the lab from there"
+        return (
+            "The command does not overwrite this file. Move the file away, and repeat the lab from that step"
+        )
     return "Paste its block again, and send the file again if you have sent it"
 
 

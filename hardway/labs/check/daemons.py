@@ -7,14 +7,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from deploy import systemd
-from deploy.access.control import HostDown
+from deploy.access.host import HOST_ERRORS
 from deploy.systemd import services
 from deploy.topology import Host
 from hardway.labs import commandlines, ownstate
 from hardway.labs.check.crashes import has_died, last_words
 from hardway.labs.check.verdict import Observations, Problem, on
 from hardway.labs.check.work import Work
-from hardway.labs.prepare import states
 
 
 def restart(host: Host, unit: str) -> str:
@@ -39,16 +38,16 @@ def daemon(work: Work, unit: str, only: str = "") -> Observations:
 
 def not_running(work: Work, host: Host, unit: str) -> Problem | None:
     """Say why a daemon is not at work on a host, or return None."""
-    state, name = states(work.plan, host).get(unit), f"{host.name}: {unit}"
-    if state and state["state"] == "running" and _has_a_socket(work.file(host, f"/proc/{state['pid']}")):
+    state, name = work.access(host).units().get(unit), f"{host.name}: {unit}"
+    if state and state.is_running and _has_a_socket(work.file(host, f"/proc/{state.pid}")):
         return None
     if state and has_died(state):
-        text = f"{name} has exited ({state['last_exit']}). {last_words(work.plan.state, host.name, unit)}"
+        text = f"{name} has exited ({state.last_exit}). {last_words(work.plan.state, host.name, unit)}"
         # Earlier exits prove nothing of a process that is starting: the reader may have removed their cause.
-        may_pass = state["state"] == "running"
+        may_pass = state.is_running
         cure = f"Remove the cause, then type {restart(host, unit)}"
         return Problem(text, cure, may_pass=may_pass, failing=unit)
-    if state and state["state"] != "stopped":
+    if state and not state.is_stopped:
         text = f"{name} has not begun its work. {last_words(work.plan.state, host.name, unit)}"
         return Problem(text, may_pass=True, failing=unit)
     if work.plan.state.log(host.name, unit).exists():
@@ -72,11 +71,11 @@ def _has_a_socket(process: Path) -> bool:
 
 def arguments(work: Work, host: Host, unit: str) -> tuple[str, ...]:
     """Read the arguments of a daemon. There are none if it does not run, or if `up` has forked it."""
-    state = states(work.plan, host).get(unit)
-    if not state or not state["pid"] or ownstate.is_made_by_up(work.plan.state.root):
+    state = work.access(host).units().get(unit)
+    if not state or not state.pid or ownstate.is_made_by_up(work.plan.state.root):
         return ()
     try:
-        return commandlines.running(work.plan.root(host), int(state["pid"]))
+        return commandlines.running(work.access(host).root, state.pid)
     except OSError:
         return ()
 
@@ -98,9 +97,9 @@ def out_of_service(work: Work) -> Iterator[str]:
     """Name the hosts that are down, and the daemons that have died or are stopped though enabled."""
     for host in work.plan.topology.hosts:
         try:
-            for unit, state in states(work.plan, host).items():
-                is_stopped = state["state"] == "stopped" and is_enabled(work, host, unit)
+            for unit, state in work.access(host).units().items():
+                is_stopped = state.is_stopped and is_enabled(work, host, unit)
                 if (is_stopped or has_died(state)) and (problem := not_running(work, host, unit)):
                     yield problem.text
-        except HostDown as error:
+        except HOST_ERRORS as error:
             yield str(error)

@@ -75,7 +75,7 @@ def registered(work: Work) -> Observations:
 def _inspected(work: Work, host: Host, judge: Callable[[HostFacts], Finding | None]) -> Problem | None:
     """Judge a setting of a host, as `hardway why` does."""
     try:
-        finding = judge(inspect(work.plan.topology, work.plan.state, host))
+        finding = judge(inspect(work.plan.topology, work.plan.state, host, chooser=work.chooser))
     except NotInspected:
         return None  # an earlier version has started it. The check's pods still try its network
     return Problem(str(finding), finding.cure) if finding else None
@@ -161,7 +161,7 @@ def routes(work: Work) -> Observations:
         yield _inspected(work, host, network.forwarding)
     for index, host in enumerate(hosts):
         caller, address = hosts[index - 1], _own_pod(work, host)["status"].get("podIP", "")
-        if lacking := probes.lacking(work.network(caller), address, PORT, "/hostname"):
+        if lacking := probes.lacking(work.access(caller), address, PORT, "/hostname"):
             text = f"{caller.name} does not reach a pod on {host.name}: {lacking}"
             yield Problem(text, "`on router ip route` shows the routes", may_pass=True)
 
@@ -171,7 +171,7 @@ def services(work: Work) -> Observations:
     address = str(work.plan.topology.network.services[1])
     for host in work.plan.topology.nodes:
         yield _inspected(work, host, network.bridge_filter)
-        if lacking := probes.lacking(work.network(host), address, 443, "/livez", work.api.context):
+        if lacking := probes.lacking(work.access(host), address, 443, "/livez", work.api.context):
             text = f"{host.name}: kubeproxy does not lead to the Service kubernetes: {lacking}"
             yield Problem(text, last_words(work.plan.state, host.name, "kubeproxy"), may_pass=True)
 

@@ -1,4 +1,4 @@
-"""Leads from the first word of a mark `result` to its probe. The other words are the probe's arguments."""
+"""Dispatches a `result` marker to the check that its first word names. The other words are arguments."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Callable
 
 from deploy.access.api import APIError, Unreachable
-from deploy.access.control import HostDown
+from deploy.access.host import HOST_ERRORS
 from hardway.labs.check import controlplane, credentials, daemons, files, nodes
 from hardway.labs.check.marks import Mark
 from hardway.labs.check.verdict import Observations, Problem
@@ -49,14 +49,14 @@ def examine(work: Work, mark: Mark) -> Observations:
         yield from PROBES[name](work, *arguments)
     except (Unreachable, APIError) as error:
         yield Problem(f"the API at {work.plan.topology.outside_server} fails: {error}", may_pass=True)
-    except HostDown as error:
+    except HOST_ERRORS as error:
         yield Problem(str(error), files.START_HOSTS, may_pass=True)
 
 
 def differences(work: Work, mark: Mark) -> list[str]:
     """Say how the files, flags or objects of a mark differ from the lab's, as far as they can be read."""
     name, *arguments = mark.text.split()
-    with contextlib.suppress(Unreachable, APIError, HostDown):
+    with contextlib.suppress(Unreachable, APIError, *HOST_ERRORS):
         if name == "file":
             return list(files.differences(work, mark.step.lab, *arguments))
         if name == "daemon":

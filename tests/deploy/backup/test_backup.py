@@ -248,6 +248,6 @@ def test_expired_certificates_are_named_as_the_cause(
     days: int,
     words: str,
 ) -> None:
-    monkeypatch.setattr("hardway.status.report.utc_now", lambda: utc_now() + timedelta(days))
+    monkeypatch.setattr("hardway.status.inspector.utc_now", lambda: utc_now() + timedelta(days))
     assert main(["--state", str(old.state.root), "backup", str(tmp_path / "lab.tar")]) == 1
     assert words in capsys.readouterr().err

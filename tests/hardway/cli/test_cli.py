@@ -8,19 +8,15 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
-from unittest.mock import Mock
 
 import pytest
 
 from deploy import ROOT
 from deploy.access.api import APIError, Unreachable
-from deploy.bringup.checkresult import CheckResult
 from deploy.plan.state import State
 from deploy.system import packages
 from deploy.system.packages import Package
 from deploy.system.statedir import state_for
-from deploy.topology import TOPOLOGIES, load
-from hardway.cli import why
 from hardway.cli.app import main
 from hardway.cli.hosts import signal_number
 from hardway.trace.packet import TraceError
@@ -181,24 +177,3 @@ def test_a_closed_pipe_stops_a_command_quietly(unbuffered: str) -> None:
         environment = {**os.environ, "PYTHONUNBUFFERED": unbuffered}
         done = subprocess.run(command, stdout=pipe, stderr=subprocess.PIPE, env=environment, check=False)
     assert (done.returncode, done.stderr) == (141, b"")
-
-
-def test_why_names_the_cause_of_a_silent_api_first(monkeypatch: pytest.MonkeyPatch) -> None:
-    inspector = Mock(**{"api_problems.return_value": []})
-    monkeypatch.setattr(why.checks, "inspector", lambda context: inspector)
-    monkeypatch.setattr(why.Reader, "find", Mock(side_effect=Unreachable("ConnectionResetError: ")))
-    monkeypatch.setattr(why, "_decision", Mock(side_effect=why.scheduling.Unknown("no such pod")))
-    causes: list[CheckResult] = []
-    monkeypatch.setattr(why.checks.pressure, "found", lambda cgroup: causes)
-    diagnostics = why.checks.diagnostics
-    monkeypatch.setattr(diagnostics, "free_space", lambda path: diagnostics.FreeSpace(1 << 30, None))
-    context = Mock(topology=load(TOPOLOGIES / "lab.yaml"))
-    context.arguments = Mock(object=["node/worker-0"], namespace=None, output="text")
-    with pytest.raises(Unreachable, match=r"\(ConnectionResetError\). `hardway status` shows what is down.$"):
-        why.why(context)
-    inspector.api_problems.return_value = [CheckResult("etcd", False, "no quorum", "Do")]
-    causes.append(CheckResult("machine", False, "it is busy"))
-    with pytest.raises(
-        Unreachable, match=r"^.* Cause: no quorum.\nDo\nThe machine may be the cause: it is busy.$"
-    ):
-        why.why(context)

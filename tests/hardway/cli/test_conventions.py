@@ -17,14 +17,12 @@ import pytest
 import yaml
 
 from deploy import ROOT
-from deploy.bringup.checkresult import CheckResult
 from deploy.plan.state import State
 from deploy.system import cgroups
 from hardway.cli import app, commandline, completion, namespaces
 from hardway.cli.command import Command
 from hardway.cli.context import Context
 from hardway.cli.table import COMMANDS, GROUPS
-from hardway.status.report import Report, Section
 from hardway.testing.commands import HELP
 from tests.deploy import archives
 from tests.hardway.cli import reach
@@ -171,26 +169,6 @@ def test_without_a_cluster_scripts_are_told_so(run: Run, tmp_path: Path) -> None
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.parametrize(
-    ("key", "row", "problem", "state"),
-    [
-        ("units", ("worker-0", "", "kubelet", "running"), None, "healthy"),
-        ("units", ("worker-0", "", "kubelet", "waiting"), None, "degraded"),
-        ("units", ("router", "", "gateway", "waiting"), None, "healthy"),
-        ("members", ("controller-0", "-", "-"), None, "degraded"),
-        ("members", ("controller-0", "1", "leader", "9 KiB; memberID:1 alarm:NOSPACE"), None, "degraded"),
-        ("apiservers", ("controller-0", "", "500 etcd"), None, "degraded"),
-        ("nodes", ("worker-0", "NotReady"), None, "degraded"),
-        ("pods", ("default", "Failed", "1"), CheckResult("disk", False, "little", fatal=False), "healthy"),
-        ("pods", ("default", "Running", "1"), CheckResult("disk", False, "full"), "degraded"),
-    ],
-)
-def test_the_state_of_a_cluster(
-    key: str, row: tuple[str, ...], problem: CheckResult | None, state: str
-) -> None:
-    assert Report("lab", True, [Section(key, (), [row])], [problem] if problem else []).state == state
-
-
 def test_logs_are_exported_without_keys_and_over_nothing(run: Run, tmp_path: Path) -> None:
     assert run("pki generate")[0] == 0
     state = State("lab", tmp_path / "usual/lab")
@@ -213,13 +191,15 @@ def test_logs_are_exported_without_keys_and_over_nothing(run: Run, tmp_path: Pat
 
 def test_the_logs_of_machines_are_archives(run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     roles = enumerate(("controller", "balancer"), 2)
-    hosts = [{"name": role, "role": role, "machine": f"10.0.0.{number}"} for number, role in roles]
+    hosts = [{"name": role, "role": role, "machine": f"127.9.6.{number}"} for number, role in roles]
     (tmp_path / "far.yaml").write_text(json.dumps({"name": "far", "hosts": hosts}))
     scripts = {"controller": "echo archive", "balancer": "echo No route to host >&2; exit 255"}
     monkeypatch.setattr(
         "hardway.cli.exportlogs.command_line", lambda host, _: ["sh", "-c", scripts[host.name]]
     )
-    monkeypatch.setattr("hardway.status.machines.ask", lambda host, word: "[]")
+    (tmp_path / "ssh").write_text("#!/bin/sh\necho No route to host >&2; exit 255\n")
+    (tmp_path / "ssh").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     assert run("--topology far.yaml pki generate")[0] == 0
     assert run("--topology far.yaml export-logs out") == (
         0,
@@ -227,7 +207,9 @@ def test_the_logs_of_machines_are_archives(run: Run, tmp_path: Path, monkeypatch
         "warning: balancer: it is not reachable\n",
     )
     assert [path.name for path in tmp_path.glob("out/*.gz")] == ["controller.tar.gz"]
-    assert run("--topology far.yaml status")[0] == 3
+    assert (
+        "is unknown: controller: the host could not be reached" in (tmp_path / "out/status.txt").read_text()
+    )
 
 
 def test_loaded_images_are_listed_and_removed(run: Run, tmp_path: Path) -> None:

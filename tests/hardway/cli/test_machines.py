@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import http.server
 import json
@@ -19,7 +18,6 @@ from pathlib import Path
 from types import MappingProxyType
 
 import pytest
-import uvloop
 
 from apimachinery.objects import Object
 from deploy import topology
@@ -29,10 +27,6 @@ from deploy.bringup import applied, down
 from deploy.machines import addonfolders, firewalls, nodeports, plan
 from deploy.machines.up import Up
 from deploy.plan.state import State
-from hardway.console import view
-from hardway.console.faults import Refused
-from hardway.console.remote import MachineFaults, MachineHosts
-from hardway.console.watcher import Reading
 from hardway.probes.snapshot import PATHS
 from kubeclient.resources import NODES
 from pki import layout
@@ -138,63 +132,6 @@ def test_doctor_tries_ports_that_daemons_have() -> None:
     assert own == {("balancer", f"controller-{number}") for number in range(3)} | {
         (host, "balancer") for host in HOSTS if host != "balancer"
     }
-
-
-SYSTEMCTL = """
-printf 'Id=%s.service\nSubState=running\nNRestarts=2\n\n' etcdlite apiserver
-echo "$@" >> said
-"""
-ETCDCTL = """
-echo '[{"Status": {"header": {"member_id": 7, "revision": 5}, "leader": 7, "raftTerm": 3, "dbSize": 9}}]'
-"""
-
-
-def test_the_console_watches_machines(machines: Machines) -> None:
-    for host in HOSTS:
-        machines.program(machines.folder(host) / "systemctl", f"#!/bin/sh{SYSTEMCTL}")
-        machines.program(machines.folder(host) / "etcdctl", f"#!/bin/sh{ETCDCTL}")
-    shutil.rmtree(machines.folder("controller-1"))
-    watcher = MachineHosts(topology.parse(DOCUMENT))
-    assert watcher.host("worker-0") == {"units": {}}
-    found: list[Mapping[str, Reading]] = []
-
-    async def watch() -> None:
-        complete = asyncio.Event()
-
-        def show(readings: Mapping[str, Reading]) -> None:
-            found.append(readings)
-            if watcher.host("worker-1")["units"]:
-                complete.set()
-
-        async with asyncio.TaskGroup() as group:
-            watching = group.create_task(watcher.members(show))
-            await complete.wait()
-            watching.cancel()
-
-    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-        runner.run(watch())
-    unit = {"state": "running", "restarts": 2}
-    assert watcher.host("worker-1") == {"units": {"etcdlite": unit, "apiserver": unit}}
-    members = {name: view.member(name, reading) for name, reading in found[0].items()}
-    assert members["controller-1"]["error"] == "it is not reachable"
-    assert members["controller-0"]["role"] == "leader" and members["controller-0"]["revision"] == 5
-
-
-def test_the_console_kills_daemons_on_machines(machines: Machines) -> None:
-    machines.program(machines.folder("controller-0") / "systemctl", f"#!/bin/sh{SYSTEMCTL}")
-    faults = MachineFaults(topology.parse(DOCUMENT))
-    assert "controller-0/etcdlite" in faults.kinds()[0]["targets"]
-    faults.inject("kill", "controller-0/etcdlite", 0, {})
-    assert (machines.folder("controller-0") / "said").read_text() == (
-        "kill --kill-who=main --signal=KILL etcdlite\n"
-    )
-    for fault, target, cause in (
-        ("freeze", "controller-0/etcdlite", "freeze: not supported"),
-        ("kill", "controller-0/; reboot", "there is no daemon"),
-        ("kill", "worker-0/kubelet", "worker-0: "),
-    ):
-        with pytest.raises(Refused, match=cause):
-            faults.inject(fault, target, 0, {})
 
 
 @contextlib.contextmanager

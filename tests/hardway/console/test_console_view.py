@@ -2,22 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
+from deploy.access.etcdmember import Member, MemberStatus
 from hardway.console import view
 
-READING = {
-    "member": 0xABC,
-    "leader": 0xABC,
-    "term": 3,
-    "index": 9,
-    "applied": 8,
-    "revision": 7,
-    "size": 4096,
-    "learner": False,
-}
+STATUS = MemberStatus(id=0xABC, leader=0xABC, term=3, index=9, applied=8, revision=7, size=4096)
 
 
 @pytest.mark.parametrize(
@@ -26,46 +19,36 @@ READING = {
         ({}, "leader"),
         ({"leader": 0xDEF}, "follower"),
         ({"leader": 0}, "no leader"),
-        ({"leader": 0xDEF, "learner": True}, "learner"),
+        ({"leader": 0xDEF, "is_learner": True}, "learner"),
     ],
 )
 def test_the_role_of_a_member(change: dict[str, Any], role: str) -> None:
-    found = view.member("controller-0", READING | change)
+    found = view.member(Member("controller-0", replace(STATUS, **change)))
     assert (found["role"], found["id"], found["term"], found["applied"]) == (role, "abc", 3, 8)
 
 
+def test_the_numbers_of_a_member_may_be_strings() -> None:
+    numbers = {"leader": "2748", "raftTerm": "3", "raftIndex": "9", "raftAppliedIndex": "8", "dbSize": "4096"}
+    assert MemberStatus.from_json({"header": {"member_id": "2748", "revision": "7"}, **numbers}) == STATUS
+    assert MemberStatus.from_json({}) == MemberStatus(0, 0, 0, 0, 0, 0, 0)
+
+
 def test_a_silent_member_says_why() -> None:
-    found = view.member("controller-0", {"error": "does not respond"})
+    found = view.member(Member("controller-0", error="does not respond"))
     assert found == {"host": "controller-0", "role": "unreachable", "error": "does not respond"}
 
 
-def test_a_lost_quorum_is_named_with_the_way_back() -> None:
-    members = [view.member(host, {"error": "refused"}) for host in ("c0", "c1")]
-    hosts = [
-        view.host("c0", "controller", "", {"units": {"etcdlite": {"state": "stopped", "restarts": 0}}}),
-        view.host("c1", "controller", "", {"error": "no socket"}),
-    ]
-    text = view.lost_quorum([*members, {"host": "c2", "role": "no leader"}], hosts)
-    assert text.startswith("etcd has no quorum: it needs 2 of 3 members")
-    assert "`hardway start c0 etcdlite`. `hardway up` starts" in text
-    assert view.lost_quorum([*members, {"host": "c2", "role": "leader"}], hosts) == ""
+def test_a_member_with_a_leader_shows_that_there_is_a_quorum() -> None:
+    silent = [Member(host, error="refused") for host in ("c0", "c1")]
+    assert view.lost_quorum([*silent, Member("c2", MemberStatus())], []).startswith("etcd has no quorum")
+    assert view.lost_quorum([*silent, Member("c2", STATUS)], []) == ""  # as after --force-new-cluster
 
 
 def test_a_refused_certificate_is_no_lost_quorum() -> None:
-    members = [view.member(host, {"error": "certificate has expired"}) for host in ("c0", "c1", "c2")]
+    members = [Member(host, error="certificate has expired") for host in ("c0", "c1", "c2")]
     text = view.lost_quorum(members, [])
     assert "c0: TLS with etcd fails: certificate has expired" in text
     assert "quorum" not in text
-
-
-def test_a_host_that_is_off_has_no_units() -> None:
-    assert view.host("h", "worker", "10.0.0.1", {"error": "not up"}) == {
-        "name": "h",
-        "role": "worker",
-        "address": "10.0.0.1",
-        "up": False,
-        "units": [],
-    }
 
 
 def test_a_node_names_what_is_wrong_with_it() -> None:

@@ -8,13 +8,16 @@ from __future__ import annotations
 import re
 import shutil
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from deploy import systemd
+from deploy.access.unitstatus import Phase, UnitStatus
 from deploy.bringup import doctor
 from deploy.bringup.plan import Plan
 from deploy.hosts.start import write_files
@@ -39,13 +42,6 @@ LABS = text.load()[:13]
 ON_FOLDERS = ("names", "made", "sent", "same-key", "file", "daemon")
 
 
-class OnFolders(Plan):
-    """The plan with directories in place of hosts."""
-
-    def root(self, host: Host) -> Path:
-        return self.state.root.parent / "roots" / host.name
-
-
 class Work:
     """A lab in which every step is complete."""
 
@@ -66,19 +62,19 @@ class Work:
         for host in TOPOLOGY.hosts:
             for name, state in self.states(host).items():
                 unit = next(unit for unit in plan.units(host) if unit.name == name)
-                self.write_command_line(host.name, state["pid"], ("python", *commandlines.wanted(unit)))
+                self.write_command_line(host.name, state.pid, ("python", *commandlines.wanted(unit)))
 
-    def states(self, host: Host) -> Mapping[str, Mapping[str, Any]]:
-        names = [path.stem for path in self.on(host.name, "/etc/systemd/system").glob("*.service")]
-        return {
-            name: {
-                "state": "waiting" if (host.name, name) in self.stopped else "running",
-                "last_exit": "exit code 1" if (host.name, name) in self.stopped else "",
-                "failures": 3 if (host.name, name) in self.stopped else 0,
-                "pid": PID + names.index(name),
-            }
-            for name in names
-        }
+    def states(self, host: Host) -> Mapping[str, UnitStatus]:
+        units = {}
+        for pid, path in enumerate(self.on(host.name, "/etc/systemd/system").glob("*.service"), PID):
+            units[path.stem] = unit = UnitStatus(path.stem, Phase.RUNNING, "running", pid)
+            if (host.name, unit.name) in self.stopped:
+                units[unit.name] = replace(unit, phase=Phase.WAITING, failures=3, last_exit="exit code 1")
+        return units
+
+    def access(self, host: Host) -> Any:
+        """A host whose file tree is a folder."""
+        return SimpleNamespace(root=self.roots / host.name, init_pid=int, units=partial(self.states, host))
 
     def write_command_line(self, host: str, pid: int, words: tuple[str, ...]) -> None:
         process = self.roots / host / "proc" / str(pid)
@@ -89,7 +85,7 @@ class Work:
         (process / "cmdline").write_text("\0".join(words) + "\0")
 
     def pid(self, host: str, unit: str) -> int:
-        return int(self.states(TOPOLOGY.host(host))[unit]["pid"])
+        return self.states(TOPOLOGY.host(host))[unit].pid
 
     def pki(self, name: str) -> Path:
         return self.state.root / "pki" / name
@@ -99,7 +95,7 @@ class Work:
 
     def said(self, number: int) -> str:
         """What the check prints. Probes that need a live daemon are left out."""
-        access = checked.Work(OnFolders(TOPOLOGY, self.state))
+        access = checked.Work(Plan(TOPOLOGY, self.state), lambda topology, state, host: self.access(host))
         pages = [[mark for mark in marks.of(lab) if mark.text.split()[0] in ON_FOLDERS] for lab in LABS]
         earlier = [mark for page in pages[:number] for mark in page]
         walk = Walk(pages[number], partial(results.examine, access), partial(results.differences, access))
@@ -114,10 +110,8 @@ class Work:
 
 
 @pytest.fixture
-def work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Work:
-    made = Work(tmp_path)
-    monkeypatch.setattr("hardway.labs.check.daemons.states", lambda _, host: made.states(host))
-    return made
+def work(tmp_path: Path) -> Work:
+    return Work(tmp_path)
 
 
 def test_nothing_is_wrong_with_what_the_bring_up_does(work: Work) -> None:

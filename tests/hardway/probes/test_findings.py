@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
 
@@ -15,10 +14,9 @@ from hypothesis import strategies as st
 from deploy.bringup.checkresult import CheckResult
 from deploy.hosts.inspection import NO_SUCH_NAME, NOT_TRIED, OK, REFUSED, TIMED_OUT
 from deploy.plan.configs import cni_conflist
-from deploy.plan.state import State
 from hardway.probes import daemons, survey, throughapi
 from hardway.probes.connections import Connection
-from hardway.probes.facts import HostFacts, PodNetwork, Process
+from hardway.probes.facts import HostFacts, PodNetwork
 from hardway.probes.observation import End, Observation
 from hardway.probes.rules import Rules
 from hardway.probes.snapshot import Snapshot
@@ -244,31 +242,6 @@ def test_damaged_texts_concern_only_their_host(data: st.DataObject) -> None:
     assert all(each.startswith(NODE_1) for each in surveyed(seen))
 
 
-@pytest.mark.parametrize(
-    ("unit", "process", "words"),
-    [
-        ({}, Process(7, 7, "kube-proxy", ports=[10256]), []),
-        ({}, Process(7, 7, "kube-proxy"), []),
-        ({"seconds": 200}, Process(7, 7, "python"), ["listens on no port; its unit runs the program python"]),
-        ({}, Process(7, 7, "sleep"), ["listens on no port; its unit runs the program sleep"]),
-        ({}, Process(7, 7, "kube-proxy", is_stopped=True), ["is paused by a signal"]),
-        ({"state": "stopped"}, Process(1, 1, "init"), ["does not run (its state is stopped)"]),
-        (
-            {"state": "waiting"},
-            Process(1, 1, "init"),
-            ["does not run (its state is waiting): error: no file"],
-        ),
-    ],
-)
-def test_a_unit(tmp_path: Path, unit: dict[str, Any], process: Process, words: list[str]) -> None:
-    state = State("lab", tmp_path)
-    state.log(NODE_0, "kubeproxy").parent.mkdir(parents=True)
-    state.log(NODE_0, "kubeproxy").write_text("error: no file\nUsage:\n  --flag\n")
-    units = {"kubeproxy": {"state": "running", "seconds": 60, "pid": 7, **unit}}
-    found = daemons.problems(state, NODE_0, units, HostFacts(NODE_0, processes=[process]))
-    assert [each.text.removeprefix("kube-proxy ") for each in found] == words
-
-
 @pytest.mark.parametrize(("error", "count"), [("Corefile:7 - unknown plugin", 1), ("", 0)])
 def test_a_refused_corefile_is_named_once(error: str, count: int) -> None:
     metadata = {"namespace": "kube-system", "name": "dns", "labels": {"k8s-app": "kube-dns"}}
@@ -300,7 +273,7 @@ def let_hosts_respond(
     """The API has these objects. The hosts show no rules, so `outcome` alone judges a connection."""
 
     def observe(
-        topology: object, state: object, _: object, tried: list[Connection], *more: object
+        topology: object, state: object, _: object, tried: list[Connection], *more: object, **named: object
     ) -> Observation:
         seen, outcomes = observation(objects=objects), {each.attempt: outcome(each) for each in tried}
         facts = {name: replace(each, iptables=None, outcomes=outcomes) for name, each in seen.facts.items()}

@@ -22,23 +22,24 @@ SUBNET = "127.9.8."
 SYSTEMCTL = """#!/bin/sh
 [ "$1" = is-active ] && exec grep -q ^ActiveState=active "units/$3"
 for word; do
-    [ -f "units/${word%.service}" ] || continue
-    [ -n "$shown" ] && echo
-    shown=1; cat "units/${word%.service}"
+    case $word in show | -* | *,*) continue ;; esac
+    /bin/cat "units/$word"; echo
 done
 """
+CAT = f"#!/bin/sh\necho 5000.0; echo '99 (daemon){' 0' * 20}'; echo daemon\n"  # the files of a process
 # Runs the installer with the machine's folder as its state, and replies to an inspection with plain facts.
 PYTHON = """
 import json, sys
 sys.argv.pop(0)
 source = sys.stdin.read() if sys.argv[0] == "-" else sys.argv.pop(1)
-if sys.argv[-1].startswith("{"):
+if sys.argv[0] == "-ISc":
+    print(5000.0)  # the monotonic clock
+elif sys.argv[-1].startswith("{"):
     sysctls = {"net.ipv4.ip_forward": "1", "net.bridge.bridge-nf-call-iptables": "1"}
     print(json.dumps({"processes": [], "pods": {}, "outcomes": [], "sysctls": sysctls}))
 else:
     exec(source.replace('"/var/lib/hardway"', '"."'), {"__name__": "__main__"})
 """
-STATES = {"running": "active", "dead": "inactive", "failed": "failed", "auto-restart": "activating"}
 
 
 class RunningMachines(Machines):
@@ -56,23 +57,21 @@ class RunningMachines(Machines):
         self.api.objects += [cluster.lease(name, 1) for name in ("kube-scheduler", "kube-controller-manager")]
         layout.generate(self.state, self.topology.cluster_names())
 
-    def set_unit(
-        self, host: str, name: str, state: str = "running", restarts: int = 0, flags: str = ""
-    ) -> None:
+    def set_unit(self, host: str, name: str, state: str = "running", restarts: int = 0) -> None:
         """Write what `systemctl show` prints. A unit has started when the machine did."""
         has_failed = state in ("failed", "auto-restart")
         properties = {
             "Id": f"{name}.service",
-            "LoadState": "loaded",
+            "LoadState": "not-found" if state == "not-found" else "loaded",
             "UnitFileState": "enabled",
-            "ActiveState": STATES[state],
+            "ActiveState": "active" if state == "running" else "inactive",
             "SubState": state,
             "NRestarts": restarts,
             "MainPID": 99 if state == "running" else 0,
             "Result": "exit-code" if has_failed else "success",
             "ExecMainStatus": int(has_failed),
             "ExecMainStartTimestampMonotonic": 1,
-            "ExecStart": f"{{ path={name} ; argv[]={name} {flags} ; ignore_errors=no }}",
+            "ExecMainExitTimestampMonotonic": 2,
         }
         text = "".join(f"{key}={value}\n" for key, value in properties.items())
         (self.folder(host) / "units" / name).write_text(text)
@@ -93,6 +92,7 @@ class RunningMachines(Machines):
         self.program(folder / "systemctl", SYSTEMCTL)
         self.program(folder / "python3", python_script(PYTHON))
         self.program(folder / "tail", "#!/bin/sh\necho the end of the log\n")
+        self.program(folder / "cat", CAT)
         (folder / "units").mkdir()
         for name in names:
             self.set_unit(host.name, name)

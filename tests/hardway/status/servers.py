@@ -11,6 +11,7 @@ import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from apimachinery.leases import LEADER_LEASES
 from apimachinery.objects import Object
 from deploy.access.api import APIError
 from hardway.probes.snapshot import PATHS
@@ -46,7 +47,7 @@ def serving(respond: Respond, context: ssl.SSLContext | None = None) -> Iterator
             self.end_headers()
             self.wfile.write(body)
 
-        do_POST = do_GET  # noqa: N815 - the library's name
+        do_POST = do_DELETE = do_GET
 
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         if context:
@@ -75,8 +76,9 @@ class ServedApi:
             return response
         if path.endswith(("/readyz", "/healthz")):
             return 200, "ok"
+        if path == LEADER_LEASES:
+            return 200, {"items": [each for each in self.objects if each["kind"] == "Lease"]}
         try:
             return 200, FakeApi(self.objects).get(path)
         except APIError as error:
-            is_list = path in PATHS.values() or path.endswith("/leases")
-            return (200, {"items": []}) if is_list else (error.code, {"message": "not found"})
+            return (200, {"items": []}) if path in PATHS.values() else (error.code, {"message": "not found"})

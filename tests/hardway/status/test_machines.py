@@ -42,13 +42,14 @@ def stop_renewing(machines: RunningMachines) -> None:
     machines.api.objects[1] = cluster.lease("kube-scheduler", 600)
 
 
-def stop_all(machines: RunningMachines) -> None:
+def stop_all(machines: RunningMachines, state: str = "dead") -> None:
     for host in machines.topology.hosts:
         for unit in plan.units(machines.topology, host):
-            machines.set_unit(host.name, unit.name, "dead")
+            machines.set_unit(host.name, unit.name, state)
 
 
 def uninstall(machines: RunningMachines) -> None:
+    stop_all(machines, "not-found")
     for host in machines.topology.hosts:
         (machines.folder(host.name) / "manifest.json").unlink()
 

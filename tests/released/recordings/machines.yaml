@@ -103,7 +103,7 @@
   output:
     name: far
     state: degraded
-    cause: 'controller-0: apiserver: responds with 500, since this is not ready: etcd'
+    cause: 'controller-0: etcdlite has exited <n> times in a row (exit-code 1): the end of the log'
     units:
     - {host: controller-0, address: 127.9.8.10, unit: etcdlite, state: auto-restart, restarts: <int>, trouble: does not run}
     - {host: controller-0, address: 127.9.8.10, unit: apiserver, state: running, restarts: <int>, trouble: 'responds with 500, since this is not ready: etcd'}
@@ -119,24 +119,24 @@
     - {host: worker-0, address: 127.9.8.20, unit: podnetwork, state: running, restarts: <int>, trouble: null}
     - {host: balancer, address: 127.9.8.30, unit: haproxy, state: running, restarts: <int>, trouble: null}
     troubles:
+    - {name: units, ok: false, detail: 'controller-0: etcdlite has exited <n> times in a row (exit-code 1): the end of the log', remedy: hardway logs controller-0 etcdlite, fatal: true}
     - {name: units, ok: false, detail: 'controller-0: apiserver: responds with 500, since this is not ready: etcd', remedy: hardway logs controller-0 apiserver, fatal: true}
-    - {name: units, ok: false, detail: 'controller-0: etcd does not run (its state is auto-restart)', remedy: Run `hardway start controller-0 etcdlite`., fatal: true}
     - {name: etcd, ok: false, detail: 'etcd has no quorum: it needs 1 of 1 members, and there is no response from controller-0. So the API can neither read nor write; running pods go on', remedy: 'Read `hardway logs controller-0 etcdlite`, and `hardway chaos active` for faults. If their data is lost, see `hardway restore --help`.', fatal: true}
     - {name: API, ok: false, detail: 'API at https://127.0.0.1:<port>: 500: etcdserver: request timed out', remedy: '', fatal: true}
   errors: ''
-'no quorum: why node/worker-0 -o json': {code: 1, output: '', errors: 'hardway: the API fails (500: etcdserver: request timed out). Cause: controller-0: etcd does not run (its state is auto-restart).
+'no quorum: why node/worker-0 -o json': {code: 1, output: '', errors: 'hardway: the API fails (500: etcdserver: request timed out). Cause: controller-0: etcd does not run (its state is auto-restart): the end of the log.
 
-    Run `hardway start controller-0 etcdlite`.
+    Read `hardway logs controller-0 etcdlite`.
 
     etcd has no quorum: it needs 1 of 1 members, and there is no response from controller-0. So the API can neither read nor write; running pods go on.
 
     Read `hardway logs controller-0 etcdlite`, and `hardway chaos active` for faults. If their data is lost, see `hardway restore --help`.'}
 'scheduler without lease: status -o json':
-  code: 0
+  code: 4
   output:
     name: far
-    state: healthy
-    cause: null
+    state: degraded
+    cause: 'controller-0: kube-scheduler runs, but nobody has renewed its lease for <n> s'
     units:
     - {host: controller-0, address: 127.9.8.10, unit: etcdlite, state: running, restarts: <int>, trouble: null}
     - {host: controller-0, address: 127.9.8.10, unit: apiserver, state: running, restarts: <int>, trouble: null}
@@ -154,14 +154,15 @@
     nodes:
     - {node: worker-0, state: Ready, podCIDR: null}
     pods: []
-    troubles: []
+    troubles:
+    - {name: health, ok: false, detail: 'controller-0: kube-scheduler runs, but nobody has renewed its lease for <n> s', remedy: hardway logs controller-0 scheduler, fatal: true}
   errors: ''
 'worker unreachable: status -o json':
   code: 4
   output:
     name: far
     state: degraded
-    cause: 'worker-0: the host is down (worker-0: it is not reachable)'
+    cause: 'worker-0: the host could not be reached (it is not reachable)'
     units:
     - {host: controller-0, address: 127.9.8.10, unit: etcdlite, state: running, restarts: <int>, trouble: null}
     - {host: controller-0, address: 127.9.8.10, unit: apiserver, state: running, restarts: <int>, trouble: null}
@@ -177,71 +178,45 @@
     - {node: worker-0, state: Ready, podCIDR: null}
     pods: []
     troubles:
-    - {name: host, ok: false, detail: 'worker-0: the host is down (worker-0: it is not reachable)', remedy: '`hardway chaos undo` ends a fault, and `hardway up` starts the hosts that are down.', fatal: true}
+    - {name: host, ok: false, detail: 'worker-0: the host could not be reached (it is not reachable)', remedy: 'Check that ssh can log in to ssh://root@127.9.8.20. The daemons there may work well.', fatal: true}
   errors: ''
 'worker unreachable: why node/worker-0 -o json':
   code: 0
   output:
     object: {apiVersion: v1, kind: Node, namespace: '', name: worker-0}
-    state: unhealthy
-    cause:
-      object: {apiVersion: v1, kind: Node, namespace: '', name: worker-0}
-      title: 'On worker-0, the host is down (worker-0: it is not reachable)'
-      words: ''
-      advice: '`hardway chaos undo` ends a fault, and `hardway up` starts the hosts that are down.'
-      daemon: the kernel
-      source: ''
-      field: ''
-      log: null
-    chain:
-    - object: {apiVersion: v1, kind: Node, namespace: '', name: worker-0}
-      title: 'On worker-0, the host is down (worker-0: it is not reachable)'
-      words: ''
-      advice: '`hardway chaos undo` ends a fault, and `hardway up` starts the hosts that are down.'
-      daemon: the kernel
-      source: ''
-      field: ''
-      log: null
+    state: healthy
+    cause: null
+    chain: []
     notes: ['worker-0 could not be looked at: it is not reachable.']
     inspected: [controller-0, balancer]
     logs: []
     scheduling: null
   errors: ''
 'key refused: status -o json':
-  code: 3
+  code: 1
   output:
     name: far
-    state: down
-    cause: null
+    state: unknown
+    cause: 'controller-0: the host could not be reached (ssh lets root in with none of your keys)'
     units:
     - {host: controller-0, address: 127.9.8.10, unit: null, state: unknown, restarts: null, trouble: 'controller-0: ssh lets root in with none of your keys'}
     - {host: worker-0, address: 127.9.8.20, unit: null, state: unknown, restarts: null, trouble: 'worker-0: ssh lets root in with none of your keys'}
     - {host: balancer, address: 127.9.8.30, unit: null, state: unknown, restarts: null, trouble: 'balancer: ssh lets root in with none of your keys'}
-    troubles: []
+    nodes:
+    - {node: worker-0, state: Ready, podCIDR: null}
+    pods: []
+    troubles:
+    - {name: host, ok: false, detail: 'controller-0: the host could not be reached (ssh lets root in with none of your keys)', remedy: 'Check that ssh can log in to ssh://root@127.9.8.10. The daemons there may work well.', fatal: true}
+    - {name: host, ok: false, detail: 'worker-0: the host could not be reached (ssh lets root in with none of your keys)', remedy: 'Check that ssh can log in to ssh://root@127.9.8.20. The daemons there may work well.', fatal: true}
+    - {name: host, ok: false, detail: 'balancer: the host could not be reached (ssh lets root in with none of your keys)', remedy: 'Check that ssh can log in to ssh://root@127.9.8.30. The daemons there may work well.', fatal: true}
   errors: ''
 'key refused: why node/worker-0 -o json':
   code: 0
   output:
     object: {apiVersion: v1, kind: Node, namespace: '', name: worker-0}
-    state: unhealthy
-    cause:
-      object: {apiVersion: v1, kind: Node, namespace: '', name: worker-0}
-      title: 'On worker-0, the host is down (worker-0: ssh lets root in with none of your keys)'
-      words: ''
-      advice: '`hardway chaos undo` ends a fault, and `hardway up` starts the hosts that are down.'
-      daemon: the kernel
-      source: ''
-      field: ''
-      log: null
-    chain:
-    - object: {apiVersion: v1, kind: Node, namespace: '', name: worker-0}
-      title: 'On worker-0, the host is down (worker-0: ssh lets root in with none of your keys)'
-      words: ''
-      advice: '`hardway chaos undo` ends a fault, and `hardway up` starts the hosts that are down.'
-      daemon: the kernel
-      source: ''
-      field: ''
-      log: null
+    state: healthy
+    cause: null
+    chain: []
     notes: ['controller-0 could not be looked at: ssh lets root in with none of your keys.', 'worker-0 could not be looked at: ssh lets root in with none of your keys.', 'balancer could not be looked at: ssh lets root in with none of your keys.']
     inspected: []
     logs: []
@@ -270,11 +245,11 @@
     troubles: []
   errors: ''
 'down, one unreachable: status -o json':
-  code: 3
+  code: 1
   output:
     name: far
-    state: down
-    cause: null
+    state: unknown
+    cause: 'controller-0: the host could not be reached (it is not reachable)'
     units:
     - {host: controller-0, address: 127.9.8.10, unit: null, state: unknown, restarts: null, trouble: 'controller-0: it is not reachable'}
     - {host: worker-0, address: 127.9.8.20, unit: containerd, state: dead, restarts: <int>, trouble: does not run}
@@ -282,7 +257,16 @@
     - {host: worker-0, address: 127.9.8.20, unit: kubeproxy, state: dead, restarts: <int>, trouble: does not run}
     - {host: worker-0, address: 127.9.8.20, unit: podnetwork, state: dead, restarts: <int>, trouble: does not run}
     - {host: balancer, address: 127.9.8.30, unit: haproxy, state: dead, restarts: <int>, trouble: does not run}
-    troubles: []
+    nodes:
+    - {node: worker-0, state: Ready, podCIDR: null}
+    pods: []
+    troubles:
+    - {name: host, ok: false, detail: 'controller-0: the host could not be reached (it is not reachable)', remedy: 'Check that ssh can log in to ssh://root@127.9.8.10. The daemons there may work well.', fatal: true}
+    - {name: units, ok: false, detail: 'worker-0: containerd does not run (its state is dead)', remedy: Run `hardway start worker-0 containerd`., fatal: true}
+    - {name: units, ok: false, detail: 'worker-0: kubelet does not run (its state is dead)', remedy: Run `hardway start worker-0 kubelet`., fatal: true}
+    - {name: units, ok: false, detail: 'worker-0: kube-proxy does not run (its state is dead)', remedy: Run `hardway start worker-0 kubeproxy`., fatal: true}
+    - {name: units, ok: false, detail: 'worker-0: podnetwork does not run (its state is dead)', remedy: Run `hardway start worker-0 podnetwork`., fatal: true}
+    - {name: units, ok: false, detail: 'balancer: haproxy does not run (its state is dead)', remedy: Run `hardway start balancer haproxy`., fatal: true}
   errors: ''
 'not installed: status -o json':
   code: 3

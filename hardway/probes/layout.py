@@ -1,0 +1,69 @@
+"""Describes how the kinds of cluster differ for an observer: what there is to ask, and which fixes exist."""
+
+from __future__ import annotations
+
+import ssl
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+from componentbase import tlsutil
+from deploy.access import etcdmember
+from deploy.access.enter import ADMIN
+from deploy.bare import installed
+from deploy.gateway.plan import router_host
+from deploy.hosts import solo
+from deploy.plan.state import State
+from deploy.topology import Host, Topology
+
+EtcdClient = Callable[[Host], tuple[str, ssl.SSLContext | None]]
+KUBEADM_ETCD_FILES = ("ca.crt", "healthcheck-client.crt", "healthcheck-client.key")
+START_HOSTS = "`hardway chaos undo` ends a fault, and `hardway up` starts the hosts that are down."
+NEXT_STEP_OF_LAB_00 = "`hardway lab check 00` names the next step."
+
+
+@dataclass(frozen=True)
+class Layout:
+    """The parts of one cluster that can be observed."""
+
+    hosts: Sequence[Host]  # with the router, if it runs units
+    kubeconfig: Path
+    etcd_client: EtcdClient | None = None  # a member's address and credentials; None if we do not ask members
+    api_host: Host | None = None  # the only host that can reach the API, if there is such a host
+    is_local: bool = True  # the hosts run on this machine
+    has_our_certificates: bool = True
+    host_fix: str = START_HOSTS
+    unit_fix: str = ""  # replaces the advice to use `hardway start`. It may contain {host} and {unit}
+    unsupervised_fix: str = ""  # the same, only for daemons that no service manager runs
+
+
+def layout_of(topology: Topology, state: State) -> Layout:
+    """Describe a cluster of any kind. This asks no host."""
+    if topology.on_machines:
+        return Layout(topology.hosts, state.kubeconfig, is_local=False)
+    if topology.is_bare:
+        return Layout(
+            topology.hosts,
+            state.kubeconfig,
+            partial(_users_etcd, state),
+            has_our_certificates=False,
+            host_fix="hardway bare up",
+            unit_fix="hardway logs {host} {unit}",
+        )
+    if solo.is_its_topology(topology):  # its other hosts are never started
+        admin = state.host(solo.NAME) / ADMIN.lstrip("/")
+        return Layout([solo.HOST], admin, api_host=solo.HOST, unsupervised_fix=NEXT_STEP_OF_LAB_00)
+    return Layout([*topology.hosts, router_host(topology)], state.kubeconfig, partial(_our_etcd, state))
+
+
+def _our_etcd(state: State, host: Host) -> tuple[str, ssl.SSLContext]:
+    return host.address, etcdmember.client_context(state.root / "pki")
+
+
+def _users_etcd(state: State, host: Host) -> tuple[str, ssl.SSLContext | None]:
+    """kubeadm's etcd requires a client certificate. The tutorial's etcd has no TLS."""
+    ca, certificate, key = (
+        installed.file_of(state, host, f"/etc/kubernetes/pki/etcd/{name}") for name in KUBEADM_ETCD_FILES
+    )
+    return "127.0.0.1", tlsutil.client_context(ca, certificate, key) if ca else None

@@ -1,0 +1,109 @@
+"""Reads the units of hosts of any kind, and the command lines of their daemons."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import subprocess
+from collections.abc import Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+from deploy.access.control import HostDown
+from deploy.access.host import HOST_ERRORS, ClusterHost, HostUnreachable
+from deploy.access.unitstatus import UnitStatus
+from deploy.addons import leftout
+from deploy.hostkinds import Chooser
+from deploy.hosts.access import SimulatedHost
+from deploy.hosts.staticpods import MANIFESTS
+from deploy.plan.state import State
+from deploy.plan.units import Unit
+from deploy.topology import Host, Topology
+
+AT_ONCE = 32
+TIMEOUT = 20.0
+PAUSED = "paused"  # the state of a daemon that was started by hand, and stopped by a signal
+START_TIME_FIELD = 19  # in /proc/PID/stat, counted from the field after the program's name
+
+
+@dataclass(frozen=True)
+class HostUnits:
+    """The units of one host, or else the error that the request for them raised."""
+
+    host: Host
+    access: ClusterHost
+    units: Mapping[str, UnitStatus] = field(default_factory=dict)
+    error: Exception | None = None
+
+    @property
+    def is_down(self) -> bool:
+        return isinstance(self.error, HostDown)
+
+    @property
+    def is_unknown(self) -> bool:
+        """True if the host could not be asked. It may work well."""
+        return self.error is not None and not self.is_down
+
+    @property
+    def cause(self) -> str:
+        """The reason why the units are not known."""
+        return self.error.cause if isinstance(self.error, HostUnreachable) else str(self.error or "")
+
+
+class Process(NamedTuple):
+    """The main process of a daemon: the seconds since its start, and its command line."""
+
+    seconds: float
+    argv: Sequence[str]
+
+
+def works(unit: UnitStatus) -> bool:
+    return unit.is_running and unit.state != PAUSED
+
+
+def read(topology: Topology, state: State, host: Host, chooser: Chooser) -> HostUnits:
+    """Ask a host for the units that it should run."""
+    access = chooser(topology, state, host)
+    try:
+        units = access.units()
+    except HOST_ERRORS as error:
+        return HostUnits(host, access, error=error)
+    metrics = units.get(leftout.METRICS_UNIT)
+    if metrics and not metrics.is_running and leftout.METRICS in leftout.causes(topology, state):
+        del units[leftout.METRICS_UNIT]  # the user has removed the add-on
+    for name, unit in units.items():
+        if topology.has_static_pods and unit.is_stopped and not unit.supervised:
+            units[name] = replace(unit, last_exit=f"see {MANIFESTS}/{name}.yaml")
+    return HostUnits(host, access, units)
+
+
+def read_all(topology: Topology, state: State, hosts: Iterable[Host], chooser: Chooser) -> list[HostUnits]:
+    """Ask hosts in parallel, so that a host that hangs does not delay the others."""
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        return list(pool.map(lambda host: read(topology, state, host, chooser), hosts))
+
+
+def planned_arguments(access: ClusterHost, name: str) -> Sequence[str]:
+    """Ask a simulated host's supervisor for a unit's command line. It is empty on all other hosts."""
+    if isinstance(access, SimulatedHost):
+        with contextlib.suppress(*HOST_ERRORS, OSError):
+            return Unit.from_json(access.control.call("describe", unit=name)["unit"]).argv
+    return ()
+
+
+def process_of(access: ClusterHost, unit: UnitStatus) -> Process | None:
+    """Describe the main process of a unit. Returns None if it has none, or if the host does not tell."""
+    if unit.pid is None:
+        return None
+    # A supervisor may have forked the daemon, and then /proc has the supervisor's command line.
+    if unit.seconds is not None and (argv := planned_arguments(access, unit.name)):
+        return Process(unit.seconds, argv)
+    files = ["/proc/uptime", f"/proc/{unit.pid}/stat", f"/proc/{unit.pid}/cmdline"]
+    try:
+        uptime, stat, command_line = access.run(["cat", *files], timeout=TIMEOUT).stdout.split("\n", 2)
+        started = int(stat.rpartition(")")[2].split()[START_TIME_FIELD]) / os.sysconf("SC_CLK_TCK")
+        seconds = float(uptime.split()[0]) - started if unit.seconds is None else unit.seconds
+    except (*HOST_ERRORS, OSError, subprocess.TimeoutExpired, ValueError, IndexError):
+        return None
+    return Process(seconds, command_line.rstrip("\0").split("\0"))

@@ -1,0 +1,329 @@
+"""Collects the state of every part of a cluster, also of those that do not respond, on any kind of host."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from functools import cached_property, partial
+from typing import cast
+
+from apimachinery import leases
+from apimachinery import objects as o
+from componentbase.wellknown import ETCD_PORT
+from deploy.access import etcdmember, probes
+from deploy.access.api import TIMEOUT as API_TIMEOUT
+from deploy.access.api import Api, APIError, Unreachable, tls_context
+from deploy.access.enter import ADMIN
+from deploy.access.etcdmember import NO_LEADER, Member, MemberStatus
+from deploy.addons import leftout
+from deploy.bringup import diagnostics, pressure, selection
+from deploy.bringup.checkresult import CheckResult
+from deploy.gateway import urls
+from deploy.hostkinds import Chooser, access_to
+from deploy.plan.state import State
+from deploy.systemd import OUR_NAMES
+from deploy.topology import API_PORT, ROUTER, Host, Topology
+from hardway.develop import outdated
+from hardway.probes import throughapi, units
+from hardway.probes.daemons import log_end, problems, real_name
+from hardway.probes.facts import Finding, Topic
+from hardway.probes.layout import NEXT_STEP_OF_LAB_00, Layout, layout_of
+from hardway.probes.survey import Survey, survey
+from hardway.probes.units import HostUnits, works
+from hardway.status import certificates, daemons, quorum
+from hardway.status.report import ApiServer, NodeStatus, Report, member_row
+from pki import kubeconfig
+from pki import layout as pki_layout
+from pki.ca import utc_now
+
+TIMEOUT = 3.0
+SERVE_THE_API = ("", "etcdlite", "apiserver", "haproxy")  # a finding without a unit is about a whole host
+
+
+@dataclass(frozen=True)
+class Inspector:
+    """Collects the state of one cluster."""
+
+    topology: Topology
+    state: State
+    chooser: Chooser = access_to
+
+    @cached_property
+    def layout(self) -> Layout:
+        return layout_of(self.topology, self.state)
+
+    def api(self) -> Api:
+        """Make the administrator's client. Raises ValueError, and OSError if it leads to another cluster."""
+        file, host = self.layout.kubeconfig, self.layout.api_host
+        if host is None:
+            selection.refuse_taken_address(self.topology, self.state)
+            return Api.from_kubeconfig(file)
+        if not file.exists():
+            raise ValueError(
+                f"{host.name} has no {ADMIN} yet, so there is no API to ask. {NEXT_STEP_OF_LAB_00}"
+            )
+        api = Api.from_kubeconfig(file)
+        # The `dial` of a local host returns a plain socket.
+        dial = cast(Callable[[], socket.socket], self._connect(host, api.port, api.address, API_TIMEOUT))
+        return replace(api, dial=dial, token=kubeconfig.load(file).token)
+
+    def survey(
+        self, api: Api | None, only: Sequence[str] | None = None, known: Sequence[HostUnits] = ()
+    ) -> Survey:
+        """Compare all hosts, or `only` some, with the API. Raises Unreachable, APIError."""
+        return survey(self.topology, self.state, api, only, self.chooser, known)
+
+    def expired(self) -> list[CheckResult]:
+        """Check the dates of the certificates that Hardway has made for the cluster."""
+        if not self.layout.has_our_certificates:
+            return []
+        leaves = pki_layout.leaves(self.topology.cluster_names())
+        stems = [*pki_layout.AUTHORITIES, *(leaf.stem for leaf in leaves)]
+        problem = certificates.expired(self.state.root / "pki", stems, utc_now())
+        return [problem] if problem else []
+
+    def report(self) -> Report:
+        """Ask every part."""
+        report = self._hosts()
+        if self.layout.is_local:
+            report.problems += diagnostics.of_machine(self.topology, self.state)
+        report.problems += _crashes(report.hosts)
+        if report.is_up is False:
+            return report
+        if not self.layout.is_local:
+            report.problems += [*_failed_self_checks(report), *self.expired()]
+            self._add_cluster(report, has_api=self.layout.kubeconfig.exists())
+            if report.nodes is None:
+                report.problems += self._quorum_by_self_checks(report)
+            return report
+        with ThreadPoolExecutor(1) as pool:  # both parts mostly wait for the hosts
+            of_daemons = pool.submit(self._daemon_problems, report.hosts)
+            self._add_control_plane(report)
+            report.problems += of_daemons.result()
+        report.problems += pressure.found(self.state.cgroup, is_troubled=report.state != "healthy")
+        return report
+
+    def api_problems(self) -> list[CheckResult]:
+        """Find why the API does not respond, the first cause first. The API is not asked again."""
+        if self.layout.is_local and not self.state.router_netns.exists():
+            return [CheckResult("API", False, "the cluster is down", "`hardway up` starts it.")]
+        report = self._hosts()
+        report.problems += self.expired()
+        self._add_servers(report)
+        report.problems += self._quorum_by_self_checks(report)
+        hosts = self.layout.hosts
+        servers = [host.name for host in hosts if host.role != "worker" or host == self.layout.api_host]
+        findings = [*self._unreachable(report), *self.survey(None, servers, report.hosts).findings]
+        report.problems += [
+            each.as_result()
+            for each in findings
+            if each.host in ("", *servers) and each.unit in SERVE_THE_API
+        ]
+        return [each for each in report.ranked + self._balancer(report) if each.fatal]
+
+    # -- hosts and their daemons
+
+    def _hosts(self) -> Report:
+        """Begin a report with the units of all hosts."""
+        hosts = units.read_all(self.topology, self.state, self.layout.hosts, self.chooser)
+        if self.layout.is_local:
+            return Report(self.topology.name, self.state.router_netns.exists(), hosts)
+        runs = any(unit.is_running for seen in hosts for unit in seen.units.values())
+        is_unknown = not runs and any(seen.is_unknown for seen in hosts)
+        checks: dict[tuple[str, str], str] = {}
+        report = Report(self.topology.name, None if is_unknown else runs, hosts, checks)
+        with ThreadPoolExecutor(units.AT_ONCE) as pool:
+            for seen, result in zip(hosts, pool.map(daemons.self_check, hosts), strict=True):
+                if isinstance(result, Exception):
+                    detail = f"{seen.host.name}: the health of its units could not be checked: {result}"
+                    report.problems.append(CheckResult(Topic.HOST.value, False, detail))
+                else:
+                    checks |= {(seen.host.name, name): problem for name, problem in result.items()}
+        return report
+
+    def _unreachable(self, report: Report) -> list[Finding]:
+        """Name the machines that could not be reached. A survey leaves them out, as they may work well."""
+        unknown = [] if self.layout.is_local else [seen for seen in report.hosts if seen.is_unknown]
+        return [each for seen in unknown for each in problems(self.layout, seen)]
+
+    def _daemon_problems(self, hosts: Sequence[HostUnits]) -> list[CheckResult]:
+        """Find the daemons that are unhealthy, have logged an exception, or run older code."""
+        return [
+            *daemons.unhealthy(self.topology, self.state, hosts),
+            *daemons.exceptions(self.topology, self.state, self.chooser),
+            *outdated.of_units(self.topology, self.state),
+        ]
+
+    # -- etcd and the API servers
+
+    def _add_control_plane(self, report: Report) -> None:
+        if not self.layout.kubeconfig.exists():
+            _add_findings(report, [each for seen in report.hosts for each in problems(self.layout, seen)])
+            detail = "there is no kubeconfig yet, as in the first labs or chapters"
+            report.problems.append(CheckResult("API", False, detail))
+            return
+        report.problems += self.expired()
+        self._add_cluster(report, has_api=self._add_servers(report))
+        report.forwards = urls.table_rows(self.state)
+        if name := self.topology.local_registry_name:
+            problem = urls.registry_problem(self.state, name)
+            report.registry = name, "the gateway has not opened it" if problem is None else problem or "open"
+
+    def _connect(self, host: Host, port: int, address: str, timeout: float = TIMEOUT) -> probes.Connect:
+        return partial(self.chooser(self.topology, self.state, host).dial, port, timeout, address)
+
+    def _member(self, host: Host) -> Member:
+        assert self.layout.etcd_client is not None
+        try:
+            address, context = self.layout.etcd_client(host)
+        except OSError as error:
+            return Member(host.name, error=probes.Reply(error=error).problem)
+        return etcdmember.ask(host.name, self._connect(host, ETCD_PORT, address), address, context)
+
+    def _apiserver(self, host: Host) -> ApiServer:
+        context = tls_context(kubeconfig.load(self.layout.kubeconfig))
+        connect = self._connect(host, API_PORT, host.address)
+        return ApiServer(host, probes.ask(connect, host.address, "/readyz", context).problem)
+
+    def _add_servers(self, report: Report) -> bool:
+        """Add etcd's members and the API servers. Returns False if the API would only let us wait."""
+        if self.layout.etcd_client is None:
+            running = {name for seen in report.hosts for name, unit in seen.units.items() if works(unit)}
+            return {"etcd", "kube-apiserver"} <= running
+        controllers = self.topology.by_role("controller")
+        report.members = members = list(map(self._member, controllers))
+        report.apiservers = servers = list(map(self._apiserver, controllers))
+        is_ready, lost = any(not each.problem for each in servers), quorum.lost(members, report.hosts)
+        # A server may just hang up on an expired certificate. Its silence then says nothing of a quorum.
+        if not any(each.name == certificates.NAME for each in report.problems):
+            # A member that fails the handshake has responded, so nothing is known of the quorum. And if an
+            # API server is ready, it is only we who cannot reach the members.
+            is_doubtful = is_ready or any(certificates.is_cause(each.error) for each in members)
+            report.problems += [lost] if lost and not is_doubtful else _server_problems(members, servers)
+        return is_ready or lost is None
+
+    def _quorum_by_self_checks(self, report: Report) -> list[CheckResult]:
+        """Judge the quorum of machines. A member is healthy only if it has a leader."""
+        if report.self_checks is None or self.topology.has_static_pods or self.expired():
+            return []
+        members = []
+        for seen in (each for each in report.hosts if each.host.role == "controller"):
+            unit, problem = seen.units.get(quorum.UNIT), report.self_checks.get((seen.host.name, quorum.UNIT))
+            status = MemberStatus(leader=int(not problem)) if unit and works(unit) else None
+            members.append(Member(seen.host.name, status))
+        lost = quorum.lost(members, report.hosts)
+        return [lost] if lost else []
+
+    def _balancer(self, report: Report) -> list[CheckResult]:
+        """Name the balancer, if the API does not respond although one of its servers is ready."""
+        ready = ", ".join(each.host.name for each in report.apiservers or () if not each.problem)
+        return [
+            CheckResult(
+                "API",
+                False,
+                f"the API server is ready on {ready}, so look at the balancer in front of it",
+                f"Read `hardway logs {host.name} haproxy`, and /etc/haproxy/haproxy.cfg on {host.name}.",
+            )
+            for host in self.topology.by_role("balancer")
+            if ready
+        ]
+
+    # -- the API's objects
+
+    def _add_cluster(self, report: Report, *, has_api: bool) -> None:
+        """Add what the API says, and how the hosts differ from it."""
+        found = None
+        if has_api:
+            try:
+                with contextlib.closing(self.api()) as api:
+                    found = self.survey(api, known=report.hosts)
+                    self._add_objects(report, api, found)
+            except (Unreachable, APIError) as error:
+                report.problems += self._balancer(report) if isinstance(error, Unreachable) else []
+                detail = f"API at https://{api.address}:{api.port}: {error}"
+                report.problems.append(CheckResult("API", False, detail))
+        findings, seen = found or self.survey(None, known=report.hosts)
+        _add_findings(report, [*self._unreachable(report), *findings])
+        failed = {each.host.name for each in report.hosts if each.error and each.host.name != ROUTER}
+        for host, cause in seen.missed.items():
+            if host not in failed:
+                detail = f"{host}: its routes and rules could not be looked at: {cause}"
+                report.problems.append(CheckResult("not inspected", False, detail, fatal=False))
+
+    def _add_objects(self, report: Report, api: Api, found: Survey) -> None:
+        nodes, pods = found.seen.objects.nodes, found.seen.objects.pods
+        has_network = self.topology.network.has_pod_network
+        report.nodes = [NodeStatus.from_node(node, has_pod_network=has_network) for node in nodes]
+        report.pods = pods
+        report.problems += [_node_problem(node) for node in report.nodes if not node.works]
+        report.problems += outdated.of_pods(map(dict, pods), self.state)
+        report.left_out = list(leftout.find(self.topology, self.state, api))
+        # Where a host or the network is known to fail, these calls would only wait.
+        failing = {each.host for each in found.findings if each.fatal and each.topic is not Topic.DNS}
+        working = set() if failing & {"", ROUTER} else set(found.seen.facts) - failing
+        reachable = [pod for pod in pods if o.spec(pod).get("nodeName") in working]
+        asked = [
+            *throughapi.kubelets(api, [node for node in nodes if o.name(node) in working]),
+            *(throughapi.corefile(api, reachable) or ()),
+        ]
+        report.problems += [each.as_result() for each in asked]
+        leaders = leases.by_name(api.get(leases.LEADER_LEASES), api.date)
+        report.problems += daemons.leaderless(leaders, report.hosts, pods, api.date)
+
+
+def _crashes(hosts: Sequence[HostUnits]) -> Iterator[CheckResult]:
+    for seen in hosts:
+        for unit in seen.units.values():
+            if unit.is_crashing:
+                yield diagnostics.crash(seen.host.name, unit, log_end(seen.access, unit.name))
+
+
+def _add_findings(report: Report, findings: Sequence[Finding]) -> None:
+    """Add the findings, except those about crashing units, which the report has already."""
+    crashing = {
+        (seen.host.name, OUR_NAMES.get(name, name))
+        for seen in report.hosts
+        for name, unit in seen.units.items()
+        if unit.is_crashing
+    }
+    report.problems += [
+        each.as_result()
+        for each in findings
+        if each.topic is not Topic.DAEMON or (each.host, each.unit) not in crashing
+    ]
+
+
+def _failed_self_checks(report: Report) -> Iterator[CheckResult]:
+    for seen in report.hosts:
+        host = seen.host.name
+        for name, unit in seen.units.items():
+            problem = (report.self_checks or {}).get((host, name))
+            if problem and works(unit) and not unit.is_crashing:
+                yield CheckResult("units", False, f"{host}: {name}: {problem}", f"hardway logs {host} {name}")
+
+
+def _server_problems(members: Sequence[Member], servers: Sequence[ApiServer]) -> Iterator[CheckResult]:
+    for member in members:
+        if not member.works:
+            cause = NO_LEADER if member.status and not member.has_leader else member_row(member)[-1]
+            yield _server_problem("etcd", member.host, "etcdlite", cause)
+    for server in servers:
+        if server.problem:
+            yield _server_problem("API server", server.host.name, "apiserver", server.problem)
+
+
+def _server_problem(name: str, host: str, unit: str, cause: str) -> CheckResult:
+    if certificates.is_cause(cause):
+        return certificates.refused(host, real_name(unit), cause)
+    detail = f"{host}: {real_name(unit)} does not work: {cause}"
+    return CheckResult(name, False, detail, f"hardway logs {host} {unit}")
+
+
+def _node_problem(node: NodeStatus) -> CheckResult:
+    detail = f"{node.name} is {node.state}"
+    if node.message and not node.is_ready:
+        detail += f": {node.message}"
+    return CheckResult("node", False, detail, f"hardway why node/{node.name}")

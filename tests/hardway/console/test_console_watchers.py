@@ -1,0 +1,115 @@
+"""The console reads the units and the etcd members of local hosts and of machines."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+import pytest
+import uvloop
+
+from deploy.access.etcdmember import Member
+from hardway.console import view
+from hardway.console.faults import Refused
+from hardway.console.localhosts import LocalHosts
+from hardway.console.remote import MachineFaults, MachineHosts
+from tests.hardway.status.machines import RunningMachines
+from tests.hardway.status.world import LAB, World
+from tests.support.polling import poll_async
+
+pytestmark = pytest.mark.medium
+
+ETCDCTL = """#!/bin/sh
+echo '[{"Status": {"header": {"member_id": 7, "revision": 5}, "leader": 7, "raftTerm": 3, "dbSize": 9}}]'
+"""
+
+
+@pytest.fixture
+def machines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[RunningMachines]:
+    made = RunningMachines(tmp_path)
+    monkeypatch.setenv("PATH", f"{made.ssh}:{os.environ['PATH']}")
+    with made.running():
+        yield made
+
+
+def watch(machines: RunningMachines) -> tuple[dict[str, view.Data], view.Data]:
+    """Watch until every machine has responded. Returns the page's data of the hosts and of the member."""
+    watcher, found = MachineHosts(machines.topology), list[Sequence[Member]]()
+
+    async def run() -> None:
+        async with asyncio.TaskGroup() as group:
+            watching = group.create_task(watcher.members(found.append))
+            hosts = machines.topology.hosts
+            await poll_async(lambda: all(each.units or each.error for each in map(watcher.host, hosts)))
+            watching.cancel()
+
+    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+        runner.run(run())
+    return {host.name: view.host(watcher.host(host)) for host in machines.topology.hosts}, view.member(
+        found[0][0]
+    )
+
+
+def test_machines_are_watched_over_ssh(machines: RunningMachines) -> None:
+    machines.program(machines.folder("controller-0") / "etcdctl", ETCDCTL)
+    machines.set_unit("balancer", "haproxy", "auto-restart", restarts=2)
+    machines.unplug("worker-0")
+    hosts, member = watch(machines)
+    assert hosts["balancer"]["units"] == [{"name": "haproxy", "state": "auto-restart", "restarts": 2}]
+    assert [(each["up"], each["unreachable"]) for each in hosts.values()] == [
+        (True, False),
+        (False, True),
+        (True, False),
+    ]
+    assert (member["host"], member["role"], member["revision"], member["size"]) == (
+        "controller-0",
+        "leader",
+        5,
+        9,
+    )
+
+
+def test_programs_that_fail_on_a_machine(machines: RunningMachines) -> None:
+    machines.program(machines.folder("balancer") / "systemctl", "#!/bin/sh\nexit 1\n")
+    hosts, member = watch(machines)
+    assert hosts["balancer"]["unreachable"]
+    assert member == {"host": "controller-0", "role": "unreachable", "error": "is not there"}
+
+
+def test_daemons_on_machines_can_be_killed(machines: RunningMachines) -> None:
+    folder = machines.folder("controller-0")
+    machines.program(folder / "systemctl", '#!/bin/sh\necho "$@" >> said\n')
+    machines.unplug("worker-0")
+    faults = MachineFaults(machines.topology)
+    assert "controller-0/etcdlite" in faults.kinds()[0]["targets"]
+    faults.inject("kill", "controller-0/etcdlite", 0, {})
+    for fault, target, cause in (
+        ("freeze", "controller-0/etcdlite", "freeze: not supported"),
+        ("kill", "controller-0/; reboot", "there is no daemon"),
+        ("kill", "worker-0/kubelet", "worker-0: it is not reachable"),
+    ):
+        with pytest.raises(Refused, match=cause):
+            faults.inject(fault, target, 0, {})
+    assert (folder / "said").read_text() == "kill --kill-who=main --signal=9 etcdlite\n"
+
+
+def test_local_hosts_whose_members_are_silent(tmp_path: Path) -> None:
+    with World(tmp_path, LAB) as world:
+        world.state.router_netns.unlink()
+        world.hosts["controller-0"].stop_unit("etcdlite")
+        world.hosts["controller-1"].go_down()
+        watcher, found = LocalHosts(LAB, world.state, world.inspector.chooser), list[Sequence[Member]]()
+        asyncio.run(watcher.members(found.append))
+        hosts = list(map(watcher.host, LAB.hosts))
+    assert [view.member(each)["role"] for each in found[0]] == ["unreachable"] * 3
+    assert "`hardway start controller-0 etcdlite`. `hardway up` starts" in view.lost_quorum(found[0], hosts)
+    assert view.host(hosts[1]) == {
+        "name": "controller-1",
+        "role": "controller",
+        "address": "10.240.0.11",
+        "up": False,
+        "unreachable": False,
+        "units": [],
+    }
