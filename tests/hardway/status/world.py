@@ -138,7 +138,6 @@ class World(contextlib.ExitStack):
         return {**found, "code": code, "fixes": fixes, "warnings": warned}
 
     def why(self, name: str) -> dict[str, Any]:
-        found: dict[str, Any] = json.loads(
-            self._printed(why.why, object=[name], namespace=None, output="json")[1]
-        )
-        return found
+        """Run `why -o json`. The notes about the load of the test machine are left out."""
+        found = json.loads(self._printed(why.why, object=[name], namespace=None, output="json")[1])
+        return {**found, "notes": [each for each in found["notes"] if not each.startswith("The machine")]}
