@@ -7,6 +7,7 @@ in their usual ways: ssh is a script, and `systemctl` is ours. The "real-" kinds
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import shlex
 import socket
@@ -142,6 +143,9 @@ class _FakeWithUnits(FakeHost):
         elif not was_running:
             self.write_log(unit, *FIRST_LINES, f"ready as {self.statuses[unit].pid}")
 
+    def inspect(self, argument: str, timeout: float) -> str:
+        return json.dumps({"processes": [{"pid": self.units()["kubeproxy"].pid, "ports": [PORT]}]})
+
     def signal(self, unit: str, number: int) -> None:
         self.write_log(unit, f"{self._status(unit).pid} got signal {number}")
         super().signal(unit, number)
@@ -211,6 +215,7 @@ def _over_ssh(folder: Path, ssh: str) -> Iterator[Sample]:
 @contextlib.contextmanager
 def _machine(folder: Path) -> Iterator[Sample]:
     with _simulated_host(folder, "machine") as (_, _, behind):
+        _must(behind, "ip", "address", "add", f"{HOSTS['worker-0']}/32", "dev", "lo")
         (folder / HOSTS["worker-0"]).write_text(shlex.join(behind.command([])))
         with _over_ssh(folder, python_script(SSH)) as sample:
             yield sample

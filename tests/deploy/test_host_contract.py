@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import json
+import pickle
 import signal
 import subprocess
+import sys
 from collections.abc import Callable, Iterator
 
 import pytest
 
+from deploy import ROOT
 from deploy.access.control import HostDown, Refused
 from deploy.access.host import ClusterHost, HostUnreachable
 from deploy.access.unitstatus import Phase, UnitStatus
+from deploy.hosts import solo
 from hardway.observe.mergedlogs import MergedLogs
 from tests.deploy.samplehosts import CONFIG, CONFIG_TEXT, FIRST_LINES, KINDS, PORT, Sample
 from tests.machines import tree
@@ -82,6 +87,17 @@ def test_a_program_that_hangs_times_out(host: ClusterHost) -> None:
 def test_a_started_program_has_its_errors_in_its_output(host: ClusterHost) -> None:
     with host.start(["sh", "-c", "echo error >&2; exit 3"]) as process:
         assert (process.communicate()[0], process.returncode) == ("error\n", 3)
+
+
+@pytest.mark.parametrize("call", ["execute(['sh'])", "shell()"])
+def test_a_users_command_has_our_input_and_output(host: ClusterHost, call: str) -> None:
+    """A child makes the call, because the command may replace the process."""
+    child = f"import pickle, sys; sys.exit(pickle.loads({pickle.dumps(host)!r}).{call})"
+    script = "echo $((6 * 7)); exit 3\n"
+    done = subprocess.run(
+        [sys.executable, "-c", child], input=script, capture_output=True, text=True, cwd=ROOT
+    )
+    assert (done.returncode, done.stdout.split()[-1:]) == (3, ["42"]), done.stderr
 
 
 def test_a_configuration_file_is_read(host: ClusterHost) -> None:
@@ -169,6 +185,11 @@ def test_a_log_is_read_alone_and_merged(host: ClusterHost) -> None:
 def test_a_port_of_the_hosts_loopback_is_reached(host: ClusterHost, daemon: str) -> None:
     with host.dial(PORT, DEADLINE) as connection:
         assert connection.recv(5) == b"hello"
+
+
+def test_the_inspection_sees_the_process_of_a_unit(host: ClusterHost, daemon: str) -> None:
+    processes = json.loads(host.inspect(solo.INSPECTION, DEADLINE))["processes"]
+    assert [each["pid"] for each in processes if PORT in each["ports"]] == [host.units()[daemon].pid]
 
 
 UNIT_REQUESTS: dict[str, Callable[[ClusterHost, str], object]] = {

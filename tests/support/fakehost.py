@@ -8,7 +8,6 @@ import socket
 import subprocess
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
-from itertools import count
 from pathlib import Path
 from typing import Any
 
@@ -41,7 +40,7 @@ class FakeHost(LocalHost):
         self.ports: dict[int, int] = {}  # a port of the host -> a port of this machine's loopback
         self.inspection = ""  # the output of `inspect`
         self.reloads = 0
-        self._pids = count(100)
+        self._last_pid = 100
         self.statuses = {unit: self._started(unit, seconds=60.0) for unit in units}
         (folder / "bin").mkdir(parents=True)
         (folder / "root").mkdir()
@@ -85,7 +84,8 @@ class FakeHost(LocalHost):
             raise self.error
 
     def _started(self, unit: str, seconds: float = 0.0, **fields: Any) -> UnitStatus:
-        return UnitStatus(unit, Phase.RUNNING, "running", pid=next(self._pids), seconds=seconds, **fields)
+        self._last_pid += 1
+        return UnitStatus(unit, Phase.RUNNING, "running", pid=self._last_pid, seconds=seconds, **fields)
 
     def _status(self, unit: str) -> UnitStatus:
         if unit not in self.units():
@@ -173,7 +173,7 @@ class FakeHost(LocalHost):
         return ["env", "-C", str(self.folder), str(program), *command[1:]]
 
     def execute(self, command: Sequence[str]) -> int:
-        return subprocess.call(self.command(command), stdin=subprocess.DEVNULL)
+        return subprocess.call(self.command(command))
 
     def shell(self) -> int:
         return self.execute(["sh"])
