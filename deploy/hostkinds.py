@@ -49,12 +49,6 @@ def named_host(topology: Topology, name: str) -> Host:
     return topology.host(name)
 
 
-def all_hosts(topology: Topology) -> list[Host]:
-    """List the hosts, and our router if the packets between pods pass it."""
-    has_router = not topology.on_machines and not topology.is_bare
-    return [*topology.hosts, *([router_host(topology)] if has_router else [])]
-
-
 def all_nodes(topology: Topology, admin: Path) -> list[Host]:
     """List the nodes, including machines that have joined by themselves. Raises Unreachable, APIError."""
     return roster.workers(topology, admin) if topology.on_machines else list(topology.nodes)

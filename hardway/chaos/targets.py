@@ -11,13 +11,12 @@ from dataclasses import dataclass, field, replace
 from random import Random
 
 from deploy.plan.units import TRACE_COLLECTOR
-from deploy.systemd import REAL_NAMES
+from deploy.systemd import OUR_NAMES
 from deploy.topology.fields import UNITS
 
 ROLES = {"controllers": "controller", "workers": "worker", "balancer": "balancer"}
 CHOICE_TIMEOUT = 20.0  # seconds for which a step waits for a leader
 OF_ANY_ROLE = ("any-host", "next-host", "all")
-_OUR_NAMES = {real: ours for ours, real in REAL_NAMES.items()}
 
 
 class TargetError(ValueError):
@@ -157,7 +156,7 @@ SELECTORS: Mapping[str, tuple[str, Callable[[Choice], str | Sequence[str]]]] = {
 
 def unit_name(name: str) -> str:
     """Our name of a unit. It may also be given by that of the real daemon, such as `etcd`."""
-    return _OUR_NAMES.get(name, name)
+    return OUR_NAMES.get(name, name)
 
 
 def split(spec: str) -> tuple[str, str | None]:
