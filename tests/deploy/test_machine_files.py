@@ -36,6 +36,11 @@ def test_a_service_has_its_units_command_line_and_otherwise_only_settings(name: 
         assert [tuple(shlex.split(command)) for command in commands] == [command_line(unit)]
 
 
+def test_systemd_would_complain(tmp_path: Path) -> None:
+    (unit := tmp_path / "wrong.service").write_text("[Service]\nExecStart=/bin/true\nMisspelt=1\n")
+    assert "Misspelt" in systemd.verify([unit]).stderr
+
+
 def test_systemd_has_no_complaint(tmp_path: Path) -> None:
     services = {path: text for name in ROLES for path, text in rendered(name).items() if DIRECTORY in path}
     for path, text in services.items():
