@@ -255,7 +255,7 @@ def _apt_configuration(scratch: Path, codename: str) -> Path:
     keys = Path("/") if Path("/", KEYRING).exists() else debs.fetched("debian-archive-keyring")
     keyring = scratch / "debian.gpg"  # the list of sources cannot quote a path
     keyring.write_bytes((keys / KEYRING).read_bytes())
-    (scratch / "sources.list").write_text(f"deb {_debian_mirror()} {codename} main\n")
+    (scratch / "sources.list").write_text(f"deb {debian_mirror()} {codename} main\n")
     folders = {
         "Etc::SourceList": scratch / "sources.list",
         "Etc::Trusted": keyring,
@@ -272,7 +272,7 @@ def _apt_configuration(scratch: Path, codename: str) -> Path:
     return scratch / "apt.conf"
 
 
-def _debian_mirror() -> str:
+def debian_mirror() -> str:
     if mirror := os.environ.get("HARDWAY_DEBIAN_MIRROR"):
         return mirror
     system = platform.freedesktop_os_release()

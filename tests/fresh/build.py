@@ -37,7 +37,7 @@ def build(suite: str, root: Path) -> None:
         *(f"--aptopt={setting.strip()}" for setting in apt_settings),
     ]
     isolated = ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
-    run([*isolated, "mmdebstrap", *options, suite, str(root), pinned._debian_mirror()], timeout=TIMEOUT)
+    run([*isolated, "mmdebstrap", *options, suite, str(root), pinned.debian_mirror()], timeout=TIMEOUT)
     inside = ["chroot", str(root), "/usr/bin/env", "--ignore-environment", "PATH=/usr/sbin:/usr/bin"]
     if LOCAL_AUTHORITIES.is_dir():
         shutil.copytree(LOCAL_AUTHORITIES, root / LOCAL_AUTHORITIES.relative_to("/"), dirs_exist_ok=True)

@@ -26,7 +26,7 @@ from tests.support.needs import ROOT
 SUITES = {"debian-13": "trixie", "debian-14": "forky"}
 BLOCK_TIMEOUT = 3600.0
 SAMPLE_SECONDS = 0.1
-CLONE = f"git -c advice.detachedHead=false clone --quiet {build.BUNDLE} hardway && cd hardway"
+CLONE = f"git -c init.defaultBranch=main -c advice.detachedHead=false clone -q {build.BUNDLE} && cd hardway"
 DISCONNECT = f"sudo ip link set {login.INTERFACE} down"
 # `bare up` only warns if a service of a host has failed.
 LOG_IN_TO_A_HOST = readme.Block("hardway bare exec jumpbox -- ssh root@10.240.0.10 hostname", "server")
