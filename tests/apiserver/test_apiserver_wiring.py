@@ -184,11 +184,14 @@ def admission_rows(place: Place) -> list[Row]:
         "admission.yaml", {"apiVersion": CONFIG, "kind": "AdmissionConfiguration", "plugins": entries}
     )
     is_configured = (lambda call: "baseline" in repr(call.context.settings["PodSecurity"]), True)
-    return passed_to(
+    chosen = {
+        "--enable-admission-plugins=NodeRestriction": "enabled",
+        "--disable-admission-plugins=LimitRanger": "disabled",
+    }
+    return passed_to(plugins.read_settings, chosen) + passed_to(
         plugins.build,
         {
-            "--enable-admission-plugins=NodeRestriction": "enabled",
-            "--disable-admission-plugins=LimitRanger": "disabled",
+            **chosen,
             f"--admission-control-config-file={file}": is_configured,
             "--allow-privileged=true": "context.allow_privileged",
             "--default-not-ready-toleration-seconds=109": "context.not_ready_seconds",

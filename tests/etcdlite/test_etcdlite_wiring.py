@@ -148,6 +148,7 @@ def without_tls(place: Place) -> Start:
         *running(EtcdServer, SERVER),
         *passed_to(Consensus, CONSENSUS | member),
         *passed_to(ports.bound, CONNECTIONS | listeners),
+        called(f"--initial-advertise-peer-urls={peer}", app.check_own_urls),
         *renamed_rows(""),
         *log_rows(place),
     ]

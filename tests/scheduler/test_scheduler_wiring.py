@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from kubeclient import transport
 from scheduler import app
 from scheduler.loop import SchedulingLoop
 from tests.support import wiring, wiringrows
@@ -26,6 +27,7 @@ def with_election(place: Place) -> Start:
     rows = [
         *wiringrows.manager_rows(place),
         *wiringrows.tracing_rows(place),
+        *passed_to(transport.load_ca, {f"--master={place.server}": "master"}),
         tasks_named("secure-port events informers"),
         *running(SchedulingLoop, {"--leader-elect=true": (lambda call: call.fence is not None, True)}),
         *passed_to(SchedulingLoop, {"--kube-api-qps=501": "client._bucket._rate"}),
