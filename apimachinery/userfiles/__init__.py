@@ -2,5 +2,6 @@
 
 `nodes` turns bytes into values that know their line. `shapes` declares what a file may hold, and checks it.
 `configfile` does that for the daemons' configuration files, by the rules of Kubernetes.
+`manifestfiles` finds the objects in manifests, and `manifests` checks them against their schema.
 Nothing is dropped silently, and each refusal is one line: `file:line: field: problem`.
 """

@@ -9,11 +9,12 @@ from typing import Any
 from urllib.parse import quote
 
 from apimachinery.objects import Object
+from apimachinery.userfiles import manifestfiles, nodes
+from apimachinery.userfiles.manifestfiles import SUFFIXES
 from hardway.testing.http import Api
 from hardway.testing.waiting import eventually, holds
 
 OWNER = "hardway-testing"
-SUFFIXES = (".yaml", ".yml", ".json")
 KUSTOMIZE = ("kustomization", "kustomizeconfig")
 """Files that stand beside the manifests in a folder, as in a project of kubebuilder."""
 
@@ -25,9 +26,7 @@ def read(source: Any) -> Iterator[Object]:
     OSError.
     """
     if isinstance(source, Mapping):
-        if not source.get("kind") or (source["kind"] == "List" and "items" not in source):
-            raise ValueError(f"this is no Kubernetes object: {str(source)[:60]!r}")
-        yield from read(source["items"] or []) if source["kind"] == "List" else [dict(source)]
+        yield from _checked(manifestfiles.objects([nodes.Node.of(source)]) if source else [nodes.Node({})])
     elif isinstance(source, Path) or (isinstance(source, str) and names_a_path(source)):
         yield from _read_path(Path(source))
     elif isinstance(source, str):
@@ -51,25 +50,28 @@ def names_a_path(text: str) -> bool:
 
 
 def _read_path(path: Path) -> Iterator[Object]:
-    found = (each for each in path.rglob("*") if each.suffix in SUFFIXES and each.stem not in KUSTOMIZE)
-    files = sorted(found) if path.is_dir() else [path]
+    files = [path]
+    if path.is_dir():
+        files = [file for file in manifestfiles.in_folder(path) if file.stem not in KUSTOMIZE]
     if not files:
         raise ValueError(f"{path} holds no file that ends with {', '.join(SUFFIXES)}")
     for file in files:
-        yield from _parse(file.read_bytes(), str(file))
+        yield from _parse(nodes.content_of(file), str(file))
 
 
-def _parse(content: bytes, where: str) -> Iterator[Object]:
-    from apimachinery import yamldoc
-
+def _parse(content: bytes, where: str) -> list[Object]:
     try:
-        documents = yamldoc.load_all(content)
-    except ValueError as error:
-        raise ValueError(f"{where} is not YAML: {error}") from None
-    for document in documents:
-        if not isinstance(document, dict) or "kind" not in document:
-            raise ValueError(f"{where} holds something that is no Kubernetes object: {str(document)[:60]!r}")
-        yield from read(document)
+        return list(_checked(manifestfiles.parse(content, repeated=[])))
+    except nodes.Invalid as error:
+        raise ValueError(nodes.located(error, where)) from None
+
+
+def _checked(found: Iterable[nodes.Node]) -> Iterator[Object]:
+    for node in found:
+        obj = node.plain()
+        if obj.get("kind") in (None, "", "List"):
+            raise nodes.Invalid("", f"this is no Kubernetes object: {str(obj)[:60]!r}", node.line)
+        yield obj
 
 
 class Applier:

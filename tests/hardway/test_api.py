@@ -46,7 +46,7 @@ def test_manifests_of_every_form_are_applied(cluster: Cluster, tmp_path: Path) -
 @pytest.mark.parametrize(
     ("manifest", "text"),
     [
-        ("kind: [", "the manifest is not YAML"),
+        ("kind: [", "the manifest:1: not YAML"),
         ("just text", "no Kubernetes object"),
         ("{apiVersion: v1, kind: Gadget}", "no kind Gadget in v1"),
         ("{apiVersion: none/v1, kind: Gadget}", "no kind Gadget in none/v1"),

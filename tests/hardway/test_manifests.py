@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from hardway.chaos.application.inputs import manifests as chaos
 from hardway.testing import manifests
 from kubelet.config import file as kubelet
 from kubelet.pods.static import static_pod
@@ -44,7 +45,7 @@ def test_files_as_editors_save_them(tmp_path: Path, encoding: str, end: str) -> 
 
 def test_a_fault_names_the_file_and_the_line(tmp_path: Path) -> None:
     (tmp_path / "a.yaml").write_text(f"{HEAD}\ta: b\n")
-    with pytest.raises(ValueError, match=r"a\.yaml is not YAML: line 5: found character"):
+    with pytest.raises(ValueError, match=r"a\.yaml:5: not YAML: found character"):
         list(manifests.read(tmp_path))
 
 
@@ -81,3 +82,41 @@ def test_the_files_of_kustomize_in_a_folder_are_no_manifests(tmp_path: Path) -> 
     (tmp_path / "kustomizeconfig.yaml").write_text("nameReference: []\n")
     (tmp_path / "role.yaml").write_text("kind: Role\n")
     assert [*manifests.read(tmp_path)] == [{"kind": "Role"}]
+
+
+MAP = "{apiVersion: v1, kind: ConfigMap, metadata: {name: one}}"
+ONE = [("v1", "ConfigMap", "one")]
+
+
+@pytest.mark.parametrize(
+    ("files", "found"),
+    [
+        ({"a.yaml": f"{{apiVersion: v1, kind: List, items: [{MAP}]}}"}, ONE),
+        ({"a.yaml": f"{{apiVersion: v1, kind: ConfigMapList, items: [{MAP}]}}"}, ONE),
+        ({"a.json": "{apiVersion: v1, kind: ConfigMapList, items: [{metadata: {name: one}}]}"}, ONE),
+        ({"a.yaml": f"[{MAP}]\n---\n{{}}\n---\n{{kind: List, items: null}}"}, ONE),
+        ({"a.yaml": MAP, ".yamllint.yaml": "extends: default", ".github/ci.yml": "on: push"}, ONE),
+        ({"folder.yaml/A.YML": MAP, "README.md": "text"}, ONE),
+        ({"a.yaml": MAP.replace("name: one", "name: zero, name: one")}, ONE),
+        (
+            {"a.yaml": "{apiVersion: a.example/v1, kind: AllowList, metadata: {name: one}, items: [x]}"},
+            [("a.example/v1", "AllowList", "one")],
+        ),
+    ],
+)
+def test_tests_and_chaos_find_the_same_objects(
+    tmp_path: Path, files: dict[str, str], found: list[tuple[str, str, str]]
+) -> None:
+    folder = tmp_path / ".deploy"  # only the names below the given folder can hide a file
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+    of_chaos = [each.obj for each in chaos.read([str(folder)], "default").everything]
+    for objects in (manifests.read(folder), of_chaos):
+        assert [(each["apiVersion"], each["kind"], each["metadata"]["name"]) for each in objects] == found
+
+
+@pytest.mark.parametrize("source", [{}, {"kind": "List"}, {"metadata": {}}, "a: b", "a\nb", {"kind": ""}])
+def test_a_value_that_is_no_object_is_refused(source: object) -> None:
+    with pytest.raises(ValueError, match="no Kubernetes object"):
+        list(manifests.read(source))

@@ -8,14 +8,14 @@ from __future__ import annotations
 import copy
 import re
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
+from apimachinery.userfiles import manifestfiles, nodes
 from apimachinery.userfiles import manifests as schema
-from apimachinery.userfiles import nodes
 from apimachinery.userfiles.nodes import Invalid, Node
 from hardway.chaos.checks.observed import Remark
 from hardway.chaos.objects import helm
@@ -30,7 +30,6 @@ MAX_BYTES = 8 << 20
 MAX_OBJECTS = 2000
 MAX_PODS = 500
 STANDARD_INPUT = "<stdin>"
-SUFFIXES = (".yaml", ".yml", ".json")
 API_VERSION = re.compile(r"([a-z0-9][a-z0-9.-]*/)?[a-z0-9][a-z0-9-]*")
 NAME = re.compile(r"(?!\.\.?$)[^/%]+")  # what fits into a path; the API server checks the rest
 SOURCE = re.compile(r"# Source: (.*\S)\s*")  # Helm begins each document with its template
@@ -103,7 +102,7 @@ def read(sources: Sequence[str], namespace: str, config: Path | None = None, fla
         templates = _templates(content)
         repeated: list[Invalid] = []
         try:
-            for node in _objects(nodes.documents(content, for_api=True, repeated=repeated)):
+            for node in manifestfiles.parse(content, repeated):
                 if len(found) == MAX_OBJECTS:
                     raise Invalid("", f"an application may have at most {MAX_OBJECTS} objects", node.line)
                 found.append(_manifest(node, file, templates.get(node.line, ""), namespace, len(found)))
@@ -161,26 +160,7 @@ def _files(source: str, flag: str) -> list[str]:
     for marker, command in (("Chart.yaml", "helm template"), ("kustomization.yaml", "kubectl kustomize")):
         if (path / marker).exists():
             raise ManifestError(f"{source} has a {marker}: pipe `{command} {source}` into `{flag} -`")
-    files = []
-    for file in sorted(path.rglob("*")):
-        is_hidden = any(part.startswith(".") for part in file.relative_to(path).parts)
-        if file.suffix.lower() in SUFFIXES and file.is_file() and not is_hidden:
-            files.append(str(file))
-    return files
-
-
-def _objects(documents: Sequence[Node]) -> Iterator[Node]:
-    """The documents, with the items of each list in its place."""
-    for node in documents:
-        if isinstance(node.value, list):
-            yield from _objects(node.value)
-        elif not isinstance(node.value, dict):
-            raise Invalid("", "this is no Kubernetes object", node.line)
-        elif "items" in node.value and node.value.get("kind", node).text.endswith("List"):
-            if node.value["items"].value is not None:
-                yield from _objects([node.value["items"]])
-        elif node.value:
-            yield node
+    return [str(file) for file in manifestfiles.in_folder(path)]
 
 
 def _manifest(node: Node, file: str, template: str, namespace: str, number: int) -> Manifest:

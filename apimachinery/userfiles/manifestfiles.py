@@ -1,0 +1,54 @@
+"""Finds the manifest files in a folder, and the Kubernetes objects in a manifest."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from apimachinery.userfiles import nodes
+from apimachinery.userfiles.nodes import Invalid, Node
+
+SUFFIXES = (".yaml", ".yml", ".json")
+
+
+def in_folder(folder: Path) -> list[Path]:
+    """The manifest files at any depth of a folder, sorted by path. Hidden files and folders are skipped."""
+    found = (file for file in folder.rglob("*") if file.suffix.lower() in SUFFIXES and file.is_file())
+    return sorted(
+        file for file in found if not any(name[0] == "." for name in file.relative_to(folder).parts)
+    )
+
+
+def parse(content: bytes, repeated: list[Invalid]) -> Iterator[Node]:
+    """The objects in YAML or JSON. A key that appears twice is added to `repeated`. Raises Invalid."""
+    return objects(nodes.documents(content, for_api=True, repeated=repeated))
+
+
+def objects(documents: Iterable[Node]) -> Iterator[Node]:
+    """The documents that are not empty, with each list replaced by its items. Raises Invalid."""
+    for node in documents:
+        if isinstance(node.value, list):
+            yield from objects(node.value)
+        elif not isinstance(node.value, dict):
+            raise Invalid("", "this is no Kubernetes object", node.line)
+        elif _is_list(node):
+            yield from _items(node)
+        elif node.value:
+            yield node
+
+
+def _is_list(node: Node) -> bool:
+    """True for a `List` or a typed list. An object of a custom kind such as `AllowList` has a name."""
+    kind, metadata = (node.value.get(key, Node(None)) for key in ("kind", "metadata"))
+    has_name = isinstance(metadata.value, dict) and "name" in metadata.value
+    return "items" in node.value and (kind.text == "List" or (kind.text.endswith("List") and not has_name))
+
+
+def _items(collection: Node) -> Iterator[Node]:
+    """The API leaves `kind` and `apiVersion` out of the items of a typed list, so they are added."""
+    fields, defaults = collection.value, {}
+    if (kind := fields["kind"].text.removesuffix("List")) and "apiVersion" in fields:
+        defaults = {"apiVersion": fields["apiVersion"], "kind": Node(kind, fields["kind"].line, kind)}
+    if fields["items"].value is not None:
+        yield from (replace(item, value=defaults | item.value) for item in objects([fields["items"]]))
