@@ -1,4 +1,4 @@
-"""Plant small faults in the product, and list those that the quick tests do not notice."""
+"""Plant small faults in the product, and list those that the quick and medium tests miss."""
 
 from __future__ import annotations
 
@@ -19,16 +19,16 @@ PYTEST = ("-qq", "--part=quick", "--part=medium", "--assert=plain", "-p", "no:ca
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.mutation", description=__doc__)
-    parser.add_argument("paths", nargs="*", help="only the files of scope.py whose paths start like this")
+    parser.add_argument("paths", nargs="*", help="only the files whose paths start like this")
     parser.add_argument("--since", metavar="COMMIT", help="only the lines that were added since this commit")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=200, help="the size of the sample; 0 for all mutants")
     parser.add_argument("--budget", type=float, default=30, help="seconds of tests for one mutant")
-    parser.add_argument("--tests", nargs="+", default=["tests"], help="only the quick tests in these paths")
+    parser.add_argument("--tests", nargs="+", default=["tests"], help="only the tests in these paths")
     options = parser.parse_args()
     os.chdir(Path(__file__).parents[2])
     if unknown := [path for path in options.paths if not scope.sources([path])]:
-        parser.error(f"not in tests/mutation/scope.py: {', '.join(unknown)}")
+        parser.error(f"no source file starts with {', '.join(unknown)}")
     if os.getpid() != 1:
         os.environ.pop("SUDO_UID", None)  # the namespace has no other user to give files to
         command = [*sandbox.UNSHARE, sys.executable, "-m", "tests.mutation", *sys.argv[1:]]
@@ -44,7 +44,7 @@ def main() -> int:
     campaign = Campaign(sample, scope.sources(), STATE, options.budget)
     if code := pytest.main([*PYTEST, *options.tests], [campaign]):
         return code
-    print(f"{len(sample) - len(campaign.survivors)} killed, {len(campaign.survivors)} survived")
+    print(*mutants.report(sample, campaign.survivors), sep="\n")
     return 0
 
 

@@ -39,15 +39,18 @@ class Campaign:
             raise session.Interrupted("some tests cannot be collected")
         functions = _load({mutant.path for mutant in self.sample})
         reaching = defaultdict(list)
-        for test in runner.baselines(session.items, self.sources, Journal(self.state / "coverage-1.jsonl")):
+        passing = list(
+            runner.baselines(session.items, self.sources, Journal(self.state / "coverage-2.jsonl"))
+        )
+        for test in passing:
             for path, lines in test.lines.items():
                 for line in lines:
                     reaching[path, line].append(test)
-        results = Journal(self.state / "results-1.jsonl")
+        results = Journal(self.state / "results-2.jsonl")
         gc.freeze()
         for number, mutant in enumerate(self.sample, 1):
             line = max(each for each in _lines_with_code(mutant.source) if each <= mutant.line)
-            tests = reaching[mutant.path, line]
+            tests = reaching[mutant.path, line] or _may_reach(mutant, passing)
             killer, count = self._result(mutant, tests, functions[mutant.path], results)
             self.kills[mutant.path, mutant.function, killer] += 1
             if not killer:
@@ -64,7 +67,8 @@ class Campaign:
         versions = {test.version for test in tests}
         attempt = mutants.digest(sorted(versions), self.budget)
         if key not in results or results[key][0] not in {attempt, *versions}:
-            killer, count = self._try(self._ordered(mutant, tests), mutants.replacements(mutant, functions))
+            patch = runner.Patch(mutants.replacements(mutant, functions), {mutant.path: mutant.mutated()})
+            killer, count = self._try(self._ordered(mutant, tests), patch)
             results.add(key, (killer.version, killer.item.nodeid, count) if killer else (attempt, "", count))
         return results[key][1:]
 
@@ -79,7 +83,8 @@ class Campaign:
     def _cost(self, mutant: Mutant, test: Baseline) -> float:
         """A test comes early if it is quick, runs little other code, or has killed in this function."""
         kills = self.kills[mutant.path, mutant.function, test.item.nodeid]
-        return test.seconds * sum(map(len, test.lines.values())) / len(test.lines[mutant.path]) / 10**kills
+        share = (len(test.lines.get(mutant.path, ())) + 1) / (sum(map(len, test.lines.values())) + 1)
+        return test.seconds / share / 10**kills
 
     def _try(self, tests: list[Baseline], patch: runner.Patch) -> tuple[Baseline | None, int]:
         """A failure counts if the test, run alone, fails again with the mutant and passes without it."""
@@ -91,9 +96,20 @@ class Campaign:
         return None, 0
 
 
+def _may_reach(mutant: Mutant, tests: Sequence[Baseline]) -> list[Baseline]:
+    """The tests that may run the mutant in another process: their file names the mutant's package."""
+    package = mutant.path.rpartition("/")[0].replace("/", ".")
+    return [test for test in tests if test.starts_python and package in _text(test.item.path)]
+
+
+@functools.cache
+def _text(path: Path) -> str:
+    return path.read_text()
+
+
 @functools.cache
 def _passes_alone(test: Baseline) -> bool:
-    return runner.first_failure([test], {}, 0)[0] is None
+    return runner.first_failure([test], runner.NO_PATCH, 0)[0] is None
 
 
 @functools.cache

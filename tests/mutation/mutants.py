@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 import hashlib
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from types import CodeType, FunctionType
 
@@ -32,6 +32,11 @@ class Mutant:
     def name(self) -> str:
         return f"{self.path}:{self.function}:{self.operator}:{self.occurrence}"
 
+    @property
+    def folder(self) -> str:
+        """The package and its subpackage, such as `deploy/backup`."""
+        return "/".join(self.path.split("/")[:-1][:2])
+
     def mutated(self) -> str:
         """The text of the whole file. Each line keeps its number."""
         lines, body = self.source.splitlines(keepends=True), slice(self.body.start, self.body.stop)
@@ -39,7 +44,7 @@ class Mutant:
         return "".join(lines)
 
     def change(self) -> str:
-        if self.operator == "DropCondition":
+        if self.operator.startswith("Drop"):
             return f"without `{self.original}`"
         return f"`{self.mutated().splitlines()[self.line - 1].strip()}` had `{self.original}`"
 
@@ -84,6 +89,16 @@ def digest(*parts: object) -> str:
 def draw(mutants: Iterable[Mutant], seed: int, count: int) -> list[Mutant]:
     """A uniform sample; all mutants for a count of 0. An edit of one function changes little of a sample."""
     return sorted(mutants, key=lambda mutant: digest(seed, mutant.name))[: count or None]
+
+
+def report(sample: Sequence[Mutant], survivors: Collection[Mutant]) -> list[str]:
+    """A table of the killed mutants in each folder, and in the whole sample."""
+    folders = {name: [each for each in sample if each.folder == name] for name in {m.folder for m in sample}}
+    lines = []
+    for name, tried in [*sorted(folders.items()), ("total", list(sample))] if sample else ():
+        killed = sum(each not in survivors for each in tried)
+        lines.append(f"{name:<28}{killed:>4} of {len(tried):>4} killed{100 * killed // len(tried):>5} %")
+    return lines
 
 
 def codes(code: CodeType) -> Iterator[CodeType]:

@@ -1,4 +1,4 @@
-"""The faults that we plant: a bound that is off by one, min for max, any for all, a dropped condition.
+"""The faults that we plant: an off-by-one bound, min for max, any for all, a dropped condition or call.
 
 Cosmic Ray's other operators, such as `!=` for `==`, fail nearly any test. They would flatter the score.
 """
@@ -72,6 +72,25 @@ class DropCondition(Operator):
         ]
 
 
+class DropCall(Operator):
+    """The code acts as if its author had forgotten a call whose result is not used."""
+
+    def mutation_positions(self, node: NodeOrLeaf) -> Spans:
+        is_statement = node.parent is not None and node.parent.type in ("simple_stmt", "file_input")
+        if is_statement and node.type == "atom_expr" and node.children[-1].get_first_leaf() == "(":
+            yield node.start_pos, node.end_pos
+
+    def mutate(self, node: NodeOrLeaf, index: int) -> NodeOrLeaf:
+        return parso.parse(f"{node.get_first_leaf().prefix}False and {node.get_code(include_prefix=False)}")
+
+    @classmethod
+    def examples(cls) -> list[Example]:
+        return [
+            Example("a = b()\nc.d(e())\n", "a = b()\nFalse and c.d(e())\n"),
+            Example("if a():\n await b()\n", "if a():\n False and await b()\n"),
+        ]
+
+
 def _neutral(node: NodeOrLeaf) -> bool | None:
     """The value with which a condition has no effect. None for a node that is no single condition."""
     parent = node.parent
@@ -100,5 +119,5 @@ OPERATORS: dict[str, Operator] = {
         pair: get_operator(f"core/ReplaceComparisonOperator_{pair}")()
         for pair in ("Lt_LtE", "LtE_Lt", "Gt_GtE", "GtE_Gt")
     },
-    **{each.__name__: each() for each in (OffByOne, Opposite, DropCondition)},
+    **{each.__name__: each() for each in (OffByOne, Opposite, DropCondition, DropCall)},
 }

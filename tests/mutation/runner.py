@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import itertools
 import json
+import sys
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from types import CodeType, FunctionType
@@ -17,8 +18,18 @@ import pytest
 from tests.mutation import sandbox
 from tests.mutation.mutants import digest
 
-Patch = Mapping[FunctionType, CodeType]
 LONGEST = 120
+
+
+@dataclass(frozen=True)
+class Patch:
+    """A mutant: the new code of loaded functions, and the new text of files for other processes."""
+
+    functions: Mapping[FunctionType, CodeType]
+    files: Mapping[str, str]
+
+
+NO_PATCH = Patch({}, {})
 
 
 class Journal(dict[str, Any]):
@@ -47,6 +58,7 @@ class Baseline:
     version: str
     seconds: float
     lines: Mapping[str, Sequence[int]]
+    starts_python: bool  # so it may reach more lines than these
 
 
 class _Outcome:
@@ -72,28 +84,69 @@ def _run(items: Sequence[pytest.Item]) -> Iterator[bool]:
         yield outcome.passed
 
 
-def _measure(items: Sequence[pytest.Item], sources: Sequence[str]) -> list[Any]:
-    """The seconds and the lines of each test, or None if it does not pass."""
-    paths = {str(Path(path).resolve()): path for path in sources}
-    # Coverage compiles each pattern, in each fork. One for each file would take longer than most tests.
-    packages = {path.partition("/")[0] for path in sources}
-    patterns = [f"{package}/*" for package in packages]
+class _Trace:
+    """Records the lines that each test reaches, and the tests that start another Python process.
 
-    def work(send: sandbox.Send) -> None:
-        tracer = coverage.Coverage(data_file=None, config_file=False, include=patterns)
-        tracer.set_option("run:disable_warnings", ["no-data-collected"])
-        tracer.start()
-        tracer.switch_context("0")
-        for number, passed in enumerate(_run(items), 1):
-            tracer.switch_context(str(number))
-            send(passed)
-        tracer.stop()
-        data, lines = tracer.get_data(), defaultdict(dict)
-        for file in data.measured_files() & paths.keys():
+    A fixture that several tests share runs only once, so it is recorded under its own name.
+    """
+
+    def __init__(self, sources: Sequence[str]) -> None:
+        self._paths = {str(Path(path).resolve()): path for path in sources}
+        # Coverage compiles each pattern, in each fork. One for each file would take longer than most tests.
+        patterns = [f"{package}/*" for package in {path.partition("/")[0] for path in sources}]
+        self._tracer = coverage.Coverage(data_file=None, config_file=False, include=patterns)
+        self._tracer.set_option("run:disable_warnings", ["no-data-collected"])
+        self._context = ""
+        self._starters: set[str] = set()
+        self._tracer.start()
+        sys.addaudithook(self._audit)
+
+    def switch(self, context: str) -> None:
+        self._context = context
+        self._tracer.switch_context(context)
+
+    def _audit(self, event: str, arguments: tuple[Any, ...]) -> None:
+        command = str(arguments[1]) if event == "subprocess.Popen" else ""
+        if event == "os.fork" or "python" in command or sys.prefix in command:
+            self._starters.add(self._context)
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[Any]) -> Generator[None, object, object]:
+        outer = self._context
+        if fixturedef.scope != "function":
+            self.switch(fixturedef.argname)
+        try:
+            return (yield)
+        finally:
+            self.switch(outer)
+
+    def finish(self, items: Sequence[pytest.Item]) -> list[tuple[dict[str, list[int]], bool]]:
+        """The lines of each test by file, and whether the test starts Python."""
+        self._tracer.stop()
+        data, by_context = self._tracer.get_data(), defaultdict(set)
+        for file in data.measured_files() & self._paths.keys():
             for line, contexts in data.contexts_by_lineno(file).items():
                 for context in contexts:
-                    lines[context].setdefault(paths[file], []).append(line)
-        send(lines)
+                    by_context[context].add((self._paths[file], line))
+        found = []
+        for number, item in enumerate(items):
+            own, lines = {str(number), *getattr(item, "fixturenames", ())}, defaultdict(list)
+            for path, line in sorted(set().union(*(by_context[context] for context in own))):
+                lines[path].append(line)
+            found.append((dict(lines), not self._starters.isdisjoint(own)))
+        return found
+
+
+def _measure(items: Sequence[pytest.Item], sources: Sequence[str]) -> list[Any]:
+    """The fields of each test's `Baseline` from `seconds` on, or None if the test does not pass."""
+
+    def work(send: sandbox.Send) -> None:
+        items[0].config.pluginmanager.register(trace := _Trace(sources))
+        trace.switch("0")
+        for number, passed in enumerate(_run(items), 1):
+            trace.switch(str(number))
+            send(passed)
+        send(trace.finish(items))
 
     with sandbox.fork(work) as child:
         times = []
@@ -102,8 +155,8 @@ def _measure(items: Sequence[pytest.Item], sources: Sequence[str]) -> list[Any]:
             if (passed := child.receive(LONGEST)) is None:
                 return [None] * len(items)
             times.append(max(child.clock() - start, 0.001) if passed else None)
-        lines = child.receive(LONGEST)
-    return [seconds and (seconds, lines[str(number)]) for number, seconds in enumerate(times)]
+        traces = child.receive(LONGEST)
+    return [seconds and (seconds, *trace) for seconds, trace in zip(times, traces, strict=True)]
 
 
 def baselines(items: Sequence[pytest.Item], sources: Sequence[str], journal: Journal) -> Iterator[Baseline]:
@@ -121,7 +174,7 @@ def baselines(items: Sequence[pytest.Item], sources: Sequence[str], journal: Jou
             journal.add(version, {"file": file, "sources": reached, "tests": found})
         found = journal[version]["tests"]
         if None in found:
-            print(f"{file}: {found.count(None)} tests do not pass in the sandbox, and are left out")
+            print(f"{file}: {found.count(None)} of {len(found)} tests need more than the sandbox has")
         yield from (Baseline(item, version, *each) for item, each in zip(tests, found, strict=True) if each)
 
 
@@ -129,8 +182,10 @@ def first_failure(tests: Sequence[Baseline], patch: Patch, budget: float) -> tup
     """The first test that fails or hangs, and how many ran. No test starts after `budget` seconds."""
 
     def work(send: sandbox.Send) -> None:
-        for function, code in patch.items():
+        for function, code in patch.functions.items():
             function.__code__ = code
+        for path, text in patch.files.items():
+            sandbox.cover(Path(path), text)
         for passed in _run([test.item for test in tests]):
             send(passed)
 

@@ -72,6 +72,12 @@ def fork(work: Callable[[Send], None]) -> Iterator[Fork]:
         reader.close()
 
 
+def cover(path: Path, text: str) -> None:
+    """Show another text at a path, to this fork and to the programs that it starts."""
+    (substitute := Path("/dev/shm") / path.name).write_text(text)
+    linux.bind(substitute, path)
+
+
 def _confine() -> None:
     """Leave this process a loopback of its own, and only empty scratch folders to write to."""
     os.setsid()
@@ -81,6 +87,10 @@ def _confine() -> None:
     for mount in layers.visible(mountinfo.read()):
         if not mount.place.is_relative_to("/proc"):  # tests set the sysctls of their own network there
             tree.make_read_only(mount.place)
+    for path in (*Path("/proc/sys").iterdir(), Path("/proc/sysrq-trigger")):
+        if path.name != "net" and path.exists():  # root could change these for the whole machine
+            linux.bind(path, path)
+            tree.make_read_only(path)
     checkout = Path.cwd()
     for folder in SCRATCH:
         linux.mount("tmpfs", folder, "tmpfs")

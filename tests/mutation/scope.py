@@ -1,4 +1,4 @@
-"""The code that gets mutants: all packages, but for the exceptions that are listed here."""
+"""The code that gets mutants: every source file of the product that is not generated."""
 
 from __future__ import annotations
 
@@ -13,32 +13,11 @@ from tests.support.needs import ROOT
 PACKAGES = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["mypy"]["packages"]
 GENERATED = ("_pb2.py", "_pb2_grpc.py")
 
-EXCEPTIONS = {
-    "Its tests need the real root, which the sandbox lacks.": """
-        deploy/bare deploy/bringup deploy/gateway deploy/hosts deploy/images deploy/machines deploy/system
-        deploy/systemd kubelet/embedded kubelet/linux
-    """,
-    "It acts on a running cluster, so its tests are not among the quick ones.": """
-        deploy/access deploy/backup hardway/chaos/faults/linux hardway/chaos/load hardway/cli hardway/console
-        hardway/develop hardway/drills hardway/labs hardway/smoke hardway/tutorial hardway/webui
-    """,
-    "Its tests run it in another process, where a mutant has no effect.": """
-        hardway/chaos/simulation hardway/testing
-    """,
-    "It is itself a test, of Raft.": "etcdlite/simulation",
-}
-"""Folders, by the reason why the quick tests cannot judge their mutants."""
-
-
-def excepted_folders() -> list[str]:
-    return " ".join(EXCEPTIONS.values()).split()
-
 
 def sources(prefixes: Sequence[str] = ()) -> list[str]:
     """All files, or those whose path starts with one of the prefixes."""
-    excepted = tuple(f"{folder}/" for folder in excepted_folders())
     paths = [str(path) for package in PACKAGES for path in Path(package).rglob("*.py")]
-    in_scope = [path for path in paths if not path.startswith(excepted) and not path.endswith(GENERATED)]
+    in_scope = [path for path in paths if not path.endswith(GENERATED)]
     return sorted(path for path in in_scope if path.startswith(tuple(prefixes) or ""))
 
 

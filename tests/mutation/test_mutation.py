@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
@@ -11,7 +13,6 @@ from cosmic_ray.mutating import mutate_code
 from tests.mutation import mutants, sandbox, scope
 from tests.mutation.operators import OPERATORS
 from tests.mutation.runner import Journal
-from tests.support.needs import ROOT
 
 SOURCE = """
 def fits(used, limit: "a < b" = 2 + 1):
@@ -30,21 +31,28 @@ def test_an_operator_does_what_its_examples_say(name: str) -> None:
         )
 
 
-def test_every_exception_names_a_folder() -> None:
-    assert [folder for folder in scope.excepted_folders() if not (ROOT / folder).is_dir()] == []
-
-
 def test_a_new_module_is_in_scope(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     Path("kubelet/linux").mkdir(parents=True)
     for name in ("linuxrules.py", "linux/mounts.py", "api_pb2.py"):
         Path("kubelet", name).touch()
-    assert scope.sources() == ["kubelet/linuxrules.py"]
+    assert scope.sources() == ["kubelet/linux/mounts.py", "kubelet/linuxrules.py"]
+    assert scope.sources(["kubelet/linux/", "deploy"]) == ["kubelet/linux/mounts.py"]
 
 
 def test_signatures_logs_and_assertions_have_no_mutants() -> None:
     found = [(each.line, each.change()) for each in mutants.find("a.py", SOURCE)]
     assert found == [(6, "`return used <= limit` had `<`")]
+
+
+def test_the_report_has_a_line_for_each_folder() -> None:
+    paths = ("deploy/backup/a.py", "deploy/backup/deeper/b.py", "deploy/c.py")
+    sample = [mutant for path in paths for mutant in mutants.find(path, SOURCE)]
+    assert [" ".join(line.split()) for line in mutants.report(sample, sample[:1])] == [
+        "deploy 1 of 1 killed 100 %",
+        "deploy/backup 1 of 2 killed 50 %",
+        "total 2 of 3 killed 66 %",
+    ]
 
 
 def test_a_journal_drops_a_record_that_was_cut_off(tmp_path: Path) -> None:
@@ -78,11 +86,14 @@ def test_a_mutant_and_its_deeds_stay_in_the_fork(tmp_path: Path, monkeypatch: py
 
     def work(send: sandbox.Send) -> None:
         below.__code__ = mutants.replacements(mutant, [below])[below]
+        sandbox.cover(Path("kept"), "the mutant")
+        send((subprocess.check_output(["cat", "kept"]), os.access("/proc/sys/kernel/panic", os.W_OK)))
         try:
             kept.unlink()
         except OSError as error:
             send((below(1, 1), error.strerror))
 
     with sandbox.fork(work) as child:
+        assert child.receive(60) == (b"the mutant", False)
         assert child.receive(60) == (True, "Read-only file system")
-    assert kept.exists() and not below(1, 1)
+    assert kept.read_text() == "" and not below(1, 1)
