@@ -46,7 +46,7 @@ class Drain:
                     self.evict(pod)
                     self._say(f"{o.key(pod)} is evicted; its volume is on {self._node}")
             self.evict_others()
-        except DrainError as error:
+        except (DrainError, Unreachable, APIError) as error:
             advice = f"the node stays, closed to new pods until `kubectl uncordon {self._node}`"
             raise DrainError(f"{error}; {advice}") from None
 

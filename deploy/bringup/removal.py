@@ -128,25 +128,23 @@ class Removal:
         if obstacle := next(self._obstacles(), ""):
             raise DrainError(f"{self._name}: {obstacle}. The worker stays as it is")
         node = self._stored.get(objects.NODES + self._name, {})
-        if not o.spec(node).get("unschedulable") and not self._cluster.topology.on_machines:
-            (self._cluster.state.host(self._name) / CORDONED).touch()
-        self._drain.cordon()
+        mark = self._cluster.state.host(self._name) / CORDONED
+        is_our_cordon = mark.exists() or not o.spec(node).get("unschedulable")
+        if is_our_cordon and mark.parent.is_dir():  # a machine has no folder here
+            mark.touch()
         try:
+            self._drain.cordon()
             for group in self._groups:
                 self._move(group)
             self._drain.evict_others()
         except (DrainError, OSError, Unreachable, APIError) as error:
-            raise DrainError(f"{error}. {self._give_up()}") from None
-
-    def _give_up(self) -> str:
-        """Let evicted pods return to their volumes. Returns a sentence about the worker."""
-        mark = self._cluster.state.host(self._name) / CORDONED
-        with contextlib.suppress(Unreachable, APIError, OSError):
-            if mark.exists():
-                drain.uncordon(self._api, self._name)
-                mark.unlink()
-                return "The worker stays, and takes pods again"
-        return f"The worker stays, closed to new pods until `kubectl uncordon {self._name}`"
+            outcome = f"closed to new pods until `kubectl uncordon {self._name}`"
+            with contextlib.suppress(Unreachable, APIError, OSError):
+                if is_our_cordon:  # the evicted pods can then return to their volumes
+                    drain.uncordon(self._api, self._name)
+                    outcome = "and takes pods again"
+                    mark.unlink(missing_ok=True)
+            raise DrainError(f"{error}. The worker stays, {outcome}") from None
 
     def _move(self, group: Group) -> None:
         tie(self._api, group, self._name)

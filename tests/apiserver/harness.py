@@ -186,7 +186,7 @@ def run(test: Callable[[Harness], Coroutine[Any, Any, None]], *flags: str, first
     With `first_start`, the storage is empty. A test needs that if it checks or patches the server's start.
     Flags imply it, since they can change the default objects.
     """
-    store = None if first_start or flags or MEMBERS else _store_after_first_start().copy()
+    store = None if first_start or flags or MEMBERS else store_after_first_start().copy()
 
     async def main() -> None:
         async with harness(*flags, store=store) as api:
@@ -196,7 +196,7 @@ def run(test: Callable[[Harness], Coroutine[Any, Any, None]], *flags: str, first
 
 
 @functools.cache
-def _store_after_first_start() -> MemoryStore:
+def store_after_first_start() -> MemoryStore:
     """The default roles and other objects. To create them takes more than half the time of a start."""
     store = MemoryStore()
 

@@ -20,7 +20,7 @@ from deploy.plan.state import State
 BEFORE = topology.load(clusters.DEFAULT)
 AFTER = topology.parse(sizes.without_worker(clusters.read(clusters.DEFAULT), "worker-0"))
 HOSTNAME = "kubernetes.io/hostname"
-READY = {"conditions": [{"type": "Ready", "status": "True"}]}
+READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
 
 
 def node(name: str, **labels: str) -> Object:
