@@ -30,9 +30,9 @@ def main() -> int:
     if unknown := [path for path in options.paths if not scope.sources([path])]:
         parser.error(f"no source file starts with {', '.join(unknown)}")
     if os.getpid() != 1:
-        os.environ.pop("SUDO_UID", None)  # the namespace has no other user to give files to
-        command = [*sandbox.UNSHARE, sys.executable, "-m", "tests.mutation", *sys.argv[1:]]
-        os.execvpe(command[0], command, {**os.environ, "TMPDIR": "/tmp", "PYTHONHASHSEED": "0"})
+        os.environ.pop("SUDO_UID", None)  # the sandbox cannot give files to that user
+        command = [sys.executable, "-m", "tests.mutation", *sys.argv[1:]]
+        sandbox.run_isolated(command, {**os.environ, "TMPDIR": "/tmp", "PYTHONHASHSEED": "0"})
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # process 1 has no default actions
     paths = scope.sources(options.paths)
     added = scope.added_lines(options.since) if options.since else None

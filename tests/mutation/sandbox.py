@@ -11,22 +11,46 @@ import socket
 import struct
 import time
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from multiprocessing.connection import Connection, Pipe
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 from componentbase import linux, mountinfo
 from deploy.hosts import layers, tree
 
-UNSHARE = ("unshare", "--map-root-user", "--pid", "--mount-proc", "--kill-child", "--net", "--ipc", "--uts")
-"""The whole run is below this command. So it sees no other process, and leaves none behind."""
+UNSHARE = ("unshare", "--pid", "--mount-proc", "--kill-child", "--net", "--ipc", "--uts")
 SCRATCH = ("/tmp", "/var/tmp", "/run", "/dev/shm")
 MEMORY = 4 << 30
 SIOCSIFFLAGS, IFF_UP = 0x8914, 1
 
 Send = Callable[[Any], None]
+
+
+def run_isolated(command: Sequence[str], environment: Mapping[str, str]) -> NoReturn:
+    """Run a command in place of this process, so that it sees no other process and leaves none behind.
+
+    It is root only in a user namespace. If the caller is root, that namespace has all of the machine's
+    accounts, so that tests can give files to other users.
+    """
+    if os.geteuid() != 0:
+        os.execvpe(UNSHARE[0], [*UNSHARE, "--map-root-user", *command], environment)
+    reader, writer = Pipe(duplex=False)
+    if (helper := os.fork()) == 0:  # only a process outside of the namespace may write such a map
+        try:
+            writer.close()
+            reader.recv()
+            for name in ("uid_map", "gid_map"):
+                rows = map(str.split, Path("/proc/self", name).read_text().splitlines())
+                text = "".join(f"{first} {first} {count}\n" for first, _, count in rows)
+                Path(f"/proc/{os.getppid()}", name).write_text(text)
+        finally:
+            os._exit(0)
+    linux.unshare(linux.CLONE_NEWUSER)
+    writer.send(True)
+    os.waitpid(helper, 0)
+    os.execvpe(UNSHARE[0], [*UNSHARE, *command], environment)
 
 
 @dataclass
