@@ -5,11 +5,11 @@ Started with etcd and the apiservers, they would take CPU time from them, and th
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import replace
-from typing import Any
 
 from deploy.access.control import Control, HostDown, Refused
+from deploy.access.unitstatus import Phase, UnitStatus
 from deploy.plan.units import Unit
 
 STARTED = "clients of the API started"
@@ -22,16 +22,16 @@ def hold(units: Iterable[Unit]) -> tuple[Unit, ...]:
     return tuple(replace(unit, held=unit.name not in SERVERS) for unit in units)
 
 
-def is_held(unit: Mapping[str, Any]) -> bool:
-    """True if a unit waits for its first start, by its entry in the status of its host."""
-    return bool(unit["state"] == "waiting" and not unit["last_exit"])
+def is_held(unit: UnitStatus) -> bool:
+    """True if a unit waits for its first start."""
+    return unit.phase is Phase.WAITING and not unit.last_exit
 
 
 def start(controls: Iterable[Control]) -> str | None:
     """Start the held units of these hosts. Returns what went wrong, or None."""
     try:
         for control in controls:
-            if any(map(is_held, control.call("status")["units"].values())):
+            if any(map(is_held, control.units().values())):
                 control.call("release")
     except (HostDown, Refused) as error:
         return str(error)

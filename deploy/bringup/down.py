@@ -90,7 +90,7 @@ def _lives(pid: int) -> bool:
 
 def _still_runs(control: Control, unit: str) -> bool:
     try:
-        return bool(control.call("status")["units"][unit]["state"] != "stopped")
+        return not control.units()[unit].is_stopped
     except (HostDown, Refused):
         return False
 
@@ -128,13 +128,14 @@ def stop(
 
     Each host exits with its pid 1. Processes that are still in the cluster's cgroups are killed as well.
     """
+    names = known_hosts(state, topology)
+    were_up = [name for name in names if Control(name, state.socket(name)).is_up()]
     try:
         stop_pods(state, topology, topology.by_role("worker"), limit, say)
     except Exception as error:  # the hosts must stop whatever is broken, also a source that it imports
         say(f"warning: pods get no grace period: {type(error).__name__}: {error}")
     release_leases(state, topology)
-    names = known_hosts(state, topology)
-    stopped = hosts.stop_hosts(state, names)
+    hosts.stop_hosts(state, names)
     groups = cgroups.find()
     cgroups.kill(groups, state.cgroup)
     for name in names:
@@ -143,7 +144,7 @@ def stop(
     leftovers = cgroups.remove(groups, state.cgroup)
     cgroups.update_weights(groups)
     state.forget()
-    return Stopped(tuple(stopped), tuple(leftovers))
+    return Stopped(tuple(were_up), tuple(leftovers))
 
 
 def clean(state: State) -> str:

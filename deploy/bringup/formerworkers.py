@@ -14,7 +14,7 @@ from apimachinery import atomicfile
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy.access.api import Api
-from deploy.access.control import Control
+from deploy.access.control import Control, HostDown, NotResponding
 from deploy.bringup import drain, journal, renaming
 from deploy.bringup.handover import VOLUMES, Handover
 from deploy.bringup.moveplan import Group, Planner
@@ -110,7 +110,11 @@ class FormerWorkers:
         return planner.plan(running or workers, self._successor(source))
 
     def _is_up(self, host: str) -> bool:
-        return Control(host, self.state.socket(host)).is_up()
+        """A host whose supervisor does not respond may still have containers, so its folder must stay."""
+        try:
+            return bool(Control(host, self.state.socket(host)).pid())
+        except HostDown as error:
+            return isinstance(error, NotResponding)
 
     def _that_are_down(self) -> list[str]:
         return [name for name in former_workers(self.topology, self.state) if not self._is_up(name)]

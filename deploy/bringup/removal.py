@@ -18,6 +18,7 @@ from deploy.bringup.moveplan import Group
 from deploy.bringup.recovery import Expected
 from deploy.inventory import mounted, objects, places, volumes, workloads
 from deploy.inventory.folders import Inventory
+from deploy.inventory.volumes import Volume
 from deploy.inventory.workloads import Workload
 from deploy.plan.state import State
 from deploy.topology import Topology
@@ -91,10 +92,19 @@ class Removal:
                 if move.target_folder != move.folder:
                     path = places.path_of(PurePosixPath(move.target_folder))
                     yield f"{volume.title}: {volume.path} is in use there, so its path becomes {path}"
-        planned = [volume for group in self._groups for volume in group.volumes]
         for volume, _ in self._inventory.on(self._name):
-            if volume not in planned and not volume.is_dispensable and not volume.host:
+            if not volume.is_dispensable and not volume.host and not self._is_planned(volume):
                 yield f"warning: {volume.title}: its data in {volume.path} will not follow its pods"
+
+    def _is_planned(self, volume: Volume) -> bool:
+        """True for a volume of a group, and for a hostPath inside one that the group's pods mount."""
+        for group in self._groups:
+            is_inside = any(PurePosixPath(volume.path).is_relative_to(each.path) for each in group.volumes)
+            if volume in group.volumes or (
+                is_inside and any(volumes.uses(pod, volume) for pod in group.pods)
+            ):
+                return True
+        return False
 
     def _obstacles(self) -> Iterator[str]:
         """The reasons why the drain could never finish."""

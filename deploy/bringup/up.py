@@ -150,7 +150,7 @@ class BringUp:
                 "so `up` cannot see a changed topology: `hardway down` and `hardway up` apply one"
             )
         for host in unknown:  # their units show two changes that would do harm
-            has = self.plan.control(host).call("status")["units"]
+            has = self.plan.control(host).units()
             if has and host.role == "controller" and ("kubelet" in has) is not topology.has_static_pods:
                 runs = "pods" if "kubelet" in has else "units"
                 raise UpError(
@@ -167,7 +167,7 @@ class BringUp:
         a unit that is new. It gets it at its next start. Raises UpError.
         """
         for host in up:
-            has = self.plan.control(host).call("status")["units"]
+            has = self.plan.control(host).units()
             lacking = [unit.name for unit in self.plan.units(host) if unit.name not in has]
             if lacking and has and not Edits(self.plan.root(host), runs=True).is_of_the_labs():
                 self.report.step(
@@ -196,9 +196,9 @@ class BringUp:
         for host in up:
             with contextlib.suppress(HostDown, Refused):
                 control = self.plan.control(host)
-                for name, unit in control.call("status")["units"].items():
+                for name, unit in control.units().items():
                     is_wanted = name != leftout.METRICS_UNIT or self.plan.includes(leftout.METRICS)
-                    if is_wanted and (unit["state"] == "stopped" or apiclients.is_held(unit)):
+                    if is_wanted and (unit.is_stopped or apiclients.is_held(unit)):
                         control.call("start", unit=name)
                         self.report.step(f"{host.name}: {name} started again")
 

@@ -8,7 +8,7 @@ from pathlib import Path, PurePosixPath
 
 from componentbase import mountinfo, wellknown
 from componentbase.mountinfo import Mount
-from deploy.access.control import Control, HostDown
+from deploy.access.control import Control, HostDown, NotResponding
 from deploy.plan.state import State
 
 
@@ -16,8 +16,8 @@ def by_a_container(state: State, host: str, paths: Sequence[PurePosixPath]) -> b
     """True if a container mounts one of these paths of a host, or a part of one. Raises OSError."""
     try:
         first = Path(f"/proc/{Control(host, state.socket(host)).pid()}")
-    except HostDown:
-        return False
+    except HostDown as error:
+        return isinstance(error, NotResponding)  # its containers may still run
     of_the_host = mountinfo.read(first / "mountinfo")
     for process in (first / "root/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):  # it has exited

@@ -5,14 +5,11 @@ from __future__ import annotations
 import json
 from pathlib import Path
 from typing import Any
-from unittest.mock import Mock
 
 import pytest
 import yaml
 
-from deploy.access.api import APIError, Unreachable
 from deploy.bringup import clusters, podnetwork
-from deploy.bringup.dualstack import pod_ranges
 from deploy.hosts import network
 from deploy.plan import configs
 from deploy.system import kernel
@@ -91,37 +88,3 @@ def test_no_pod_starts_with_the_old_cni_configuration(ranges: str, stays: bool, 
     assert len(json.loads(file.read_text())["plugins"][0]["ipam"]["routes"]) == 1 + stays
     podnetwork.drop_outdated(tmp_path, DUAL.network)
     assert file.exists() is stays
-
-
-OLD_NODE = {
-    "metadata": {"name": "n", "uid": "old", "labels": {"disk": "ssd"}},
-    "spec": {"podCIDR": "10.200.1.0/24", "podCIDRs": ["10.200.1.0/24"], "unschedulable": True},
-}
-NEW_NODE = {"metadata": {"name": "n", "labels": {"disk": "ssd"}}, "spec": {"unschedulable": True}}
-
-
-@pytest.mark.parametrize(
-    ("responses", "methods"),
-    [
-        ([None, None], "DELETE POST"),
-        ([None, APIError(409, "the kubelet was faster"), None], "DELETE POST PATCH"),
-        ([None, Unreachable("lost"), APIError(404, "gone"), None], "DELETE POST DELETE POST"),
-    ],
-)
-def test_a_renewed_node_keeps_what_users_gave_it(
-    responses: list[object], methods: str, tmp_path: Path
-) -> None:
-    """Each call knows only what is on disk, as an `up` does after one that was killed."""
-    api, control = Mock(), Mock()
-    api.get.side_effect = [OLD_NODE, {"spec": {"podCIDRs": ["a", "b"]}}]
-    api.request.side_effect = responses
-    ranges: list[str] = []
-    while not ranges:
-        try:
-            ranges = pod_ranges(api, control, tmp_path)
-        except Unreachable:
-            continue
-    assert " ".join(call.args[0] for call in api.request.call_args_list) == methods
-    assert api.request.call_args.args[2] == {"apiVersion": "v1", "kind": "Node", **NEW_NODE}
-    control.stop.assert_called_once_with("kubelet")
-    assert list(tmp_path.iterdir()) == []

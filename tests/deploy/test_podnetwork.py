@@ -79,6 +79,16 @@ def test_no_pod_starts_with_the_interface_of_the_other_network(
     assert file.exists() == kept
 
 
+@pytest.mark.parametrize("is_ours", [False, True])
+def test_only_our_configuration_is_dropped_for_a_new_range(tmp_path: Path, is_ours: bool) -> None:
+    podnetwork.drop_ours(tmp_path)
+    file = tmp_path / "etc/cni/net.d/10-bridge.conflist"
+    file.parent.mkdir(parents=True)
+    file.write_text(configs.cni_conflist(RANGE) if is_ours else "{}")
+    podnetwork.drop_ours(tmp_path)
+    assert file.exists() is not is_ours
+
+
 @pytest.mark.parametrize("content", ["", "{}", '{"plugins": []}', "[1]"])
 def test_a_damaged_configuration_is_written_anew(tmp_path: Path, content: str) -> None:
     file = tmp_path / "etc/cni/net.d/10-bridge.conflist"

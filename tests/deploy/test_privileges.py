@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import sys
 import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -14,11 +15,13 @@ from deploy.access import kubeconfig
 from deploy.bringup import privileges
 from deploy.images import sources
 from deploy.images.errors import LoadError
+from deploy.plan.folder import MARK
 from deploy.plan.state import State
-from deploy.system import invoker, preflight
+from deploy.system import invoker, preflight, rootless
 from hardway.cli.app import main
 from pki.kubeconfig import build, dump
 from tests.deploy import archives
+from tests.deploy.bringup.stubhosts import TemporaryState
 
 pytestmark = pytest.mark.needs("root")
 
@@ -155,3 +158,74 @@ def test_the_umask_of_the_caller_closes_no_file_of_the_cluster(tmp_path: Path) -
     finally:
         assert os.umask(before) == 0o077
     assert [path.stat().st_mode & 0o777 for path in (tmp_path, tmp_path / "images")] == [0o700, 0o755]
+
+
+def owners(*paths: Path) -> list[int]:
+    return [path.lstat().st_uid for path in paths]
+
+
+def test_the_user_gets_the_sockets_and_root_keeps_the_hosts(state: State, home: Path) -> None:
+    state = TemporaryState("lab", state.root, home / "run")
+    os.chown(hosts := state.root / "hosts", USER, USER)  # it has run without root before
+    privileges.share(state, starts=True)
+    state.run.mkdir()
+    state.socket("worker-0").touch()
+    privileges.share(state, starts=False)
+    assert not privileges.runs_as_root(state.root)
+    assert owners(state.run, state.socket("worker-0"), state.root / MARK, state.images) == [USER] * 3 + [0]
+    privileges.share(state, starts=True)
+    assert privileges.runs_as_root(state.root) and owners(hosts) == [0]
+
+
+def test_only_the_state_of_a_cluster_is_shared(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (state := State("lab", home / "lab")).root.mkdir()
+    privileges.share(state, starts=True)
+    state.make()
+    with monkeypatch.context() as patch:
+        patch.setenv(rootless.WHO, "0")
+        privileges.share(state, starts=True)
+        privileges.settle(home / "rootless/lab", "up", reads=False)
+    monkeypatch.delenv("SUDO_UID")
+    privileges.share(state, starts=True)
+    privileges.settle(home / "of-root/lab", "up", reads=False)
+    monkeypatch.setenv("SUDO_UID", str(USER))
+    privileges.settle(home / "only-read/lab", "status", reads=True)
+    assert owners(state.root) == [0] and list(home.iterdir()) == [state.root]
+    privileges.share(state, starts=False)  # as after `load`, before any host has started
+    assert owners(state.root) == [USER]
+
+
+def test_keys_of_root_in_the_folder_of_the_user_go_to_that_user(state: State) -> None:
+    os.chown(state.root, USER, USER)
+    privileges.share(state, starts=True)
+    assert owners(state.root / "pki") == [USER]
+
+
+def test_a_user_needs_no_sudo_for_a_cluster_of_their_own(home: Path) -> None:
+    assert error_as(USER, lambda: privileges.settle(home / "new", "up", reads=False)) == ""
+
+
+@pytest.mark.parametrize(
+    ("variables", "options"),
+    [
+        ({}, []),
+        ({"HARDWAY_STATE": "", "https_proxy": "", "TOKEN": ""}, ["--preserve-env=HARDWAY_STATE,https_proxy"]),
+    ],
+)
+def test_sudo_gets_the_command_and_only_our_variables(
+    tmp_path: Path, variables: dict[str, str], options: list[str]
+) -> None:
+    def ask() -> None:
+        os.environ.clear()
+        os.environ.update(variables, PATH=str(tmp_path))
+        privileges.ask_sudo("`up` needs root")
+
+    (tmp_path / "sudo").write_text(f'#!/bin/sh\nprintf "%s\\n" "$@" > {tmp_path}/words\n')
+    (tmp_path / "sudo").chmod(0o755)
+    preflight.in_child(ask)
+    assert (tmp_path / "words").read_text().splitlines()[: len(options) + 3] == [
+        *options,
+        "--",
+        sys.executable,
+        sys.orig_argv[1],
+    ]

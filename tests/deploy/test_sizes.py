@@ -189,6 +189,52 @@ def test_a_topology_of_ones_own_is_not_changed(tmp_path: Path) -> None:
         clusters.find(own, "two", tmp_path)
 
 
+@pytest.mark.parametrize(
+    ("flags", "words"),
+    [
+        ((None, 1), "--controllers, --workers: the topology"),
+        ((None, None, False), "--tracing: set the field"),
+        ((None, None, None, "ipv4"), "--ip-family: set the field"),
+    ],
+)
+def test_no_flag_changes_a_topology_of_ones_own(tmp_path: Path, flags: tuple[Any, ...], words: str) -> None:
+    own = tmp_path / "own.yaml"
+    assert saved(own, None, tmp_path, None, None) == own
+    with pytest.raises(TopologyError, match=words):
+        saved(own, None, tmp_path, *flags)
+
+
+def test_a_flag_changes_only_its_own_field(tmp_path: Path) -> None:
+    kept = saved(None, None, tmp_path, 3, 2, True)
+    assert clusters.settle_up(None, None, tmp_path, None, None) == kept and load(kept).tracing
+    assert clusters.changeable(kept, tmp_path) == clusters.read(kept)
+    assert len(load(saved(None, "other", tmp_path, 1, 1)).hosts) == 3, "no host has started yet"
+    assert not load(saved(None, None, tmp_path, None, None, False)).tracing and load(kept).name == "other"
+
+
+@pytest.mark.needs("ipv6")
+def test_a_cluster_with_ipv6_may_keep_it_and_drop_it_before_its_start(tmp_path: Path) -> None:
+    saved(None, None, tmp_path, None, None, None, "dual")
+    assert load(saved(None, None, tmp_path, None, None, None, "ipv4")).network.ipv6 is None
+    saved(None, None, tmp_path, None, None, None, "dual")
+    (tmp_path / "hosts").mkdir()
+    assert load(saved(None, None, tmp_path, None, None, None, "dual")).network.ipv6
+
+
+def test_nothing_is_saved_into_a_foreign_folder_or_from_a_wrong_document(tmp_path: Path) -> None:
+    with pytest.raises(TopologyError):
+        clusters.write(tmp_path, clusters.read(clusters.DEFAULT) | {"typo": 1})
+    assert list(tmp_path.iterdir()) == []
+    (tmp_path / "hosts/inventory").mkdir(parents=True)
+    for attempt in (
+        lambda: clusters.settle_up(None, "one", tmp_path, None, None),
+        lambda: clusters.write(tmp_path, clusters.read(clusters.DEFAULT)),
+    ):
+        with pytest.raises(ValueError, match="is not the state folder of a cluster"):
+            attempt()
+    assert [path.name for path in tmp_path.iterdir()] == ["hosts"]
+
+
 def test_a_name_without_a_cluster(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--state", str(tmp_path / "state"), "--name", "two", "status"]) == 1
     assert "no cluster 'two' here: `hardway --name two up` makes one" in capsys.readouterr().err

@@ -7,11 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from deploy.access.goals import Goal, Missed, Reporter, pursue
+from deploy.access.goals import Goal, Missed, pursue
 from deploy.bringup import pressure
 from deploy.bringup.checkresult import CheckResult
 from deploy.bringup.progress import Progress
 from deploy.system.cgroups import Hierarchies
+from tests.deploy.bringup.stubhosts import Lines
 from tests.deploy.clock import Time
 
 
@@ -56,6 +57,7 @@ def test_shortages_of_the_machine(tmp_path: Path, files: dict[str, str], words: 
         (2, {"h/c/cpu.max": "max 100000", "h/c/cgroup.freeze": "0\n"}, 6, ""),
         (2, {"h/c/cpu.max": "5000 50000"}, 3, "quota of 10 % of a core"),
         (2, {"h/c/cpu.max": "5000 50000"}, 2, ""),
+        (2, {}, 6, ""),
         (2, {"h/c/cpu.max": "max 100000", "cpu.max": "50000 100000"}, 6, "quota of 50 % of a core"),
         (2, {"h/c/cgroup.freeze": "1\n"}, 0, "frozen"),
         (1, {"h/c/cpu.cfs_quota_us": "-1\n", "h/c/freezer.state": "THAWED\n"}, 6, ""),
@@ -76,15 +78,22 @@ def test_limits_of_the_cgroup(
     assert [words in each.detail for each in found] == [True] * bool(words)
 
 
-class Lines(Reporter):
-    """Keeps the lasting lines."""
+def test_a_quota_of_an_idle_cluster_is_no_cause(tmp_path: Path) -> None:
+    write(tmp_path, {"h/cpu.max": "5000 50000", "h/cpu.stat": "nr_periods 9\nnr_throttled 9\n"})
+    assert list(pressure.of_cgroup(Hierarchies(2, (tmp_path,)), "/h", lambda _: None)) == []
+    assert list(pressure.of_cgroup(Hierarchies(1, ()), "/h", lambda _: None)) == []
 
-    def __init__(self, *, brief: bool = False) -> None:
-        super().__init__(brief=brief)
-        self.lines: list[str] = []
 
-    def step(self, text: str) -> None:
-        self.lines.append(text)
+@pytest.mark.parametrize("is_brief", [False, True])
+def test_the_report_names_the_first_goal_that_waits_for_no_other(is_brief: bool) -> None:
+    time, report = Time(), Lines(brief=is_brief)
+    goals = [Goal(name, lambda: None) for name in ("done", "later", "now")]
+    progress = Progress(report, goals, list, 90, time)
+    progress.reached(goals[0])
+    time.sleep(15)
+    progress.waiting([Missed(goals[1], "waits for: now"), Missed(goals[2], "no leader")])
+    assert report.lines == ["done"] * (not is_brief) + ["waiting (2 to go) for now: no leader"]
+    assert report.details == ["[1/3] next: now"] * is_brief
 
 
 def test_a_brief_report_names_a_stage_after_its_last_goal_and_keeps_warnings() -> None:

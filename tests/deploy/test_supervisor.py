@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from deploy.access.control import Control, Refused
+from deploy.access.unitstatus import from_supervisor
 from deploy.bringup import apiclients
 from deploy.hosts import inhibitors, supervisor
 from deploy.hosts.restarts import FIRST_DELAY, HOLD, Phase
@@ -61,7 +62,7 @@ def test_a_held_unit_starts_when_told_or_after_a_while(monkeypatch: pytest.Monke
         host.boot()
         assert [life.pid for life in host.lives.values()] == [11, None, None]
         status = host.command({"command": "status"})["units"]
-        assert [name for name, unit in status.items() if apiclients.is_held(unit)] == ["one", "other"]
+        assert [apiclients.is_held(from_supervisor(*each)) for each in status.items()] == [False, True, True]
         host.command({"command": "start", "unit": "other"})
         host.tick()
         assert [life.pid for life in host.lives.values()] == [11, None, 12]

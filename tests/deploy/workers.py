@@ -72,7 +72,7 @@ class Cluster:
         self._serials = itertools.count()
         nodes = [node(host.name) for host in BEFORE.nodes] + others.pop("nodes", [])
         listed = {"nodes": nodes, "pods": [], "persistentvolumes": persistent, **others}
-        listed["persistentvolumeclaims"] = list(map(_claim, persistent))
+        listed["persistentvolumeclaims"] = list(map(claim_of, persistent))
         self.objects = {
             kind: {o.name(each): copy.deepcopy(each) for each in items} for kind, items in listed.items()
         }
@@ -163,7 +163,7 @@ class Cluster:
                 assert each["name"] in [file.read_text() for file in base.rglob("rows")], o.name(running)
 
 
-def _claim(volume: Object) -> Object:
+def claim_of(volume: Object) -> Object:
     annotations = {"pv.kubernetes.io/bind-completed": "yes"}
     metadata = {"name": f"of-{o.name(volume)}", "namespace": "default", "annotations": annotations}
     return {"metadata": metadata, "spec": {"volumeName": o.name(volume)}, "status": {"phase": "Bound"}}

@@ -32,6 +32,7 @@ class Server:
         self.api = Api("memory", 0, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
         self.writes: list[str] = []  # those of the code under test, as "METHOD path"
         self.on_sleep: Callable[[], None] = lambda: None
+        self.on_write: Callable[[], None] = lambda: None  # after each of `writes` that has not failed
         self._faults: list[tuple[str, int, bool]] = []
 
     def fail(self, request: str, code: int = 0, *, times: int = 1, is_applied: bool = False) -> None:
@@ -82,7 +83,10 @@ class Server:
             self.writes.append(f"{method} {path}")
         fault = next((each for each in self._faults if f"{method} {path}".startswith(each[0])), None)
         if fault is None:
-            return self._send(method, path, body, content_type)
+            response = self._send(method, path, body, content_type)
+            if method != "GET":
+                self.on_write()
+            return response
         self._faults.remove(fault)
         _, code, is_applied = fault
         if is_applied:

@@ -27,8 +27,8 @@ TOLERATES_ALL = [{"operator": "Exists"}]
 class LiveCluster:
     """Each pod has the label `app` with the name of its workload. Each volume has a file with its name."""
 
-    def __init__(self, server: Server, root: Path) -> None:
-        self.server, self.api, self.state = server, server.api, State("lab", root)
+    def __init__(self, server: Server, state: State) -> None:
+        self.server, self.api, self.state = server, server.api, state
         self.said: list[str] = []
         self.stuck: set[str] = set()  # apps whose pods never terminate
         self.broken: set[str] = set()  # apps whose new pods never become ready
@@ -39,7 +39,7 @@ class LiveCluster:
         server.create("/api/v1/namespaces/default/serviceaccounts", {"metadata": {"name": "default"}})
         for host in BEFORE.nodes:
             self.add_node(host.name)
-            (self.state.host(host.name) / "etc-work").mkdir(parents=True)
+            (self.state.host(host.name) / "etc-work").mkdir(parents=True, exist_ok=True)
         server.on_sleep = self.step
 
     def add_node(self, name: str, **labels: str) -> None:

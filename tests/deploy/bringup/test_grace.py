@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import signal
 import subprocess
 from typing import Any
 
 import pytest
 
+from apimachinery import objects as o
 from apimachinery.objects import Object
+from componentbase import virtualtime
+from componentbase.virtualtime import VirtualClock
 from deploy import topology
 from deploy.bringup import clusters, grace
 from deploy.topology import Host
@@ -29,6 +33,9 @@ def pod(name: str = "db", namespace: str = "default", phase: str = "Running", **
         (pod(volumes=CLAIM, terminationGracePeriodSeconds=3), None, 3),
         (pod(terminationGracePeriodSeconds=3600), 120, 120),
         (pod(volumes=CLAIM), 0, 0),
+        (pod(terminationGracePeriodSeconds=0), None, 1),
+        (pod(volumes=[{"hostPath": {"path": "/mnt"}}, {"emptyDir": {}}]), None, 30),
+        (pod(volumes=[{"emptyDir": {}}]), None, 5),
         (pod(phase="Succeeded"), None, 0),
         (pod(namespace="kube-system"), None, 0),
         (pod(namespace="kube-system", volumes=CLAIM), None, 30),
@@ -38,18 +45,56 @@ def test_the_seconds_of_a_pod(given: Object, limit: float | None, seconds: float
     assert grace.seconds_for(given, limit) == seconds
 
 
-def test_it_names_the_pods_that_did_not_stop_by_themselves(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(grace, "QUIET", 0)
-    started, said = [], list[str]()
+def stop(script: str, clock: VirtualClock, *pods: Object) -> tuple[list[str], list[grace.Program]]:
+    """Stop pods with a shell script in place of the program. worker-2 does not respond."""
+    programs, said = list[grace.Program](), list[str]()
 
-    def start(host: Host) -> grace.Program:
-        started.append(host.name)
-        script = "cat > /dev/null; printf 'stopped default/a\\nkilled default/b\\nfailed default/c\\n'"
-        return subprocess.Popen(["sh", "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    def start(host: Host) -> grace.Program | None:
+        if host.name == "worker-2":
+            return None
+        command = ["sh", "-c", f"cat > /dev/null; {script}"]
+        programs.append(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+        return programs[-1]
 
-    stored = {f"/registry/pods/default/{name}": pod(name) for name in "abc"}
-    grace.stop_pods(topology.load(clusters.DEFAULT).nodes, stored, None, said.append, start=start)
-    assert started == ["worker-0"]
-    assert any(line.startswith("waiting up to 5 s for pods to stop: ") for line in said)
-    assert "default/b did not stop in 5 s, and was killed" in said
-    assert said[-1] == "warning: default/c could not be stopped gracefully"
+    stored = {f"/registry/pods/{o.key(each)}": each for each in pods} | {"/registry/other/x": pod("other")}
+    with virtualtime.replace_time(clock):
+        grace.stop_pods(topology.load(clusters.DEFAULT).nodes, stored, None, said.append, start=start)
+    assert None not in [each.returncode for each in programs]
+    return said, programs
+
+
+class Hurried(VirtualClock):
+    """Time passes whenever somebody reads it."""
+
+    def __init__(self, step: float) -> None:
+        super().__init__()
+        self._step = step
+
+    def monotonic(self) -> float:
+        self.advance(self._step)
+        return super().monotonic()
+
+
+def test_it_names_the_pods_that_did_not_stop_by_themselves() -> None:
+    script = "printf 'stopped default/a\\nkilled default/b\\nkilled default/other\\nfailed default/c\\n'"
+    others = [pod("done", phase="Failed", nodeName="worker-1"), pod("far", nodeName="worker-2")]
+    said, programs = stop(script, VirtualClock(), pod("a"), pod("b"), pod("c"), *others)
+    assert said == [
+        "default/b did not stop in 5 s, and was killed",
+        "warning: default/c could not be stopped gracefully",
+    ]
+    assert len(programs) == 1
+
+
+def test_the_wait_ends_when_all_pods_have_stopped() -> None:
+    said, [program] = stop("echo stopped default/a; exec sleep 600", VirtualClock(), pod("a"))
+    assert said == [] and program.returncode == -signal.SIGKILL
+
+
+def test_a_program_that_hangs_is_given_the_longest_grace_period_and_some_slack() -> None:
+    said, [program] = stop("exec sleep 600", clock := Hurried(11), pod("a"), pod("b", volumes=CLAIM))
+    assert said == [
+        "waiting up to 30 s for pods to stop: default/a, default/b",
+        "warning: default/a, default/b could not be stopped gracefully",
+    ]
+    assert program.returncode == -signal.SIGKILL and clock.monotonic() == 7 * 11

@@ -6,6 +6,7 @@ import contextlib
 import itertools
 import json
 import shutil
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -52,8 +53,7 @@ def die_with(fault: Fault) -> None:
 
 @pytest.fixture(autouse=True)
 def _without_the_machine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """The real `sync` would wait for the writes of all other tests. No host runs here."""
-    monkeypatch.setattr("deploy.plan.state.running_from", lambda root: None)
+    """The real `sync` would wait for the writes of all other tests."""
     (tmp_path / "sync").symlink_to(str(shutil.which("true")))
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
 
@@ -95,30 +95,74 @@ def test_a_handover_goes_on_after_any_file_operation(tmp_path: Path, turn: filef
         assert sorted(path.name for path in cluster.state.root.iterdir()) == ["hosts", "kept"]
 
 
-def killed_at(cluster: Cluster, owner: object, name: str) -> None:
-    """Run `up` until it calls this function."""
-
-    def die(*arguments: object) -> None:
-        patch.setattr(handover.Handover, "finish", lambda *_: None)
-        raise Killed
-
-    with pytest.MonkeyPatch.context() as patch, pytest.raises(Killed):
-        patch.setattr(owner, name, die)
-        up(cluster)
+def killed(cluster: Cluster, *, is_committed: bool) -> None:
+    """Leave what a command leaves that is killed after it has copied, before or after its commit."""
+    [group] = FormerWorkers(AFTER, cluster.state, print).plan(
+        objects.from_api(cluster.api, objects.FOR_PLACEMENT), "worker-0"
+    )
+    journal.write(cluster.state, [replace(move, is_committed=is_committed) for move in group.moves])
+    shutil.copytree(cluster.rows("tied").parent, cluster.state.host("worker-2") / "root/mnt/.tied.handover")
+    cluster.volumes.clear()
+    cluster.up.clear()
 
 
 def test_a_worker_that_comes_back_during_a_copy_keeps_its_volumes(tmp_path: Path) -> None:
     cluster = stopped(tmp_path)
-    killed_at(cluster, handover, "_copy")
-    assert not cluster.volumes and formerworkers.is_unfinished(cluster.state), "no pod can start with them"
+    killed(cluster, is_committed=False)
+    assert FormerWorkers(BEFORE, cluster.state, print).has_work()
     up(cluster, BEFORE)
     assert cluster.hosts() == dict.fromkeys(MOVED, "worker-0")
     assert cluster.volumes["pvc-a"]["spec"] == PROVISIONED["spec"]
+    assert not any(tmp_path.rglob("*handover*")) and cluster.said == []
+    assert not FormerWorkers(BEFORE, cluster.state, print).has_work()
+
+
+@pytest.mark.parametrize("is_committed", [False, True])
+def test_only_a_copy_that_is_not_committed_is_dropped(tmp_path: Path, is_committed: bool) -> None:
+    killed(cluster := stopped(tmp_path), is_committed=is_committed)
+    handover.Handover(cluster.state, print).drop_unfinished_copies()
+    assert contents(cluster).count("tied") == 1 + is_committed
+
+
+@pytest.mark.parametrize("old", ["is left", "is half removed", "is removed"])
+def test_a_copy_that_is_in_place_counts(tmp_path: Path, old: str) -> None:
+    cluster = stopped(tmp_path)
+    source, target = cluster.rows("tied"), cluster.state.host("worker-2") / "root/mnt"
+    killed(cluster, is_committed=True)
+    (target / ".tied.handover").rename(target / "tied")
+    if old != "is left":
+        source.unlink()
+    if old == "is removed":
+        source.parent.rmdir()
+    handover.Handover(cluster.state, print).finish(cluster.api)
+    assert cluster.hosts() == MOVED and not source.parent.exists()
+
+
+def test_a_new_move_first_finishes_the_one_in_the_journal(tmp_path: Path) -> None:
+    killed(cluster := stopped(tmp_path), is_committed=True)
+    assert handover.Handover(cluster.state, print).move(cluster.api, [])
+    assert cluster.hosts() == MOVED
+
+
+def test_a_volume_that_is_one_file_moves(tmp_path: Path) -> None:
+    cluster = stopped(tmp_path)
+    cluster.volumes["tied"]["spec"]["hostPath"]["path"] = "/mnt/tied/rows"
+    up(cluster)
+    assert (cluster.state.host("worker-2") / "root/mnt/tied/rows").read_text() == "tied"
+    assert contents(cluster).count("tied") == 1
+
+
+def test_a_journal_of_a_later_version_is_refused(tmp_path: Path) -> None:
+    cluster = stopped(tmp_path)
+    (tmp_path / "handover.json").write_text(json.dumps({"format": 3, "moves": []}))
+    with pytest.raises(ValueError, match="of a later version"):
+        up(cluster)
+    assert cluster.hosts() == dict.fromkeys(MOVED, "worker-0")
 
 
 def test_a_copy_that_was_removed_by_hand_is_made_again(tmp_path: Path) -> None:
     cluster = stopped(tmp_path)
-    killed_at(cluster, handover.Handover, "_put_in_place")
+    killed(cluster, is_committed=True)
     shutil.rmtree(cluster.state.host("worker-2") / "root/mnt/.tied.handover")
     up(cluster)
     assert cluster.hosts() == MOVED
@@ -173,7 +217,8 @@ def test_a_volume_waits_until_a_worker_fits(tmp_path: Path) -> None:
     up(cluster)
     assert cluster.hosts() == dict.fromkeys(MOVED, "worker-0")
     assert "no worker fits (worker-1: node(s) didn't match Pod's node affinity" in cluster.said[0]
-    assert not any(tmp_path.rglob("containerd"))
+    assert not any(tmp_path.rglob("containerd")) and not (tmp_path / "kept").exists()
+    assert cluster.said[-1].endswith(f"It is in {cluster.rows('pvc-a').parent}")
     cluster.nodes["worker-2"] = node("worker-2", disk="fast")
     up(cluster)
     assert cluster.hosts() == MOVED

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import shutil
+import socket
+from pathlib import Path, PurePosixPath
 
 import pytest
 
@@ -11,8 +13,10 @@ from deploy.bringup.drain import DrainError
 from deploy.bringup.formerworkers import FormerWorkers
 from deploy.bringup.recovery import Expected
 from deploy.bringup.removal import Removal
+from deploy.inventory import mounted
 from tests.deploy.backup.objects import by_hand, volume
 from tests.deploy.bringup.livecluster import NODES, PODS, TOLERATES_ALL, VOLUMES, LiveCluster
+from tests.deploy.bringup.stubhosts import StubHosts
 from tests.deploy.workers import AFTER, BEFORE
 
 pytestmark = pytest.mark.medium
@@ -216,3 +220,63 @@ def test_up_lifts_only_the_cordon_of_an_interrupted_removal(cluster: LiveCluster
     removal.reopen(BEFORE, cluster.state, cluster.api, cluster.said.append)
     assert cluster.cordoned() == ["worker-1"] and not is_marked(cluster)
     assert cluster.said == ["worker-0: its removal did not finish, so it takes pods again"]
+
+
+def test_a_folder_on_an_overlay_is_copied_through_the_running_target(
+    cluster: LiveCluster, hosts: StubHosts
+) -> None:
+    cluster.add_volume(by_hand("tied", "/mnt/tied", "worker-0"))
+    hosts.start(BEFORE, "worker-0", "worker-2")
+    planned(cluster).run()
+    assert (hosts.tree("worker-2") / "mnt/tied/rows").read_text() == "tied", "worker-1 is down"
+    assert [path.name for path in (hosts.tree("worker-2") / "mnt").iterdir()] == ["tied"]
+    assert list(cluster.state.root.rglob("rows")) == []
+
+
+def test_after_a_failed_copy_the_pod_runs_where_it_was(
+    cluster: LiveCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "cp").write_text('#!/bin/sh\nmkdir "$4"; echo "No space left on device" >&2; exit 1\n')
+    (tmp_path / "cp").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    cluster.add_volume(volume("pvc-a", "worker-0"))
+    cluster.add_volume(by_hand("tied", "/mnt/tied", "worker-0"))
+    cluster.add("StatefulSet", "db", "worker-0", claims=("pvc-a", "tied"))
+    with pytest.raises(DrainError, match="tied cannot be copied, and stays: No space left on device"):
+        (work := planned(cluster)).run()
+    work.before.wait(cluster.api, 10)
+    assert cluster.volumes() == {"pvc-a": "worker-0", "tied": "worker-0"} and cluster.pods() == {
+        "db": ["worker-0"]
+    }
+    assert not any(cluster.state.root.rglob("*handover*"))
+
+
+def test_a_folder_does_not_move_under_a_container_that_outlives_its_pod(
+    cluster: LiveCluster, hosts: StubHosts
+) -> None:
+    with_database(cluster)
+    hosts.start(BEFORE, "worker-0")
+    hosts.control("worker-0").call("container", path="/var/lib/local-path/pvc-b")
+    planned(cluster).run()
+    assert cluster.volumes() == {"pvc-a": "worker-1", "pvc-b": "worker-0"}
+    former = FormerWorkers(AFTER, cluster.state, print)
+    former.after_the_start(cluster.api)
+    assert cluster.volumes()["pvc-b"] == "worker-0" and "worker-0" in cluster.server.named(NODES), (
+        "it is still up"
+    )
+    drain.stop_host(cluster.state, "worker-0")
+    former.after_the_start(cluster.api)
+    assert cluster.volumes() == {"pvc-a": "worker-1", "pvc-b": "worker-2"}
+
+
+def test_a_worker_whose_supervisor_does_not_respond_is_not_taken_for_down(cluster: LiveCluster) -> None:
+    cluster.add_volume(volume("pvc-a", "worker-0"))
+    cluster.state.run.mkdir()
+    with socket.socket(socket.AF_UNIX) as frozen, socket.socket(socket.AF_UNIX) as waiting:
+        frozen.bind(str(cluster.state.socket("worker-0")))
+        frozen.listen(0)
+        waiting.connect(frozen.getsockname())  # now its queue is full
+        cluster.server.on_sleep = lambda: None
+        assert mounted.by_a_container(cluster.state, "worker-0", [PurePosixPath("/var/lib/local-path")])
+        FormerWorkers(AFTER, cluster.state, print).after_the_start(cluster.api)
+    assert cluster.volumes() == {"pvc-a": "worker-0"} and "worker-0" in cluster.server.named(NODES)

@@ -15,6 +15,7 @@ from deploy.hosts import files
 from deploy.hosts import start as hosts
 from deploy.hosts.edits import Edits
 from deploy.plan.state import State
+from deploy.plan.units import Unit
 from deploy.topology import TOPOLOGIES, load
 from pki import layout
 from pki.ca import load_certificate, utc_now
@@ -67,6 +68,22 @@ def test_daemons_get_certificates_that_replace_expiring_ones(
     assert certificates
     assert [path for path in certificates if load_certificate(path).not_valid_after_utc < soon] == []
     assert renew() == []
+
+
+def test_only_the_units_that_name_a_file_use_it(tmp_path: Path) -> None:
+    hosts.write_files(tmp_path, dict.fromkeys(("/etc/a.yaml", "/var/a.log"), (b"ca: /etc/ca.pem", 420)))
+    arguments = {
+        "flag": "--ca=/etc/ca.pem",
+        "file": "--config=/etc/a.yaml",
+        "log": "/var/a.log",
+        "none": "/etc/b",
+    }
+    units = [
+        Unit(name=name, program="p", arguments=("/etc/a.yaml.old", word)) for name, word in arguments.items()
+    ]
+    assert renewal.users(tmp_path, units, ["/etc/other.pem", "/etc/ca.pem"]) == ["flag", "file"]
+    given = dict.fromkeys(("/etc/a.yaml", "/etc/absent"), tmp_path / "var/a.log")
+    assert renewal.outdated(tmp_path, given) == {}, "the reader of the labs makes the absent file"
 
 
 def test_an_encryption_key_that_was_changed_on_a_host_is_never_replaced(tmp_path: Path) -> None:

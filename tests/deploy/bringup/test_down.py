@@ -1,0 +1,222 @@
+"""`down` stops pods, then the daemons with leases, then the hosts. `clean` removes only our files."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from deploy.bringup import down, drain
+from deploy.hosts import network
+from deploy.plan import folder
+from deploy.plan.state import State
+from deploy.system import cgroups
+from deploy.topology import Topology
+from tests.deploy.backup.objects import by_hand
+from tests.deploy.bringup.livecluster import VOLUMES, LiveCluster
+from tests.deploy.bringup.stubhosts import SMALL, StubHosts, TemporaryState
+
+pytestmark = pytest.mark.medium
+ALL = [host.name for host in SMALL.hosts]
+# In place of the program that stops containers. It records its input, and whether it runs on a host.
+STOP_CONTAINERS = """
+import json, os, sys
+pods = {each["pod"]["metadata"]["name"]: each["grace"] for each in json.load(sys.stdin)}
+with open(os.environ["JOURNAL"], "a") as journal:
+    print("pods stopped", sys.argv[1], os.listdir("/run"), json.dumps(pods), file=journal)
+print(*(f"stopped default/{name}" for name in pods), sep="\\n")
+"""
+
+
+@pytest.fixture
+def running(
+    hosts: StubHosts,
+    cluster: LiveCluster,
+    state: TemporaryState,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> StubHosts:
+    """All hosts are up. worker-0 has a pod with a volume that is in memory, and a pod without one."""
+    (tmp_path / "kubelet").mkdir()
+    (tmp_path / "kubelet/__init__.py").touch()
+    (tmp_path / "kubelet/stopcontainers.py").write_text(STOP_CONTAINERS)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    monkeypatch.setenv("JOURNAL", str(tmp_path / "hosts/journal"))
+    state.with_keys()
+    hosts.start(SMALL, *ALL)
+    hosts.change("worker-0", "kubelet", arguments=["--container-runtime-endpoint=unix:///run/mine.sock"])
+    state.router_netns.touch()
+    cluster.server.on_sleep = lambda: None
+    cluster.add_volume(by_hand("scratch", "/tmp/scratch", "worker-0"))
+    cluster.add("StatefulSet", "db", "worker-0", claims=("scratch",))
+    cluster.add("Pod", "plain", "worker-0")
+    return hosts
+
+
+def stop(hosts: StubHosts, cluster: Topology = SMALL, limit: float | None = None) -> list[str]:
+    """Stop the cluster, check that nothing is left, and return the lines for the user."""
+    said, before = list[str](), hosts.up()
+    stopped = down.stop(hosts.state, cluster, limit=limit, say=said.append)
+    assert (sorted(stopped.hosts), stopped.leftovers) == (sorted(before), ())
+    assert hosts.up() == [] and not hosts.state.run.exists()
+    return said
+
+
+def test_pods_stop_first_and_leases_are_released_before_the_hosts_stop(running: StubHosts) -> None:
+    said = stop(running)
+    assert running.journal("exited", "stopped", "shutdown")[:5] == [
+        "worker-0 exited kubelet",
+        'pods stopped unix:///run/mine.sock [] {"db-0": 30.0, "plain-0": 5.0}',
+        *(f"controller-0 exited {unit}" for unit in down.ELECTED),
+    ]
+    assert sorted(running.journal("shutdown")) == sorted(f"{name} shutdown" for name in ALL)
+    [warning] = said
+    assert warning.startswith("warning: claim default/of-scratch: its data in /tmp/scratch is only in memory")
+    assert (running.state.host("worker-0") / "var-log").is_dir()
+
+
+@pytest.mark.parametrize(("limit", "pods"), [(0, []), (2, [{"db-0": 2, "plain-0": 2}])])
+def test_the_grace_period_has_the_users_limit(running: StubHosts, limit: float, pods: list[object]) -> None:
+    assert len(stop(running, limit=limit)) == len(pods)
+    assert [json.loads(line.split(maxsplit=4)[4]) for line in running.journal("stopped")] == pods
+
+
+@pytest.mark.parametrize(("limit", "seconds"), [(None, 20), (3, 3), (60, 20)])
+def test_kubelets_with_a_shutdown_period_stop_their_pods_while_the_api_is_up(
+    running: StubHosts, limit: float | None, seconds: int
+) -> None:
+    said = stop(running, replace(SMALL, kubelet={"shutdownGracePeriod": "20s"}), limit)
+    assert sorted(running.journal()[:2]) == ["worker-0 shutdown", "worker-1 shutdown"]
+    assert said[-1] == f"waiting up to {seconds} s for the kubelets to stop their pods"
+
+
+def test_the_hosts_stop_although_the_pods_cannot_be_read(running: StubHosts, cluster: LiveCluster) -> None:
+    cluster.server.fail(f"GET {VOLUMES}", 200)  # the response has no items
+    assert stop(running) == ["warning: pods get no grace period: KeyError: 'items'"]
+
+
+def test_workers_that_are_down_get_no_warning(running: StubHosts) -> None:
+    for name in ("worker-0", "worker-1"):
+        drain.stop_host(running.state, name)
+        assert not running.state.socket(name).exists() and running.state.host(name).is_dir()
+    assert running.up() == ["controller-0", "balancer"]
+    assert stop(running) == []
+
+
+@pytest.mark.usefixtures("server")  # for its virtual time
+def test_a_daemon_that_hangs_and_hosts_that_left_the_topology_stop_too(hosts: StubHosts) -> None:
+    hosts.start(SMALL, "controller-0", units=["controllers", "scheduler"])
+    hosts.start(SMALL, "former")
+    hosts.change("controller-0", "scheduler", hangs=True)
+    assert down.known_hosts(hosts.state, SMALL) == [*ALL, "former"]
+    stop(hosts)
+    assert hosts.journal("exited") == ["controller-0 exited controllers"]
+    assert down.stop(hosts.state, SMALL) == down.Stopped((), ())
+
+
+def test_static_pods_with_leases_end_after_their_kubelet(hosts: StubHosts, tmp_path: Path) -> None:
+    def start(name: str) -> subprocess.Popen[bytes]:
+        (tmp_path / name).symlink_to("/bin/sh")
+        command = ["nsenter", f"--target={pid}", "--net", str(tmp_path / name), "-c", "echo; read line"]
+        process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        assert process.stdout and process.stdout.readline()
+        return process
+
+    with_pods = replace(SMALL, control_plane="pods")
+    hosts.start(with_pods, "controller-0")
+    pid = hosts.control("controller-0").pid()
+    with start("kube-scheduler") as scheduler, start("kube-apiserver") as apiserver:
+        with ThreadPoolExecutor() as pool:  # a child counts as alive until it is waited for
+            exited = pool.submit(scheduler.wait, 10)
+            down.release_leases(hosts.state, with_pods)
+        assert (exited.result(), apiserver.poll()) == (-15, None)
+    assert hosts.not_running("controller-0") == ["kubelet"]
+
+
+def test_up_waits_for_the_hosts_of_an_interrupted_down(hosts: StubHosts) -> None:
+    said: list[str] = []
+    hosts.start(SMALL, "worker-0", "worker-1")
+    down.finish_shutdowns(hosts.state, SMALL, said.append)
+    hosts.change("worker-1", shutting_down=True)
+    down.finish_shutdowns(hosts.state, SMALL, said.append)
+    assert hosts.up() == ["worker-0"] and said == ["waiting for hosts that are shutting down: worker-1"]
+
+
+@pytest.fixture
+def stray(state: State) -> Iterator[subprocess.Popen[bytes]]:
+    """A process in a host's cgroup that is not below the host's pid 1."""
+    groups, cgroup = cgroups.find(), state.host_cgroup("worker-0")
+    cgroups.make(groups, cgroup)
+    with subprocess.Popen(["sleep", "600"], preexec_fn=lambda: cgroups.join(groups, cgroup)) as process:
+        yield process
+        process.kill()
+    cgroups.remove(groups, state.cgroup)
+
+
+@pytest.mark.needs("root", "cgroup-limits")
+def test_processes_that_are_left_in_the_cgroups_are_killed(
+    state: State, stray: subprocess.Popen[bytes]
+) -> None:
+    assert down.stop(state, SMALL).leftovers == ()
+    assert stray.wait(10) == -9
+    assert not any((root / state.cgroup[1:]).exists() for root in cgroups.find().everywhere)
+
+
+@pytest.mark.needs("root", "ip")
+@pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
+def test_the_outer_namespace_is_removed(state: State) -> None:
+    state.run.mkdir()
+    network.open_router(state.router_netns, SMALL.network)
+    try:
+        down.stop(state, SMALL)
+        assert not state.run.exists()
+    finally:
+        network.close_router(state.router_netns)
+
+
+# -- clean -------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("parent", "users", "left", "words"),
+    [
+        (".state", [], [], "removed {root}"),
+        ("clusters", [], ["clusters"], "removed {root}"),
+        (".state", [".state/other"], [".state", ".state/other"], "removed {root}"),
+        (
+            ".state",
+            [".state/lab/notes"],
+            [".state", ".state/lab", f".state/lab/{folder.MARK}", ".state/lab/notes"],
+            "removed the cluster from {root}, and kept what may be yours: notes",
+        ),
+    ],
+)
+def test_clean_removes_the_cluster_and_nothing_else(
+    tmp_path: Path, parent: str, users: list[str], left: list[str], words: str
+) -> None:
+    (state := TemporaryState("lab", tmp_path / parent / "lab", tmp_path / "run")).with_keys()
+    state.host("worker-0").mkdir(parents=True)
+    for name in users:
+        (tmp_path / name).touch()
+    assert down.clean(state) == words.format(root=state.root)
+    assert sorted(str(path.relative_to(tmp_path)) for path in tmp_path.rglob("*")) == left
+
+
+def test_clean_keeps_a_folder_that_the_user_has_made(state: TemporaryState) -> None:
+    state.root.mkdir()
+    state.with_keys()
+    assert down.clean(state) == f"removed the cluster from {state.root}"
+    assert list(state.root.iterdir()) == []
+
+
+def test_the_keys_of_machines_are_not_cleaned_as_a_local_cluster(state: TemporaryState) -> None:
+    state.make()
+    down.refuse_foreign(state)
+    folder.claim(state.root, machines=True)
+    with pytest.raises(ValueError, match="has the keys of a cluster on machines"):
+        down.refuse_foreign(state)

@@ -1,0 +1,154 @@
+"""The goals of `up` that change a node or its host: pod ranges, static pods and labels."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from unittest.mock import Mock
+
+import pytest
+
+from deploy import topology
+from deploy.access.goals import Goal
+from deploy.addons import table
+from deploy.addons.folders import REMOVED, Folders
+from deploy.bringup import apiclients, drain, dualstack
+from deploy.bringup.goals import DNS_SERVICE, HANDED_OVER, Goals, applied
+from deploy.bringup.plan import METRICS_POD, Plan
+from deploy.hosts import staticpods
+from deploy.plan import configs
+from deploy.topology import Topology
+from tests.deploy.bringup.livecluster import NODES, LiveCluster
+from tests.deploy.bringup.stubhosts import DOCUMENT, SMALL, StubHosts, TemporaryState
+from tests.support.memoryapi import Server
+
+pytestmark = pytest.mark.medium
+DUAL = topology.parse(DOCUMENT | {"runtime": "auto", "network": DOCUMENT["network"] | {"ipFamily": "dual"}})
+PODS = replace(SMALL, control_plane="pods")
+RANGES, NODE = ["10.200.1.0/24", "fd00:10:200:1::/64"], f"{NODES}/worker-0"
+
+
+def goals_of(cluster: Topology, hosts: StubHosts, *, holds: bool = False) -> dict[str, Goal]:
+    """Start the hosts, and return the goals by name. An image is imported once its goal has been probed."""
+    state = hosts.state
+    if not hosts.up():
+        state.with_keys()
+        hosts.start(cluster, *(host.name for host in cluster.hosts if holds or host.role != "balancer"))
+    images = Mock()
+    for building, name in ((images.basic, "basic"), (images.dns, "DNS")):
+        building.name, building.work.lacking.return_value = name, None
+    plan = Plan(replace(cluster, runtime="embedded"), state)
+    return {goal.name: goal for goal in Goals(plan, images, holds=holds).all()}
+
+
+def test_a_node_gets_its_network_once_it_has_a_range(
+    hosts: StubHosts, cluster: LiveCluster, state: TemporaryState
+) -> None:
+    configure = goals_of(SMALL, hosts)["worker-0: pods' network configured"].probe
+    assert configure() == "the node has no podCIDR yet"
+    cluster.server.call("PATCH", NODE, {"spec": {"podCIDR": RANGES[0]}})
+    assert configure() is None and cluster.server.writes == []
+    assert RANGES[0] in (state.host("worker-0") / configs.CNI_CONF[1:]).read_text()
+    drain.stop_host(state, "worker-0")
+    assert configure() == "host worker-0 is not up"
+
+
+@pytest.mark.parametrize(
+    ("failing", "is_applied", "kubelet_is_first"),
+    [
+        ("", False, False),
+        ("DELETE", False, False),
+        ("DELETE", True, True),
+        ("POST", False, False),
+        ("POST", True, False),
+    ],
+)
+def test_a_node_with_one_range_is_made_again_for_dual_stack(
+    hosts: StubHosts,
+    server: Server,
+    state: TemporaryState,
+    failing: str,
+    is_applied: bool,
+    kubelet_is_first: bool,
+) -> None:
+    configure = goals_of(DUAL, hosts)["worker-0: pods' network configured"].probe
+    server.create(
+        NODES, {"metadata": {"name": "worker-0", "labels": {"disk": "ssd"}}, "spec": {"unschedulable": True}}
+    )
+    assert configure() == "the node has no podCIDR yet" and server.writes == []
+    server.call("PATCH", NODE, {"spec": {"podCIDR": RANGES[0]}})
+    if failing:
+        server.fail(failing, 500, is_applied=is_applied)
+        assert configure() == "500: the test's fault"
+    if kubelet_is_first:
+        server.create(NODES, {"metadata": {"name": "worker-0", "labels": {"own": "label"}}})
+    assert configure() == "the node has no podCIDR yet"
+    node = server.find(NODE)
+    assert node["metadata"]["labels"] == {"disk": "ssd"} | ({"own": "label"} if kubelet_is_first else {})
+    assert node["spec"]["unschedulable"] and "podCIDR" not in node["spec"]
+    assert hosts.journal("stop", "start") == ["worker-0 stop kubelet", "worker-0 start kubelet"]
+    server.call("PATCH", NODE, {"spec": {"podCIDR": RANGES[0], "podCIDRs": RANGES}})
+    assert configure() is None and not (state.host("worker-0") / dualstack.OLD_NODE).exists()
+    network = json.loads((state.host("worker-0") / configs.CNI_CONF[1:]).read_text())
+    assert [each["subnet"] for [each] in network["plugins"][0]["ipam"]["ranges"]] == RANGES
+
+
+def test_static_pods_are_written_once_the_controller_has_their_images(
+    hosts: StubHosts, cluster: LiveCluster, state: TemporaryState
+) -> None:
+    goals, manifests = goals_of(PODS, hosts), state.host("controller-0") / staticpods.MANIFESTS[1:]
+    assert [name for name in goals if "control plane" in name] == [
+        "controller-0: manifests of the control plane written",
+        "controller-0: labelled as control plane",
+    ]
+    write = goals["controller-0: manifests of the control plane written"].probe
+    for name in ("basic", "DNS"):
+        assert write() == "its images are not imported yet"
+        goals[f"controller-0: {name} imported"].probe()
+    assert write() is None and len(list(manifests.iterdir())) == len(staticpods.COMPONENTS)
+    Plan(PODS, state).stop_metrics()
+    assert len(list(manifests.iterdir())) == len(staticpods.COMPONENTS) - 1
+    assert not (state.host("controller-0") / METRICS_POD[1:]).exists()
+    cluster.add_node("controller-0")
+    assert goals["controller-0: labelled as control plane"].probe() is None
+    labels = cluster.server.find(f"{NODES}/controller-0")["metadata"]["labels"]
+    assert staticpods.NODE_LABELS.items() <= labels.items()
+    drain.stop_host(state, "controller-0")
+    assert write() == "host controller-0 is not up"
+
+
+def test_held_units_are_released_only_where_there_are_any(hosts: StubHosts, state: TemporaryState) -> None:
+    release = goals_of(SMALL, hosts, holds=True)[apiclients.STARTED].probe
+    assert apiclients.STARTED not in goals_of(SMALL, hosts)
+    hosts.change("worker-0", "kubelet", state="waiting", last_exit="exit code 1")
+    hosts.change("worker-1", "kubelet", state="waiting")
+    assert (
+        release() is None and hosts.journal() == ["worker-1 release"] and hosts.not_running("worker-1") == []
+    )
+    drain.stop_host(state, "balancer")
+    assert release() == "host balancer is not up"
+
+
+def test_the_manager_gets_all_add_ons_at_once_except_removed_ones(
+    server: Server, hosts: StubHosts, state: TemporaryState
+) -> None:
+    """It would delete the objects of an add-on that is applied and not yet in its folder."""
+    state.make()
+    (folders := Folders(SMALL, state)).write("40-webui.yaml", REMOVED)
+    goals = goals_of(SMALL, hosts)
+    assert goals[DNS_SERVICE].probe() is None
+    assert [each.partition("?")[0].split("/")[-2] for each in server.writes] == ["services"]
+    for name in ("worker-0", "worker-1"):
+        assert goals[applied(table.DNS)].probe() == "its image is not imported yet"
+        goals[f"{name}: DNS imported"].probe()
+    for addon in (each for each in table.ADDONS.values() if each.name != "40-webui"):
+        server.fail("", 500, times=2)  # the write, and the look whether it was needed
+        assert goals[applied(addon)].probe() == "500: the test's fault"
+        assert goals[HANDED_OVER].probe() == f"waits for: {applied(addon)}"
+        assert list(folders.copies()) == ["40-webui.yaml"]
+        assert goals[applied(addon)].probe() is None
+    server.fail("GET", 500)
+    assert goals[HANDED_OVER].probe() == "500: the test's fault"
+    assert goals[HANDED_OVER].probe() is None
+    assert list(folders.copies()) == [f"{name}.yaml" for name in table.ADDONS]
+    assert folders.removed() == {"40-webui"}

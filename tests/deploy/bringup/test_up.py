@@ -1,0 +1,253 @@
+"""`up` on hosts that run. Each test ends with the hosts' files and units, and the API's objects."""
+
+from __future__ import annotations
+
+import datetime
+import shutil
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+import pytest
+
+from deploy import topology
+from deploy.addons import table
+from deploy.addons.folders import LEFT_OUT, REMOVED, Folders
+from deploy.bringup import doctor, removal
+from deploy.bringup.goals import DNS_READY
+from deploy.bringup.plan import Plan
+from deploy.bringup.start import UpError
+from deploy.bringup.up import BringUp
+from deploy.gateway import router
+from deploy.hosts import files, started
+from deploy.images import origins, standard
+from deploy.plan import configs, losses, steps
+from deploy.plan.units import CLOUD_CONFIG
+from deploy.topology import ROUTER, Topology
+from pki import layout
+from pki.ca import utc_now
+from tests.deploy.backup.objects import by_hand, volume
+from tests.deploy.bringup.livecluster import NODES, LiveCluster
+from tests.deploy.bringup.stubhosts import DOCUMENT, SMALL, Lines, StubHosts, TemporaryState
+
+pytestmark = [pytest.mark.medium, pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")]
+LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+DNS = "/apis/apps/v1/namespaces/kube-system/deployments/clusterdns"
+CONTROLLER = SMALL.host("controller-0")
+WITHOUT_ADD_ONS = [step for step in steps.STEPS if step is not steps.CLUSTER_DNS]  # they take most time
+
+
+@dataclass
+class Running:
+    """A cluster whose hosts are all up, as an earlier `up` has left them."""
+
+    hosts: StubHosts
+    cluster: LiveCluster
+    report: Lines = field(default_factory=Lines)
+    accepted: int = 0
+
+    def up(
+        self, now: Topology = SMALL, taken: Sequence[steps.Step] = WITHOUT_ADD_ONS, timeout: float = 20
+    ) -> list[str]:
+        """Returns the names of the missed goals."""
+
+        def accept() -> None:
+            self.accepted += 1
+
+        plan = Plan(now, self.hosts.state, taken)
+        return [each.goal.name for each in BringUp(plan, self.report, timeout).run(accept)]
+
+    def file(self, host: str, path: str) -> Path:
+        return self.hosts.state.host(host) / path.lstrip("/")
+
+    def said(self, words: str) -> list[str]:
+        return [line for line in self.report.lines if words in line]
+
+    def run_dns(self) -> None:
+        if self.cluster.server.writes[-1].startswith(f"PATCH {DNS}?"):
+            count = self.cluster.server.find(DNS)["spec"]["replicas"]
+            status = dict.fromkeys(("replicas", "readyReplicas", "updatedReplicas"), count)
+            self.cluster.server.call("PATCH", f"{DNS}/status", {"status": status | {"observedGeneration": 9}})
+
+
+def boot(hosts: StubHosts, cluster: LiveCluster) -> Running:
+    plan, made = Plan(SMALL, hosts.state), Running(hosts, cluster)
+    for archive in (standard.basic(hosts.state.images), plan.daemons_image):
+        archive.path.touch()  # so nothing is built
+    for host in SMALL.hosts:
+        files.prepare(hosts.state.host(host.name), plan.files(host, doctor.machine()), plan.units(host))
+    hosts.start(SMALL, *(host.name for host in SMALL.hosts))
+    hosts.start(SMALL, ROUTER, units=["gateway"])
+    (hosts.state.run / router.STARTED_FOR).write_text(router._asked(SMALL))
+    for host in SMALL.hosts:
+        started.remember(hosts.state, SMALL, host)
+    for number, host in enumerate(SMALL.nodes):
+        cluster.server.call("PATCH", f"{NODES}/{host.name}", {"spec": {"podCIDR": f"10.200.{number}.0/24"}})
+        cluster.server.create(LEASES, {"metadata": {"name": host.name}})
+    cluster.server.on_write = made.run_dns
+    return made
+
+
+@pytest.fixture(autouse=True)
+def _any_machine(monkeypatch: pytest.MonkeyPatch, state: TemporaryState) -> None:
+    """No host starts here, so the machine need not pass the checks for that."""
+    monkeypatch.setattr(doctor, "before_start", lambda *_, **__: [])
+    state.with_keys()
+
+
+@pytest.fixture
+def running(hosts: StubHosts, cluster: LiveCluster) -> Running:
+    shutil.rmtree(hosts.state.host("worker-2"))
+    return boot(hosts, cluster)
+
+
+def test_up_does_what_is_missing(running: Running) -> None:
+    hosts, server, folders = running.hosts, running.cluster.server, Folders(SMALL, running.hosts.state)
+    hosts.change("worker-0", "kubeproxy", state="stopped")
+    hosts.change("worker-1", "kubelet", state="waiting")  # an interrupted `up` has left it held
+    hosts.change("balancer", "haproxy", state="waiting", last_exit="exit code 1")
+    for name, path in (("balancer", "/etc/hosts"), ("controller-0", CLOUD_CONFIG)):
+        running.file(name, path).unlink()
+    (hosts.state.host("worker-1") / removal.CORDONED).touch()
+    server.call("PATCH", f"{NODES}/worker-1", {"spec": {"unschedulable": True}})
+    assert running.up(taken=steps.STEPS) == [] and running.accepted == 1
+    assert hosts.journal("start", "stop") == ["worker-0 start kubeproxy", "worker-1 start kubelet"]
+    assert running.said("started again") == [
+        "worker-0: kubeproxy started again",
+        "worker-1: kubelet started again",
+    ]
+    assert set(hosts.journal("asked")) == {
+        *("controller-0 asked /health", "router asked /readyz", "worker-0 asked DNS", "worker-1 asked DNS")
+    }
+    assert "worker-1" in running.file("balancer", "/etc/hosts").read_text()
+    assert [host.name for host in SMALL.hosts if running.file(host.name, CLOUD_CONFIG).exists()] == [
+        "controller-0"
+    ]
+    assert "10.200.1.0/24" in running.file("worker-1", configs.CNI_CONF).read_text()
+    assert any(running.file("worker-1", "/etc/containerd/certs.d").glob("*/hosts.toml"))
+    assert list(folders.copies()) == [f"{name}.yaml" for name in table.ADDONS]
+    assert server.find("/api/v1/namespaces/kube-public/configmaps/cluster-info")
+    assert server.find("/apis/storage.k8s.io/v1/storageclasses/local-path")
+    assert running.cluster.cordoned() == [] and running.said("warning") == running.said("former") == []
+    assert origins.recall(hosts.state, Plan(SMALL, hosts.state).daemons_image.references[0])
+
+
+def test_parts_that_are_left_out_go_and_runtime_classes_follow_the_topology(running: Running) -> None:
+    server, folders = running.cluster.server, Folders(SMALL, running.hosts.state)
+    classes = {"runtime": "containerd", "runtimeClasses": {"crun": {"program": "crun"}}}
+    with_class = replace(SMALL, handlers=topology.parse(DOCUMENT | classes).handlers)
+    for host in SMALL.hosts:
+        started.remember(running.hosts.state, with_class, host)
+    assert running.up(with_class, steps.STEPS) == []
+    assert list(server.named("/apis/node.k8s.io/v1/runtimeclasses")) == ["crun"]
+    assert len(folders.copies()) == len(table.ADDONS) + 1
+    folders.write("30-local-path.yaml", REMOVED)
+    without = replace(SMALL, left_out=topology.parse(DOCUMENT | {"addons": {"metrics": False}}).left_out)
+    for host in SMALL.hosts:
+        started.remember(running.hosts.state, without, host)
+    for _ in range(2):
+        assert running.up(without, steps.STEPS) == []
+        assert running.hosts.not_running("controller-0") == ["metricsserver"]
+    assert running.hosts.journal("start") == []
+    assert server.named("/apis/storage.k8s.io/v1/storageclasses") == {} and server.find(DNS)
+    assert server.find("/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.metrics.k8s.io") is None
+    contents = {name: holders["controller-0"].read_bytes() for name, holders in folders.copies().items()}
+    assert (contents["30-local-path.yaml"], contents["30-metrics-server.yaml"]) == (REMOVED, LEFT_OUT)
+    assert len(contents) == len(table.ADDONS)
+
+
+def test_expiring_certificates_are_renewed_on_one_host_after_another(
+    hosts: StubHosts, cluster: LiveCluster, state: TemporaryState
+) -> None:
+    layout.generate(state.root, SMALL.cluster_names(), now=utc_now() - datetime.timedelta(days=362))
+    shutil.rmtree(state.host("worker-2"))
+    running = boot(hosts, cluster)
+    (key := state.root / "pki/encryption-config.yaml").write_text(key.read_text() + "# rotated\n")
+    assert running.up(taken=steps.STEPS) == []
+    order = [" ".join(line.split()[:2]) for line in hosts.journal("start", "asked") if "/readyz" not in line]
+    assert list(dict.fromkeys(order)) == [
+        "router start",
+        *(
+            f"{name} {verb}"
+            for name in ("controller-0", "worker-0", "worker-1")
+            for verb in ("start", "asked")
+        ),
+    ]
+    assert running.said("new certificates")[1:] == [
+        f"{name}: new certificates for kubelet, kubeproxy" for name in ("worker-0", "worker-1")
+    ]
+    copy = running.file("controller-0", "/etc/etcd/peer.pem")
+    assert copy.read_bytes() == (state.root / "pki/controller-0/etcd-peer.pem").read_bytes()
+    [replaced] = running.said("a key on a host was replaced")
+    assert Path(replaced.rpartition(" ")[2]).read_text() + "# rotated\n" == key.read_text()
+    assert [hosts.not_running(name) for name in hosts.up()] == [[]] * 5
+
+
+def test_the_volumes_of_a_former_worker_move_before_dns_is_awaited(
+    hosts: StubHosts, cluster: LiveCluster
+) -> None:
+    cluster.add_volume(volume("pvc-a", "worker-2"))
+    cluster.add("StatefulSet", "db", "worker-2", claims=("pvc-a",))
+    running = boot(hosts, cluster)
+    assert running.up(taken=steps.STEPS) == []
+    assert cluster.volumes() == {"pvc-a": "worker-0"} and cluster.pods() == {}
+    assert "worker-2" not in cluster.server.named(NODES) and not hosts.state.host("worker-2").exists()
+    lines = running.report.lines
+    assert lines.index("claim default/of-pvc-a: has moved from worker-2 to worker-0") < lines.index(DNS_READY)
+    assert lines.count(DNS_READY) == 1 and lines[-1].endswith("cluster DNS responds")
+
+
+def test_after_a_missed_goal_a_former_workers_volume_is_tied_and_stays(
+    hosts: StubHosts, cluster: LiveCluster
+) -> None:
+    cluster.add_volume(by_hand("loose", "/var/lib/loose"))
+    (hosts.state.host("worker-0") / "var-lib").rename(hosts.state.host("worker-2") / "var-lib")
+    cluster.add("StatefulSet", "db", "worker-2", claims=("loose",))
+    running = boot(hosts, cluster)
+    cluster.server.call("DELETE", f"{LEASES}/worker-1")
+    assert "worker-1: node Ready" in running.up(timeout=0)
+    assert cluster.volumes() == {"loose": "worker-2"} and cluster.pods() == {"db": ["worker-2"]}
+
+
+def refused(running: Running, now: Topology, words: str) -> None:
+    running.hosts.change("worker-0", "kubeproxy", state="stopped")
+    with pytest.raises(ValueError if "restore" in words else UpError, match=words):
+        running.up(now, steps.STEPS)
+    assert running.accepted == 0 and running.hosts.journal() == running.cluster.server.writes == []
+
+
+def test_a_refused_topology_changes_nothing(running: Running) -> None:
+    overlay = replace(SMALL, network=replace(SMALL.network, pod_network="overlay"))
+    refused(running, overlay, r"network\.podNetwork")
+    assert running.said("warning") == []
+    for record in running.hosts.state.run.glob(f"*{started.SUFFIX}"):
+        record.unlink()  # as if an earlier version had started the hosts
+    refused(running, overlay, "the cluster is up with routes, the topology asks for overlay")
+    refused(running, replace(SMALL, control_plane="pods"), "is up with units, the topology asks for pods")
+    assert running.said("an earlier version has started controller-0, worker-0, worker-1, balancer")
+    assert running.up() == []
+
+
+def test_a_host_of_the_labs_that_lacks_a_unit_is_refused(hosts: StubHosts, cluster: LiveCluster) -> None:
+    hosts.start(SMALL, "controller-0", units=[])
+    hosts.start(SMALL, "worker-0")
+    refused(Running(hosts, cluster), SMALL, "controller-0 was started for the labs and has no etcdlite")
+
+
+def test_the_machine_is_checked_before_a_topology_is_accepted(running: Running) -> None:
+    no_network = replace(SMALL, network=replace(SMALL.network, pod_network="none"))
+    for host in SMALL.hosts:
+        started.remember(running.hosts.state, no_network, host)
+    refused(running, no_network, "none needs containerd")
+
+
+def test_what_an_interrupted_command_has_left_is_removed(running: Running) -> None:
+    state = running.hosts.state
+    (state.root / losses.RESTORING).mkdir()
+    running.hosts.start(SMALL, "former", units=[])
+    running.hosts.change("former", shutting_down=True)
+    shutil.rmtree(state.host("former") / "var-log")
+    (state.root / "hosts/former").rename(state.root.with_name("elsewhere"))
+    assert running.up() == []
+    assert not (state.root / losses.RESTORING).exists() and running.said("a restore was interrupted")
+    assert "former" not in running.hosts.up()
