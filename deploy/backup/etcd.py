@@ -12,7 +12,7 @@ from apimachinery.objects import Object
 from deploy.access.control import HostDown
 from deploy.backup import programs
 from deploy.backup.archive import BackupError
-from deploy.backup.programs import Failed, Way
+from deploy.backup.programs import Access, Failed
 from deploy.inventory.keys import Keyring
 from deploy.plan.units import ETCDCTL, units_for
 from deploy.topology import Host, Topology
@@ -29,7 +29,7 @@ REVISIONS = 1_000_000_000
 """More revisions than a cluster writes after a backup. Clients must not see one of them twice."""
 
 
-def save(topology: Topology, way: Way, file: IO[bytes], say: Callable[[str], None]) -> Host:
+def save(topology: Topology, access: Access, file: IO[bytes], say: Callable[[str], None]) -> Host:
     """Write a snapshot of the first member that is known to be up to date. Returns that member's host.
 
     Raises BackupError, OSError.
@@ -39,7 +39,7 @@ def save(topology: Topology, way: Way, file: IO[bytes], say: Callable[[str], Non
         try:
             file.seek(0)
             file.truncate()
-            programs.append(way(host, SAVE), file)
+            programs.append(programs.on_host(access(host), SAVE), file)
             return host
         except HostDown:
             problems[host.name] = "it is down"

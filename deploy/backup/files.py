@@ -12,9 +12,10 @@ import tarfile
 import tempfile
 from pathlib import PurePosixPath
 
+from deploy.access.host import ClusterHost
 from deploy.backup import programs, volumes
 from deploy.backup.archive import FILES, SIGNING, BackupError, Writer
-from deploy.backup.programs import Failed, Way
+from deploy.backup.programs import Failed
 from deploy.inventory import keys, places
 from deploy.inventory.folders import Inventory
 from deploy.inventory.hostfiles import HostFiles
@@ -68,20 +69,25 @@ def _is_passing(path: str) -> bool:
     return path.startswith(("/var/log/", "/dev/", "/proc/", "/sys/")) or path.endswith(".log")
 
 
-def save_of_a_machine(host: Host, inventory: Inventory, way: Way, writer: Writer) -> None:
+def save_of_a_machine(host: Host, inventory: Inventory, machine: ClusterHost, writer: Writer) -> list[str]:
     """Add the files that flags name, and signing keys that differ from the state's. Raises OSError.
 
-    A machine does not tell the cluster's other files from its own.
+    A machine does not tell the cluster's other files from its own. Returns a line for the files that flags
+    name, if the machine does not give them.
     """
     signing = SIGNING if host.role == "controller" else ()
     usual = {f"{PKI}/{name}": (inventory.state.root / "pki" / name).read_bytes() for name in signing}
-    paths = (*usual, *named_by_flags(inventory.topology, host))
-    contents = {path: programs.read(way, host, path) for path in paths}
+    named = named_by_flags(inventory.topology, host)
+    try:
+        contents = {path: programs.read(machine, path) for path in (*usual, *named)}
+    except Failed as error:
+        return [f"{', '.join(named)} of {host.name}: {error}"] if named else []
     own = {path: data for path, data in contents.items() if data is not None and data != usual.get(path)}
     if not own:
-        return
+        return []
     with writer.member(f"{FILES}/{host.name}.tar") as file, tarfile.open(fileobj=file, mode="w|") as tar:
         for path, content in own.items():
             info = tarfile.TarInfo(str(places.folder_of(path)))
             info.size, info.mode = len(content), 0o600
             tar.addfile(info, io.BytesIO(content))
+    return []

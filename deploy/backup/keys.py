@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from deploy.access.control import HostDown
 from deploy.backup import programs
 from deploy.backup.archive import KEYS, KUBECONFIG, BackupError
-from deploy.backup.programs import Way
+from deploy.backup.programs import Access, Failed
 from deploy.inventory import keys
 from deploy.inventory.keys import Keyring
 from deploy.plan.state import State
@@ -24,18 +26,23 @@ class Choice:
     unreadable: Sequence[str]
 
 
-def _configurations(topology: Topology, state: State, way: Way, first: Host) -> Iterator[tuple[str, bytes]]:
+def _configurations(
+    topology: Topology, state: State, access: Access, first: Host
+) -> Iterator[tuple[str, bytes]]:
     """Each encryption configuration with its place: those that the API servers have, then earlier ones."""
     controllers = sorted(topology.by_role("controller"), key=lambda host: host != first)
     for host in controllers:
         for path in keys.encryption_paths(topology, state, host):
-            if (content := programs.read(way, host, path)) is not None:
-                yield f"{host.name}:{path}", content
+            with contextlib.suppress(HostDown, Failed):  # any configuration that opens the values will do
+                if (content := programs.read(access(host), path)) is not None:
+                    yield f"{host.name}:{path}", content
     for host in controllers:
         yield from ((str(file), file.read_bytes()) for file in keys.encryption_files(topology, state, host))
 
 
-def choose(topology: Topology, state: State, way: Way, first: Host, values: Mapping[str, bytes]) -> Choice:
+def choose(
+    topology: Topology, state: State, access: Access, first: Host, values: Mapping[str, bytes]
+) -> Choice:
     """The first configuration that opens all of etcd's values, or else the one that opens the most.
 
     `first` is the controller that gave the snapshot. Raises BackupError, OSError.
@@ -43,7 +50,7 @@ def choose(topology: Topology, state: State, way: Way, first: Host, values: Mapp
     # Only the plugin of the provider kms can open its values.
     ours = {key: value for key, value in values.items() if not value.startswith(keys.BY_A_PLUGIN)}
     choices = []
-    for origin, content in _configurations(topology, state, way, first):
+    for origin, content in _configurations(topology, state, access, first):
         keyring = Keyring(content)
         names_a_plugin = len(ours) < len(values) and b"kms" in content
         choice = Choice(keyring, origin, () if names_a_plugin else keyring.unreadable(values))

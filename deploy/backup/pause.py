@@ -15,10 +15,10 @@ from pathlib import Path
 
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.access.control import Control, HostDown, Refused
-from deploy.backup import pauser
-from deploy.backup.programs import Failed, Way
+from deploy.access.host import ClusterHost
+from deploy.backup import pauser, programs
+from deploy.backup.programs import Failed
 from deploy.plan.state import State
-from deploy.topology import Host
 from pki.ca import PKIError
 
 RECORD = "/run/hardway-paused"
@@ -68,24 +68,25 @@ def running(command: Sequence[str]) -> Iterator[Callable[[], None]]:
             with contextlib.suppress(subprocess.TimeoutExpired):
                 process.wait(END_TIMEOUT)
             process.kill()
+            process.wait()
             stdout.close()
-        if process.wait() != 0:
+        if process.returncode != 0:
             raise Expired(f"the copy has stood still for {DEADLINE:g} s")
 
 
 @contextlib.contextmanager
-def paused(host: Host, state: State, way: Way, folders: Sequence[str]) -> Iterator[Callable[[], None]]:
+def paused(host: ClusterHost, state: State, folders: Sequence[str]) -> Iterator[Callable[[], None]]:
     """Pause a host's containers of these folders. Yields what to call at each progress. Raises Failed."""
     try:
-        command = way(host, script(folders))
+        command = programs.on_host(host, script(folders))
     except HostDown:  # a simulated host, on which nothing runs
         yield lambda: None
         return
     with contextlib.ExitStack() as stack:
         with contextlib.suppress(HostDown, Refused):  # a machine has no supervisor of ours
-            control = Control(host.name, state.socket(host.name))
+            control = Control(host.host, state.socket(host.host))
             stack.enter_context(control.reserve("backup", ["sh", "-c", RESUME]))
-        extend, lease = stack.enter_context(running(command)), _Lease(state.kubeconfig, host.name)
+        extend, lease = stack.enter_context(running(command)), _Lease(state.kubeconfig, host.host)
 
         def on_progress() -> None:
             extend()

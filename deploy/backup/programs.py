@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import math
 import os
 import select
@@ -13,14 +12,14 @@ import time
 from collections.abc import Callable, Sequence
 from typing import IO
 
-from deploy.access.control import HostDown
+from deploy.access.host import ClusterHost, HostUnreachable
 from deploy.topology import Host
 
 SILENCE = 120.0  # seconds without a new byte, after which a program is given up
 LOOK = 1.0
+NO_FILE = 3  # an exit code that neither cat, sudo nor ssh has
 
-Way = Callable[[Host, str], Sequence[str]]
-"""The command line that runs a shell command on a host. Raises HostDown."""
+Access = Callable[[Host], ClusterHost]
 
 
 class Failed(Exception):
@@ -36,8 +35,8 @@ def append(
     target: IO[bytes],
     exit_codes: Sequence[int] = (0,),
     on_progress: Callable[[], None] = lambda: None,
-) -> None:
-    """Append the output of a program to a file. Raises Failed, OSError."""
+) -> int:
+    """Append the output of a program to a file, and return its exit code. Raises Failed, OSError."""
     with tempfile.TemporaryFile() as errors:
         # It writes to a pipe. Given the file itself, a child that outlives it would go on writing there.
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors)
@@ -57,15 +56,25 @@ def append(
             line for line in lines if "Exiting with failure" not in line and "not recoverable" not in line
         ]
         raise Failed(causes[-1] if causes else f"exit code {code}", code)
+    return code
 
 
-def read(way: Way, host: Host, path: str) -> bytes | None:
-    """The content of a file of a host. None if it cannot be read."""
-    with contextlib.suppress(HostDown, Failed), tempfile.TemporaryFile() as file:
-        append(way(host, f"cat {shlex.quote(path)}"), file)
+def on_host(host: ClusterHost, script: str) -> list[str]:
+    """The command line that runs a shell script on a host. Raises HostDown, Failed."""
+    try:
+        return host.command(["sh", "-c", script])
+    except HostUnreachable as error:
+        raise Failed(error.cause) from None
+
+
+def read(host: ClusterHost, path: str) -> bytes | None:
+    """The content of a file on a host, or None if there is no such file. Raises HostDown, Failed."""
+    script = f"[ -f {shlex.quote(path)} ] || exit {NO_FILE}; cat {shlex.quote(path)}"
+    with tempfile.TemporaryFile() as file:
+        if append(on_host(host, script), file, exit_codes=(0, NO_FILE)) == NO_FILE:
+            return None
         file.seek(0)
         return file.read()
-    return None
 
 
 def _copy(source: int, target: IO[bytes], on_progress: Callable[[], None]) -> None:

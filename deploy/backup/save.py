@@ -5,23 +5,23 @@ from __future__ import annotations
 import shutil
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from deploy import addons
-from deploy.access.control import Control
 from deploy.addons.folders import REMOVED, Folders
-from deploy.backup import archive, etcd, files, images, keys, topologies, volumes
+from deploy.backup import archive, etcd, files, images, keys, programs, topologies, volumes
 from deploy.backup.archive import About, BackupError, Writer
-from deploy.backup.programs import Way
+from deploy.backup.programs import Access
 from deploy.bringup import formerworkers
+from deploy.hosts.access import SimulatedHost
 from deploy.images import stored
-from deploy.inventory import objects
+from deploy.inventory import objects, places
 from deploy.inventory.folders import Inventory, former_workers
 from deploy.inventory.keys import BY_A_PLUGIN, ENCRYPTION
 from deploy.inventory.volumes import some
 from deploy.plan import folder, losses
 from deploy.plan.state import State
-from deploy.system import namespaces
 from deploy.topology import Host, Topology
 
 PARTS = (archive.VOLUMES, archive.IMAGES)  # that the user can leave out
@@ -30,29 +30,50 @@ UNREADABLE = "unreadable"  # so can objects that no key opens
 
 @dataclass(frozen=True)
 class Source:
-    """A running cluster. `workers` are the hosts that can have volumes, `addons` the user's own add-ons."""
+    """A running cluster. `workers` are the hosts that can have volumes, `addons` the user's own add-ons.
+
+    All data comes through programs that run on the hosts.
+    """
 
     topology: Topology
     state: State
-    way: Way
+    access: Access
     workers: Sequence[Host]
     addons: Mapping[str, bytes]
     topology_file: Path | None = None
 
+    def volumes_command(self, host: Host) -> Sequence[str]:
+        """The command that copies a host's volumes of the default class. It may be empty without any."""
+        return programs.on_host(self.access(host), volumes.copy_script(volumes.DIRECTORY))
+
+    def save_files(self, host: Host, inventory: Inventory, writer: Writer) -> list[str]:
+        """Add a host's other files. Returns a line for each that the backup lacks."""
+        return files.save_of_a_machine(host, inventory, self.access(host), writer)
+
+
+class LocalSource(Source):
+    """A cluster of simulated hosts. Their files are in the state folder, so a host may be down."""
+
+    def volumes_command(self, host: Host) -> Sequence[str]:
+        directory = places.provisioned(self.state, host.name)
+        return ["sh", "-c", volumes.copy_script(str(directory))] if any(directory.glob("pvc-*")) else []
+
+    def save_files(self, host: Host, inventory: Inventory, writer: Writer) -> list[str]:
+        files.save(host, inventory, writer)
+        return []
+
 
 def local_source(topology: Topology, state: State) -> Source:
     """A cluster whose hosts are simulated. Raises OSError."""
-
-    def way(host: Host, script: str) -> Sequence[str]:
-        return namespaces.inside(Control(host.name, state.socket(host.name)).pid(), ["sh", "-c", script])
-
     holders = Folders(topology, state).copies()
     contents = {name: next(iter(paths.values())).read_bytes() for name, paths in holders.items()}
     shipped = {path.name for path in addons.DIRECTORY.glob("*.yaml")}
     own = {name: data for name, data in contents.items() if data == REMOVED or name not in shipped}
     # A former worker has the volumes that fit on no other yet.
     former = [Host(name, "worker", "") for name in former_workers(topology, state)]
-    return Source(topology, state, way, [*topology.nodes, *former], own)
+    return LocalSource(
+        topology, state, partial(SimulatedHost, topology, state), [*topology.nodes, *former], own
+    )
 
 
 def addresses(topology: Topology) -> dict[str, str]:
@@ -87,12 +108,9 @@ def save(source: Source, file: Path, without: Collection[str], say: Callable[[st
         if archive.VOLUMES not in without:
             lacks += inventory.outside([host.name for host in source.workers])
             for host in source.workers:
-                volumes.save(host, inventory, source.way, writer)
+                volumes.save(source.access(host), inventory, source.volumes_command(host), writer)
         for host in dict.fromkeys([*topology.hosts, *source.workers]):
-            if topology.on_machines:
-                files.save_of_a_machine(host, inventory, source.way, writer)
-            else:
-                files.save(host, inventory, writer)
+            lacks += source.save_files(host, inventory, writer)
         if archive.IMAGES not in without:
             images.save(state, writer)
         names = images.loaded(state), images.pushed(topology, state)
@@ -115,20 +133,20 @@ def _save_objects(
     source: Source, writer: Writer, without: Collection[str], say: Callable[[str], None]
 ) -> tuple[Inventory, list[str]]:
     """Add a snapshot and its keys. Returns its inventory, and lines for the objects that cannot be read."""
-    topology, state, way = source.topology, source.state, source.way
+    topology, state, access = source.topology, source.state, source.access
     scratch = state.root / folder.SAVING
     folder.remove(scratch)  # of a backup that was killed
     scratch.mkdir(mode=0o700)
     try:
         with (scratch / archive.SNAPSHOT).open("w+b") as snapshot:
-            host = etcd.save(topology, way, snapshot, say)
+            host = etcd.save(topology, access, snapshot, say)
             snapshot.seek(0)
             with writer.member(archive.SNAPSHOT) as member:
                 shutil.copyfileobj(snapshot, member)
         values = etcd.values(scratch / archive.SNAPSHOT)
     finally:
         folder.remove(scratch)
-    choice = keys.choose(topology, state, way, host, values)
+    choice = keys.choose(topology, state, access, host, values)
     if choice.unreadable and UNREADABLE not in without:
         raise BackupError(
             f"no key of the cluster opens {some(choice.unreadable)}. "

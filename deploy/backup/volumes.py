@@ -12,12 +12,12 @@ import tarfile
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+from deploy.access.host import ClusterHost
 from deploy.backup import pause, programs
 from deploy.backup.archive import HOST_PATHS, VOLUMES, BackupError, Writer
-from deploy.backup.programs import Failed, Way
+from deploy.backup.programs import Failed
 from deploy.inventory import places
 from deploy.inventory.folders import Inventory
-from deploy.topology import Host
 from ociimage import streams
 
 DIRECTORY = places.PROVISIONED
@@ -46,38 +46,37 @@ set -- pvc-*
 {COPY}"""
 
 
-def save(host: Host, inventory: Inventory, way: Way, writer: Writer) -> None:
-    """Add the volumes of one host, all of one moment. Raises BackupError, OSError."""
+def save(host: ClusterHost, inventory: Inventory, provisioned: Sequence[str], writer: Writer) -> None:
+    """Add the volumes of one host, all of one moment. Raises BackupError, OSError.
+
+    `provisioned` is the command that copies the volumes of the default class. It is empty if there are none.
+    """
     for attempts_left in reversed(range(ATTEMPTS)):
         try:
             with writer.all_or_none():
-                _save_once(host, inventory, way, writer)
+                _save_once(host, inventory, provisioned, writer)
             return
         except Failed as error:
             may_succeed = error.code == CHANGED or isinstance(error, pause.Expired)
             if not may_succeed or not attempts_left:
                 raise BackupError(
-                    f"{host.name}: its volumes cannot be copied: {error}. `--without volumes` saves the rest"
+                    f"{host.host}: its volumes cannot be copied: {error}. `--without volumes` saves the rest"
                 ) from None
 
 
-def _save_once(host: Host, inventory: Inventory, way: Way, writer: Writer) -> None:
-    state, folders = inventory.state, inventory.host_paths(host.name)
-    copies: dict[str, Sequence[str]] = {}
-    if inventory.topology.on_machines:
-        copies[VOLUMES] = way(host, copy_script(DIRECTORY))
-    elif any(places.provisioned(state, host.name).glob("pvc-*")):
-        copies[VOLUMES] = ["sh", "-c", copy_script(str(places.provisioned(state, host.name)))]
+def _save_once(host: ClusterHost, inventory: Inventory, provisioned: Sequence[str], writer: Writer) -> None:
+    state, folders = inventory.state, inventory.host_paths(host.host)
+    copies = {VOLUMES: provisioned} if provisioned else {}
     if folders:
         # From the host's folder, since the host itself also sees the machine's files at these paths.
-        script = f"cd {shlex.quote(str(state.host(host.name)))} || exit 2\n{COPY}"
+        script = f"cd {shlex.quote(str(state.host(host.host)))} || exit 2\n{COPY}"
         copies[HOST_PATHS] = ["sh", "-c", script, "sh", *map(str, folders)]
     if not copies:
         return
     paths = [DIRECTORY, *(str(places.path_of(folder)) for folder in folders)]
-    with pause.paused(host, state, way, paths) as on_progress:
+    with pause.paused(host, state, paths) as on_progress:
         for part, command in copies.items():
-            with writer.member(f"{part}/{host.name}.tar") as file:
+            with writer.member(f"{part}/{host.host}.tar") as file:
                 programs.append(command, file, on_progress=on_progress)
 
 

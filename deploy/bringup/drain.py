@@ -6,6 +6,7 @@ import contextlib
 import time
 from collections.abc import Callable, Iterator
 from functools import partial
+from http import HTTPStatus
 
 from apimachinery import objects as o
 from apimachinery.objects import Object
@@ -96,38 +97,26 @@ class Drain:
         """Evict through the API, which respects disruption budgets. False if one forbids it now (429)."""
         metadata = {"name": pod["metadata"]["name"], "namespace": pod["metadata"]["namespace"]}
         body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata}
-        try:
-            self._api.request("POST", f"{_path(pod)}/eviction", body)
-        except APIError as error:
-            if error.code == 429:
-                return False
-            if error.code != 404:
-                raise
-        return True
+        with ignoring(HTTPStatus.TOO_MANY_REQUESTS):
+            with unless_gone():
+                self._api.request("POST", f"{_path(pod)}/eviction", body)
+            return True
+        return False
 
     def _gone(self, pod: Object) -> bool:
-        try:
-            found = self._api.get(_path(pod))
-        except APIError as error:
-            if error.code == 404:
-                return True
-            raise
-        return bool(found["metadata"]["uid"] != pod["metadata"]["uid"])
+        with unless_gone():
+            return o.uid(self._api.get(_path(pod))) != o.uid(pod)
+        return True
 
     def _replaced(self, pod: Object) -> bool:
         """True if the pod's ReplicaSet has as many ready pods as it wants, or if the pod has none."""
-        owner = _owner(pod)
-        if owner["kind"] != "ReplicaSet":
-            return True
-        namespace = f"namespaces/{pod['metadata']['namespace']}"
-        try:
-            wanted = self._api.get(f"/apis/apps/v1/{namespace}/replicasets/{owner['name']}")["spec"]
-        except APIError as error:
-            if error.code == 404:
-                return True
-            raise
-        pods = self._api.get(f"/api/v1/{namespace}/pods")["items"]
-        return sum(_serves(each, owner["uid"]) for each in pods) >= int(wanted.get("replicas", 1))
+        owner, namespace = _owner(pod), f"namespaces/{o.namespace(pod)}"
+        with unless_gone():
+            if owner["kind"] == "ReplicaSet":
+                wanted = o.replicas(self._api.get(f"/apis/apps/v1/{namespace}/replicasets/{owner['name']}"))
+                pods = self._api.get(f"/api/v1/{namespace}/pods")["items"]
+                return sum(_serves(each, owner["uid"]) for each in pods) >= wanted
+        return True
 
 
 def _owner(pod: Object) -> Object:
@@ -161,13 +150,16 @@ def _path(pod: Object) -> str:
 
 
 @contextlib.contextmanager
-def unless_gone() -> Iterator[None]:
-    """Leave the block quietly if the API lacks an object."""
+def ignoring(*codes: HTTPStatus) -> Iterator[None]:
+    """Leave the block quietly if the API responds with one of these status codes."""
     try:
         yield
     except APIError as error:
-        if error.code != 404:
+        if error.code not in codes:
             raise
+
+
+unless_gone = partial(ignoring, HTTPStatus.NOT_FOUND)
 
 
 def uncordon(api: Api, name: str) -> None:

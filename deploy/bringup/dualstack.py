@@ -7,18 +7,16 @@ controller-manager gives a node that comes back its old IPv4 range again.
 
 from __future__ import annotations
 
-import contextlib
 import json
-from collections.abc import Iterator
 from http import HTTPStatus
 from pathlib import Path
 
 from apimachinery import atomicfile
 from apimachinery.objects import Object
-from deploy.access.api import Api, APIError
+from deploy.access.api import Api
 from deploy.access.control import Control
+from deploy.bringup.drain import MERGE, NODES, ignoring
 
-NODES = "/api/v1/nodes"
 OLD_NODE = "old-node.json"  # in the host's folder, while its Node is replaced
 
 
@@ -53,20 +51,10 @@ def pod_ranges(api: Api, control: Control, host_folder: Path) -> list[str]:
 
 def _replace(api: Api, path: str, old: Object) -> None:
     only_the_old = {"preconditions": {"uid": old["metadata"]["uid"]}}
-    with _unless(HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):
+    with ignoring(HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):
         api.request("DELETE", path, only_the_old)
-    with _unless(HTTPStatus.CONFLICT):
+    with ignoring(HTTPStatus.CONFLICT):
         api.request("POST", NODES, without_ranges(old))
         return
     # The kubelet has registered the node first.
-    api.request("PATCH", path, without_ranges(old), "application/merge-patch+json")
-
-
-@contextlib.contextmanager
-def _unless(*expected: HTTPStatus) -> Iterator[None]:
-    """Pass on the errors of the block, unless they have one of these codes."""
-    try:
-        yield
-    except APIError as error:
-        if error.code not in expected:
-            raise
+    api.request("PATCH", path, without_ranges(old), MERGE)

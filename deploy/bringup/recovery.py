@@ -13,6 +13,7 @@ from apimachinery import atomicfile
 from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy.access.api import Api, APIError, Unreachable
+from deploy.bringup.drain import unless_gone
 from deploy.inventory import workloads
 from deploy.inventory.workloads import Workload
 from deploy.plan.folder import RESTORED
@@ -71,16 +72,13 @@ def _desired(api: Api, workload: Workload, otherwise: int) -> int:
     if workload.api_version != "apps/v1" or workload.kind not in SCALED:
         return otherwise
     collection = f"/apis/apps/v1/namespaces/{workload.namespace}/{workload.kind.lower()}s"
-    try:
+    with unless_gone():
         found = api.get(f"{collection}/{workload.name}")
-    except APIError as error:
-        if error.code == 404:
-            return 0
-        raise
-    if workload.kind == "DaemonSet":
-        # One that no node is left for has stopped all the same.
-        return max(1, int(o.status(found).get("desiredNumberScheduled", otherwise)))
-    return o.replicas(found)
+        if workload.kind == "DaemonSet":
+            # A DaemonSet for which no node is left has stopped all the same.
+            return max(1, int(o.status(found).get("desiredNumberScheduled", otherwise)))
+        return o.replicas(found)
+    return 0
 
 
 # -- from `restore` to the next `up` -----------------------------------------------------------------------

@@ -56,12 +56,11 @@ def renew(
     edits = Edits(root, runs=True)
     fresh = edits.without_edited(outdated(root, files))
     write_unedited(edits, fresh)
-    names = users(root, units, fresh) if fresh else []
+    names = users(root, units, fresh)
     restart(control, names)
-    pods = users(root, static, fresh) if fresh else []
-    if pods:
-        digest = hashlib.sha256(b"".join(content for content, _ in fresh.values()))
-        staticpods.restart(root, pods, digest.hexdigest()[:16])
+    pods = users(root, static, fresh)
+    digest = hashlib.sha256(b"".join(content for content, _ in fresh.values()))
+    staticpods.restart(root, pods, digest.hexdigest()[:16])
     return [*names, *pods]
 
 

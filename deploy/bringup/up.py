@@ -110,7 +110,7 @@ class BringUp:
         watch.settle()
         former.after_the_start(goals.api)
         removal.reopen(topology, state, goals.api, self.report.step)
-        return self.pursue(last, checks) if last else ()
+        return self.pursue(last, checks)
 
     def pursue(self, goals: Sequence[Goal], checks: Sequence[Callable[[], None]] = ()) -> Sequence[Missed]:
         """Pursue all goals, and return those that were missed.

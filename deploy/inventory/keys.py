@@ -46,12 +46,11 @@ def command_lines(topology: Topology, state: State, host: Host, unit: str) -> It
 
     They differ after an edit on the host, or between an edit and the restart.
     """
-    if not topology.on_machines:
-        with contextlib.suppress(HostDown, Refused, OSError):
-            described = Control(host.name, state.socket(host.name)).call("describe", unit=unit)
-            yield Unit.from_json(described["unit"]).argv
-        with contextlib.suppress(OSError, ValueError, LookupError, TypeError, yaml.YAMLError):
-            yield _written_command_line(topology, state.host(host.name), unit)
+    with contextlib.suppress(HostDown, Refused, OSError):  # a machine has neither a socket nor files here
+        described = Control(host.name, state.socket(host.name)).call("describe", unit=unit)
+        yield Unit.from_json(described["unit"]).argv
+    with contextlib.suppress(OSError, ValueError, LookupError, TypeError, yaml.YAMLError):
+        yield _written_command_line(topology, state.host(host.name), unit)
     planned = (*units_for(topology, host, cgroup_root="/"), *static_units(topology, host))
     yield from (each.argv for each in planned if each.name == unit)
 

@@ -21,7 +21,8 @@ from deploy.hosts.start import write_files
 from deploy.inventory import kept, objects, places
 from deploy.inventory.volumes import STORED_PODS
 from deploy.machines import roster
-from deploy.machines.ssh import Remote, command_line
+from deploy.machines.remote import Machine
+from deploy.machines.ssh import Remote
 from deploy.machines.up import Up, ask, authority
 from deploy.plan import folder
 from deploy.plan.state import State
@@ -37,7 +38,7 @@ def source(topology: Topology, state: State, *, with_volumes: bool) -> Source:
     workers = roster.workers(topology, state.kubeconfig) if with_volumes else []
     addons = folders.changes_folder(state)
     own = {str(path.relative_to(addons)): path.read_bytes() for path in addons.rglob("*") if path.is_file()}
-    return Source(topology, state, command_line, workers, own)
+    return Source(topology, state, Machine, workers, own)
 
 
 def restore_on_machines(run: Up, file: Path) -> list[str]:

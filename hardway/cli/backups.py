@@ -15,7 +15,7 @@ from deploy.access.goals import Reporter
 from deploy.backup import archive, restore, save, topologies
 from deploy.bringup import applied, clusters, down
 from deploy.hosts import started
-from deploy.machines import backup as on_machines
+from deploy.machines import backup as machines
 from deploy.machines.up import Up
 from deploy.plan import folder, sizes
 from deploy.system import invoker, statedir
@@ -61,6 +61,7 @@ def restore_options(parser: argparse.ArgumentParser) -> None:
 
 def _save(context: Context, source: save.Source) -> int:
     file, without = context.arguments.file, set(context.arguments.without or ())
+    source = replace(source, access=context.access)
     described = Path(context.arguments.topology)
     if described.is_file() and described.name != folder.RECOVERED:  # that one lacks most fields
         source = replace(source, topology_file=described)
@@ -87,7 +88,7 @@ def run_backup(context: Context) -> int:
 
 def save_on_machines(context: Context) -> int:
     with_volumes = archive.VOLUMES not in (context.arguments.without or ())
-    return _save(context, on_machines.source(context.topology, context.state, with_volumes=with_volumes))
+    return _save(context, machines.source(context.topology, context.state, with_volumes=with_volumes))
 
 
 @contextlib.contextmanager
@@ -197,7 +198,7 @@ def restore_on_machines(context: Context) -> int:
     record = context.recorder()
     with context.lock():
         run = Up(context.topology, context.state, Reporter())
-        lines = on_machines.restore_on_machines(run, context.arguments.file)
+        lines = machines.restore_on_machines(run, context.arguments.file)
         record()
     print(context.for_this_cluster("\n".join(lines)))
     return 0

@@ -2,56 +2,120 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
-from collections.abc import Collection, Sequence
+import re
+import tempfile
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
 
 from deploy import topology
-from deploy.access.control import HostDown
 from deploy.addons.folders import Folders
-from deploy.backup import images, programs, save
+from deploy.backup import images, save
 from deploy.bringup.clusters import DEFAULT
 from deploy.images.load import Loader
 from deploy.plan.state import State
-from deploy.topology import Host
+from deploy.topology import Topology
+from etcdlite.mvcc.backend import Backend, Batch, Meta
+from etcdlite.mvcc.revision import revision
+from etcdlite.pb import kv_pb2
+from etcdlite.snapshot import file as snapshots
 from pki import layout
 from tests.deploy import archives
 from tests.deploy.backup.objects import by_hand, volume
-from tests.etcdlite.server.members import running
-from tests.etcdlite.server.walker import Walker
+from tests.support.fakehost import FakeHost
 
 TOPOLOGY = topology.load(DEFAULT)
 TAG = "docker/registry/v2/repositories/shop/web/_manifests/tags/1"
+VOLUMES = (
+    *(volume("pvc-a", "worker-0"), volume("pvc-b", "worker-2")),
+    *(by_hand("rows", "/mnt/rows", "worker-2"), by_hand("tmp", "/tmp/data")),
+)
+VALUES = {"/registry/a": b"1"} | {
+    f"/registry/persistentvolumes/{each['metadata']['name']}": json.dumps(each).encode() for each in VOLUMES
+}
+ETCDCTL = (
+    'for last; do :; done; case "$*" in *" snapshot save "*) cp snapshot "$last";; *) [ -e quorum ];; esac'
+)
+# In place of the pause's program, which would look at the processes of this machine.
+PYTHON = 'shift 6; echo "$@" >> paused; echo paused; cat > /dev/null'
+
+
+def write_snapshot(file: Path, values: Mapping[str, bytes]) -> None:
+    """Write a snapshot of an etcd that has these values, and once had a further volume."""
+    deleted = "/registry/persistentvolumes/pvc-deleted"
+    history = [
+        (deleted, json.dumps(volume("pvc-deleted", "worker-1")).encode()),
+        *values.items(),
+        (deleted, b""),
+    ]
+    batch = Batch()
+    for number, (key, value) in enumerate(history, 2):
+        entry = kv_pb2.KeyValue(
+            key=key.encode(), value=value, create_revision=number, mod_revision=number, version=1
+        )
+        batch.puts[revision(number)] = entry.SerializeToString(), not value
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        contextlib.closing(Backend(Path(folder, "db"), map_bytes=1 << 22)) as backend,
+    ):
+        backend.commit(batch, Meta(1, 1, len(history) + 1))
+        with contextlib.closing(backend.stream(snapshots.encode)[1]) as chunks:
+            file.write_bytes(b"".join(chunks))
+
+
+class ShellHost(FakeHost):
+    """Runs the scripts of a backup. Its /etc and /var/lib are below `root`, and its etcd is one file."""
+
+    def __init__(self, name: str, folder: Path) -> None:
+        super().__init__(name, folder)
+        self.install("etcdctl", ETCDCTL)
+        self.install("python3", PYTHON)
+
+    def serve(self, snapshot: Path) -> None:
+        (self.folder / "snapshot").symlink_to(snapshot)
+        (self.folder / "quorum").touch()
+
+    def write(self, path: str, content: str) -> None:
+        (file := self.root / path.lstrip("/")).parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(content)
+
+    def command(self, command: Sequence[str]) -> list[str]:
+        *words, script = super().command(command)
+        script = re.sub("(?=/etc/|/var/lib/)", str(self.root), script)
+        return [*words[:3], f"PATH={self.folder}/bin:{os.environ['PATH']}", "sh", "-c", script]
 
 
 @dataclass(frozen=True)
 class Old:
-    """A cluster whose hosts are down, but for etcd of its last controller."""
+    """The state folder of a cluster, with a snapshot of its etcd and a backup."""
 
     state: State
     snapshot: Path
     file: Path
 
-    def way(self, host: Host, script: str) -> Sequence[str]:
-        if host.role != "controller":
-            raise HostDown(host.name)
-        if script.startswith("cat "):
-            return ["cat", str(self.state.root / "pki" / Path(script).name)]
-        assert script.index(" get ") < script.index("snapshot save")
-        good = f"cat {self.snapshot}"
-        return [
-            "sh",
-            "-c",
-            good if host.name == "controller-2" else "echo half; echo no response >&2; exit 1",
-        ]
+    def hosts(self, folder: Path) -> dict[str, ShellHost]:
+        """Its hosts, of which only the last controller is up."""
+        made = {host.name: ShellHost(host.name, folder / host.name) for host in TOPOLOGY.hosts}
+        for name in made.keys() - {"controller-2"}:
+            made[name].go_down()
+        made["controller-2"].serve(self.snapshot)
+        return made
 
-    def save(self, file: Path, without: Collection[str] = (), way: programs.Way | None = None) -> Path:
-        source = replace(save.local_source(TOPOLOGY, self.state), way=way or self.way)
-        save.save(source, file, without, lambda _: None)
+    def source(self, hosts: Mapping[str, ShellHost], topology: Topology = TOPOLOGY) -> save.Source:
+        """A host that is not among `hosts` is a simulated one, which is down."""
+        source = save.local_source(topology, self.state)
+        return replace(source, access=lambda host: hosts.get(host.name) or source.access(host))
+
+    def save(
+        self, file: Path, without: Collection[str] = (), hosts: Mapping[str, ShellHost] | None = None
+    ) -> Path:
+        with tempfile.TemporaryDirectory() as folder:
+            save.save(self.source(hosts or self.hosts(Path(folder))), file, without, lambda _: None)
         return file
 
 
@@ -86,16 +150,7 @@ def _fill(state: State, folder: Path) -> None:
 @pytest.fixture(scope="module")
 def old(tmp_path_factory: pytest.TempPathFactory) -> Old:
     folder = tmp_path_factory.mktemp("saved")
-    with running("etcdlite", folder) as member:
-        put = Walker(member.client_url, folder)
-        put("put", "/registry/a", "1")
-        for name, host in (("pvc-a", "worker-0"), ("pvc-b", "worker-2"), ("pvc-deleted", "worker-1")):
-            put("put", f"/registry/persistentvolumes/{name}", json.dumps(volume(name, host)))
-        put("put", "/registry/persistentvolumes/rows", json.dumps(by_hand("rows", "/mnt/rows", "worker-2")))
-        put("put", "/registry/persistentvolumes/tmp", json.dumps(by_hand("tmp", "/tmp/data")))
-        put("del", "/registry/persistentvolumes/pvc-deleted")
-        put("snapshot", "save", str(folder / "snapshot"))
-        member.stop()
+    write_snapshot(folder / "snapshot", VALUES)
     made = Old(State("lab", folder / "state"), folder / "snapshot", folder / "lab.tar")
     _fill(made.state, folder)
     (folder / ".lab.tar.0123abcd.tmp").write_text("another user can read this file")

@@ -9,7 +9,7 @@ import re
 import shlex
 import subprocess
 import tarfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta
 from ipaddress import IPv4Network
@@ -20,11 +20,10 @@ import pytest
 
 from controllers.localpath import plan as localpath
 from deploy.addons.folders import Folders
-from deploy.backup import archive, images, programs, restore, save
+from deploy.backup import archive, images, restore, save
 from deploy.backup.archive import BackupError
 from deploy.images import stored
 from deploy.plan.state import State
-from deploy.topology import Host
 from etcdlite.tools.dump import dump_database
 from hardway.cli.app import main
 from pki import layout
@@ -33,7 +32,7 @@ from tests.deploy import archives
 from tests.deploy.backup.oldcluster import TOPOLOGY, Old, volumes_of
 from tests.ociimage.making import described
 
-pytestmark = [pytest.mark.medium, pytest.mark.needs("root", "etcdctl")]
+pytestmark = [pytest.mark.medium, pytest.mark.needs("root")]
 
 
 def run_restore(tmp_path: Path, file: Path, *more: str) -> int:
@@ -75,15 +74,6 @@ def test_a_folder_of_the_user_is_not_called_a_cluster(
     (tmp_path / "new/hosts/inventory.ini").touch()
     assert run_restore(tmp_path, old.file) == 1
     assert "not the state folder" in capsys.readouterr().err
-
-
-def test_the_encryption_key_is_the_one_that_the_controller_uses(old: Old, tmp_path: Path) -> None:
-    def way(host: Host, script: str) -> Sequence[str]:
-        is_key = script == "cat /etc/kubernetes/encryption-config.yaml"
-        return ["echo", f"rotated on {host.name}"] if is_key else old.way(host, script)
-
-    assert run_restore(tmp_path, old.save(tmp_path / "lab.tar", way=way)) == 0
-    assert (tmp_path / "new/pki/encryption-config.yaml").read_text() == "rotated on controller-2\n"
 
 
 def test_other_tools_read_the_file(old: Old, tmp_path: Path) -> None:
@@ -203,40 +193,6 @@ def test_any_damage_gives_one_line_or_does_no_harm(old: Old, tmp_path: Path, pac
             refused += 1
             assert "\n" not in str(error)
     assert refused > 80
-
-
-def test_a_backup_that_fails_leaves_the_last_one(old: Old, tmp_path: Path) -> None:
-    def without_volumes(host: Host, script: str) -> Sequence[str]:
-        return (
-            old.way(host, script)
-            if host.role == "controller"
-            else ["sh", "-c", "echo no route >&2; exit 255"]
-        )
-
-    file = tmp_path / "lab.tar"
-    file.write_text("the last backup")
-    with pytest.raises(BackupError, match=r"no etcd member gives a snapshot.*controller-2: no response"):
-        old.save(file, way=lambda *_: ["sh", "-c", "echo no response >&2; exit 1"])
-    with pytest.raises(
-        BackupError, match=r"worker-0: its volumes cannot be copied: no route\. `--without volumes`"
-    ):
-        old.save(file, way=without_volumes)
-    assert [path.name for path in tmp_path.iterdir()] == ["lab.tar"]
-    assert file.read_text() == "the last backup"
-    with pytest.raises(BackupError, match=r"nowhere/x\.tar: cannot be written: No such file"):
-        old.save(tmp_path / "nowhere/x.tar")
-
-
-def test_a_member_that_hangs_is_passed_over(
-    old: Old, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def way(host: Host, script: str) -> Sequence[str]:
-        monkeypatch.setattr(programs, "SILENCE", 0.05 if host.name == "controller-0" else 120.0)
-        return ["sleep", "600"] if host.name == "controller-0" else old.way(host, script)
-
-    monkeypatch.setattr(programs, "LOOK", 0.02)
-    content = archive.read(old.save(tmp_path / "lab.tar", way=way), tmp_path)
-    assert content.snapshot.read_bytes() == old.snapshot.read_bytes()
 
 
 @pytest.mark.parametrize(("days", "words"), [(0, "no etcd member gives"), (9999, "It renews them")])

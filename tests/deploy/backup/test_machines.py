@@ -17,9 +17,9 @@ from deploy.machines.up import Up
 from deploy.plan import folder
 from deploy.plan.state import State
 from deploy.topology import Host, Topology, UnitOverride
-from tests.deploy.backup.oldcluster import TOPOLOGY, Old
+from tests.deploy.backup.oldcluster import TOPOLOGY, Old, ShellHost
 
-pytestmark = pytest.mark.needs("root", "etcdctl")
+pytestmark = pytest.mark.needs("root")
 
 
 def with_flags(*names: str) -> Topology:
@@ -36,7 +36,10 @@ def with_files(old: Old, scratch: Path) -> Path:
         for name in content.names[:-1]:
             writer.add(name, (content.folder / name).read_bytes())
         host = TOPOLOGY.host("controller-1")
-        files.save_of_a_machine(host, inventory, lambda _, script: ["printf", Path(script).name], writer)
+        machine = ShellHost(host.name, scratch / "machine")
+        for name in ("tokens.csv", "other"):
+            machine.write(f"/var/lib/{name}", name)
+        files.save_of_a_machine(host, inventory, machine, writer)
     return scratch / "backup.tar"
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from apimachinery.objects import Object
 from deploy.backup import plan
 from deploy.backup.archive import About
@@ -65,3 +67,48 @@ def test_volumes_go_only_where_their_pods_fit() -> None:
     placement = plan.place(stored, {}, ["one", "two"], {}, lambda *pair: pair == ("old-pvc-a", "two"))
     assert (placement.hosts["old-pvc-a"], placement.hosts["old-pvc-b"]) == ("two", "old-pvc-b")
     assert list(placement.changed) == ["/registry/persistentvolumes/pvc-a"]
+
+
+def test_a_renamed_worker_gets_its_own_volumes_whatever_its_load() -> None:
+    objects = stored(volume("pvc-a", "old"), volume("pvc-b", "new"))
+    objects["/registry/other/pvc-c"] = volume("pvc-c", "old")
+    found = plan.place(objects, {"old": {"pvc-a"}, "new": {"pvc-b"}}, ["empty", "new"], {"old": "new"})
+    assert (found.changed, found.gone) == (stored(volume("pvc-a", "new")), [])
+    assert found.moves == ["The volumes of old are now on new."]
+
+
+def with_image(image: str, namespace: str = "default") -> dict[str, Object]:
+    pod = {"metadata": {"namespace": namespace}, "spec": {"initContainers": [{"image": image}]}}
+    return {f"{plan.STORED_PODS}{namespace}/{image}": pod, f"/registry/other/{image}": pod | {"metadata": {}}}
+
+
+CSI = {"metadata": {"name": "disk"}, "spec": {"csi": {"driver": "disks"}}}
+AGENT = {"metadata": {"namespace": "a"}, "spec": {"volumes": [{"hostPath": {"path": "/only-read"}}]}}
+ADD_ONS = "add-ons of `hardway addons add`: their objects are removed unless you add them again"
+OF_THE_DRIVER = "volume disk: its data, unless the driver disks still has it"
+
+
+@pytest.mark.parametrize(
+    ("about", "objects", "lines"),
+    [
+        (About(4, "lab", {}, loaded=["a"], pushed=["b"], lacks=["a key"]), stored(CSI), ["a key"]),
+        (About(3, "lab", {}), stored(CSI), []),
+        (About(2, "lab", {}), stored(CSI, volume("pvc-a", "w0")), [OF_THE_DRIVER]),
+        (About(4, "lab", {}, ["volumes"]), stored(CSI) | {f"{plan.STORED_PODS}a/a": AGENT}, [OF_THE_DRIVER]),
+        (About(4, "lab", {}, ["images"]), {}, []),
+        (About(4, "lab", {}, ["images"], ["a"], ["b"]), {}, ["loaded images: a", "pushed images: b"]),
+        (About(1, "lab", {}), with_image("dns", "kube-system"), ["loaded and pushed images", ADD_ONS]),
+        (
+            About(1, "lab", {}),
+            with_image("a.example/b:1"),
+            ["loaded and pushed images; pods use a.example/b:1", ADD_ONS],
+        ),
+    ],
+)
+def test_the_losses_of_each_format(about: About, objects: dict[str, Object], lines: list[str]) -> None:
+    assert list(plan.losses(about, objects, "localhost:5000")) == lines
+
+
+def test_a_backup_without_images_needs_no_former_registry() -> None:
+    about = About(4, "lab", {}, ["images"], pushed=["localhost:4000/a:1"])
+    assert plan.former_registries(about, {}, "localhost:5000") == []

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from deploy.backup import archive, restore
+from deploy.backup import archive, restore, save
 from deploy.backup.archive import BackupError
 from deploy.images import stored
 from deploy.images.errors import LoadError
@@ -23,7 +23,7 @@ from hardway.cli.app import main
 from tests.deploy import filefaults
 from tests.deploy.backup.oldcluster import TOPOLOGY, Old, volumes_of
 
-pytestmark = pytest.mark.needs("root", "etcdctl")
+pytestmark = pytest.mark.needs("root")
 
 
 @pytest.fixture
@@ -100,12 +100,12 @@ def test_a_failed_file_operation_leaves_a_whole_backup(
         content = archive.read(backup, tmp_path / "unpacked")
         return {name: (content.folder / name).stat().st_size for name in content.names}
 
-    file, whole = tmp_path / "lab.tar", members(old.file)
+    file, whole, hosts = tmp_path / "lab.tar", members(old.file), old.hosts(tmp_path / "hosts")
     for fault in filefaults.in_turn(turn):
         file.write_bytes(b"the last backup")
         litter = set(tmp_path.glob(".*"))  # of a kill, until the next backup begins to write
         with fault.in_force(BackupError, OSError):
-            old.save(file)
+            save.save(old.source(hosts), file, (), print)
             assert file.read_bytes() != b"the last backup"
         assert file.read_bytes() == b"the last backup" or members(file) == whole, fault.site
         assert fault.is_dead or set(tmp_path.glob(".*")) <= litter, "half a copy stays"

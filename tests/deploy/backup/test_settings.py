@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import io
-import shutil
 import tarfile
+import tempfile
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -20,7 +20,6 @@ from deploy.hosts import files
 from deploy.hosts.edits import Edits
 from deploy.images import stored
 from deploy.images.load import Loader
-from deploy.inventory import replacement
 from deploy.plan import sizes
 from deploy.plan.state import State
 from deploy.topology import Topology
@@ -29,27 +28,18 @@ from tests.deploy import archives
 from tests.deploy.backup.oldcluster import TOPOLOGY, Old, volumes_of
 from tests.ociimage.making import described
 
-pytestmark = [pytest.mark.medium, pytest.mark.needs("root", "etcdctl")]
+pytestmark = [pytest.mark.medium, pytest.mark.needs("root")]
 DEFAULT = clusters.read(clusters.DEFAULT)
 DUAL = {"network": DEFAULT["network"] | {"ipFamily": "dual"}}
 DROP_IN = "systemd/etcdlite.service.d/mine.conf"
 
 
-@pytest.fixture
-def mine(old: Old, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Old:
-    """A copy of the old cluster that a test may change."""
-    monkeypatch.setattr("os.sync", lambda: None)
-    shutil.copytree(old.state.root, tmp_path / "old", symlinks=True)
-    return Old(State("lab", tmp_path / "old"), old.snapshot, tmp_path / "backup.tar")
-
-
 def back_up(mine: Old, *, has_topology: bool = True, **fields: object) -> None:
     file = mine.file.with_name("mine.yaml")
     file.write_text(yaml.safe_dump(DEFAULT | fields))
-    source = save.local_source(topology.load(file), mine.state)
-    save.save(
-        replace(source, way=mine.way, topology_file=file if has_topology else None), mine.file, (), print
-    )
+    with tempfile.TemporaryDirectory() as folder:
+        source = mine.source(mine.hosts(Path(folder)), topology.load(file))
+        save.save(replace(source, topology_file=file if has_topology else None), mine.file, (), print)
 
 
 def restore(mine: Old, *options: str, code: int = 0, into: str = "new") -> State:
@@ -162,15 +152,11 @@ def test_replace_goes_back_to_the_backup_and_keeps_a_whole_cluster(mine: Old, tm
     assert next_topology(State("lab", root / "kept/before-restore")) == before
 
 
-def test_the_command_after_an_interrupted_restore_has_its_topology(
-    mine: Old, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_command_after_an_interrupted_restore_has_its_topology(mine: Old) -> None:
     back_up(mine, hosts=sizes.sized(DEFAULT, 3, 4)["hosts"])
-    with monkeypatch.context() as patch:
-        patch.setattr(replacement, "finish", lambda state: None)
-        patch.setattr("hardway.cli.backups._TopologyChoice.record", lambda *_: None)
-        restore(mine, "--replace", into="old")
-    shutil.copy(mine.file.with_name("mine.yaml"), mine.state.root / "restoring/ready/topology.yaml")
+    (mine.state.root / "restoring").mkdir()
+    ready = restore(mine).root.rename(mine.state.root / "restoring/ready")
+    (ready / applied.APPLIED).unlink()
     assert main(["--state", str(mine.state.root), "pki", "generate"]) == 0
     assert (mine.state.root / "pki/worker-3/kubelet.pem").exists()
 

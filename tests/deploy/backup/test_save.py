@@ -1,0 +1,277 @@
+"""`backup` on hosts that fail halfway. Each test ends with the members of the file, or without a new file."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import io
+import json
+import os
+import socket
+import tarfile
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from deploy.addons.folders import REMOVED, Folders
+from deploy.backup import archive, files, images, programs, save, volumes
+from deploy.backup.archive import BackupError
+from deploy.bringup import clusters
+from deploy.plan import folder, losses
+from deploy.topology import UnitOverride
+from hardway.cli import backups
+from hardway.cli.context import Context
+from tests.deploy.backup.objects import volume
+from tests.deploy.backup.oldcluster import TAG, TOPOLOGY, Old, ShellHost, volumes_of, write_snapshot
+
+pytestmark = [pytest.mark.medium, pytest.mark.needs("root")]
+Hosts = dict[str, ShellHost]
+
+
+def members(file: Path) -> dict[str, bytes]:
+    content = archive.read(file, file.with_name("unpacked"))
+    return {name: (content.folder / name).read_bytes() for name in content.names}
+
+
+def listed(file: Path) -> dict[str, list[str]]:
+    """The files in each tar of a host, or of the registry."""
+    found = {}
+    for name, data in members(file).items():
+        if name.endswith(".tar") and not name.startswith("images/") and data:
+            with tarfile.open(fileobj=io.BytesIO(data)) as tar:
+                found[name.removesuffix(".tar")] = sorted(each.name for each in tar if each.isfile())
+    return found
+
+
+def fails(mine: Old, hosts: Hosts, words: str, *without: str) -> None:
+    """The backup fails, and leaves the last one and nothing else."""
+    mine.file.write_text("the last backup")
+    with pytest.raises(BackupError, match=words):
+        mine.save(mine.file, without, hosts)
+    assert mine.file.read_text() == "the last backup" and not any(mine.file.parent.glob(".*"))
+    assert not (mine.state.root / folder.SAVING).exists()
+
+
+@pytest.fixture
+def tar(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """A file in which each line "WORD CODE" fails the next run of tar that has WORD in its arguments."""
+    (tmp_path / "bin").mkdir()
+    (plan := tmp_path / "bin/failures").touch()
+    (tmp_path / "bin/tar").write_text(
+        f"#!/bin/sh\nread word code < {plan}\n"
+        f'PATH="{os.environ["PATH"]}" tar "$@" || exit\n'
+        f'case "$*" in *"${{word:-?}}"*) sed -i 1d {plan}; echo "tar: it has failed" >&2; exit $code;; esac\n'
+    )
+    (tmp_path / "bin/tar").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=":")
+    return plan
+
+
+def test_each_file_is_in_exactly_one_part(mine: Old, hosts: Hosts) -> None:
+    state = mine.state
+    (state.root / folder.SAVING / "of-a-killed-backup").mkdir(parents=True)
+    (volumes_of(state, "worker-1") / "pvc-c").mkdir(parents=True)
+    (volumes_of(state, "worker-1") / "pvc-c/rows").touch()
+    state.host("worker-1").rename(state.host("former"))
+    (state.host("balancer") / "root/mnt/rows").mkdir(parents=True)
+    (state.host("balancer") / "root/mnt/rows/table").touch()
+    (images.storage(state) / TAG / "link").touch()
+    (images.storage(state) / TAG / "../../../_uploads").mkdir()
+    (images.storage(state) / TAG / "../../../_uploads/half").touch()
+    Folders(TOPOLOGY, state).write("40-webui.yaml", REMOVED)
+    with socket.socket(socket.AF_UNIX) as bound, contextlib.chdir(state.host("worker-0")):
+        bound.bind("etc/socket")
+        mine.save(mine.file, hosts=hosts)
+    assert listed(mine.file) == {
+        "volumes/worker-0": ["pvc-a/data/rows"],
+        "volumes/worker-2": ["pvc-b/data/rows"],
+        "volumes/former": ["pvc-c/rows"],
+        "hostpaths/worker-2": ["root/mnt/rows/table"],
+        "files/worker-0": ["etc/notes"],
+        "files/balancer": ["root/mnt/rows/table"],
+        "registry": [f"{TAG}/link"],
+    }
+    assert list(json.loads(members(mine.file)[archive.ADDONS])) == ["40-webui.yaml", "mine.yaml"]
+    assert not (state.root / folder.SAVING).exists()
+
+
+def test_a_registry_without_blobs_has_nothing_to_save(mine: Old, hosts: Hosts) -> None:
+    (images.storage(mine.state) / images.PARTS[1]).rmdir()
+    assert archive.REGISTRY not in members(mine.save(mine.file, hosts=hosts))
+
+
+@pytest.mark.parametrize("name", [folder.HANDOVER, f"{losses.RESTORING}/{losses.READY}"])
+def test_data_that_is_half_moved_is_not_saved(mine: Old, hosts: Hosts, name: str) -> None:
+    (mine.state.root / name).mkdir(parents=True)
+    fails(mine, hosts, "`hardway up` finishes that")
+
+
+def test_the_file_must_be_an_ordinary_one_in_a_folder(mine: Old, hosts: Hosts, tmp_path: Path) -> None:
+    os.mkfifo(tmp_path / "pipe")
+    with pytest.raises(BackupError, match="pipe: is no ordinary file"):
+        mine.save(tmp_path / "pipe", hosts=hosts)
+    with pytest.raises(BackupError, match=r"nowhere/x\.tar: cannot be written: No such file"):
+        mine.save(tmp_path / "nowhere/x.tar", hosts=hosts)
+    assert (tmp_path / "pipe").is_fifo()
+
+
+# -- etcd --------------------------------------------------------------------------------------------------
+
+
+def test_the_snapshot_is_that_of_the_first_member_with_a_quorum(mine: Old, hosts: Hosts) -> None:
+    said: list[str] = []
+    hosts["controller-0"].error = hosts["controller-1"].error = None
+    (hosts["controller-0"].folder / "snapshot").write_text("it lacks the last writes")
+    half = 'case "$*" in *" save "*) head -c 999999 /dev/zero; echo "no response" >&2; exit 1;; esac'
+    hosts["controller-1"].install("cat", half.replace('" save "', "db"))
+    hosts["controller-1"].serve(mine.snapshot)
+    save.save(mine.source(hosts), mine.file, save.PARTS, said.append)
+    assert members(mine.file)[archive.SNAPSHOT] == mine.snapshot.read_bytes()
+    assert said == [
+        "controller-0: its member serves no read; see `hardway status`",
+        "controller-1: no response",
+    ]
+
+
+def test_a_member_is_asked_again_after_an_election(mine: Old, hosts: Hosts) -> None:
+    said: list[str] = []
+    hosts["controller-1"].become_unreachable("its supervisor does not respond")
+    (hosts["controller-2"].folder / "quorum").unlink()
+    fails(
+        mine,
+        hosts,
+        "controller-0: it is down; controller-1: its supervisor does not respond; controller-2: its",
+    )
+
+    def elect(line: str) -> None:
+        said.append(line.partition(":")[0])
+        if said[-1] == "controller-2":
+            (hosts["controller-2"].folder / "quorum").touch()
+
+    save.save(mine.source(hosts), mine.file, save.PARTS, elect)
+    assert said == ["controller-1", "controller-2"] and archive.SNAPSHOT in members(mine.file)
+
+
+def test_a_member_that_hangs_is_passed_over(mine: Old, hosts: Hosts, monkeypatch: pytest.MonkeyPatch) -> None:
+    hosts["controller-0"].error = None
+    hosts["controller-0"].install("etcdctl", "exec sleep 3")
+    with monkeypatch.context() as patch:
+        patch.setattr(programs, "SILENCE", 0.05)
+        save.save(mine.source(hosts), mine.file, save.PARTS, lambda line: patch.undo())
+    assert members(mine.file)[archive.SNAPSHOT] == mine.snapshot.read_bytes()
+
+
+# -- volumes and files -------------------------------------------------------------------------------------
+
+
+def test_only_the_hosts_with_volumes_are_paused(mine: Old, hosts: Hosts) -> None:
+    for host in hosts.values():
+        host.error = None
+    mine.save(mine.file, hosts=hosts)
+    paused = {name: file.read_text() for name, host in hosts.items() for file in host.folder.glob("paused")}
+    assert {name: text.replace(str(hosts[name].root), "") for name, text in paused.items()} == {
+        "worker-0": "/var/lib/local-path\n",
+        "worker-2": "/var/lib/local-path /mnt/rows\n",
+    }
+
+
+def test_volumes_are_not_copied_from_a_host_that_cannot_be_paused(mine: Old, hosts: Hosts) -> None:
+    hosts["worker-0"].become_unreachable("no route")
+    fails(mine, hosts, r"worker-0: its volumes cannot be copied: no route\. `--without volumes`")
+    hosts["worker-0"].error = None
+    for script, words in (
+        ("echo one >&2; echo last >&2", "last"),
+        ("echo other", "its containers do not pause"),
+    ):
+        hosts["worker-0"].install("python3", script)
+        fails(mine, hosts, f"worker-0: its volumes cannot be copied: {words}")
+    assert "volumes/worker-0" not in listed(mine.save(mine.file, [archive.VOLUMES], hosts))
+
+
+def test_a_copy_whose_pause_has_expired_is_made_again(mine: Old, hosts: Hosts) -> None:
+    hosts["worker-2"].error = None
+    script = "echo >> tries; echo paused; cat > /dev/null; [ $(wc -l < tries) -ge {} ]"
+    hosts["worker-2"].install("python3", script.format(volumes.ATTEMPTS + 1))
+    fails(mine, hosts, "worker-2: its volumes cannot be copied: the copy has stood still")
+    (hosts["worker-2"].folder / "tries").unlink()
+    hosts["worker-2"].install("python3", script.format(volumes.ATTEMPTS))
+    with tarfile.open(mine.save(mine.file, hosts=hosts)) as outer:
+        assert outer.getnames().count("volumes/worker-2.tar") == 1
+    assert listed(mine.file)["volumes/worker-2"] == ["pvc-b/data/rows"]
+
+
+@pytest.mark.parametrize(
+    ("failures", "words"),
+    [
+        (["root/mnt/rows 1"] * 2, ""),
+        (["root/mnt/rows 1"] * 3, "worker-2: its volumes cannot be copied: tar: it has failed"),
+        (["pvc-a 2"], "worker-0: its volumes cannot be copied: tar: it has failed"),
+        (["--null 2", "--null 2", "--null 1", "registry 1"], ""),
+        (["--null 2"] * 3, "worker-0: its files cannot be copied: tar: it has failed"),
+        (["registry 2"], "the pushed images cannot be copied: tar: it has failed. `--without images`"),
+    ],
+)
+def test_a_copy_is_made_again_only_if_files_may_have_changed(
+    old: Old, mine: Old, hosts: Hosts, tar: Path, failures: list[str], words: str
+) -> None:
+    tar.write_text("".join(f"{line}\n" for line in failures))
+    if words:
+        fails(mine, hosts, words)
+    else:
+        with tarfile.open(mine.save(mine.file, hosts=hosts)) as outer, tarfile.open(old.file) as whole:
+            assert outer.getnames() == whole.getnames()
+        assert listed(mine.file)["hostpaths/worker-2"] == ["root/mnt/rows/table"]
+    assert tar.read_text() == ""
+
+
+# -- machines, and the command -----------------------------------------------------------------------------
+
+
+def test_machines_give_their_volumes_and_the_files_that_flags_name(mine: Old, hosts: Hosts) -> None:
+    names = ("/etc/tokens.csv", "/etc/absent", "/var/log/audit", "/etc/my.log", "no/path")
+    flags = {f"flag-{number}": name for number, name in enumerate(names)}
+    topology = replace(TOPOLOGY, units={"apiserver": UnitOverride(flags=flags)})
+    assert files.named_by_flags(topology, topology.hosts[0]) == ["/etc/absent", "/etc/tokens.csv"]
+    write_snapshot(
+        mine.snapshot, {"/registry/persistentvolumes/pvc-a": json.dumps(volume("pvc-a", "worker-0")).encode()}
+    )
+    for host in hosts.values():
+        host.error = None
+        host.write("/etc/kubernetes/pki/service-account.pem", "of this machine")
+        host.write("/etc/kubernetes/pki/ca.pem", (mine.state.root / "pki/ca.pem").read_text())
+    hosts["controller-0"].become_unreachable("no route")
+    hosts["balancer"].become_unreachable("no route")
+    hosts["controller-1"].write("/etc/tokens.csv", "")
+    (hosts["controller-2"].root / "etc/kubernetes/pki/service-account.pem").unlink()
+    hosts["worker-0"].write("/var/lib/local-path/pvc-a/on-the-machine", "")
+    source = save.Source(topology, mine.state, lambda host: hosts[host.name], topology.nodes, {})
+    about = save.save(source, mine.file, [archive.IMAGES], lambda _: None)
+    assert listed(mine.file) == {
+        "volumes/worker-0": ["pvc-a/on-the-machine"],
+        "files/controller-1": ["etc/kubernetes/pki/service-account.pem", "etc/tokens.csv"],
+    }
+    assert about.lacks == ["/etc/absent, /etc/tokens.csv of controller-0: no route"]
+    assert volumes.names(mine.file.with_name("unpacked") / "volumes/worker-1.tar") == set()
+
+
+@pytest.mark.parametrize(("name", "has_topology"), [("mine.yaml", True), (folder.RECOVERED, False)])
+def test_the_command_says_what_the_file_has_and_lacks(
+    mine: Old, hosts: Hosts, capsys: pytest.CaptureFixture[str], name: str, has_topology: bool
+) -> None:
+    (described := mine.file.with_name(name)).write_bytes(clusters.DEFAULT.read_bytes())
+    without = None if has_topology else [archive.VOLUMES]
+    arguments = argparse.Namespace(file=mine.file, without=without, topology=described)
+    assert (
+        backups.run_backup(
+            Context(TOPOLOGY, mine.state, arguments, chooser=lambda *found: hosts[found[2].name])
+        )
+        == 0
+    )
+    assert (archive.TOPOLOGY in members(mine.file)) is has_topology
+    said = capsys.readouterr().out.partition(" has the cluster's ")[2]
+    if has_topology:
+        assert said.startswith("objects, volumes, images, files and keys, except for those below:")
+        assert "It lacks:\n  claim default/of-tmp: its data is in /tmp/data" in said
+    else:
+        assert said == "objects, images, files and keys: let nobody else read it.\n"
