@@ -29,6 +29,7 @@ PROGRAM = "kubelet.stopcontainers"
 WITH_A_VOLUME, WITHOUT_A_VOLUME = 30.0, 5.0
 USUAL_GRACE = 30.0  # the API's default
 SLACK = 20.0  # seconds for the program's start, and for the runtime to kill what is left
+EXIT = 5.0  # seconds for the program to exit after its last report
 QUIET = 1.0  # seconds of waiting that need no word
 Program = subprocess.Popen[bytes]
 
@@ -103,12 +104,16 @@ def start_on_local_host(topology: Topology, state: State, host: Host) -> Program
 
 
 def _wait(programs: Sequence[Program], waiting: dict[str, float], say: Callable[[str], None]) -> None:
-    """Wait until the programs have reported on all pods. `waiting` has each pod's grace period."""
+    """Wait until the programs have reported on all pods and exited. `waiting` has each pod's grace period.
+
+    A program that is killed together with its nsenter becomes a zombie of the machine's pid 1. If that
+    collects no orphans, as in many containers, the program's host can never exit.
+    """
     began = time.monotonic()
     deadline = began + max(waiting.values(), default=0) + SLACK
     outputs = {program.stdout.fileno(): b"" for program in programs if program.stdout}
     has_spoken = False
-    while outputs and waiting and time.monotonic() < deadline:
+    while outputs and time.monotonic() < deadline:
         for descriptor in select.select(list(outputs), [], [], QUIET / 4)[0]:
             if not (more := os.read(descriptor, 1 << 16)):
                 del outputs[descriptor]
@@ -116,7 +121,9 @@ def _wait(programs: Sequence[Program], waiting: dict[str, float], say: Callable[
             *lines, outputs[descriptor] = (outputs[descriptor] + more).split(b"\n")
             for line in lines:
                 _report(line.decode(), waiting, say)
-        if waiting and not has_spoken and time.monotonic() > began + QUIET:
+        if not waiting:
+            deadline = min(deadline, time.monotonic() + EXIT)
+        elif not has_spoken and time.monotonic() > began + QUIET:
             has_spoken = True
             say(f"waiting up to {max(waiting.values()):g} s for pods to stop: {volumes.some(waiting)}")
     if waiting:

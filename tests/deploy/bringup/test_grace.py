@@ -45,9 +45,11 @@ def test_the_seconds_of_a_pod(given: Object, limit: float | None, seconds: float
     assert grace.seconds_for(given, limit) == seconds
 
 
-def stop(script: str, clock: VirtualClock, *pods: Object) -> tuple[list[str], list[grace.Program]]:
+def stop(
+    script: str, clock: VirtualClock, *pods: Object, said: list[str] | None = None
+) -> tuple[list[str], list[grace.Program]]:
     """Stop pods with a shell script in place of the program. worker-2 does not respond."""
-    programs, said = list[grace.Program](), list[str]()
+    programs, said = list[grace.Program](), [] if said is None else said
 
     def start(host: Host) -> grace.Program | None:
         if host.name == "worker-2":
@@ -86,9 +88,21 @@ def test_it_names_the_pods_that_did_not_stop_by_themselves() -> None:
     assert len(programs) == 1
 
 
-def test_the_wait_ends_when_all_pods_have_stopped() -> None:
-    said, [program] = stop("echo stopped default/a; exec sleep 600", VirtualClock(), pod("a"))
-    assert said == [] and program.returncode == -signal.SIGKILL
+def test_a_program_may_exit_by_itself_after_its_last_report() -> None:
+    said, [program] = stop("echo stopped default/a; sleep 0.05; exit 7", VirtualClock(), pod("a"))
+    assert said == [] and program.returncode == 7
+
+
+def test_a_program_that_does_not_exit_after_its_last_report_is_killed() -> None:
+    class AfterTheReport(Hurried):
+        def advance(self, seconds: float) -> None:
+            super().advance(seconds * bool(lines))
+
+    lines: list[str] = []
+    _, [program] = stop(
+        "echo killed default/a; exec sleep 600", clock := AfterTheReport(2), pod("a"), said=lines
+    )
+    assert program.returncode == -signal.SIGKILL and grace.EXIT < clock.monotonic() < grace.SLACK
 
 
 def test_a_program_that_hangs_is_given_the_longest_grace_period_and_some_slack() -> None:
