@@ -32,6 +32,7 @@ def test_no_fault_begins_or_ends_while_the_cluster_sleeps(monkeypatch: pytest.Mo
 
     monkeypatch.setattr(testbed.active, "inject", inject)
     virtualtime.run(scenario())
+    done[3:5] = sorted(done[3:5])  # both have waited for the sleep, and then run in two threads at once
     assert done == ["kill", "sleep", "end of sleep", "end of kill", "pause", "end of pause"]
 
 
