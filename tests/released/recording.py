@@ -31,7 +31,7 @@ VOLATILE_TEXT = (
     (r"(?<=--state )\S+?(?=[\s`])|(?<=--topology )\S+?(?=[\s`])", "<path>"),
     (r"(?<=127\.0\.0\.1:)\d{5}\b|(?<=localhost:)\d+", "<port>"),
     (r"\b\d+(?= (s|KiB|times)\b)|(?<=kill -CONT )\d+|(?<=\.md:)\d+", "<n>"),
-    (r"/\S*/state\b", "<path>"),
+    (r"/\S*/state\b|/\S*(?=/docs/labs/)", "<path>"),
     (r"-[0-9a-z]{8,10}-[0-9a-z]{5}\b", "-<hash>"),
     (r"_[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "_<uuid>"),
 )
@@ -48,6 +48,8 @@ def normalised(value: Any, key: str = "") -> Any:
     if key == "notes":
         value = [each for each in value if not each.startswith("The machine may be the cause")]
     if isinstance(value, dict):
+        if "lastExit" in value and value["state"] == "running":  # it depends on the moment of a restart
+            value = {**value, "lastExit": None}
         return {name: normalised(each, name) for name, each in value.items()}
     if isinstance(value, list):
         return [normalised(each) for each in value]

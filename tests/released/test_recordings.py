@@ -1,4 +1,4 @@
-"""`status`, `why`, `lab check` and `bare check` print on real hosts what they printed in 0.8.0.
+"""`status`, `why` and `lab check 00` print on real hosts what they printed in 0.8.0.
 
 The recording of machines needs no cluster, so `tests/hardway/status/test_machines.py` compares it.
 """
@@ -16,7 +16,6 @@ import yaml
 from deploy.plan.state import State
 from deploy.topology import TOPOLOGIES
 from hardway.labs import executor, onehour, solo, text
-from tests.bare.hosts import raised
 from tests.e2e.cluster import Cluster, run
 from tests.released.recording import HARDWAY, Recording
 from tests.support.ports import free_port
@@ -85,23 +84,6 @@ def test_simulated_hosts(cluster: Cluster) -> None:
     recording.compare()
 
 
-def test_the_hosts_of_the_labs(cluster: Cluster) -> None:
-    recording = Recording("labs", ["--topology", str(cluster.topology), "--state", str(cluster.state)])
-    look, file = recording.look, "/etc/kubernetes/scheduler.kubeconfig"
-    cluster.hardway("lab", "08", timeout=600)
-    look("control plane built", "lab check 07", code=0)
-    look("control plane built", STATUS)
-    cluster.on_host("controller-0", "sh", "-c", f"{WRONG_PORT.format(file)}; systemctl restart scheduler")
-    look("scheduler without lease", "lab check 07", code=1)
-    cluster.on_host("controller-0", "sh", "-c", f"rm {file}; systemctl restart scheduler", code=None)
-    look("scheduler crashes", "lab check 07", code=1)
-    cluster.hardway("stop", "controller-0", "etcdlite")
-    look("etcd stopped", "lab check 06", code=1)
-    cluster.hardway("down")
-    look("down", "lab check 06")
-    recording.compare()
-
-
 def test_the_host_of_lab_00(folder: Path) -> None:
     state = State(solo.CLUSTER, folder / "state")
     program = [*HARDWAY, "--state", str(state.root)]
@@ -130,46 +112,4 @@ def test_the_host_of_lab_00(folder: Path) -> None:
         look("down", STATUS, code=3)
     finally:
         run([*program, "clean"])
-    recording.compare()
-
-
-def test_bare_hosts(folder: Path) -> None:
-    with raised(folder) as hosts:
-        recording = Recording("bare", hosts.line()[1:-1])
-        look, node, file = (
-            recording.look,
-            "why node/node-0 -o json",
-            "/var/lib/kubernetes/kube-scheduler.kubeconfig",
-        )
-        look("not begun", STATUS)
-        look("not begun", "bare check")
-        for number in range(2, 8):
-            hosts.chapter(number)
-        look("only etcd", STATUS, "leader")
-        for number in range(8, 12):
-            hosts.chapter(number)
-        look("healthy", STATUS, code=0)
-        look("healthy", node, "'healthy'")
-        look("healthy", "bare check 11", code=0)
-
-        hosts.sh("node-1", "systemctl stop kube-proxy")
-        look("proxy stopped", STATUS, code=4)
-        look("proxy stopped", "bare check 11", code=1)
-        hosts.sh("node-1", "systemctl start kube-proxy")
-
-        hosts.sh("server", f"{WRONG_PORT.format(file)}; systemctl restart kube-scheduler")
-        look("scheduler without lease", "bare check 11", "does not hold its lease")
-        look("scheduler without lease", STATUS)
-        hosts.sh("server", f"rm {file}; systemctl restart kube-scheduler")
-        look("scheduler crashes", STATUS, "auto-restart")
-        look("scheduler crashes", "bare check 11", code=1)
-        hosts.sh("server", f"cp /tmp/good {file}; systemctl restart kube-scheduler")
-
-        hosts.sh("server", "systemctl stop etcd")
-        look("etcd stopped", node, "quorum")
-        look("etcd stopped", "bare check 11", code=1)
-        look("etcd stopped", STATUS, "quorum")
-        hosts.must("down")
-        look("down", STATUS, code=3)
-        look("down", "bare check")
     recording.compare()

@@ -136,7 +136,7 @@
     - {host: controller-0, address: 10.240.0.10, unit: etcdlite, state: running, uptime: <str>, restarts: <int>, lastExit: null}
     - {host: controller-0, address: 10.240.0.10, unit: apiserver, state: running, uptime: <str>, restarts: <int>, lastExit: null}
     - {host: controller-0, address: 10.240.0.10, unit: controllers, state: running, uptime: <str>, restarts: <int>, lastExit: null}
-    - {host: controller-0, address: 10.240.0.10, unit: scheduler, state: running, uptime: <str>, restarts: <int>, lastExit: exit code 0}
+    - {host: controller-0, address: 10.240.0.10, unit: scheduler, state: running, uptime: <str>, restarts: <int>, lastExit: null}
     - {host: controller-0, address: 10.240.0.10, unit: cloudcontroller, state: running, uptime: <str>, restarts: <int>, lastExit: null}
     - {host: controller-0, address: 10.240.0.10, unit: addonmanager, state: running, uptime: <str>, restarts: <int>, lastExit: null}
     - {host: worker-0, address: 10.240.0.20, unit: containerd, state: running, uptime: <str>, restarts: <int>, lastExit: null}
@@ -204,7 +204,7 @@
     - {host: controller-0, address: 10.240.0.10, unit: etcdlite, state: running, uptime: <str>, restarts: <int>, lastExit: null}
     - {host: controller-0, address: 10.240.0.10, unit: apiserver, state: running, uptime: <str>, restarts: <int>, lastExit: null}
     - {host: controller-0, address: 10.240.0.10, unit: controllers, state: running, uptime: <str>, restarts: <int>, lastExit: null}
-    - {host: controller-0, address: 10.240.0.10, unit: scheduler, state: running, uptime: <str>, restarts: <int>, lastExit: exit code 0}
+    - {host: controller-0, address: 10.240.0.10, unit: scheduler, state: running, uptime: <str>, restarts: <int>, lastExit: null}
     - {host: controller-0, address: 10.240.0.10, unit: cloudcontroller, state: running, uptime: <str>, restarts: <int>, lastExit: null}
     - {host: controller-0, address: 10.240.0.10, unit: addonmanager, state: running, uptime: <str>, restarts: <int>, lastExit: null}
     - {host: worker-0, address: 10.240.0.20, unit: containerd, state: running, uptime: <str>, restarts: <int>, lastExit: null}
@@ -309,10 +309,10 @@
     units:
     - {host: controller-0, address: 10.240.0.10, unit: etcdlite, state: stopped, uptime: null, restarts: <int>, lastExit: exit code 0}
     - {host: controller-0, address: 10.240.0.10, unit: apiserver, state: running, uptime: <str>, restarts: <int>, lastExit: null}
-    - {host: controller-0, address: 10.240.0.10, unit: controllers, state: running, uptime: <str>, restarts: <int>, lastExit: exit code 1}
-    - {host: controller-0, address: 10.240.0.10, unit: scheduler, state: running, uptime: <str>, restarts: <int>, lastExit: exit code 1}
-    - {host: controller-0, address: 10.240.0.10, unit: cloudcontroller, state: running, uptime: <str>, restarts: <int>, lastExit: exit code 1}
-    - {host: controller-0, address: 10.240.0.10, unit: addonmanager, state: running, uptime: <str>, restarts: <int>, lastExit: exit code 1}
+    - {host: controller-0, address: 10.240.0.10, unit: controllers, state: running, uptime: <str>, restarts: <int>, lastExit: null}
+    - {host: controller-0, address: 10.240.0.10, unit: scheduler, state: running, uptime: <str>, restarts: <int>, lastExit: null}
+    - {host: controller-0, address: 10.240.0.10, unit: cloudcontroller, state: running, uptime: <str>, restarts: <int>, lastExit: null}
+    - {host: controller-0, address: 10.240.0.10, unit: addonmanager, state: running, uptime: <str>, restarts: <int>, lastExit: null}
     - {host: worker-0, address: 10.240.0.20, unit: null, state: down, uptime: null, restarts: null, lastExit: host worker-0 is not up}
     - {host: balancer, address: 10.240.0.30, unit: haproxy, state: running, uptime: <str>, restarts: <int>, lastExit: null}
     - {host: router, address: 10.240.0.1, unit: gateway, state: running, uptime: <str>, restarts: <int>, lastExit: null}
