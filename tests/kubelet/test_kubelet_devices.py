@@ -177,11 +177,12 @@ def test_a_plugin_is_found_in_the_registry_and_leaves_with_its_socket() -> None:
             assert await plugin.verdicts.get() == ""
             await until_node_has(world, 2, 2)
             assert await run_pod(world, "p", 1) == "a"
+            plugin.health["c"] = "Healthy"  # only the next kubelet learns of it, so its report is distinct
             await world.restart()
             assert await plugin.verdicts.get() == ""
-            await until_node_has(world, 2, 2)
+            await until_node_has(world, 3, 3)
             plugin.socket.unlink()
-            await until_node_has(world, 2, 0)
+            await until_node_has(world, 3, 0)
 
     play(scenario)
 
