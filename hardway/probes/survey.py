@@ -10,6 +10,7 @@ from typing import NamedTuple
 from apimachinery import objects as o
 from apimachinery.api import Pod, Service
 from deploy.access.api import Api
+from deploy.access.control import Refused
 from deploy.hostkinds import Chooser, access_to
 from deploy.machines import roster
 from deploy.plan.state import State
@@ -55,7 +56,10 @@ def observe(
     listed = [each for each in known if each.host in chosen] or units.read_all(
         topology, state, [host for host in chosen if host not in joined], chooser
     )
-    failed = {each.host.name: each.cause for each in listed if each.error}
+    # A host that has refused to list its units is reachable, so it can still be inspected.
+    failed = {
+        each.host.name: each.cause for each in listed if each.error and not isinstance(each.error, Refused)
+    }
     reachable = [host for host in chosen if host.name not in failed]
     facts, missed = hosts.inspect_all(
         topology, state, reachable, _requests(topology, objects, tried), chooser
