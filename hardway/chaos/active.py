@@ -32,7 +32,7 @@ from hardway.chaos.faults import daemons, disks, locks
 from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.targets import Choice, Target, needs_leaders, resolve, resolve_peers
 
-WATCHDOG_GRACE = 10.0  # seconds that the watchdog has to exit when asked to
+WATCHDOG_GRACE = 10.0  # seconds to wait for the watchdog to exit on request
 THREADS = 64  # the number of faults that can begin or end at the same time
 
 
@@ -86,7 +86,7 @@ def started_at(pid: int) -> int | None:
     except OSError:
         return None
     fields = text.rpartition(")")[2].split()
-    is_zombie = fields[0] == "Z"  # its parent may never collect it
+    is_zombie = fields[0] == "Z"  # its parent may never reap it
     return None if is_zombie else int(fields[19])
 
 
@@ -187,7 +187,7 @@ def start_undoing(
     """Start undoing faults concurrently. Faults that change the same resource are undone newest first."""
 
     def undo_after(earlier: list[Future[bool]], record: Record) -> bool:
-        wait(earlier)  # each has deadlines of its own
+        wait(earlier)  # each attempt has its own timeouts
         return undo(cluster, record)
 
     started: list[tuple[Record, Future[bool]]] = []
@@ -323,7 +323,7 @@ def _apply(
         made = _build(cluster, record)
         _write(cluster, record)
         try:
-            ensure_watchdog(cluster)  # first, since this process may be killed halfway
+            ensure_watchdog(cluster)  # start it first, in case this process is killed halfway
             made.apply()
         except BaseException:
             if not made.applied:  # otherwise the rollback failed, so the record must stay
@@ -391,7 +391,7 @@ def _start_watchdog(cluster: Cluster, *, waits: bool) -> None:
 
 
 def _stop_watchdog(cluster: Cluster) -> None:
-    """Stop the watchdog and wait until it has released its lock: `down` must leave no process behind."""
+    """Stop the watchdog and wait until it releases its lock, so that `down` leaves no process behind."""
     if not _watchdog_lock(cluster).exists():  # no watchdog has ever run, so write nothing
         return
     farewell(cluster).touch()
@@ -407,7 +407,7 @@ def undo_all(cluster: Cluster) -> None:
     records = active(cluster)
     needs_quorum = any(record.fault == "replace-member" for record in records)
     for record in records:
-        if record.fault == "power-off" and not needs_quorum:  # its hosts stay down
+        if record.fault == "power-off" and not needs_quorum:  # do not start these hosts just to stop them
             with _turn(cluster, record):
                 _path(cluster, record).unlink(missing_ok=True)
     for record, error in undo_each(cluster, active(cluster)):

@@ -25,7 +25,7 @@ Build = Callable[[Cluster, tuple[Target, ...], Values, str], Fault]
 UNIT = "unit"  # one daemon: host/unit
 ANY = "host or unit"  # targeting a host targets all its units
 HOST = "host"
-HOSTS = "hosts"  # several at once, on one side of the fault
+HOSTS = "hosts"  # several hosts at once, such as one side of a partition
 CLUSTER = "cluster"  # all hosts at once: the target must be `all`
 MEMBER = "member"  # the etcd member of a controller
 
@@ -106,8 +106,9 @@ class Entry:
         return [targets] if self.takes_several else [(target,) for target in targets]
 
     def check(self, cluster: Layout, targets: tuple[Target, ...]) -> tuple[Target, ...]:
-        """Validate the targets and fill in the default unit. Raises CatalogueError for an
-        unsuitable target.
+        """Validate a fault's targets, and return them with the default unit filled in.
+
+        Raises CatalogueError if a target does not suit this kind of fault.
         """
         if self.target == CLUSTER:
             if set(targets) != {Target(host.name) for host in cluster.topology.hosts}:

@@ -138,8 +138,9 @@ class Cluster:
         return any(line in leading for line in reply.body.splitlines())
 
     def holder(self, unit: str) -> str | None:
-        """Return the host of the active scheduler or controller manager, or None if the API
-        does not respond.
+        """Return the host that runs the active scheduler or controller manager.
+
+        Returns None if the API server does not respond.
         """
         api = Api.from_kubeconfig(self.kubeconfig)
         try:
@@ -155,7 +156,7 @@ class Cluster:
     def view(self, *, leaders: bool = True) -> View:
         """Return the hosts and leaders that target selectors choose from.
 
-        Finding leaders costs a few requests.
+        Looking up the leaders takes a few requests.
         """
         return View(
             controllers=self.hosts("controller"),

@@ -33,7 +33,10 @@ Commands = argparse._SubParsersAction
 
 
 def options(chaos: argparse.ArgumentParser) -> None:
-    """Add the subcommands of `hardway chaos` to the parser. `run` executes all but `list` and simulations."""
+    """Add the subcommands of `hardway chaos` to the parser.
+
+    The `run` function executes all of them except `list` and the simulations.
+    """
     chaos.set_defaults(chaos_run=_run, scenarios=[], seed=None, report=None)
     chaos.set_defaults(simulate=False, length=None, only=None, stop_at=None, command=[])
     actions = chaos.add_subparsers(
@@ -103,8 +106,9 @@ def cluster_of(topology: Topology, state: State, arguments: argparse.Namespace) 
 
 
 def run(topology: Topology, state: State, arguments: argparse.Namespace) -> int:
-    """Run the chosen subcommand and return its exit code. Raises ValueError if it does not fit
-    the cluster.
+    """Run the selected `hardway chaos` subcommand and return its exit code.
+
+    Raises ValueError if the subcommand cannot be used on this cluster.
     """
     if arguments.chaos_run not in (_active, _undo, _run):
         _refuse_static_pods(topology)
@@ -114,8 +118,8 @@ def run(topology: Topology, state: State, arguments: argparse.Namespace) -> int:
 def before_down(topology: Topology, state: State, arguments: argparse.Namespace) -> None:
     """Undo all faults, such as small disks and forged certificates, before the cluster is taken down."""
     cluster = cluster_of(topology, state, arguments)
-    if runfiles.unfinished(cluster) and network.is_namespace(state.router_netns):  # else `up` cleans up
-        # Imported here, because it loads the API's client.
+    if runfiles.unfinished(cluster) and network.is_namespace(state.router_netns):  # or after `up`
+        # Imported here because it loads the API client.
         from hardway.chaos.real import cleanup
 
         print("Stopping a `hardway chaos` run and removing what it created.", flush=True)
@@ -124,7 +128,7 @@ def before_down(topology: Topology, state: State, arguments: argparse.Namespace)
 
 
 def resume_watchdog(topology: Topology, state: State) -> None:
-    """Start the watchdog if a crash of the machine has left work for it."""
+    """Start the watchdog if a machine crash has left faults or chaos runs to clean up."""
     cluster = Cluster(topology, state, state.root / APPLIED)
     if watchdog.has_work(cluster):
         active.ensure_watchdog(cluster)
@@ -140,7 +144,7 @@ def _clean_up_killed_runs(cluster: Cluster) -> bool:
             file=sys.stderr,
         )
         return False
-    # Imported here, because it loads the API's client.
+    # Imported here because it loads the API client.
     from hardway.chaos.real import cleanup
 
     return cleanup.after_killed_runs(cluster)
@@ -156,7 +160,7 @@ def _refuse_static_pods(topology: Topology) -> None:
 def check_runnable(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> None:
     """Clean up after killed runs, and raise ValueError unless the cluster is up and supports every fault."""
     _refuse_static_pods(cluster.topology)
-    _clean_up_killed_runs(cluster)  # their faults and objects would be in the way
+    _clean_up_killed_runs(cluster)  # their faults and objects would interfere with this run
     down = [host.name for host in cluster.topology.hosts if not cluster.is_up(host.name)]
     if down:
         raise ValueError(f"chaos: not up: {', '.join(down)}; `hardway up` starts the cluster")
@@ -213,7 +217,7 @@ def _check_load(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> None:
 
 
 def _run(cluster: Cluster, arguments: argparse.Namespace) -> int:
-    # Imported here, because it loads the API's client, which no other command needs.
+    # Imported here because it loads the API client, which no other command needs.
     from hardway.chaos.real import testbed as real
     from hardway.chaos.running import campaign
 

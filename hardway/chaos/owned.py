@@ -29,17 +29,19 @@ from kubeclient.rest import APPLY, RestClient, retry_on_conflict
 
 MADE_BY = "chaos.hardway.dev/run"  # identifies the run's object if the response to its creation is lost
 REMOVE_TIMEOUT = 120.0
-CONFLICTS = 20  # a controller may write the status again and again
+CONFLICTS = 20  # retries, since a controller may keep updating the status
 POLL = 0.25
 # No object has this resourceVersion, so a server-side apply with it can create but never overwrite.
 CREATE_ONLY = "1"
-# The API server returns this with status 500, for example for a duplicate env variable, but no retry helps.
+# The API server returns this error with status 500, for example for a duplicate environment variable, but
+# retrying does not help.
 UNFIT_FOR_APPLY = "failed to create typed patch object"
 
 
 def identity(ref: Ref) -> Ref:
-    """Return the reference without its API version, since an object is the same in all
-    versions of a group.
+    """Return an object reference with its API group but without the version.
+
+    An object is the same in all versions of its API group.
     """
     return ref._replace(api_version=ref.api_version.rpartition("/")[0])
 
@@ -59,7 +61,7 @@ class Owned:
         self.foreign_volumes: set[str] = set()
         """The names of the PersistentVolumes that existed before the run."""
         self.server_side = False
-        """Whether to write with server-side apply, which is never forced on a conflict."""
+        """Whether to write with server-side apply. Conflicts are never forced."""
         self.save: Callable[[Object], Awaitable[None]] | None = None
         """A callback that persists an entry for `from_entries`, in case this process is killed."""
         self._run_id = run_id or str(uuid.uuid4())
@@ -98,16 +100,17 @@ class Owned:
         await self.save(entry)
 
     def last_made(self, ref: Ref) -> Created | None:
-        """Return the latest object that the run created under this name, which may have been
-        deleted since.
+        """Return the latest object that the run created under this name, or None.
+
+        The object may have been deleted since.
         """
         ours = (each for each in reversed(self._created) if each.uid and o.name(each.obj) == ref.name)
         return next((each for each in ours if identity(Ref.to(each.obj)) == identity(ref)), None)
 
     async def read(self, created: Created) -> Object | None:
-        """Read an object that the run created.
+        """Fetch an object that the run created.
 
-        Return None if it is gone or someone else's object has its name.
+        Returns None if the object no longer exists, or if someone else's object now has its name.
         """
         found = await api.find(self.client, created.resource, o.name(created.obj), o.namespace(created.obj))
         if found is None:
@@ -162,11 +165,11 @@ class Owned:
     async def update(self, created: Created, resource: GVR, obj: Object) -> Update | None:
         """Merge a new manifest into an object that the run created.
 
-        Return None if the object no longer exists.
+        Returns None if the object no longer exists.
         """
         old, new = created.obj, self._marked(obj)
         created.resource = resource
-        await self._save(created)  # the old version of its group may no longer be served
+        await self._save(created)  # the previous API version may no longer be served
 
         async def attempt() -> Update | None:
             live = await self.read(created)
@@ -174,7 +177,7 @@ class Owned:
                 return None
             if self.server_side:
                 return Update(old, new, live, await self._apply(resource, new, uid=created.uid))
-            merged = merge.three_way(old, new, live)  # it keeps the UID and the resourceVersion
+            merged = merge.three_way(old, new, live)  # keeps the live UID and resourceVersion
             if merged != live:
                 merged = await _write(lambda: self.client.update(resource.untyped, merged))
             return Update(old, new, live, merged)
@@ -221,17 +224,18 @@ class Owned:
         return True
 
     async def remove_all(self) -> list[Ref]:
-        """Delete all objects that the run created, wait until they are gone, and return those that may
-        remain.
+        """Delete all objects that the run created, and wait until they are gone.
+
+        Returns references to the objects that may still exist.
         """
         give_up_at = time.monotonic() + REMOVE_TIMEOUT
         with contextlib.suppress(*FAILURES):
             for current in reversed(Stage):
                 batch = [each for each in self._created if stage(each.obj) == current]
-                # In the foreground, an owner stays until its pods are gone.
+                # Foreground deletion keeps an owner until its pods are gone.
                 policy = "Foreground" if current == Stage.PODS else "Background"
                 for created in batch:
-                    with contextlib.suppress(errors.StatusError):  # if it stays, the result names it
+                    with contextlib.suppress(errors.StatusError):  # leftovers are reported to the caller
                         await self.delete(created, policy)
                 for created in batch:
                     if await self.wait_until_gone(created, give_up_at):
@@ -253,7 +257,11 @@ class Owned:
 
 
 async def _write(request: Callable[[], Awaitable[Object]]) -> Object:
-    """Retry a write until it times out, then try once more to raise the API's error, such as a webhook's."""
+    """Retry an API write on transient errors.
+
+    After a timeout, make one last attempt so that the API server's own error, such as a webhook failure, is
+    raised.
+    """
     try:
         return await insist(request)
     except TimeoutError:

@@ -25,8 +25,9 @@ class TargetError(ValueError):
 
 @dataclass(frozen=True)
 class View:
-    """The current hosts and leaders. `holders` maps each leader-elected unit to its active
-    instance's host.
+    """The cluster's current hosts and leaders.
+
+    `holders` maps each daemon that uses leader election to the host of its active instance.
     """
 
     controllers: tuple[str, ...]
@@ -126,8 +127,9 @@ class Choice:
         return sorted(self.random.sample(list(self.view.controllers), spare))
 
     def majority(self) -> list[str]:
-        """Return a random majority of the etcd members, including the leader, so that the rest have no
-        quorum.
+        """Return a random majority of the etcd members that includes the leader.
+
+        The remaining members cannot form a quorum.
         """
         quorum = len(self.view.controllers) // 2 + 1
         others = [host for host in self.view.controllers if host != self.view.leader]
@@ -159,8 +161,9 @@ SELECTORS: Mapping[str, tuple[str, Callable[[Choice], str | Sequence[str]]]] = {
 
 
 def unit_name(name: str) -> str:
-    """Translate an upstream daemon name, such as `etcd`, to Hardway's unit name. Other names
-    are unchanged.
+    """Translate an upstream daemon name, such as `etcd`, to Hardway's unit name.
+
+    Other names are returned unchanged.
     """
     return OUR_NAMES.get(name, name)
 
@@ -178,7 +181,10 @@ def split(spec: str) -> tuple[str, str | None]:
 
 
 def check(spec: str, hosts: Sequence[str] | None = None) -> None:
-    """Raise TargetError unless `spec` is a selector or one of `hosts`. Without `hosts`, any name passes."""
+    """Raise TargetError unless `spec` names a selector or one of `hosts`.
+
+    If `hosts` is None, any host name is accepted.
+    """
     who, _ = split(spec)
     if who not in SELECTORS and hosts is not None and who not in hosts:
         raise TargetError(f"{who!r} is neither a host ({', '.join(hosts)}) nor one of {', '.join(SELECTORS)}")

@@ -23,7 +23,7 @@ from hardway.chaos.faults import locks
 from hardway.chaos.real import runfiles
 
 INTERVAL = 0.5
-IDLE = 20.0  # seconds that it stays without work, because the next fault often follows soon
+IDLE = 20.0  # idle seconds before the watchdog exits; another fault often follows soon
 FIRST_RETRY, LONGEST_RETRY = 2.0, 300.0
 
 
@@ -38,8 +38,9 @@ class _Job:
 
 
 class Watchdog:
-    """Undoes expired faults and cleans up killed runs, each in a thread so that a slow job
-    blocks no other.
+    """Undoes expired faults and cleans up after killed chaos runs.
+
+    Each job runs in its own thread, so that a slow job does not block the others.
     """
 
     def __init__(self, load: Callable[[], Cluster], threads: Executor) -> None:
@@ -55,8 +56,8 @@ class Watchdog:
         due = [each for each in records if active.due(each, time.time()) and self._may_start(each.id)]
         abandoned = [each for each in runs if each.is_abandoned and self._may_start(each.id)]
         if due or abandoned:
-            with contextlib.suppress(OSError, ValueError):  # the user may be editing the file
-                self.cluster = self._load()  # workers come and go
+            with contextlib.suppress(OSError, ValueError):  # the user may be editing the topology file
+                self.cluster = self._load()  # workers may have been added or removed
         for record, attempt in active.start_undoing(self.cluster, due, self._threads):
             self._jobs[record.id].attempt = attempt
         for run in abandoned:
@@ -65,7 +66,7 @@ class Watchdog:
     def _keep_only(self, ids: set[str]) -> None:
         has_one_ended = not ids.issuperset(self._jobs)
         self._jobs = {id_: self._jobs.get(id_) or _Job() for id_ in ids}
-        if has_one_ended:  # it may have been in the way of the others
+        if has_one_ended:  # the finished job may have been blocking the others, so retry them now
             for job in self._jobs.values():
                 job.not_before = 0.0
 
@@ -94,7 +95,7 @@ class Watchdog:
 
 
 def _clean_up(cluster: Cluster, run: runfiles.RunFile) -> bool:
-    # Imported here, because it loads the API's client, which most watchdogs never need.
+    # Imported here because it loads the API client, which most watchdog processes never need.
     from hardway.chaos.real import cleanup
 
     return cleanup.after_kill(cluster, run)
@@ -106,14 +107,15 @@ def has_work(cluster: Cluster) -> bool:
 
 
 def main(argv: list[str]) -> int:
-    """Run until there has been no work for a while, or the cluster goes down."""
+    """Run the watchdog until it has been idle for a while or the cluster is taken down."""
     while True:
         with ThreadPoolExecutor(active.THREADS) as threads:
             watchdog = Watchdog(lambda: Cluster.load(Path(argv[0]), Path(argv[1])), threads)
             watchdog.run_until_idle()
             if not watchdog.is_wanted():
-                os._exit(0)  # `down` has tried all jobs itself, so it must not wait for the threads
-        # A process that added work since the last check found the lock taken, and relies on this watchdog.
+                os._exit(0)  # `down` has already attempted every job, so do not wait for the threads
+        # A process that added work since the last check found the lock taken, so it is relying on this
+        # watchdog.
         fcntl.flock(sys.stdin, fcntl.LOCK_UN)
         if not (has_work(watchdog.cluster) and locks.try_lock(sys.stdin)):
             return 0

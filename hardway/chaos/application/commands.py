@@ -36,7 +36,7 @@ class Outcome(NamedTuple):
 
 def run_on_cluster(cluster: Cluster, arguments: argparse.Namespace) -> Outcome:
     """Test the application on a real cluster. Raises ValueError or OSError for invalid input."""
-    # Imported here, because it needs Linux.
+    # Imported here because it requires Linux.
     from hardway.chaos.application import real
 
     scenarios, subject = _read(arguments)
@@ -50,7 +50,7 @@ def run_on_cluster(cluster: Cluster, arguments: argparse.Namespace) -> Outcome:
 def run_simulated(arguments: argparse.Namespace) -> Outcome:
     """Test the application on a simulated cluster. Raises ValueError or OSError for invalid input."""
     scenarios, subject = _read(arguments)
-    # Imported here, because they load all daemons. Wrong input is refused before that.
+    # Imported here because they load all daemons, and invalid input should be rejected before that.
     from hardway.chaos.application.simulated import cluster as simulated
     from hardway.chaos.simulation import commands, faults
 
@@ -96,9 +96,7 @@ def _scenarios(arguments: argparse.Namespace) -> list[Scenario]:
 
 
 def _check_outputs(arguments: argparse.Namespace) -> None:
-    """Validate the output paths before the run, so that a bad path fails early and no input is
-    overwritten.
-    """
+    """Validate the output paths before the run, to fail early and avoid overwriting an input file."""
     if arguments.write_config and os.path.lexists(arguments.write_config):
         raise ValueError(f"--write-config {arguments.write_config}: the file exists, and is not overwritten")
     inputs = (*arguments.manifests, *(arguments.old_manifests or ()), arguments.config)
@@ -128,7 +126,7 @@ def _run_each(
         say(f"{scenario.name} (seed {seed}): {scenario.title}")
         tested = subject if scenario.needs_two_versions else replace(subject, old=None)
         run = run_scenario(tested, scenario, seed, lambda line: say(f"  {line}"))
-        if run.broken and not run.start and not runs:  # as for a manifest that the API refuses
+        if run.broken and not run.start and not runs:  # for example, the API server rejected a manifest
             raise ValueError(plain([run.broken]))
         runs.append(run)
     return runs

@@ -1,5 +1,6 @@
-"""Defines the options of `hardway chaos run` for testing an application. Every `hardway` call
-imports this.
+"""Defines the options of `hardway chaos run` for testing an application.
+
+Every `hardway` command imports this module.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Tests an application on a real cluster with real requests, and cleans up however the run ends."""
+"""Tests an application on a real cluster with real requests, and cleans up no matter how the run ends."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ from hardway.chaos.real.testbed import RealTestbed
 from hardway.chaos.running.schedule import Say
 from hardway.chaos.scenarios.schema import Scenario
 
-RATE = 30  # requests a second to each port
-TOTAL_RATE = 150  # and to all together
+RATE = 30  # requests per second to each port
+TOTAL_RATE = 150  # requests per second to all ports combined
 LOOKUP_INTERVAL = 1.0
-MAX_RESPONSE = 1 << 20  # bytes that are read
+MAX_RESPONSE = 1 << 20  # maximum bytes read from a response
 HTTP = b"HTTP/"
 SYN_SENT_TIMEOUT = 120.0  # seconds for which conntrack keeps a connection whose SYN got no response
 SOURCE_PORT_ATTEMPTS = 10
@@ -83,7 +83,7 @@ class _UnrepliedFlows:
     """
 
     def __init__(self) -> None:
-        self._expiries: dict[_Flow, float] = {}  # the earliest comes first
+        self._expiries: dict[_Flow, float] = {}  # ordered by expiry time
 
     def add(self, flow: _Flow) -> None:
         now = time.monotonic()
@@ -151,8 +151,9 @@ class RealSender:
         return is_connected
 
     async def _send_syn(self, worker: str, destination: tuple[str, int]) -> socket.socket:
-        """Start a connection from a source port that has no stale conntrack entry. Raises
-        OSError on failure.
+        """Start a TCP connection from a source port that has no stale conntrack entry.
+
+        Raises OSError on failure.
         """
         family = socket.AF_INET6 if family_of(destination[0]) == IPV6 else socket.AF_INET
         attempts_left = SOURCE_PORT_ATTEMPTS
@@ -161,13 +162,13 @@ class RealSender:
                 connection = unless_returned.enter_context(await self._open_socket(worker, family))
                 connection.setblocking(False)
                 with contextlib.suppress(BlockingIOError):
-                    connection.connect(destination)  # only this makes the kernel choose the port
+                    connection.connect(destination)  # the kernel assigns the source port only on connect
                 flow = (worker, connection.getsockname()[1], destination)
                 attempts_left -= 1
                 if flow not in self._unreplied or not attempts_left:
                     unless_returned.pop_all()
                     return connection
-                self._unreplied.add(flow)  # this SYN has renewed the entry
+                self._unreplied.add(flow)  # this SYN has refreshed the conntrack entry
 
     async def _wait_for_handshake(
         self, connection: socket.socket, worker: str, destination: tuple[str, int]
@@ -177,7 +178,7 @@ class RealSender:
         try:
             await asyncio.get_running_loop().sock_connect(connection, destination)
         except ConnectionRefusedError:
-            raise  # a refusal leaves no entry
+            raise  # a refused connection leaves no conntrack entry
         except (OSError, asyncio.CancelledError):  # the request's timeout cancels the wait
             self._unreplied.add(flow)
             raise

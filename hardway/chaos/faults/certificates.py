@@ -58,8 +58,9 @@ def forge(pki: Path, leaf: layout.Leaf, flaw: str, now: datetime.datetime) -> by
 
 
 def worthless(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
-    """Build a fault that installs invalid certificates and restarts the unit. Undoing restores
-    the real ones.
+    """Build a fault that installs invalid serving certificates and restarts the unit.
+
+    Undoing it restores the real certificates.
     """
     host, unit = targets[0].host, str(targets[0].unit)
     pki = cluster.state.root / "pki"

@@ -50,7 +50,7 @@ def start(cluster: Cluster, host: str, unit: str, **changes: Any) -> None:
 def start_if_up(cluster: Cluster, host: str, unit: str, **changes: Any) -> None:
     """Start a unit if its host is up. A host that is down starts all its units when it comes back."""
     with contextlib.suppress(HostDown):
-        _wait_while_stopping(cluster, host, unit)  # an interrupted `stop` has not waited
+        _wait_while_stopping(cluster, host, unit)  # in case an earlier `stop` was interrupted
         start(cluster, host, unit, **changes)
 
 

@@ -18,7 +18,8 @@ from hardway.chaos.targets import Target
 
 DATA = "/var/lib/etcd"
 UNIT = "etcdlite"
-# Below /run, which is emptied when the host goes down. The restarted member is not watched either.
+# The rule file is under /run, which is emptied when the host goes down. After a reboot, the etcd member also
+# runs without the fsync filter.
 RULE = "/run/fsync-rule"
 TORN_BYTES = 4096
 WATCHED_TIMEOUT = 30.0
@@ -26,7 +27,10 @@ POLL = 0.05
 
 
 def data(cluster: Cluster, host: str) -> Path:
-    """Return the etcd data directory as a path from outside the host. Raises HostDown if the host is down."""
+    """Return the path of a host's etcd data directory, as seen from outside the host.
+
+    Raises HostDown if the host is down.
+    """
     return cluster.root(host) / DATA.lstrip("/")
 
 
@@ -41,7 +45,7 @@ def _stopped(cluster: Cluster, host: str, **changes: object) -> Iterator[None]:
 
 
 def is_small(cluster: Cluster, host: str) -> bool:
-    """Return True if the etcd data directory is on its own disk, as the `small-disk` fault leaves it."""
+    """Return True if the etcd data directory is on a separate disk, as after the `small-disk` fault."""
     try:
         where = data(cluster, host)
         return where.stat().st_dev != where.parent.stat().st_dev
@@ -50,7 +54,7 @@ def is_small(cluster: Cluster, host: str) -> bool:
 
 
 def is_watched(cluster: Cluster, host: str) -> bool:
-    """Return True if the etcd member runs under the seccomp filter of the `watched-disk` fault."""
+    """Return True if the etcd member is running under the `watched-disk` fault's seccomp filter."""
     try:
         pid = cluster.control(host).units()[UNIT].pid
         status = (cluster.root(host) / "proc" / str(pid) / "status").read_text()
@@ -63,8 +67,9 @@ SATISFIED = {"small-disk": is_small, "watched-disk": is_watched}
 
 
 def small(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
-    """Build a fault that restarts the etcd member with its data on a small disk. Undoing moves
-    the data back.
+    """Build a fault that restarts the etcd member with its data on a small disk.
+
+    Undoing it moves the data back to the original disk.
     """
     host, megabytes = targets[0].host, int(float(str(values["mb"])))
 
@@ -73,7 +78,7 @@ def small(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, ob
             disk.small_disk(DATA, megabytes, pid=cluster.pid(host)).apply()
 
     def undo() -> None:
-        if cluster.is_up(host):  # also without a small disk: an earlier attempt may have stopped halfway
+        if cluster.is_up(host):  # even without a small disk, as an earlier undo may have stopped halfway
             fault = disk.small_disk(DATA, megabytes, pid=cluster.pid(host))
             fault.adopt()
             with _stopped(cluster, host):
@@ -96,13 +101,13 @@ def full(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, obj
 
 
 def watched(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
-    """Build a fault that restarts the etcd member under a seccomp filter, so that its fsyncs can be
-    disturbed.
+    """Build a fault that restarts the etcd member under a seccomp filter that intercepts its fsync calls.
 
-    Undoing it restarts the member without the filter.
+    Other faults can then delay these calls or make them fail. Undoing this fault restarts the member without
+    the filter.
     """
     host = targets[0].host
-    # The command line without a program: the supervisor appends the member's own.
+    # This is only the wrapper. The supervisor appends the member's own command line.
     wrap = fsync.command(RULE, [])
 
     def apply() -> None:
@@ -199,7 +204,7 @@ def corrupt_wal(
     """Build a fault that flips a byte in the middle of etcd's write-ahead log. Undoing restores the file."""
     host = targets[0].host
     kept = cluster.state.host(host) / f"wal-{key}"
-    unfinished = kept.with_suffix(".part")  # half a copy must never replace the log
+    unfinished = kept.with_suffix(".part")  # a partial copy must never replace the log
 
     def apply() -> None:
         with _stopped(cluster, host):

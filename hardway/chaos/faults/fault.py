@@ -15,7 +15,7 @@ from deploy.system import external
 
 
 class FaultError(ExpectedError):
-    """A fault could not be applied or undone; the message names the command and its error."""
+    """Raised when a fault cannot be applied or undone. The message names the command and its error."""
 
 
 class NothingToBreak(FaultError):

@@ -35,7 +35,7 @@ def powered_off(
         for pid in pids:
             os.kill(pid, signal.SIGKILL)
         for pid in pids:
-            process.kill(pid)  # waits for the death
+            process.kill(pid)  # waits until the process has exited
 
     return Fault("power off", apply, lambda: power_on(cluster, hosts))
 

@@ -1,4 +1,4 @@
-"""Faults of the network between hosts. Their rules and queues are in the target host's network namespace."""
+"""Network faults between hosts. Their rules and queues live in the target host's network namespace."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from hardway.chaos.faults.linux import network, stall
 from hardway.chaos.faults.linux.delay import delayed as delayed_link
 from hardway.chaos.targets import Target
 
-NOWHERE = "/nonexistent"  # stands for the namespace of a host that is down: there is nothing to undo
+NOWHERE = "/nonexistent"  # placeholder for the namespace of a stopped host, where nothing needs undoing
 
 
 def namespace(cluster: Cluster, host: str) -> str:
@@ -147,6 +147,6 @@ def _open_files(cluster: Cluster, target: Target) -> set[str]:
     pid = cluster.control(target.host).units()[str(target.unit)].pid
     names = set()
     for link in (cluster.root(target.host) / f"proc/{pid}/fd").glob("*"):
-        with contextlib.suppress(FileNotFoundError):  # it was closed meanwhile
+        with contextlib.suppress(FileNotFoundError):  # the descriptor has just been closed
             names.add(str(link.readlink()))
     return names

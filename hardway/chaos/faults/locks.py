@@ -15,7 +15,7 @@ from deploy.system import polling
 from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults.fault import FaultError
 
-TIMEOUT = 300.0  # seconds; more than the slowest fault takes
+TIMEOUT = 300.0  # seconds; longer than the slowest fault takes to apply or undo
 POLL = 0.05
 NETWORK = "network"  # a lockable part of each host, in addition to its units
 

@@ -12,7 +12,7 @@ from hardway.chaos.cluster import Cluster
 from hardway.chaos.faults.fault import Fault, FaultError
 from hardway.chaos.targets import Target
 
-BEFORE = "before"  # the key of the setting that the cgroup had without faults
+BEFORE = "before"  # the key that stores the cgroup's original setting
 Find = Callable[[cgroups.Hierarchies, str], Path | None]
 Settings = dict[str, float | None]
 CONTROL_FILES: Mapping[str, Find] = {"starve": cpulimits.quota_file, "sleep": cpulimits.freezer_file}

@@ -50,13 +50,14 @@ def etcdctl(cluster: Cluster, endpoints: Sequence[str], *arguments: str) -> str:
 
 
 def _insist(request: Callable[[], T]) -> T:
-    """Retry a request, because etcd rejects it during an election and just after a member has rejoined."""
+    """Retry an etcd request, because etcd rejects requests during an election or after a member rejoins."""
     return polling.retry(request, FaultError, CHANGE_TIMEOUT, CHANGE_INTERVAL)
 
 
 class _Listing(NamedTuple):
-    """The replaced member's entry in the member list of the host `asked`. `id` is empty if it
-    is not listed.
+    """The replaced etcd member's entry in the member list, as reported by the host `asked`.
+
+    `id` is empty if the member is not listed.
     """
 
     asked: str
@@ -75,9 +76,11 @@ class _Replacement:
         self._host = host
         self._others = [name for name in cluster.hosts("controller") if name != host]
         self._peer = f"https://{cluster.address(host)}:{wellknown.ETCD_PEER_PORT}"
-        # It exists while the work is unfinished. It is empty while the members are surely unchanged.
+        # This file exists while the replacement is unfinished. It is empty as long as the membership is known
+        # to be unchanged.
         self._progress = cluster.folder / f"replacement-{key}"
-        # Never held during a request: that may wait for the end of another fault.
+        # The lock is never held during a request, because a request may have to wait for another fault to
+        # end.
         self._lock = [locks.lock_name(host, UNIT)]
 
     def apply(self) -> None:
@@ -88,7 +91,7 @@ class _Replacement:
     def undo(self) -> None:
         if not self._progress.exists():
             return
-        with locks.held(self._cluster, self._lock):  # the others may need it for their quorum
+        with locks.held(self._cluster, self._lock):  # the other members may need this one for a quorum
             daemons.start_if_up(self._cluster, self._host, UNIT)
         if self._progress.read_bytes() and not _insist(self._list).has_started:
             self._replace()
@@ -101,15 +104,15 @@ class _Replacement:
         _insist(self._remove)
         _insist(self._add)
         with locks.held(cluster, self._lock):
-            daemons.stop(cluster, host, UNIT, signal.SIGKILL)  # the end of another fault may have started it
+            daemons.stop(cluster, host, UNIT, signal.SIGKILL)  # undoing another fault may have restarted it
             _empty(disks.data(cluster, host))
             daemons.start(cluster, host, UNIT, flags={"initial-cluster-state": "existing"})
         _insist(self._check_started)
 
     def _list(self) -> _Listing:
-        """Look up the replaced member on the first other member that has a quorum.
+        """Look up the replaced etcd member in the member list of the first other member with a quorum.
 
-        Raises FaultError if none has.
+        Raises FaultError if no other member has a quorum.
         """
         errors = []
         for asked in self._others:
@@ -138,8 +141,9 @@ class _Replacement:
             etcdctl(self._cluster, [listing.asked], "member", "add", self._host, f"--peer-urls={self._peer}")
 
     def _check_started(self) -> None:
-        """Raise FaultError if the new member has not joined yet. Until then, it cannot use its
-        usual flags.
+        """Raise FaultError if the new etcd member has not joined the cluster yet.
+
+        The member cannot be started with its usual flags until it has joined.
         """
         if not self._list().has_started:
             raise FaultError(f"the new member has not joined; see `hardway logs {self._host} etcd`")
@@ -154,7 +158,7 @@ def replaced(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str,
 
 
 def _empty(directory: Path) -> None:
-    """Delete the content of a directory. The directory stays, because it may be a mount point."""
+    """Delete the contents of a directory, but keep the directory, because it may be a mount point."""
     for entry in directory.iterdir():
         if stat.S_ISDIR(entry.lstat().st_mode):
             shutil.rmtree(entry)

@@ -1,7 +1,7 @@
 """The test load that runs during a scenario. All its requests and responses are recorded.
 
-etcd.py     clients of etcd: puts, gets, transactions, a watch, the leaders
-api.py      clients of the API: writers, readers and a watcher of ConfigMaps
+etcd.py     etcd clients that send puts, gets and transactions, run a watch, and track the leader
+api.py      API clients that write, read and watch ConfigMaps
 service.py  a Deployment behind a Service, and requests to it
-setup.py    requests that create their objects, retried until they succeed
+setup.py    helpers that create the load's objects, with retries
 """

@@ -47,7 +47,7 @@ class Load:
         self._pause = pause
         self._seed = seed
         self._stop = asyncio.Event()
-        self._versions: dict[str, str] = {}  # each object's resourceVersion, as its writer knows it
+        self._versions: dict[str, str] = {}  # each object's last known resourceVersion
 
     async def prepare(self) -> str:
         """Create all objects with number 0; return the resourceVersion to watch from."""
@@ -147,7 +147,7 @@ class Load:
             await asyncio.sleep(self._pause * 2)
 
     async def _watch(self, version: str) -> None:
-        """Watch all objects. After an error, continue from the last resourceVersion."""
+        """Watch the load's ConfigMaps, and resume from the last resourceVersion after an error."""
         backoff = Backoff(0.05, 0.5)
         while True:
             try:
@@ -163,7 +163,10 @@ class Load:
             await asyncio.sleep(backoff.next())
 
     async def _relist(self, version: str) -> str:
-        """List again after error 410. Returns the version to watch from, or `version` if the list fails."""
+        """Relist the ConfigMaps after a 410 Gone error, and return the resourceVersion to watch from.
+
+        Returns `version` unchanged if the list request fails.
+        """
         try:
             async with asyncio.timeout(REQUEST_TIMEOUT):
                 listed = await self._client.list(CONFIGMAPS, self._namespace)

@@ -39,13 +39,14 @@ WRITER_PAUSE = 1.0
 CONNECT_TIMEOUT = 60.0
 SAMPLE_INTERVAL = 0.25
 CATCH_UP = 60.0
-LOG_INTERVAL = 60.0  # API servers compact what is five minutes old, so the log must be read before that
+LOG_INTERVAL = 60.0  # API servers compact history after five minutes, so read the log more often
 
 
 @dataclass(frozen=True)
 class Plan:
-    """The settings of the etcd load, which writes keys under `prefix` and watches the pod keys
-    under `pods`.
+    """The settings of the etcd test load.
+
+    The load writes keys under `prefix`, and watches the pod keys under `pods`.
     """
 
     prefix: str
@@ -69,9 +70,7 @@ class Recorder:
 
 
 class Client:
-    """An etcd client that sends one random request at a time, after the previous one has
-    finished or failed.
-    """
+    """An etcd test client that sends random requests, one at a time."""
 
     def __init__(self, name: str, plan: Plan, recorder: Recorder, etcd: EtcdClient) -> None:
         self.name, self.plan, self.recorder, self.etcd = name, plan, recorder, etcd
@@ -82,7 +81,7 @@ class Client:
         self.count = 0
 
     async def run(self, stop: asyncio.Event) -> None:
-        """Send requests until `stop` is set, with a growing pause after failures."""
+        """Send requests until `stop` is set, backing off after failures."""
         backoff = Backoff(0.02, 0.5)
         while not stop.is_set():
             if await self.step():
@@ -114,9 +113,7 @@ class Client:
         return await self._call_and_remember(key, Request((Get(key),)))
 
     async def swap(self, key: str) -> bool:
-        """Compare and swap: put a key if it is unchanged since this client last saw it, and otherwise read
-        it.
-        """
+        """Put a key if it is unchanged since this client last saw it, or else read it (compare-and-swap)."""
         unchanged = Compare(key, "mod", "=", self.known.get(key, 0))
         return await self._call_and_remember(
             key, Request((Put(key, self.fresh()),), (unchanged,), (Get(key),))
@@ -128,9 +125,9 @@ class Client:
         return await self.recording.call(Request((Put(one, value), Put(other, value)))) is not None
 
     async def _call_and_remember(self, key: str, request: Request) -> bool:
-        """Read or write one key and remember its revision for the next swap.
+        """Read or write one key, and remember its revision for the next compare-and-swap.
 
-        Return True if the call succeeded.
+        Returns True if the call succeeded.
         """
         response = await self.recording.call(request)
         if response is None:
@@ -146,8 +143,9 @@ class Client:
 
 
 class Reader(Client):
-    """A client that only reads from one etcd member. Its reads must be correct even if the
-    member is faulty.
+    """A test client that only reads, always from the same etcd member.
+
+    Its reads must be correct even while that member is affected by a fault.
     """
 
     async def step(self) -> bool:
@@ -206,7 +204,7 @@ async def sample(plan: Plan, recorder: Recorder, host: str, url: str, etcd: Etcd
                 status.raftAppliedIndex,
             )
             if not status.leader:
-                numbers = (-1, status.raftTerm, status.raftAppliedIndex)  # it runs, but has no leader
+                numbers = (-1, status.raftTerm, status.raftAppliedIndex)  # running, but without a leader
         except EtcdError:
             numbers = (-2, 0, 0)  # no response
         recorder.samples.append((time.monotonic(), host, *numbers))
@@ -214,8 +212,9 @@ async def sample(plan: Plan, recorder: Recorder, host: str, url: str, etcd: Etcd
 
 
 def binding(event: Any) -> tuple[int, str, str] | None:
-    """Return (revision, UID, node) for an etcd event about a pod, or None if the pod is not
-    bound to a node.
+    """Return (revision, pod UID, node name) from an etcd watch event for a pod.
+
+    Returns None if the pod was deleted or is not bound to a node.
     """
     if event.type:
         return None
@@ -243,8 +242,9 @@ class Load:
         self.final = 0
 
     def etcd(self, first: int = 0, *, only: bool = False) -> EtcdClient:
-        """Create a client for all members, starting with index `first`, or for just that member if `only` is
-        set.
+        """Create an etcd client for all members that tries the member at index `first` first.
+
+        If `only` is set, the client connects to that member alone.
         """
         urls = list(self.members.values())
         urls = urls[first % len(urls) :] + urls[: first % len(urls)]
@@ -261,7 +261,10 @@ class Load:
         self.recorder.bindings += [one for one in found if one is not None]
 
     async def run(self) -> History:
-        """Run until `stop` is set, let the watch catch up, read every key once more, and fetch the log."""
+        """Run the etcd load until `stop` is set, and return its recorded history.
+
+        At the end, this reads every key once more, lets the watch catch up, and fetches the change log.
+        """
         async with contextlib.AsyncExitStack() as stack:
             watcher = await stack.enter_async_context(self.etcd(1))
             base = (await watcher.range(self.plan.prefix.encode(), timeout=30.0)).header.revision
@@ -285,7 +288,7 @@ class Load:
                 for task in watching:
                     task.cancel()
             await self.read_log(watcher, self.final)
-            with contextlib.suppress(EtcdError):  # it does no harm if the keys stay
+            with contextlib.suppress(EtcdError):  # leftover keys are harmless
                 await watcher.delete(self.plan.prefix.encode(), prefix_end(self.plan.prefix.encode()))
         return self.history(base)
 
@@ -302,7 +305,7 @@ class Load:
             clients.append(Reader(f"reader of {host}", self.plan, self.recorder, etcd))
             if self.plan.writes_to_each:
                 clients.append(Writer(f"writer of {host}", self.plan, self.recorder, etcd))
-        # One after another: on a busy machine, many handshakes at once would fail.
+        # Connect one client at a time, because many simultaneous handshakes would fail on a busy machine.
         for client in clients:
             with contextlib.suppress(EtcdError):
                 await client.etcd.range(client.keys[0].encode(), timeout=CONNECT_TIMEOUT)
@@ -310,10 +313,10 @@ class Load:
         async with asyncio.TaskGroup() as working:
             for client in clients:
                 working.create_task(client.run(self.stop), name=client.name)
-        # the last state of every key, recorded as reads: an acknowledged write must be in it
+        # Record the final value of every key as a read, which must reflect every acknowledged write.
         for key in clients[0].keys:
             await clients[0].get(key)
-        # The last write. The watch has caught up when it has shown this revision.
+        # Make one last write. The watch has caught up once it has delivered this revision.
         await clients[0].put(clients[0].keys[0])
 
     async def wait_caught_up(self, etcd: EtcdClient) -> None:
@@ -331,12 +334,13 @@ class Load:
             await self.read_log(etcd, self.reached)
 
     async def read_log(self, etcd: EtcdClient, revision: int) -> None:
-        """Append the changes to the load's keys up to `revision` to the log, by watching from an old
-        revision.
+        """Append the changes to the load's keys, up to `revision`, to the recorded change log.
+
+        The changes are fetched by watching from the last logged revision.
         """
 
         def take(batch: Any) -> None:
-            # Another call may read the same part meanwhile.
+            # A concurrent call may already have logged some of these events.
             events = [recording.event(event) for event in batch.events if event.kv.mod_revision > self.logged]
             if events:
                 self.log += events
@@ -395,7 +399,7 @@ def main(argv: Sequence[str]) -> int:
     The network namespace must be entered before any thread or gRPC channel exists.
     """
     given = _parse(argv)
-    # If the run has died even before this, `ready` cannot be printed, and that ends the load.
+    # If the parent died before this call, printing `ready` will fail, which also ends the load.
     linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)
     namespaces.enter_network(given.namespace)
     pki = Path(given.pki)

@@ -27,7 +27,7 @@ from hardway.chaos.checks.etcd.model import (
     Response,
 )
 
-# After these errors a write is certainly not in etcd (rpctypes: refused before it was proposed).
+# These errors guarantee that a write was not applied: etcd rejects it before proposing it (see rpctypes).
 CERTAIN = frozenset(
     {
         Code.RESOURCE_EXHAUSTED,

@@ -169,7 +169,5 @@ class Load:
             await asyncio.sleep(max(0.05, self._work.probe_interval - (time.monotonic() - began)))
 
     def has_all_replicas(self, look: Look) -> bool:
-        """Return True if the Deployment's status and its pods both show the desired number of
-        ready replicas.
-        """
+        """Return True if the Deployment's status and its pods both show all desired replicas as ready."""
         return look.nodes is not None and look.ready == self.replicas and len(look.nodes) == self.replicas

@@ -37,8 +37,9 @@ async def insist(request: Callable[[], Awaitable[T]]) -> T:
 async def create(
     client: RestClient, gvr: GVR, obj: dict[str, Any], namespace: str | None = None
 ) -> dict[str, Any]:
-    """Create an object with retries. If it already exists, as after a lost response, return
-    the stored one.
+    """Create an object, retrying on transient errors.
+
+    If the object already exists, for example after a lost response, return the stored object.
     """
 
     async def once() -> dict[str, Any]:

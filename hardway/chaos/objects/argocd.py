@@ -1,4 +1,4 @@
-"""Interprets Argo CD's annotations. A run honours two of them, where acting like Helm would mislead.
+"""Interprets Argo CD's annotations. A chaos run honours the two for which Helm's behaviour would mislead.
 
 A run does not implement sync phases or waves, so it does not judge the upgrade of objects that have such
 annotations.

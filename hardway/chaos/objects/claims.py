@@ -13,7 +13,7 @@ from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 from kubeclient.resources import PERSISTENTVOLUMECLAIMS, STATEFULSETS
 
-# The kinds of volumes that hold nothing which outlasts their pod.
+# The volume types whose data does not outlive the pod.
 WITHOUT_DATA = {"emptyDir", "configMap", "secret", "projected", "downwardAPI", "ephemeral", "image", "csi"}
 
 

@@ -15,7 +15,7 @@ HOOK = "helm.sh/hook"
 TIMEOUT = 300.0  # seconds that Helm waits for one hook
 BEFORE_CREATION, ON_SUCCESS, ON_FAILURE = "before-hook-creation", "hook-succeeded", "hook-failed"
 EVENTS = {f"{when}-{step}" for when in ("pre", "post") for step in ("install", "upgrade", "rollback")}
-# Helm adopts an object that exists only if it has this label and these annotations.
+# Helm adopts an existing object only if it has this label and these annotations.
 MANAGED_BY = "app.kubernetes.io/managed-by"
 RELEASE_NAME, RELEASE_NAMESPACE = "meta.helm.sh/release-name", "meta.helm.sh/release-namespace"
 NOT_OWNED = "It exists and cannot be imported into the release: invalid ownership metadata."
@@ -24,8 +24,9 @@ WEBHOOKS = (r.MUTATINGWEBHOOKCONFIGURATIONS, r.VALIDATINGWEBHOOKCONFIGURATIONS)
 
 
 class Stage(enum.IntEnum):
-    """The stages of an installation. Objects are created after their dependencies, and deleted
-    before them.
+    """The stages in which an application's objects are installed.
+
+    Objects are created after their dependencies, and deleted before them.
     """
 
     DEFINITIONS = enum.auto()
@@ -70,7 +71,7 @@ def hook_order(obj: Object) -> tuple[int, str, Stage]:
 
 
 def deletion_policies(hook: Object) -> set[str]:
-    if workloads.is_a(hook, r.CUSTOMRESOURCEDEFINITIONS):  # it would take all its objects along
+    if workloads.is_a(hook, r.CUSTOMRESOURCEDEFINITIONS):  # deleting a CRD would delete all its objects
         return set()
     return _words(hook, "helm.sh/hook-delete-policy") or {BEFORE_CREATION}
 

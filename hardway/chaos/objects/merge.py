@@ -1,11 +1,12 @@
-"""The three-way merge of `helm upgrade` and `kubectl apply`.
+"""Implements the three-way merge that `helm upgrade` and `kubectl apply` perform.
 
-    a field of the new manifest           is set, whoever has changed it since
-    a field of only the old manifest      is removed
-    a field of only the live object       stays: it is a default, or a controller has set it
+    a field in the new manifest           is set, even if someone else has changed it since
+    a field only in the old manifest      is removed
+    a field only in the live object       is kept, because it is a default or was set by a controller
 
-Those tools send the difference as a strategic merge patch. We compute its result, and send an update.
-A patch cannot say which of two list items with one key it means. `ambiguous_items` finds such changes.
+Those tools send the difference as a strategic merge patch, whereas this module computes the merged object so
+that it can be sent as an update. A patch cannot distinguish two list items with the same merge key.
+`ambiguous_items` finds such changes.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ def _merge_mapping(old: Object, new: Object, live: Object, definition: str | Non
 def _merge(old: Any, new: Any, live: Any, field: Field | None) -> Any:
     strategies = field.patch_strategy.split(",") if field and field.patch_strategy else []
     if isinstance(new, dict) and isinstance(live, dict) and "replace" not in strategies:
-        if "retainKeys" in strategies:  # a union, such as a strategy: the other members must go
+        if "retainKeys" in strategies:  # a union, such as a strategy: drop the other members
             live = {key: value for key, value in live.items() if key in new}
         definition = table.ref_of(field.type) if field else None
         return _merge_mapping(old if isinstance(old, dict) else {}, new, live, definition)
@@ -57,8 +58,9 @@ def _merge_list(old: list[Any], new: list[Any], live: list[Any], field: Field) -
 
 
 def _by_key(items: list[Any], field: Field) -> dict[tuple[object, int], Any]:
-    """Index list items by merge key and occurrence, because a key can repeat, like port 53 for
-    TCP and UDP.
+    """Index list items by merge key and occurrence number.
+
+    A merge key can repeat, for example port 53 for both TCP and UDP.
     """
     seen: Counter[object] = Counter()
     found = {}

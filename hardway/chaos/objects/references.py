@@ -29,7 +29,7 @@ MADE_BY_CLUSTER = {
     ("PriorityClass", "system-node-critical"),
 }
 GATEWAY_API = "gateway.networking.k8s.io/"
-ALB_ACTION = "use-annotation"  # in place of a port: the backend is no Service
+ALB_ACTION = "use-annotation"  # used as a port name when the backend is not a Service
 
 
 class Need(NamedTuple):
@@ -43,7 +43,10 @@ class Backend(NamedTuple):
 
 
 def needs(obj: Object) -> Iterator[Need]:
-    """Yield the objects that a workload's pods need, except optional objects and those in every cluster."""
+    """Yield the objects that a workload's pods need in order to start.
+
+    Optional references, and objects that exist in every cluster, are omitted.
+    """
     return _references(obj, with_optional=False)
 
 

@@ -12,9 +12,9 @@ from hardway.why.chain import Ref
 from kubelet.pods.behaviour import DOMAIN
 
 START, STOP, RUN = "start-seconds", "stop-seconds", "run-seconds"
-ASSUMED_START = 10.0  # longer than the usual `preStop` hook, so a stopping pod does not bridge a start
-ASSUMED_RUN = 5.0  # of a Job
-STARTS_ASSUMED = "chaos.hardway.dev/assumed-start"  # lists the containers
+ASSUMED_START = 10.0  # longer than a typical `preStop` hook, so that an old pod cannot mask a slow start
+ASSUMED_RUN = 5.0  # seconds that a Job runs
+STARTS_ASSUMED = "chaos.hardway.dev/assumed-start"  # lists the containers with an assumed start time
 
 
 def annotate(obj: Object, name: str, value: str) -> None:
@@ -29,7 +29,10 @@ def set_time(obj: Object, container: AnyObject, word: str, seconds: float) -> No
 
 
 def is_stated(word: str, pod: AnyObject, container: AnyObject, objects: Mapping[Ref, Object]) -> bool:
-    """Return True if the user has annotated this time on the container, its pod or its namespace."""
+    """Return True if the user has set a container's start, stop or run time with an annotation.
+
+    The annotation may be on the pod or its namespace, and may apply to one container or to all.
+    """
     name = container.get("name")
     if word == START and name in (o.annotations_of(pod).get(STARTS_ASSUMED) or "").split(","):
         return False

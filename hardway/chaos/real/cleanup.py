@@ -36,8 +36,8 @@ from hardway.why.terminal import plain
 from kubeclient.resources import NAMESPACES, NODES
 from kubeclient.rest import RestClient
 
-API_TIMEOUT = 60.0  # seconds in which the API returns after the last fault
-NAMESPACE_TIMEOUT = 30.0  # after that, the cluster finishes the deletion alone
+API_TIMEOUT = 60.0  # seconds to wait for the API server to recover after the last fault
+NAMESPACE_TIMEOUT = 30.0  # seconds to wait; the cluster then finishes the deletion on its own
 POLL = 0.25
 NOT_GONE = "The run created this object, and its deletion has not finished yet."
 Warn = Callable[[Remark], None]
@@ -49,10 +49,11 @@ def print_warning(remark: Remark) -> None:
 
 
 async def clean_up(cluster: Cluster, run: RunFile, warn: Warn) -> bool:
-    """Remove what the run has created and warn about leftovers. Return False if the cleanup
-    must be retried.
+    """Remove everything that a chaos run has created, and warn about leftovers.
+
+    Returns False if the cleanup must be retried.
     """
-    # The faults go first, since the pods of a worker without power would never end.
+    # Undo the faults first, because pods on a powered-off worker would never finish terminating.
     await asyncio.to_thread(_undo_faults, cluster, run, warn)
     await asyncio.to_thread(shutil.rmtree, run.scratch, ignore_errors=True)
     entries = await asyncio.to_thread(run.entries, cluster)
@@ -60,7 +61,7 @@ async def clean_up(cluster: Cluster, run: RunFile, warn: Warn) -> bool:
         async with RestClient.from_kubeconfig(cluster.kubeconfig, user_agent="hardway-chaos") as client:
             async with asyncio.timeout(API_TIMEOUT):
                 nodes = await api.list_all(client, NODES, "")
-            # The application goes next, since one of its webhooks may refuse the other writes.
+            # Remove the application next, because one of its webhooks may reject the other writes.
             for ref in await Owned.from_entries(client, run.id, entries).remove_all():
                 warn(Remark(ref, NOT_GONE))
             for node in nodes:
@@ -110,14 +111,20 @@ def _delete_keys(cluster: Cluster, run: RunFile) -> None:
 
 
 def after_kill(cluster: Cluster, run: RunFile) -> bool:
-    """Clean up after a run whose process has died, and return False if that must be retried. This blocks."""
+    """Clean up after a chaos run whose process has died. This call blocks.
+
+    Returns False if the cleanup must be retried.
+    """
     with locks.held(cluster, ["cleanup"]):
         is_done = not run.path(cluster).exists()
         return is_done or asyncio.run(clean_up(cluster, run, print_warning))
 
 
 def after_killed_runs(cluster: Cluster) -> bool:
-    """Clean up after all killed runs, waiting for the watchdog if it has started. Return True on success."""
+    """Clean up after all killed chaos runs, and return True on success.
+
+    If the watchdog is already cleaning up, this waits for it.
+    """
     results = [after_kill(cluster, run) for run in runfiles.unfinished(cluster) if run.is_abandoned]
     return all(results)
 
@@ -128,8 +135,8 @@ def end_runs(cluster: Cluster) -> None:
         if not run.is_abandoned:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(run.owner, signal.SIGTERM)
-                os.kill(run.owner, signal.SIGCONT)  # after Ctrl-Z
-    active.sweep(cluster, everything=True)  # the cleanup needs the API
+                os.kill(run.owner, signal.SIGCONT)  # in case it was suspended with Ctrl-Z
+    active.sweep(cluster, everything=True)  # the cleanup needs a working API server
     give_up_at = time.monotonic() + API_TIMEOUT + REMOVE_TIMEOUT
     while time.monotonic() < give_up_at and not all(run.is_abandoned for run in runfiles.unfinished(cluster)):
         time.sleep(POLL)

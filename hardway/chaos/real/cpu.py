@@ -51,7 +51,7 @@ class Meter:
 
     def _files(self, host: str) -> list[Path]:
         try:
-            # A starved supervisor accepts no connection, so it is asked only once after each boot.
+            # A starved supervisor does not accept connections, so query it only once per boot.
             if host not in self._roots or not self._roots[host].exists():
                 self._roots[host] = self._cluster.root(host)
             return list(self._roots[host].glob("proc/[0-9]*/task/*/schedstat"))
@@ -73,4 +73,4 @@ def measuring(cluster: Cluster, samples: list[CpuSample]) -> Iterator[None]:
     try:
         yield
     finally:
-        stop.set()  # the thread ends by itself; to join it would block the caller's event loop
+        stop.set()  # do not join the thread, which would block the caller's event loop

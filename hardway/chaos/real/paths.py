@@ -29,7 +29,7 @@ NAME = "path-probe"
 START_TIMEOUT = 30.0
 LOOKUP_INTERVAL = 0.5
 DISCARD_PORT = 9
-MAX_DATAGRAM = 256  # it has the name of a worker
+MAX_DATAGRAM = 256  # bytes; the payload is a worker's name
 
 
 def _command(namespace: str) -> list[str]:
@@ -76,11 +76,11 @@ class Mesh:
         self._sockets[worker] = bound
 
     async def probe(self) -> None:
-        """Send one datagram on each path, wait, and record those that have not arrived."""
+        """Send one datagram between each pair of workers, wait, and record those that did not arrive."""
         sent_at = time.monotonic()
         pairs = list(itertools.permutations(self._sockets, 2))
         for source, destination in pairs:
-            with contextlib.suppress(OSError):  # it counts as lost
+            with contextlib.suppress(OSError):  # a failed send counts as a lost datagram
                 self._sockets[source].sendto(source.encode(), self._sockets[destination].getsockname())
         await asyncio.sleep(PROBE_INTERVAL)
         arrived = {(source, worker) for worker in self._sockets for source in self._receive(worker)}
@@ -95,7 +95,7 @@ class Mesh:
 
     def _receive(self, worker: str) -> list[str]:
         sources = []
-        with contextlib.suppress(OSError):  # no more has arrived
+        with contextlib.suppress(OSError):  # no more datagrams are waiting
             while True:
                 sources.append(self._sockets[worker].recv(MAX_DATAGRAM).decode(errors="replace"))
         return sources
@@ -113,7 +113,7 @@ def _find_process(cluster: Cluster, worker: str, namespace: str) -> Path:
     """Find the /proc directory of the worker's probe pod. Raises OSError if there is none, or HostDown."""
     wanted = "".join(f"{word}\0" for word in _command(namespace)).encode()
     for process in cluster.root(worker).glob("proc/[0-9]*"):
-        with contextlib.suppress(OSError):  # it has exited
+        with contextlib.suppress(OSError):  # the process has exited
             if (process / "cmdline").read_bytes() == wanted:
                 return process
     raise ProcessLookupError(f"{worker} has no pod {NAME}")
@@ -124,7 +124,7 @@ def _open_socket(process: Path, router: str) -> socket.socket:
     network = process / "ns/net"
     family = socket.AF_INET6 if ":" in router else socket.AF_INET
     with namespaces.socket_in(network, family, socket.SOCK_DGRAM) as outgoing:
-        outgoing.connect((router, DISCARD_PORT))  # this sends nothing, but chooses the source address
+        outgoing.connect((router, DISCARD_PORT))  # sends nothing, but selects the source address
         address = outgoing.getsockname()[0]
     with contextlib.ExitStack() as on_error:
         bound = on_error.enter_context(namespaces.socket_in(network, family, socket.SOCK_DGRAM))
@@ -163,7 +163,7 @@ class _Pods:
             with contextlib.suppress(OSError, HostDown):
                 process = await asyncio.to_thread(_find_process, self._cluster, worker, self._namespace)
                 for router, mesh in self._meshes.items():
-                    with contextlib.suppress(OSError):  # the user's own pod network may lack a family
+                    with contextlib.suppress(OSError):  # a custom pod network may lack an IP family
                         mesh.attach(worker, await asyncio.to_thread(_open_socket, process, router))
                         self._found[worker].set()
                 while await asyncio.to_thread(process.exists):  # noqa: ASYNC110

@@ -23,7 +23,7 @@ from hardway.chaos.targets import unit_name
 
 LONGEST = 3600.0  # seconds; limits how long an unreachable machine stays broken
 STARTED = "in force"
-# Runs on the machine. Each command is a pair: its words, and the text that it reads.
+# This script runs on the remote machine. Each command is a pair of its arguments and its standard input.
 HOLD = f"""
 import json, select, signal, subprocess, sys
 apply, undo, seconds = json.loads(sys.argv[1])
@@ -40,7 +40,7 @@ finally:
     run(undo)
 """
 TABLE = "inet hardway-chaos"
-SIDE = "side"  # the setting with the addresses of all hosts that a fault strikes
+SIDE = "side"  # the setting that holds the addresses of all targeted hosts
 
 Command = tuple[Sequence[str], str]
 
@@ -59,7 +59,7 @@ def _systemctl(*words: str) -> Command:
 
 def _killed(host: Host, units: Sequence[str], values: Mapping[str, str], lasting: bool) -> Strike:
     kill = [_systemctl("kill", "--kill-who=main", "--signal=KILL", *units)]
-    if not lasting:  # systemd starts them again
+    if not lasting:  # systemd restarts the units
         return Strike(kill)
     return Strike([*kill, _systemctl("stop", *units)], [_systemctl("start", *units)])
 
@@ -78,7 +78,10 @@ def _restarted(host: Host, units: Sequence[str], values: Mapping[str, str], last
 
 
 def _partitioned(host: Host, units: Sequence[str], values: Mapping[str, str], lasting: bool) -> Strike:
-    """Return commands that drop all packets of a machine and its pods, except ssh and same-side traffic."""
+    """Return the commands that cut a remote machine and its pods off from the network.
+
+    Traffic for ssh, and traffic to other machines on the same side of the partition, is still allowed.
+    """
     way = MACHINE.fullmatch(host.machine)
     port, direction = (way[3] if way and way[3] else "22"), values.get("direction", "both")
     side = values[SIDE]

@@ -1,4 +1,4 @@
-"""Wraps each run on a real cluster: monitors the testbed, and cleans up however the run ends."""
+"""Wraps each run on a real cluster, to monitor the testbed and to clean up no matter how the run ends."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Session:
 
         def warn(remark: Remark) -> None:
             run.application.notes.append(remark)
-            cleanup.print_warning(remark)  # an interrupted run has no verdict
+            cleanup.print_warning(remark)  # print it too, because an interrupted run shows no verdict
 
         run.id = self.file.id
         try:
@@ -79,5 +79,5 @@ def _cancel_on_signals() -> None:
             print("Undoing the faults and removing what the run created.", file=sys.stderr)
 
     for number in interrupts.STOP_SIGNALS:
-        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+        if signal.getsignal(number) != signal.SIG_IGN:  # ignored under nohup, for example
             asyncio.get_running_loop().add_signal_handler(number, interrupt)

@@ -33,9 +33,9 @@ from hardway.chaos.running.testbed import READY_TIMEOUT, STOP_TIMEOUT, NotReady,
 from hardway.chaos.scenarios.schema import Scenario, Step
 from hardway.chaos.targets import Target, View
 
-# Extra seconds after which the watchdog undoes a fault, should this process hang.
+# If this process hangs, the watchdog undoes a fault this many seconds after its planned end.
 MARGIN = 180.0
-# Ctrl-C reaches all processes of the run, but it is the run that ends its load.
+# Ctrl-C reaches every process in the group, but the load must keep running until the runner stops it.
 IGNORE_TERMINAL_SIGNALS = ("sh", "-c", 'trap "" INT HUP; exec "$@"', "sh")
 
 
@@ -79,7 +79,7 @@ class RealTestbed:
     async def inject(self, step: Step, targets: tuple[Target, ...]) -> Undo:
         duration = None if step.duration is None else step.duration + MARGIN
         values: dict[str, Any] = dict(step.values)
-        is_sleep = step.fault == "sleep"  # it keeps its turn until its end
+        is_sleep = step.fault == "sleep"  # `sleep` blocks other faults until it is undone
         in_force = contextlib.AsyncExitStack()
 
         async def begin() -> None:
@@ -99,7 +99,7 @@ class RealTestbed:
             if is_sleep:
                 await in_force.enter_async_context(self._turns.take(for_sleep=True))
             async with turn():
-                await api.uninterrupted(begin())  # or the fault could begin after the cleanup
+                await api.uninterrupted(begin())  # otherwise the fault could begin after the cleanup
             return in_force.pop_all().aclose
 
     async def member_lacking(self, host: str) -> str | None:
@@ -121,8 +121,9 @@ class RealTestbed:
 
     @contextlib.asynccontextmanager
     async def etcd_load(self, plan: Plan, run: Run) -> AsyncIterator[None]:
-        """Run the etcd clients in a subprocess inside the cluster's network, and add their
-        history to `run`.
+        """Run the etcd test clients during the block, and then add their history to `run`.
+
+        The clients run in a subprocess inside the cluster's network.
         """
         with tempfile.TemporaryDirectory(dir=self.scratch) as folder:
             out = Path(folder) / "etcd.json"

@@ -1,6 +1,7 @@
-"""Draws one run over time: faults, leaders, writes, errors, the Deployment and its Service.
+"""Draws the timeline of one chaos run: faults, leaders, writes, errors, the Deployment and its Service.
 
-The result is inline SVG. Its colours come from the page's style sheet, for light and dark mode. Pure.
+The result is inline SVG. Its colours come from the page's style sheet, for light and dark mode. This module
+does no I/O.
 """
 
 from __future__ import annotations
@@ -17,12 +18,12 @@ WIDTH, LEFT, RIGHT = 1000, 150, 16
 LANE, GAP, BAR = 64, 12, 18
 BIN = 0.5  # seconds
 AXIS = 26
-STEPS = (1, 2, 5, 10, 20, 30, 60, 120, 300, 900, 3600, 7200)  # seconds between two marks of the axis
+STEPS = (1, 2, 5, 10, 20, 30, 60, 120, 300, 900, 3600, 7200)  # seconds between axis ticks
 MARKS = 12
 HOST_ROW = 14.0
-LONGEST_LABEL = 90  # letters
+LONGEST_LABEL = 90  # characters
 LONGEST_HOST = 13
-LETTER = 7  # its usual width
+LETTER = 7  # the typical width of a character
 
 
 def _rect(x: float, y: float, width: float, height: float, kind: str, title: str = "") -> str:
@@ -85,7 +86,7 @@ class Picture:
         """Add a lane that has a labelled row for each host."""
         self.parts.append(_text(0, self.y + 11, name, "name"))
         for row, host in enumerate(hosts):
-            # The names of hosts differ at their ends.
+            # Keep the end of a long name, because that is where host names differ.
             label = host if len(host) <= LONGEST_HOST else f"…{host[1 - LONGEST_HOST :]}"
             self.parts.append(_text(LEFT - 10, self.y + row * HOST_ROW + 11, label, "small", "end"))
         draw(self.y, HOST_ROW * len(hosts))
@@ -110,8 +111,9 @@ class Picture:
         return "".join(_rect(left, 0, right - left, self.y, "band") for left, right in edges)
 
     def edges(self, strike: Strike) -> tuple[float, float]:
-        """Return the left and right edges of a fault's bar, with a minimum width so that it is always
-        visible.
+        """Return the left and right edges of a fault's bar in the timeline.
+
+        The bar has a minimum width, so that it is always visible.
         """
         left, right = map(self.x, self.run.lasted(strike))
         return left, max(right, left + 3.0)
@@ -234,7 +236,7 @@ class Picture:
         for row, worker in enumerate(self.run.workers):
             own = [(at, good) for at, host, good in self.run.service.responses if host == worker]
             y = top + row * step
-            for (at, _), (following, good) in pairwise(own):  # a request is recorded at its end
+            for (at, _), (following, good) in pairwise(own):  # timestamps mark the end of a request
                 if following >= self.start:
                     width = self.x(following) - self.x(at)
                     words = f"{worker}: {'responded' if good else 'no response'}"
@@ -248,7 +250,7 @@ class Picture:
             if following.at < self.start:
                 continue
             x, width = self.x(one.at), self.x(following.at) - self.x(one.at)
-            if one.nodes is None or following.nodes is None:  # a timeout is recorded at its end
+            if one.nodes is None or following.nodes is None:  # a timeout is recorded when it expires
                 self.parts.append(_rect(x, top, width, height, "unknown", "the API did not respond"))
                 continue
             tall = height * min(1.0, len(one.nodes) / wanted)

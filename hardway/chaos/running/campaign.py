@@ -53,8 +53,9 @@ def default_report(folder: Path) -> Path:
 
 
 def checked_report(chosen: Path, option: str = "report") -> Path:
-    """Create the report's directory before the run, and raise OSError if the report cannot be
-    written there.
+    """Create the report's directory before the run starts, and return the report's path.
+
+    Raises OSError if the report cannot be written there.
     """
     chosen.parent.mkdir(parents=True, exist_ok=True)
     if chosen.is_dir() or not os.access(chosen.parent, os.W_OK):

@@ -20,12 +20,12 @@ from hardway.chaos.targets import Target
 
 UNFIT = (targets.TargetError, CatalogueError, FaultError, TopologyError)
 OWN_WORKLOADS = ("all", "web")
-SAMPLES = 8  # of the random choices of a selector, for each leader
+SAMPLES = 8  # random selections to try for each possible leader
 UNHEALTHY_FAULTS = (
     "corrupt-wal",
     "disk-full",
     "restore",
-)  # in addition to faults with certain losses
+)  # in addition to the faults that always make a component unavailable
 
 
 def choices(step: Step, cluster: Layout) -> list[tuple[Target, ...]]:
@@ -77,8 +77,9 @@ def _named_steps(scenario: Scenario) -> Iterator[tuple[str, Step]]:
 
 
 def why_unfit(scenario: Scenario, cluster: Layout) -> str | None:
-    """Describe the first step whose targets or parameters do not fit the cluster, or return
-    None if all fit.
+    """Describe the first scenario step whose targets or parameters do not fit the cluster.
+
+    Returns None if all steps fit.
     """
     for where, step in _named_steps(scenario):
         try:
@@ -123,7 +124,8 @@ def _prevents_health(step: Step, cluster: Layout) -> bool:
     return True
 
 
-# On a real cluster, the second of each pair destroys data that the first has moved away or damaged.
+# On a real cluster, each of the listed faults can destroy data that the fault in the key has moved or
+# damaged.
 _IN_MEMORY = ("small-disk", "disk-full")
 _DESTRUCTIVE = {
     **dict.fromkeys(_IN_MEMORY, ("power-off",)),

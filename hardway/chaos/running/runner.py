@@ -70,8 +70,9 @@ class Execution:
         self.run.service = self.service.seen
 
     async def execute(self) -> Run:
-        """Run the scenario and return its record, including any error that stopped it. The
-        namespace is kept.
+        """Run the scenario and return its record, which includes any error that stopped it.
+
+        This does not delete the run's namespace.
         """
         try:
             await self.set_up_and_work()
@@ -114,7 +115,7 @@ class Execution:
 
     @contextlib.asynccontextmanager
     async def maintained(self) -> AsyncIterator[None]:
-        """Let the scenario's rollouts and drains, if it has any, act on the load's Deployment."""
+        """Enable rollouts and drains of the load's Deployment during the block, if the scenario has any."""
         if MAINTENANCE.keys().isdisjoint(self.scenario.faults):
             yield
             return
@@ -146,7 +147,7 @@ class Execution:
     async def roll_out(self) -> None:
         """Measure how long a new Deployment takes to roll out.
 
-        Faults with `until: rolled-out` are still active.
+        Faults with `until: rolled-out` remain active during the measurement.
         """
         ends = self.run.start + max((step.ends for step in self.scenario.steps), default=0.0)
         timeout = max(0.0, ends - time.monotonic()) + RECOVERY_TIMEOUT
@@ -189,7 +190,7 @@ class Execution:
     # -- recovery ------------------------------------------------------------------------------------------
 
     async def recover(self) -> None:
-        """Wait until everything works again, or record what does not."""
+        """Wait for the cluster to recover after the last fault. On timeout, record what is still broken."""
         healed = time.monotonic()
 
         async def find_problem() -> str | None:

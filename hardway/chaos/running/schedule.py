@@ -52,15 +52,14 @@ class Schedule:
     wait_for_moment: Callable[[Moment], Awaitable[None]] | None = None
     maintenance: Maintenance | None = None
     preferred_workers: Callable[[], set[str]] = set
-    """Returns the workers that `any-worker` should prefer, because losing an empty worker would prove
-    nothing.
-    """
+    """Returns the workers that `any-worker` should prefer, since losing an empty worker tests nothing."""
     _maintenance_turn: asyncio.Lock = field(default_factory=asyncio.Lock)
 
     @contextlib.asynccontextmanager
     async def prepared(self) -> AsyncIterator[None]:
-        """Keep the `prepare` faults active during the block, waiting for etcd to be healthy after each
-        target.
+        """Keep the scenario's `prepare` faults active during the block.
+
+        After injecting a fault into each target, this waits until all etcd members are healthy.
         """
         async with contextlib.AsyncExitStack() as in_force:
             for index, planned in enumerate(self.run.scenario.prepare):
@@ -183,7 +182,7 @@ class Schedule:
             strike.error = f"{type(error).__name__}: {error}"
             strike.had_nothing_to_break = isinstance(error, NothingToBreak)
         finally:
-            # before the undoing, so that checks only cover the time in which the fault was active
+            # Record the end before undoing, so that the checks cover only the time when the fault was active.
             strike.ended = time.monotonic()
             if undo is not None:
                 await self.end(undo, strike)

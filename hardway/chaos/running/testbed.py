@@ -34,8 +34,9 @@ class Hosts(Protocol):
         """Return the hosts, and optionally the leaders, from which targets are chosen."""
 
     async def inject(self, step: Step, targets: tuple[Target, ...]) -> Undo:
-        """Inject the step's fault and return a function that undoes it. Raises FaultError or
-        CatalogueError.
+        """Inject the step's fault and return a function that undoes it.
+
+        Raises FaultError or CatalogueError if the fault cannot be injected.
         """
 
     async def member_lacking(self, host: str) -> str | None:
@@ -49,7 +50,7 @@ class Testbed(Hosts, Protocol):
         """Return True if a request from this worker to the Service's address reaches one of its pods."""
 
     def etcd_load(self, plan: Plan, run: Run) -> AbstractAsyncContextManager[None]:
-        """Run the etcd clients during the block, and then add what they saw to `run`."""
+        """Run the etcd test clients during the block, and then add their recorded history to `run`."""
 
     async def backup(self, namespace: str, during: str) -> Backup:
-        """Make a backup, and read the load's objects from it."""
+        """Back up the cluster, and read the test load's objects from the backup."""

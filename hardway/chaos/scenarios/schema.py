@@ -1,4 +1,4 @@
-"""Parses scenarios: a load, a schedule of faults, and checks. A scenario is one YAML file. Pure.
+"""Parses scenario files. Each is a YAML file that defines a load, a schedule of faults, and checks.
 
     name: leader-killed                  for the report
     title: The etcd leader is killed every few seconds
@@ -14,7 +14,7 @@
     expect:                              checks beyond ALWAYS
     - writes-continue
 
-An invalid field is refused with its line and its path.
+An invalid field is rejected with an error that gives its line number and path.
 """
 
 from __future__ import annotations
@@ -32,13 +32,14 @@ from hardway.chaos import targets
 from hardway.chaos.catalogue import MAINTENANCE, RELEASES, SCHEDULABLE, CatalogueError, Entry, Value
 
 SCENARIOS = Path(__file__).parent
-GENERATED = "generated"  # the scenario that a simulation makes from its seed
-FOR_APPLICATIONS = "maintenance"  # the scenario that runs with `-f` if none is named
-FOR_UPGRADES = "upgrade"  # and that with `--from`
+GENERATED = "generated"  # the scenario that a simulation generates from its seed
+FOR_APPLICATIONS = "maintenance"  # the default scenario with `-f`
+FOR_UPGRADES = "upgrade"  # the default scenario with `--from`
 NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?")
 LONGEST = 366 * 24 * 3600.0
 
-# ALWAYS is checked in every scenario, ASKED on request. The values are the meanings for the report.
+# The checks in ALWAYS run in every scenario, and those in ASKED run only if `expect` lists them. The values
+# are the descriptions shown in the report.
 ALWAYS: Mapping[str, str] = {
     "acknowledged": "no acknowledged write was lost, in etcd and through the API",
     "linearizable": "all responses are consistent with a single order of all requests",
@@ -59,7 +60,7 @@ ASKED: Mapping[str, str] = {
     "rolls-out": "after the faults: every node reported and was Ready, and a new Deployment rolled out",
     "backups-complete": "a backup during each fault restores, with all writes acknowledged before it began",
 }
-# Conditions that end a fault early, before its `for` is over.
+# Conditions that end a fault before its `for` duration has elapsed.
 UNTIL = ("pods-moved", "rolled-out")
 
 
@@ -77,19 +78,20 @@ class Work:
     replicas: int = 3
     toleration: int = 5
     pause: float = 0.08
-    probe_interval: float = 0.5  # between two looks at the Deployment and the Service
-    tolerated: tuple[str, ...] = ()  # the keys of taints that do not keep its pods away
+    probe_interval: float = 0.5  # seconds between checks of the Deployment and the Service
+    tolerated: tuple[str, ...] = ()  # the keys of the taints that the load's pods tolerate
 
 
 @dataclass(frozen=True)
 class Moment:
-    """A trigger that injects a generated fault `delay` seconds after the simulated cluster reaches a
-    situation.
+    """A trigger that injects a generated fault when the simulated cluster reaches a given state.
+
+    The fault starts `delay` seconds after `situation` occurs.
     """
 
     situation: str
     delay: float
-    timeout: float = 22.0  # seconds, after which it strikes anyway; enough for the takeover of a lease
+    timeout: float = 22.0  # seconds until the fault is injected anyway; enough for a lease takeover
 
 
 @dataclass(frozen=True)
@@ -104,7 +106,7 @@ class Step:
     every: float = 0.0
     times: int = 1
     until: str | None = None
-    optional: bool = False  # it is left out if its target is a leader, and there is none
+    optional: bool = False  # skip the step if it targets a leader and there is none
     moment: Moment | None = None
 
     @property
@@ -113,9 +115,7 @@ class Step:
 
     @property
     def parameters(self) -> dict[str, Value]:
-        """Return the parameters worth displaying: all non-zero numbers, and values that differ from the
-        default.
-        """
+        """Return the fault parameters to display: non-zero numbers, and values other than the default."""
         shown = {}
         for parameter in self.entry.parameters:
             value = self.values.get(parameter.name, parameter.default)
@@ -128,7 +128,7 @@ class Step:
         """Return the latest time at which this step's fault can still be active."""
         waiting = self.moment.timeout + self.moment.delay if self.moment else 0.0
         duration = self.duration or 0.0
-        interval = max(self.every, duration)  # a repetition waits for the end of the one before
+        interval = max(self.every, duration)  # each repetition waits for the previous one to end
         return self.at + waiting + interval * (self.times - 1) + duration
 
 
@@ -153,7 +153,7 @@ class Scenario:
     prepare: tuple[Step, ...] = ()
     work: Work = Work()
     seed: int = 1
-    file: str = field(default="", compare=False)  # as the user has named it
+    file: str = field(default="", compare=False)  # the path as the user typed it
 
     @property
     def checks(self) -> tuple[str, ...]:
@@ -334,8 +334,9 @@ def find(name: str) -> Scenario:
 
 
 def find_for_the_cluster(name: str) -> Scenario:
-    """Find a scenario for a run without `-f`, and raise ScenarioError if it needs two
-    application versions.
+    """Find a scenario for a run without an application (`-f`).
+
+    Raises ScenarioError if the scenario needs two versions of an application.
     """
     scenario = find(name)
     if scenario.needs_two_versions:

@@ -53,7 +53,7 @@ class Entry:
     where: str
     line: int
     objects: Pattern
-    scenarios: tuple[str, ...]  # none: all
+    scenarios: tuple[str, ...]  # empty means all scenarios
     reason: str
 
     def holds_in(self, scenario: str) -> bool:
@@ -66,7 +66,7 @@ class Entry:
 @dataclass(frozen=True)
 class Accept(Entry):
     finding: str
-    diff: str  # empty: any change
+    diff: str  # empty matches any change
 
 
 @dataclass(frozen=True)
@@ -100,8 +100,9 @@ class Times(Entry):
 
 @dataclass(frozen=True)
 class Config:
-    """A parsed configuration file. If several `outages`, `min_ready` or `times` entries match,
-    the last wins.
+    """A parsed `--config` file.
+
+    If several `outages`, `min_ready` or `times` entries match an object, the last one wins.
     """
 
     file: str = ""
@@ -123,8 +124,9 @@ class Config:
         return any(entry.is_for(service, port) for entry in self.ignore_ports)
 
     def acceptance(self, reason: str, about: Ref, diff: str, scenario: str) -> Accept | None:
-        """Return the `accept` entry for a finding, or None. An entry with a matching `diff`
-        takes precedence.
+        """Return the `accept` entry that covers a finding, or None.
+
+        An entry with a matching `diff` takes precedence over an entry without one.
         """
         entries = [each for each in self.accept if each.finding == reason and each.covers(about, scenario)]
         return next((each for wanted in (diff, "") for each in entries if each.diff == wanted), None)
@@ -161,8 +163,9 @@ def _object_field(*kinds: str) -> Field:
 
 
 class _List(NamedTuple):
-    """The schema of one list in the configuration file. `own` has the fields specific to
-    `entry`, in order.
+    """The schema of one list in the configuration file.
+
+    `own` holds the fields that are specific to the `entry` class, in the order of its constructor.
     """
 
     entry: Callable[..., Any]

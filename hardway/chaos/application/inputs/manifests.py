@@ -1,6 +1,7 @@
 """Reads an application's manifests from files, directories and standard input.
 
-Each object keeps its file and line for errors and findings. Every object that is skipped gets a note.
+The file and line of each object are recorded for use in errors and findings. A note is added for every object
+that is skipped.
 """
 
 from __future__ import annotations
@@ -31,16 +32,14 @@ MAX_OBJECTS = 2000
 MAX_PODS = 500
 STANDARD_INPUT = "<stdin>"
 API_VERSION = re.compile(r"([a-z0-9][a-z0-9.-]*/)?[a-z0-9][a-z0-9-]*")
-NAME = re.compile(r"(?!\.\.?$)[^/%]+")  # what fits into a path; the API server checks the rest
-SOURCE = re.compile(r"# Source: (.*\S)\s*")  # Helm begins each document with its template
-# `kubectl get -o yaml` prints these fields too, but they belong to its cluster.
+NAME = re.compile(r"(?!\.\.?$)[^/%]+")  # any valid URL path segment; the API server validates the rest
+SOURCE = re.compile(r"# Source: (.*\S)\s*")  # Helm names the template at the top of each document
+# `kubectl get -o yaml` prints these fields too, but they are valid only in the original cluster.
 SET_BY_CLUSTER = ("uid", "resourceVersion", "creationTimestamp", "managedFields", "ownerReferences")
 
 
 class ManifestError(ValueError):
-    """Raised when the application cannot be installed. The message gives the file, the line
-    and the problem.
-    """
+    """Raised when the application cannot be installed. The message gives the file, line and problem."""
 
 
 @dataclass(frozen=True)
@@ -48,7 +47,7 @@ class Manifest:
     obj: Object
     file: str
     node: Node
-    template: str = ""  # of a Helm chart
+    template: str = ""  # the Helm template that rendered the object, if any
 
     @property
     def ref(self) -> Ref:
@@ -90,9 +89,9 @@ class Application:
             self.manifests[manifest.ref] = manifest
 
     def changed(self, change: Callable[[Object], Object | None]) -> Application:
-        """Return a copy with `change` applied to a copy of each object.
+        """Return a copy of the application, with `change` applied to a copy of each object.
 
-        If `change` returns None, drop the object.
+        Objects for which `change` returns None are dropped.
         """
         changed = Application(notes=self.notes)
         for manifest in self.everything:
@@ -119,7 +118,7 @@ def read(sources: Sequence[str], namespace: str, config: Path | None = None, fla
                 found.append(_manifest(node, file, templates.get(node.line, ""), namespace, len(found)))
         except Invalid as error:
             raise ManifestError(nodes.located(error, file)) from None
-        for invalid in repeated:  # Helm accepts these
+        for invalid in repeated:  # Helm accepts duplicate keys
             application.notes.append(Remark(None, f"{nodes.located(invalid, file)}. The last value counts."))
     if not found:
         raise ManifestError(f"{flag} {' '.join(sources)}: no objects were found")
@@ -203,9 +202,7 @@ def _check_head(obj: Object) -> None:
 
 
 def _check_annotations(obj: Object) -> None:
-    """Reject misplaced or invalid simulation annotations, which would otherwise silently
-    change the verdict.
-    """
+    """Reject misplaced or invalid simulation annotations, which would silently change the verdict."""
     path = "metadata.annotations"
     if workloads.is_workload(obj) and obj["kind"] != "Pod":
         for name in behaviour.directions(o.annotations_of(obj)):

@@ -18,11 +18,11 @@ from kubeclient.resources import SERVICES
 
 @dataclass(frozen=True)
 class Subject:
-    new: Application  # of `-f`
-    old: Application | None = None  # of `--from`
+    new: Application  # from `-f`
+    old: Application | None = None  # from `--from`
     config: Config = field(default_factory=Config)
-    stand_ins: tuple[Manifest, ...] = ()  # a simulation makes these for the objects that exist elsewhere
-    server_side: bool = False  # of `--server-side`
+    stand_ins: tuple[Manifest, ...] = ()  # simulated placeholders for objects declared as external
+    server_side: bool = False  # from `--server-side`
 
     @property
     def versions(self) -> list[Application]:
@@ -78,8 +78,9 @@ class Subject:
         return missing
 
     def used_entries(self) -> Iterator[Entry]:
-        """Yield the configuration entries that match a manifest. `accept` entries are matched
-        by the verdict.
+        """Yield the configuration entries that match one of the application's manifests.
+
+        `accept` entries are not included, because they are matched when the verdict is computed.
         """
         config = self.config
         elsewhere = set(self.missing())

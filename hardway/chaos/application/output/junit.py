@@ -18,7 +18,7 @@ from hardway.chaos.application.verdict.findings import Finding
 from hardway.chaos.application.verdict.verdict import Verdict
 from hardway.chaos.checks.observed import Remark
 
-NOT_IN_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")  # not even when escaped
+NOT_IN_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")  # invalid even if escaped
 COUNTS = {"tests": "testcase", "failures": "failure", "errors": "error", "skipped": "skipped"}
 
 
@@ -42,7 +42,7 @@ def _suite(verdict: Verdict, subject: Subject) -> Element:
             passed.pop(about, None)
         name = summary.name_of(what)
         names[name] += 1
-        if names[name] > 1:  # some readers drop a second case of the same name
+        if names[name] > 1:  # some JUnit parsers drop test cases with duplicate names
             name += f" ({names[name]})"
         case = SubElement(suite, "testcase", classname=run.scenario.name, name=name)
         if place := places.find(subject, about):

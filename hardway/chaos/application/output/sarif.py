@@ -26,7 +26,7 @@ from hardway.chaos.checks.observed import Remark
 from hardway.why.chain import Ref
 
 SCHEMA = "https://json.schemastore.org/sarif-2.1.0.json"
-NOT_JUDGED = "not-judged"  # the rule of a remark without a reason
+NOT_JUDGED = "not-judged"  # the rule ID for a remark that has no reason code
 ACCEPT = "If this is intended, list it under `accept` in the `--config` file."
 
 

@@ -79,8 +79,9 @@ def title(group: Sequence[Finding], subject: Subject) -> str:
 
 
 def details(group: Sequence[Finding], subject: Subject) -> list[tuple[str, str]]:
-    """Return (label, text) lines for a group of findings. Lines that all of them share come
-    once, at the end.
+    """Return the (label, text) lines that describe a group of findings.
+
+    Lines that all findings share appear only once, at the end.
     """
 
     def explanation(finding: Finding) -> list[tuple[str, str]]:

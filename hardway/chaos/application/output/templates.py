@@ -47,7 +47,7 @@ def line_of(text: str, about: Ref, field: str) -> int:
     of_kind = [keys for keys in _documents(text) if _has(keys, "kind", about.kind)]
     if not of_kind:
         return 1
-    # Most names are computed. Then the first object of the kind stands for all.
+    # Most names are template expressions, so fall back to the first object of this kind.
     keys = next((keys for keys in of_kind if _has(keys, "metadata.name", about.name)), of_kind[0])
     found = _follow(keys, field) or _follow(keys, "kind")
     return found[-1].line

@@ -50,7 +50,7 @@ async def run(client: RestClient, obj: Object, create: Callable[[], Awaitable[ob
         try:
             await create()
         except StatusError as error:
-            refusal = error  # raised in here, it would leave the block inside an exception group
+            refusal = error  # raising it here would wrap it in an exception group
         else:
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(has_ended.wait(), helm.TIMEOUT)

@@ -81,8 +81,9 @@ def would_take_over(obj: Object, existing: Object) -> bool:
 async def _refuse_bindings(
     client: RestClient, manifests: Sequence[Manifest], volumes: Sequence[Object]
 ) -> None:
-    """Raise ManifestError if a claim could bind to an existing volume, which the cleanup would
-    then delete.
+    """Raise ManifestError if a claim could bind to an existing PersistentVolume.
+
+    The run's cleanup would otherwise delete that volume.
     """
     classes: list[Any] = await api.list_all(client, r.STORAGECLASSES, "")
     classes += [each.obj for each in manifests if workloads.is_a(each.obj, r.STORAGECLASSES)]
@@ -98,12 +99,12 @@ async def _refuse_bindings(
 def could_bind(obj: Object, volume: Any, default_classes: set[str]) -> bool:
     """Return True if any of the object's claims could bind to this PersistentVolume."""
     if holder := model.claim_ref(volume):
-        # With a UID, it is bound or released, and no new claim gets it.
+        # If the claimRef has a UID, the volume is Bound or Released, so no new claim can bind to it.
         if holder.get("uid") or holder.get("namespace") != o.namespace(obj):
             return False
         name = holder.get("name", "")
         return Ref.to(obj) == claims.ref(o.namespace(obj), name) or claims.is_claim_of(name, obj)
-    free: Any = {**volume, "status": {"phase": "Available"}}  # a new one is Pending for a moment
+    free: Any = {**volume, "status": {"phase": "Available"}}  # a new volume is briefly Pending
     for claim in claims.requested_by(obj):
         spec = o.spec(claim)
         if spec.get("volumeName") == o.name(volume):

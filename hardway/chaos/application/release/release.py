@@ -1,10 +1,10 @@
 """Installs one version of an application, and replaces it with another, as Helm does without `--wait`.
 
-    1. An upgrade is refused if it adds an object that exists, and does not belong to the release.
-    2. The hooks `pre-STEP` run, one after the other.
-    3. Each object is created or updated. Helm 3 makes a three-way merge, and Helm 4 a server-side apply.
+    1. An upgrade is refused if it adds an object that already exists outside the release.
+    2. The `pre-STEP` hooks run one at a time.
+    3. Each object is created or updated. Helm 3 uses a three-way merge, and Helm 4 uses server-side apply.
     4. Objects that are not in the new version are deleted.
-    5. The hooks `post-STEP` run.
+    5. The `post-STEP` hooks run.
 
 If a step fails, an upgrade or rollback skips the later steps, unless `remedy_for` provides a workaround.
 An installation continues after a failed hook, so that the rest of the application is still tested.
@@ -48,13 +48,14 @@ class Release:
         self._client = owned.client
         self._observed = observed
         self._step = "install"
-        self._applied: dict[Ref, Manifest] = {}  # by identity; without hooks and the folder `crds`
+        self._applied: dict[Ref, Manifest] = {}  # keyed by identity; excludes hooks and the `crds` folder
         self._adopted: set[Ref] = set()
         self._namespaces: set[str] = set()  # namespaces that are ready for pods
 
     async def check(self, manifests: Sequence[Manifest]) -> None:
-        """Raise ManifestError if a manifest conflicts with the cluster. Call this first, with
-        all versions.
+        """Raise ManifestError if a manifest conflicts with an existing object in the cluster.
+
+        Call this before any other method, with the manifests of all versions.
         """
         volumes = await api.list_all(self._client, r.PERSISTENTVOLUMES, "")
         self.owned.foreign_volumes.update(map(o.name, volumes))
@@ -66,9 +67,9 @@ class Release:
         Other errors from the API client propagate.
         """
         manifests = list(version.manifests.values())
-        # Helm makes its namespace and the folder `crds` before any hook.
+        # Helm creates the namespace and the CRDs from the `crds` folder before it runs any hook.
         await self._apply_all([each for each in manifests if helm.stage(each.obj) == helm.Stage.DEFINITIONS])
-        for manifest in stand_ins:  # they belong to no version, so no upgrade deletes them
+        for manifest in stand_ins:  # these are not part of any version, so no upgrade deletes them
             await self._attempt(manifest, self._create(manifest))
         await self._run_hooks("pre-install", version)
         await self._apply_all([each for each in manifests if helm.stage(each.obj) != helm.Stage.DEFINITIONS])
@@ -87,10 +88,10 @@ class Release:
         )
 
     async def _attempt(self, manifest: Manifest, write: Awaitable[bool | None]) -> bool:
-        """Perform a write, and return False if it returns False or the API server rejects it with no
-        workaround.
+        """Perform an API write for a manifest, and return whether it succeeded.
 
-        During the installation, a rejection raises ManifestError.
+        The write fails if it returns False, or if the API server rejects it and no workaround applies. During
+        the installation, a rejection raises ManifestError instead.
         """
         try:
             return await write is not False
@@ -154,10 +155,10 @@ class Release:
         if remedy == Remedy.ADOPT:
             self._adopted.add(manifest.ref)
         elif remedy == Remedy.CLIENT_SIDE:
-            self.owned.server_side = False  # Helm keeps that choice for the rollback
+            self.owned.server_side = False  # Helm uses the same mode for the rollback
             await self._apply(manifest)
         else:
-            assert refusal.old_manifest and refusal.stored  # only an update gets these remedies
+            assert refusal.old_manifest and refusal.stored  # these remedies apply only to updates
             await self._delete_and_wait(manifest.ref, "Orphan" if remedy == Remedy.ORPHAN else "Foreground")
             await self._apply(manifest)
             after = self.objects[manifest.ref]
@@ -180,15 +181,15 @@ class Release:
         if earlier and argocd.is_made_anew(manifest.obj):
             await self._delete_and_wait(manifest.ref, "Foreground")
         await self._write(manifest, may_exist=earlier is not None or manifest.ref in self._adopted)
-        if earlier and earlier.ref != manifest.ref:  # it has another apiVersion now
+        if earlier and earlier.ref != manifest.ref:  # the object's apiVersion has changed
             self.objects.pop(earlier.ref, None)
         if not helm.is_installed_once(manifest.template):
             self._applied[identity(manifest.ref)] = manifest
 
     async def _write(self, manifest: Manifest, *, may_exist: bool = False) -> None:
-        """Create an object, or update it if it may exist.
+        """Create an object, or update it if it may already exist.
 
-        Server-side apply makes no distinction between the two.
+        Server-side apply does not distinguish between creating and updating.
         """
         may_update = may_exist or self.owned.server_side
         if not (may_update and await self._update(manifest)):

@@ -1,7 +1,7 @@
 """Runs a scenario against an application, with the same steps on a real and on a simulated cluster.
 
-Only the parts that work before the first fault get requests. Broken parts are recorded, and the run
-continues.
+Requests are sent only to the parts of the application that work before the first fault. Broken parts are
+recorded, and the run continues.
 """
 
 from __future__ import annotations
@@ -50,8 +50,9 @@ class Execution:
         self._schedule.preferred_workers = lambda: {pod.node for pod in self._observer.movable_pods()}
 
     async def execute(self, sender: traffic.Sender) -> None:
-        """Install the application and run the scenario, recording the results and any fatal
-        error in the run.
+        """Install the application and run the scenario.
+
+        The results, including any fatal error, are stored in the run's record.
         """
         try:
             await self._release.check(self._subject.manifests)

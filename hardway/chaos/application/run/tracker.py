@@ -64,8 +64,9 @@ class Tracker:
                 self._observed.zones[o.name(node)] = zone
 
     async def wait_for_endpoints(self) -> None:
-        """Wait until each Service with ports has endpoints, since a database may be slow to elect its
-        primary.
+        """Wait until every Service that has ports also has endpoints.
+
+        This can take a while, for example when a database has to elect its primary.
         """
         endpoints, began = self.observer.endpoints, time.monotonic()
         services = [
@@ -98,8 +99,9 @@ class Tracker:
         self._observed.snapshots.append(snapshot)
 
     async def run_cron_jobs(self) -> None:
-        """Run each CronJob once, because its pods may match a Service or a budget, or need a
-        volume in use.
+        """Run each of the application's CronJobs once.
+
+        Their pods may match a Service or a PodDisruptionBudget, or need a volume that is already in use.
         """
         async with asyncio.TaskGroup() as group:
             for ref, obj in self.release.objects.items():
@@ -118,7 +120,7 @@ class Tracker:
             self._observed.stalls.append(Stall("job", time.monotonic(), ref, chain))
 
     async def note_stuck_jobs(self) -> None:
-        """Record the Jobs other than hooks that cannot run, because such Jobs have not been tested."""
+        """Record each Job that cannot run and has therefore not been tested. Helm hooks are excluded."""
         for obj in self.release.objects.values():
             created = self.release.owned.last_made(Ref.to(obj))
             if created and workloads.is_a(obj, r.JOBS) and not helm.events(obj):

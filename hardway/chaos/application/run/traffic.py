@@ -30,14 +30,14 @@ from hardway.chaos.objects import services
 from hardway.chaos.running.maintenance import workloads
 from hardway.chaos.running.maintenance.observer import LONGEST_WAIT, POLL
 
-TIMEOUT = 2.0  # seconds, after which a request is lost
-STEADY = TIMEOUT + 2.0  # seconds without a loss, after which a port counts as working
+TIMEOUT = 2.0  # seconds until a request counts as lost
+STEADY = TIMEOUT + 2.0  # seconds without a lost request until a port counts as working
 STEADY_TIMEOUT = 60.0
-SHORTEST_LAG = 0.05  # seconds. Any timer may be that late, so it is not recorded.
+SHORTEST_LAG = 0.05  # seconds; shorter lags are normal timer jitter and are not recorded
 
 
 class Request(NamedTuple):
-    worker: str  # whose kube-proxy handles it
+    worker: str  # the worker whose kube-proxy routes the request
     address: str
     port: int
 
@@ -49,7 +49,7 @@ class Sender(Protocol):
         """Return the seconds between two requests to the same port, given the total number of ports."""
 
     def send(self, request: Request, to: Requests, done: Callable[[bool], None]) -> None:
-        """Start a request, and call `done` within TIMEOUT seconds with whether it was served."""
+        """Start a request, and within TIMEOUT seconds call `done` with True if it was served, else False."""
 
 
 class Traffic:
@@ -159,7 +159,7 @@ class Traffic:
         return len(self._unreliable) < len(self._run.workers)
 
     def _count(self, worker: str, port: Requests, sent_at: float, is_served: bool) -> None:
-        if port.via == Via.LOAD_BALANCER:  # its client is outside, and fails with no worker
+        if port.via == Via.LOAD_BALANCER:  # the client is external, so a failed worker does not affect it
             worker = ""
         if is_served:
             self._unreliable.discard(worker)

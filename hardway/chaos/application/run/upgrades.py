@@ -52,7 +52,7 @@ class Upgrades(Maintenance):
         for workload in stuck:
             await tracker.note_stall(step, self._observer.current(workload))
         await self._wait_for_removed_pods()
-        await asyncio.sleep(PROXY_DELAY)  # so that each lost request belongs to one step
+        await asyncio.sleep(PROXY_DELAY)  # so that each lost request can be attributed to one step
         if step == "upgrade" and has_succeeded:
             await tracker.run_cron_jobs()
             await tracker.note_stuck_jobs()
@@ -65,8 +65,9 @@ class Upgrades(Maintenance):
             await self._wait_until_served()
 
     async def _wait_until_served(self) -> None:
-        """Wait until every port serves with the new version, so that the rollback cannot hide a lasting
-        outage.
+        """Wait until every Service port serves requests with the new version.
+
+        Otherwise the rollback could hide a permanent outage.
         """
         new_ports = self._new_ports()
         ports = self._observed.requests
@@ -91,8 +92,9 @@ class Upgrades(Maintenance):
         return [port for port in chosen if (port.ref, port.label) not in old]
 
     async def _wait_for_removed_pods(self) -> None:
-        """Wait until the pods of deleted workloads are gone, because they still hold claims and may be
-        recreated.
+        """Wait until the pods of deleted workloads are gone.
+
+        Until then they still hold their claims, and the rollback may recreate workloads with the same names.
         """
         removed = [pod for pod in self._observed.pods if pod.workload not in self._tracker.release.objects]
         grace = max((workloads.grace_seconds(each.pod) for each in removed), default=0)

@@ -1,11 +1,11 @@
-"""Runs the `worker-lost` scenario in a simulation, which has time to fail each worker and each zone in turn.
+"""Runs the `worker-lost` scenario in a simulation, which has time to fail each worker and zone in turn.
 
-1. The workers lose their power.
-2. Their pods are deleted when their tolerations end.
-3. A StatefulSet's pod or a disk waits for the dead kubelet to confirm termination, so the run marks the
-   workers as out of service, as an administrator must.
-4. The workers return when all pods have moved, or cannot move.
-5. The moved pods are spread again, so that one failure does not affect the next.
+1. The workers are powered off.
+2. Their pods are deleted when their tolerations expire.
+3. StatefulSet pods and attached disks wait for the dead kubelet to confirm termination, so the run marks
+   the workers as out of service, as an administrator would have to.
+4. The workers are powered on again once every pod has either moved or proved unable to move.
+5. The moved pods are redistributed, so that one failure does not affect the next.
 """
 
 from __future__ import annotations
@@ -36,13 +36,14 @@ from kubeclient.resources import NODES, PODS
 from kubeclient.rest import retry_on_conflict
 
 SCENARIO = "worker-lost"
-NOTICE_TIMEOUT = 90.0  # seconds until a silent node has its taint
+NOTICE_TIMEOUT = 90.0  # seconds until an unresponsive node is tainted
 TAINT_INTERVAL = 10.0  # additional seconds for each lost node
 
 
 def is_wanted(run: Run) -> bool:
-    """Return True for a simulated run of the built-in `worker-lost` scenario, but not of a
-    file of that name.
+    """Return True if this is a simulated run of the built-in `worker-lost` scenario.
+
+    A user's scenario file with the same name does not count.
     """
     return run.simulated is not None and run.scenario.name == SCENARIO and not run.scenario.file
 
@@ -81,7 +82,7 @@ class WorkerLosses:
     async def run(self) -> None:
         (step,) = self._run.scenario.steps
         await self._schedule.sleep_until(step.at)
-        # A worker that gets its first pod during the run would show nothing new.
+        # Skip workers that had no pod before the first fault, because failing them would show nothing new.
         used = {pod.node for pod in self._run.application.newest.pods}
         for hosts in self._workers_and_zones():
             if used.isdisjoint(hosts):
@@ -98,7 +99,7 @@ class WorkerLosses:
         zones: dict[str, list[str]] = {}
         for worker, zone in self._run.application.zones.items():
             zones.setdefault(zone, []).append(worker)
-        # No application survives the loss of the only zone.
+        # No application can survive the loss of the cluster's only zone.
         larger = [tuple(hosts) for hosts in zones.values() if len(zones) > 1 and len(hosts) > 1]
         return [*((worker,) for worker in self._run.workers), *larger]
 
@@ -177,6 +178,6 @@ class WorkerLosses:
                 await ignore_not_found(
                     self._client.delete(PODS, o.name(each.pod), o.namespace(each.pod), options=options)
                 )
-            await asyncio.sleep(PROXY_DELAY)  # until the watch shows it
+            await asyncio.sleep(PROXY_DELAY)  # let the watch deliver the deletions
             await self._observer.wait_until(self._observer.is_complete)
             await self._traffic.wait_until_steady()

@@ -42,9 +42,10 @@ from hardway.chaos.targets import Target, View
 from kubeclient.manager.loops import run_controllers
 from kubeclient.resources import NODES, STORAGECLASSES
 
-# Longer than a container takes to stop, so a pod that can lose the race with kube-proxy always loses it.
+# This is longer than a container takes to stop, so a pod that can lose the race with kube-proxy always does.
 RULE_SECONDS = 0.4
-# A single controller without faults needs no elections, whose timers would be half of its idle work.
+# A single controller without faults needs no leader elections, whose timers would account for half of its
+# idle work.
 _RARE_RENEWALS = {
     "leader-elect-lease-duration": "15m",
     "leader-elect-renew-deadline": "10m",
@@ -93,8 +94,9 @@ class _Hosts:
 
 
 def _controllers_needed(scenario: Scenario) -> int:
-    """Return 3 if a fault may involve a controller, and otherwise 1, which costs much less CPU
-    to simulate.
+    """Return the number of controller hosts to simulate for a scenario.
+
+    This is 3 if a fault may involve a controller, and otherwise 1, which uses much less CPU.
     """
     steps = [step for step in (*scenario.prepare, *scenario.steps) if step.fault not in MAINTENANCE]
     only_workers = all("worker" in targets.split(step.target)[0] for step in steps)

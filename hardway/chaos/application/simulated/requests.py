@@ -17,8 +17,8 @@ from hardway.chaos.simulation.cluster import SimulatedCluster
 from kubeproxy.rules import RuleSet
 from kubeproxy.trace import Packet, Tracer
 
-RATE = 40  # requests a second to each port
-RATE_IN_LONG_RUNS = 10  # enough where an outage takes a minute
+RATE = 40  # requests per second to each port
+RATE_IN_LONG_RUNS = 10  # sufficient when outages last about a minute
 GOLDEN_RATIO = (1 + 5**0.5) / 2
 Endpoint = tuple[str, int]
 
@@ -91,8 +91,9 @@ class SimulatedSender:
         )
 
     def _trace(self, rules: RuleSet, request: Request, to: Requests) -> list[Endpoint]:
-        """Return all endpoints that a request can reach, by tracing it once for each random choice in the
-        rules.
+        """Return all endpoints that a request can reach.
+
+        The request is traced through kube-proxy's rules once for each random choice that they can make.
         """
         own_address = self._cluster.address(request.worker)
         packet = Packet(own_address, request.address, request.port, from_host=True)

@@ -73,9 +73,7 @@ class StandIns:
         return obj
 
     def missing_storage_classes(self, subject: Subject) -> Iterator[Object]:
-        """Yield a StorageClass for each class, including the default, that claims use but no manifest
-        defines.
-        """
+        """Yield each StorageClass that the claims use but no manifest defines, including the default."""
         objects = [manifest.obj for manifest in (*subject.manifests, *subject.stand_ins)]
         wanted = {
             model.class_of(claim) or DEFAULT_CLASS for obj in objects for claim in claims.requested_by(obj)
@@ -103,7 +101,7 @@ def _let_scripts_succeed(containers: list[Object]) -> None:
     for container in containers:
         for key in ("command", "args"):
             if any("exit 0" in str(word) for word in container.get(key) or ()):
-                # The script stays a part of the template, since a change of it must cause a rollout.
+                # Keep the script in the pod template, because changing it must trigger a rollout.
                 container[key] = [f"{word}\ntrue" for word in container[key]]
 
 

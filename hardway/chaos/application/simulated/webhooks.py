@@ -52,8 +52,9 @@ class Webhooks:
         self._by_path: dict[str, _Webhook] = {}
 
     def redirect(self, obj: Object) -> Object:
-        """Point the webhooks in a webhook configuration at this server. Other objects are
-        returned unchanged.
+        """Point the webhooks in a webhook configuration at this stand-in server.
+
+        Other kinds of objects are returned unchanged.
         """
         if workloads.is_a(obj, *helm.WEBHOOKS):
             obj["webhooks"] = [

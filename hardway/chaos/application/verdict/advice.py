@@ -27,7 +27,7 @@ IF_STATELESS = "If it keeps no data of its own, and two copies may run side by s
 ASSUMED_STOP = (
     "The container exits on SIGTERM. If it keeps serving, set that time as `stop` in the `--config` file."
 )
-OUTAGE_MARGIN = 1.5  # another run takes a little more or less
+OUTAGE_MARGIN = 1.5  # outage lengths vary between runs
 OUTAGE_STEP = 10  # seconds
 
 

@@ -1,6 +1,4 @@
-"""Checks for PodDisruptionBudgets that are too strict or missing, and for too few ready pods
-in a workload.
-"""
+"""Checks for overly strict or missing PodDisruptionBudgets, and for workloads with too few ready pods."""
 
 from __future__ import annotations
 
@@ -18,7 +16,7 @@ from hardway.why.chain import Ref, count
 from kubeclient.resources import PODDISRUPTIONBUDGETS
 
 MAKE_ROOM = "Make room for the pods on other workers: add a worker, lower requests, or relax placement rules."
-SMALLEST_QUORUM_GROUP = 3  # with fewer members, a majority survives no loss at all
+SMALLEST_QUORUM_GROUP = 3  # a smaller group loses its majority as soon as one member fails
 
 
 class Readiness(NamedTuple):
@@ -125,7 +123,7 @@ def _judge_missing_budgets(judgement: Judgement) -> None:
         return
     objects = observed.newest.objects
     budgets = [obj for obj in objects.values() if workloads.is_a(obj, PODDISRUPTIONBUDGETS)]
-    # A budget with a wrong selector is a finding already, which says more.
+    # A budget with a wrong selector is already reported as a finding, which is more informative.
     misdirected = {
         cause.about.namespace
         for cause in judgement.evidence
@@ -161,12 +159,12 @@ def blocking(stall: Stall, observed: Observed) -> Cause | None:
         return _uncountable(budget, observed)
     expected = o.status(budget).get("expectedPods", 0)
     if o.status(budget).get("desiredHealthy", 0) < expected:
-        if not stall.chain:  # it waits for the pods of another workload
+        if not stall.chain:  # the budget is waiting for another workload's pods
             return None
         text = f"{Ref.to(budget)} waits for a pod that does not become ready. {describe_chain(stall.chain)}"
         return Cause("no-replacement", stall.workload, text, MAKE_ROOM, "spec.template.spec")
     key = next((key for key in ("minAvailable", "maxUnavailable") if key in o.spec(budget)), "")
-    if key and not expected:  # its controller cannot count the pods
+    if key and not expected:  # the disruption controller cannot count the pods
         return None
     setting = f"`{key}: {o.spec(budget)[key]}` and {count(expected, 'pod')}" if key else "no limit set"
     change = "Give the budget `maxUnavailable: 1` instead."

@@ -1,4 +1,4 @@
-"""Checks the probes of containers, and reports what a simulated container cannot show."""
+"""Checks container probes, and reports container behaviour that a simulation cannot test."""
 
 from __future__ import annotations
 

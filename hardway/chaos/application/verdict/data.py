@@ -18,7 +18,7 @@ from hardway.why.chain import Ref
 from kubeclient.resources import CUSTOMRESOURCEDEFINITIONS
 
 FOR_ONE_WORKER = {"ReadWriteOnce", "ReadWriteOncePod"}
-TEMPORARY = re.compile(r"(/var)?/(tmp|run|cache)(/.*)?")  # nobody expects these folders to last
+TEMPORARY = re.compile(r"(/var)?/(tmp|run|cache)(/.*)?")  # data in these directories is temporary anyway
 MADE_BY_UPGRADE = "The upgrade created this object, so the rollback deletes it with all data written since."
 TO_RETIRE = f"To retire it, annotate it with {advice.KEEP_POLICY} one release earlier."
 KEEP_IN_ROLLBACK = f"Annotate it with {advice.KEEP_POLICY} in the new version."
@@ -95,7 +95,7 @@ def _end_of_use(history: PodHistory, workload: Object, claim: Object) -> float:
 
 def shared_volume(workload: Object) -> Cause:
     ref = Ref.to(workload)
-    # Server-side apply cannot remove the default of `rollingUpdate`, which `Recreate` forbids.
+    # Server-side apply cannot remove the defaulted `rollingUpdate` field, which `Recreate` forbids.
     for_helm_4 = " Helm 4 needs `--server-side=false` for that upgrade." if ref.kind == "Deployment" else ""
     text = (
         "The claim attaches to one worker, where a second pod can write to the same files. "
@@ -217,5 +217,5 @@ def _main_image(mounts: list[Mount]) -> str:
 def _generation(image: str) -> str:
     """Return an image's program name and major version, ignoring its registry and commit-hash tags."""
     match = _IMAGE.match(image.rpartition("/")[2])
-    assert match is not None  # all its parts are optional
+    assert match is not None  # every part of the pattern is optional
     return f"{match['program']} {match['major']}" if match["major"] else match["program"]

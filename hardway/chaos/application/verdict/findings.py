@@ -23,13 +23,13 @@ class Cause(NamedTuple):
     change: str
     field: str = ""
     assumed: str = ""  # an assumption behind the finding that the run did not observe
-    diff: str = ""  # the change between two versions that it is about
+    diff: str = ""  # the change between the two versions that the finding refers to
 
 
 class Finding(NamedTuple):
     cause: Cause
     evidence: tuple[str, ...]  # what happened in the run
-    is_endless: bool = False  # a port did not serve again, which no entry can accept
+    is_endless: bool = False  # a port never recovered, which the configuration cannot accept
 
 
 class Judgement:
@@ -40,7 +40,7 @@ class Judgement:
         self.config = config
         self.observed = run.application
         self.evidence: dict[Cause, list[str]] = defaultdict(list)
-        self.allowed: dict[tuple[Cause, Entry], list[str]] = defaultdict(list)  # by an entry of `outages`
+        self.allowed: dict[tuple[Cause, Entry], list[str]] = defaultdict(list)  # allowed by `outages`
         self.endless: set[Cause] = set()
         self.unjudged = list(self.observed.unjudged)
         self.notes = list(self.observed.notes)

@@ -3,10 +3,10 @@
 A client cannot see which pod failed its request, so the cause is inferred from what the Service's pods were
 doing at that moment. The EndpointSlices identify these pods. The questions are asked in this order:
 
-    Had a fault hit the worker of a pod?        Then some loss is unavoidable, but not that of all pods.
-    Did the Service fit its pods?               If not, an upgrade has changed one of them.
-    Was no pod ready?                           Then the rollout or drain took too many.
-    Had a pod just stopped, or just started?    Then it got requests while it did not serve.
+    Did a fault affect a pod's worker?          Some lost requests are unavoidable, but a total outage is not.
+    Did the Service match its pods?             If not, an upgrade changed the Service or the pods.
+    Was no pod ready?                           Then a rollout or drain stopped too many pods.
+    Had a pod just stopped, or just started?    Then it received requests while it was not serving.
 
 Manifests are used only to explain lost requests. If no request is lost, they cause no finding here.
 """
@@ -43,10 +43,10 @@ from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 from kubelet.pods.behaviour import serving_container
 
-WATCH_DELAY = 0.5  # seconds by which we may see a change later than a kubelet
-SIMULATED_PROXY_DELAY = 1.0  # seconds until a simulated kube-proxy knows, if it is idle
-BUSY_PROXY_DELAY = 15.0  # seconds until kube-proxy knows, if many pods change at once
-START_TIME = 60.0  # seconds that a real program, or a worker after a fault, may need until it serves
+WATCH_DELAY = 0.5  # seconds by which the run may see a change later than a kubelet does
+SIMULATED_PROXY_DELAY = 1.0  # seconds for an idle simulated kube-proxy to apply a change
+BUSY_PROXY_DELAY = 15.0  # seconds for kube-proxy to apply a change when many pods change at once
+START_TIME = 60.0  # seconds that a real program, or a recovering worker, may need to start serving
 
 
 class Losses:
@@ -68,8 +68,9 @@ class Losses:
         self._has_role = self._follows_a_role()
 
     def _follows_a_role(self) -> bool:
-        """Return True if the Service deliberately selects only some pods, such as a primary,
-        in all versions.
+        """Return True if the Service deliberately selects only some pods, such as a database's primary.
+
+        This must hold in every version of the application.
         """
         service, snapshots = self._port.service, self._observed.snapshots
         is_unchanged = len({_selector_of(each.service) for each in self._port.versions}) == 1
@@ -84,8 +85,9 @@ class Losses:
         return [pod for pod, period in self._ready if period.start <= at < period.end]
 
     def _recent_pods(self, at: float, delay: float) -> list[PodHistory]:
-        """List the pods that a request could have reached, if routing lags the EndpointSlices by up to
-        `delay`.
+        """List the pods that a request sent at time `at` could have reached.
+
+        Routing is assumed to lag behind the EndpointSlices by up to `delay` seconds.
         """
         start, end = at - delay - WATCH_DELAY, at + WATCH_DELAY
         return [pod for pod in self._pods if pod.was_behind(self._service, start, end)]
@@ -107,7 +109,7 @@ class Losses:
         """
         return at + self._observed.lag_after(at, WATCH_DELAY)
 
-    # -- a struck worker
+    # -- worker faults
 
     def worker_fault(self, at: float) -> Strike | None:
         """Return the fault that was affecting a worker with one of the Service's pods at this time, or None.
@@ -129,8 +131,9 @@ class Losses:
         return None
 
     def cause_in_worker_fault(self, strike: Strike) -> Cause | None:
-        """Return the manifest problem that let a worker fault cause an outage, or None if it
-        was unavoidable.
+        """Return the problem in the manifests that turned a worker fault into an outage.
+
+        Returns None if the outage was unavoidable.
         """
         present = [pod for pod in self._recent_pods(strike.asked, 0) if strike.asked < pod.deleted]
         nodes = {pod.node for pod in present}
@@ -148,7 +151,7 @@ class Losses:
         change = f"Spread them with `topologySpreadConstraints` over `{label}`."
         return Cause(reason, workload, text, change, "spec.template.spec")
 
-    # -- all else
+    # -- other causes
 
     def cause(self, at: float) -> Cause | None:
         """Find the cause of a request that was lost at this time, or return None if the pods show no cause.
@@ -162,7 +165,7 @@ class Losses:
         return next(filter(None, causes), None)
 
     def _cause_within(self, at: float, delay: float) -> Cause | None:
-        """Find the first cause that fits, if kube-proxy takes at most `delay` to follow a change."""
+        """Find the first cause that explains a lost request, assuming kube-proxy lags by at most `delay`."""
         return (
             self._mismatch(at)
             or self._no_ready_pod(at, delay)
@@ -184,7 +187,7 @@ class Losses:
         steps = [each for each in self._run.strikes if each.fault in MAINTENANCE and each.asked <= since]
         if not steps:
             return None
-        if last.deleted != since:  # it has lost its role, or has failed
+        if last.deleted != since:  # the pod lost its role or failed, rather than being deleted
             has_lost_role = self._has_role and last.was_ready(since) and self.is_in_maintenance(since)
             return self._one_replica(last.workload, since) if has_lost_role else None
         if steps[-1].fault != "drain":
@@ -257,7 +260,7 @@ class Losses:
     def _one_replica(self, ref: Ref, at: float) -> Cause:
         workload = self._observed.object_at(ref, at)
         key = ref, o.generation(workload)
-        if key not in self._single_pods:  # its advice measures all outages, which is slow
+        if key not in self._single_pods:  # cached, because building the advice measures all outages
             self._single_pods[key] = advice.one_replica(self._run, workload)
         return self._single_pods[key]
 
@@ -271,7 +274,7 @@ class Losses:
         owners = {pod.workload for pod in self._pods}
         related = [each for each in self._observed.pods if each.workload in owners]
         all_versions: list[AnyObject] = [each.pod for each in related]
-        # kube-proxy may still have the earlier pods, or also the earlier Service.
+        # kube-proxy may still be using the previous pods, and possibly the previous Service too.
         latest, earlier = at + WATCH_DELAY, at - PROXY_DELAY
         for moment, service_at in ((at, latest), (earlier, latest), (earlier, earlier)):
             _, service, target_port = self._port.version_at(service_at)
@@ -366,7 +369,7 @@ class Losses:
             change = f"Give it {SLEEP}."
             return Cause("no-prestop", history.workload, text, change, field, assumed)
         if self._run.simulated and not sleep:
-            return None  # the hook is a program, which may well wait
+            return None  # the hook runs a command, which might wait in a real cluster
         text += " Its `preStop` hook ends too soon."
         return Cause(
             "short-prestop", history.workload, text, f"Let the hook wait, as with {SLEEP}.", field, assumed
@@ -379,7 +382,7 @@ class Losses:
             return sleep + behaviour.stop_seconds >= PROXY_DELAY
         lasted = history.gone - history.deleted + WATCH_DELAY
         has_ignored_sigterm = lasted >= workloads.grace_seconds(history.pod)
-        # A program may be missing in the image, but the kubelet's own action cannot fail.
+        # An exec hook's command may be missing from the image, but the kubelet's sleep action cannot fail.
         is_sleep_action = bool(o.dig(self._container(history), "lifecycle", "preStop", "sleep"))
         has_slept = is_sleep_action or lasted >= sleep
         return has_ignored_sigterm or (has_slept and sleep >= PROXY_DELAY)
@@ -430,8 +433,9 @@ class Losses:
         return None
 
     def hint(self, during: Interval) -> tuple[str, str]:
-        """Return a reason code, which may be empty, and a hint for lost requests that the pods do not
-        explain.
+        """Return (reason code, hint) for lost requests that the state of the pods does not explain.
+
+        The reason code may be empty.
         """
         if shortage := cpu.shortage(self._run, during):
             return "", f"The machine was too slow: {shortage}."

@@ -34,8 +34,9 @@ ANY_POD_PEERS = (*OTHER_NAMESPACE_PEERS, "podSelector")
 
 
 class _Network:
-    """A model network for tracing packets, with all pods on one node so that one rule set has both
-    directions.
+    """A model network for tracing packets through NetworkPolicy rules.
+
+    All pods are placed on one node, so that a single rule set covers both ingress and egress.
     """
 
     def __init__(self, snapshot: Snapshot, namespace: str) -> None:

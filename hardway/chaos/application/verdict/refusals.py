@@ -21,14 +21,14 @@ from hardway.chaos.objects import helm, merge, pods
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 
-MAX_MESSAGE = 400  # characters; the API may quote a whole pod template
-MAX_FIELDS = 5  # that a finding names
+MAX_MESSAGE = 400  # characters; an API error may quote a whole pod template
+MAX_FIELDS = 5  # the most fields that a finding lists
 IMMUTABLE = ("immutable", "Forbidden", "forbidden: only", "may not change", "cannot change")
 ONLY_THESE_FIELDS = "updates to statefulset spec for fields other than"  # followed by the mutable fields
 KEEP = "Keep the old value."
 DELETE = "plan an outage, and delete it before with `--cascade=foreground`, which waits for its pods."
 THEN_ACCEPT = "If you accept this finding, the run does the same, and tests the rest."
-# The usual way out is to delete the object, or to give it another name. For these kinds that loses data.
+# The usual workaround is to delete or rename the object, but for these kinds that would lose data.
 NEVER_DELETE = {
     "PersistentVolumeClaim": "Never delete the claim to work around this: its data would be lost.",
     "PersistentVolume": "Never delete the volume to work around this: its data can be lost.",
@@ -173,7 +173,7 @@ def _for_stateful_set(refusal: Refusal) -> _Advice:
             f"{KEEP} Or delete it before with `--cascade=orphan`, which keeps its pods and claims. {claims}"
         )
         return _Advice(text, Remedy.ORPHAN)
-    # The new selector would not adopt orphans, and they would keep the names of its pods taken.
+    # The new selector would not adopt the orphaned pods, and their names would block the new pods.
     if o.dig(refusal.stored, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") == "Delete":
         return _Advice(
             f"{KEEP} Never delete it while its retention policy says `Delete`: its claims would be deleted."

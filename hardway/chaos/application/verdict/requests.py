@@ -19,21 +19,22 @@ from hardway.chaos.objects import helm, pods
 from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import count
 
-# With an assumption, the run has only seen where these requests went. It has not seen them fail.
+# For a cause that depends on an assumption, the run has only observed where the requests went, not that they
+# failed.
 SEEN_GOING = {
     "no-prestop": "after the container's SIGTERM",
     "short-prestop": "after the container's SIGTERM",
     "no-readiness-probe": "just after the container's start",
     "job-in-service": "to the Job's pod",
 }
-# For pods that share one disk, the advice of these would be wrong.
+# The advice for these causes would be wrong for pods that share one disk.
 SYMPTOMS_OF_SHARING = {"one-node", "one-zone", "evicted-together", "recreate", "max-unavailable"}
 NOTABLE_LAG = 1.0  # seconds
 
 
 class _Loss(NamedTuple):
     at: float
-    during: str  # a fault
+    during: str  # the fault during which the request was lost
 
 
 def judge(judgement: Judgement) -> None:
@@ -66,7 +67,7 @@ def _sorted_by_cause(port: Requests, losses: Losses) -> tuple[dict[Cause | None,
     unavoidable: list[_Loss] = []
     for at in sorted(port.lost):
         strike = losses.worker_fault(at)
-        # A failed worker does not excuse what a rollout or drain loses meanwhile.
+        # A worker failure does not excuse requests that a concurrent rollout or drain loses.
         if strike and not (losses.is_in_maintenance(at) and losses.cause(at)):
             cause = losses.cause_in_worker_fault(strike)
             group = by_cause[cause] if cause else unavoidable
@@ -110,11 +111,12 @@ def _judge_losses(judgement: Judgement, port: Requests, losses: Losses) -> None:
 
 
 def _allowance(judgement: Judgement, port: Requests) -> Outage | None:
-    """Return the port's `outages` entry if it stayed within the limit. Exceeding it is
-    reported as a finding.
+    """Return the port's `outages` entry if its outages stayed within the limit, or else None.
+
+    Exceeding the limit is reported as a finding.
     """
     allowance = judgement.config.outage_of(port.ref, judgement.run.scenario.name)
-    if allowance is None or port.unserved_at != NEVER:  # only the rollback has ended that outage
+    if allowance is None or port.unserved_at != NEVER:  # the outage lasted until the rollback
         return None
     if port.lost and port.longest_outage >= allowance.seconds:
         text = f"The configuration allows an outage of {allowance.seconds:g} s."
@@ -167,7 +169,7 @@ def _judge_endless_outage(judgement: Judgement, port: Requests, losses: Losses) 
     if port.unserved_at == NEVER:
         return
     last_loss = max(at for at in port.lost if at <= port.unserved_at)
-    if losses.worker_fault(last_loss):  # then the new version may not be to blame
+    if losses.worker_fault(last_loss):  # the new version may not be to blame
         return
     text = "Its pods are ready, but the requests to them fail."
     change = "Check its `targetPort`, and what the new version serves there."
@@ -216,7 +218,7 @@ def _judge_jobs(judgement: Judgement, port: Requests) -> None:
     """Report Jobs whose pods the Service selects, since their next run would receive some of its requests."""
     for history in judgement.observed.job_pods:
         events = helm.events(judgement.observed.objects.get(history.workload, {}))
-        if events and events <= {"pre-install", "post-install"}:  # there is no next run
+        if events and events <= {"pre-install", "post-install"}:  # an install hook never runs again
             continue
         is_endpoint = workloads.selects(port.service, history.pod) and pods.port_number(
             history.pod, port.target_port

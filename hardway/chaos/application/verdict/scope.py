@@ -17,8 +17,9 @@ from hardway.why.chain import Ref
 from kubeclient.resources import SERVICES
 from kubelet.pods.behaviour import serving_container
 
-# By group, the custom kinds that make no pods and change no requests. The operators of some make a Secret.
-# A run has no such operator. So a pod that needs that Secret does not start, and the verdict names the pod.
+# Custom resource kinds, by API group, that neither create pods nor affect requests. The operators for some of
+# them create a Secret. A run does not include these operators, so a pod that needs such a Secret does not
+# start, and the verdict reports that pod.
 PASSIVE = {
     "monitoring.coreos.com": {
         "ServiceMonitor",
@@ -77,7 +78,8 @@ def choose_ports(run: Run, snapshot: Snapshot, config: Config) -> Chosen:
         if ports and all(config.ignores(ref, port) for port in ports):
             continue
         behind = {each.workload for each in snapshot.behind(ref)}
-        # No other Service can stand in for one that follows a role, such as a database's primary.
+        # A Service that selects pods by role, such as a database's primary, cannot be covered by another
+        # Service.
         has_role = snapshot.has_some_pods(ref) and not services.is_for_one_pod(service)
         if remark := _why_unjudged(run, snapshot, service):
             chosen.unjudged.append(remark)
@@ -101,7 +103,7 @@ def _why_unjudged(run: Run, snapshot: Snapshot, service: Service) -> Remark | No
     """Explain why one of the application's Services cannot be tested, or return None if it can."""
     ref, spec = Ref.to(dict(service)), service["spec"]
     behind, has_selector = snapshot.behind(ref), bool(spec.get("selector"))
-    # No EndpointSlice lists a pod that has no address.
+    # EndpointSlices do not list pods that have no IP address.
     meant = [*behind, *(each for each in snapshot.pods if workloads.selects(service, each.pod))]
     if any(each.workload in run.application.not_started for each in meant):
         return _no_requests(ref, "its pods did not start")
@@ -188,7 +190,11 @@ def _judge_installer(judgement: Judgement) -> None:
 
 
 def _judge_coverage(judgement: Judgement, chosen: Chosen) -> None:
-    """Report what got no requests: as a note if its pods are tested otherwise, and else as not judged."""
+    """Report the Services, ports and workloads that received no requests.
+
+    A Service or port becomes a note if its pods were tested in another way. Otherwise it is reported as not
+    judged.
+    """
     observed, scenario = judgement.observed, judgement.run.scenario.name
     running = dict.fromkeys(
         pod.workload for pod in observed.newest.pods if pod.workload not in observed.not_started
@@ -212,12 +218,13 @@ def _judge_coverage(judgement: Judgement, chosen: Chosen) -> None:
 
 
 def _judge_target_port(judgement: Judgement, port: Requests) -> None:
-    """Report a `targetPort` that the container does not declare, since a simulated container
-    serves any port.
+    """Report a `targetPort` that the container does not declare as not judged.
+
+    A simulated container serves every port, so the run cannot tell whether the real one would.
     """
     since = 0.0
     for until, _, target_port in port.versions:
-        # The slices follow a change of the Service with a delay.
+        # EndpointSlices lag behind a change to the Service.
         start, since = since, until + PROXY_DELAY
         behind = [each.pod for each in judgement.observed.pods if each.was_behind(port.ref, start, until)]
         declared = [

@@ -18,9 +18,9 @@ from hardway.chaos.running.maintenance import workloads
 from hardway.why.chain import Ref
 from kubeclient.resources import SECRETS
 
-# Data does not depend on these, and they are renewed as a matter of routine.
+# Stored data does not depend on these Secret types, and they are rotated routinely.
 RENEWABLE = {"kubernetes.io/tls", "kubernetes.io/dockerconfigjson", "kubernetes.io/service-account-token"}
-KUSTOMIZE_HASH = re.compile("-[2456789bcdfghkmt]{10}$")  # it changes with the values
+KUSTOMIZE_HASH = re.compile("-[2456789bcdfghkmt]{10}$")  # this suffix changes with the Secret's values
 
 
 def judge(judgement: Judgement) -> None:

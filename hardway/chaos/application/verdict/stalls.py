@@ -46,7 +46,7 @@ def judge(judgement: Judgement) -> None:
             )
         elif cause := earlier or _cause(stall, judgement):
             judgement.add(cause, what)
-            if stall.step in RELEASES or cause.reason == "no-controller":  # it also prevents the recovery
+            if stall.step in RELEASES or cause.reason == "no-controller":  # this also blocks the recovery
                 causes[stall.workload] = cause
         elif stall.step in ("start", "job"):
             judgement.cannot_judge(
@@ -125,13 +125,15 @@ def _cause(stall: Stall, judgement: Judgement) -> Cause | None:
 
 
 def known_obstacle(judgement: Judgement, ref: Ref, chain: Chain) -> Cause | None:
-    """Return a known problem that keeps a pod from starting, such as a blocking webhook or a
-    volume in use.
+    """Return a known problem that prevents a pod from starting, or None.
+
+    Examples are a blocking webhook and a volume that is in use elsewhere.
     """
     words = _words(chain)
     if webhook := FAILED_WEBHOOK.search(words):
         return _blocking_webhook(webhook[1], judgement.observed)
-    # The kubelet's timeout may be the newest event. A simulated attacher never fails, so it means the same.
+    # The newest event may be the kubelet's attach timeout. A simulated attacher never fails, so in a
+    # simulation that event also means that the volume is in use.
     is_in_use = IN_USE_ELSEWHERE.search(words) or (judgement.run.simulated and NOT_ATTACHED in words)
     if (is_in_use or PINNED.search(words)) and (cause := judgement.known_cause(ref, "shared-volume")):
         return cause
@@ -173,7 +175,7 @@ def _unmoved(stall: Stall) -> Cause | None:
         )
         change = "Keep a backup elsewhere, and accept this finding. Or copy the data to a replicated disk."
         return Cause("volume-pinned", stall.workload, text, change)
-    # The text names no pod, so that the losses of all workers make one finding.
+    # The text does not name a pod, so that the failures of all workers merge into one finding.
     if step := next((step for step in stall.chain if step.by in (*NO_ROOM, by.NODE_AFFINITY)), None):
         text = f"Its pods do not fit on the other workers. {step.advice.partition('. ')[0].rstrip('.')}."
         return Cause("no-replacement", stall.workload, text, budgets.MAKE_ROOM, "spec.template.spec")
@@ -188,7 +190,8 @@ def _waits_for_surge(stall: Stall, workload: Object, observed: Observed) -> bool
         return False
     if stall.step == "rollout":
         return True
-    # A new version may fit nowhere, even without the old pods. To stop those first would cause an outage.
+    # The new version may not fit anywhere even without the old pods, and then stopping them first would cause
+    # an outage.
     versions = [each.objects.get(stall.workload) for each in observed.snapshots]
     return all(each and _demands(each) == _demands(workload) for each in versions)
 

@@ -52,7 +52,7 @@ class Verdict:
     run: Run
     notes: list[Remark]
     assumptions: list[str]
-    findings: list[Finding] = field(default_factory=list)  # danger to data comes first
+    findings: list[Finding] = field(default_factory=list)  # risks to data are listed first
     unjudged: list[Remark] = field(default_factory=list)
     accepted: list[Accepted] = field(default_factory=list)
 
@@ -71,7 +71,7 @@ def decide(run: Run, config: Config = NO_CONFIG) -> Verdict:
     judgement = Judgement(run, config)
     if run.broken:
         judgement.cannot_judge("", None, f"The run stopped: {run.broken}")
-    if gap := paths.why_testbed_failed(run):  # any lost request, restart or stall may come from that
+    if gap := paths.why_testbed_failed(run):  # this could explain any lost request, restart or stall
         judgement.cannot_judge("", None, f"The test bed failed, so the application is not judged: {gap}.")
         return Verdict(run, judgement.notes, judgement.assumptions, unjudged=judgement.unjudged)
     for rule in RULES:
@@ -91,7 +91,7 @@ def decide(run: Run, config: Config = NO_CONFIG) -> Verdict:
     for (cause, allowance), evidence in judgement.allowed.items():
         by = judgement.acceptance(cause) or allowance
         verdict.accepted.append(Accepted(Finding(cause, tuple(evidence)), by))
-    if run.start and not run.broken and not verdict.findings:  # a finding says more than the gap behind it
+    if run.start and not run.broken and not verdict.findings:  # a finding is more informative than a gap
         verdict.unjudged.extend(dict.fromkeys(_gaps(run)))
     return verdict
 
@@ -114,7 +114,7 @@ def _gaps(run: Run) -> Iterator[Remark]:
 
 def warnings(verdicts: Sequence[Verdict], subject: Subject) -> list[str]:
     """Return a warning for each configuration entry that is unused or too broad, and could hide a problem."""
-    if any(paths.why_testbed_failed(verdict.run) for verdict in verdicts):  # no entry could be used
+    if any(paths.why_testbed_failed(verdict.run) for verdict in verdicts):  # no entry was applied
         return []
     config = subject.config
     accepted = [each for verdict in verdicts for each in verdict.accepted]

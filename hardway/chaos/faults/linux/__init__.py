@@ -7,7 +7,7 @@ Every fault is a `Fault`: a context manager that also has `apply` and `undo`.
     stall.py     stalled                                        by the path of a network namespace
     delay.py     delayed                                        by the path of a network namespace
     disk.py      full, small_disk, flip_byte                    by directory or file
-    fsync.py     slow and failing fsync of a program started under it
+    fsync.py     slow_fsync, failing_fsync                      for a program started under its filter
 
 A fault changes only the process, namespace or file that it is given, never the machine's own network rules.
 """

@@ -1,13 +1,13 @@
 """Delays all packets that enter or leave a network namespace through one device.
 
-Many kernels lack the module of tc-netem(8). So iptables puts each packet into a queue of the kernel
-(NFQUEUE), and a helper process releases it after the delay. The helper gets only the packets' numbers, not
-their content. Without a helper the queue passes all packets (`--queue-bypass`), so the fault ends if the
-helper is killed.
+Many kernels lack the tc-netem(8) module, so iptables sends each packet to a kernel queue (NFQUEUE), and a
+helper process releases it after the delay. The helper receives only the packet IDs, not the payloads. When no
+helper is running, the queue lets all packets through (`--queue-bypass`), so the fault ends if the helper is
+killed.
 
     python -m hardway.chaos.faults.linux.delay NAMESPACE NAME MILLISECONDS JITTER
 
-starts the helper. It exits when a process connects to the abstract socket of its NAME.
+starts the helper. The helper exits when a process connects to the abstract Unix socket named after NAME.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ START_TIMEOUT = 20.0
 NETLINK_NETFILTER = 12
 NLM_F_REQUEST, NLM_F_ACK = 1, 4
 NLMSG_ERROR = 2
-SUBSYSTEM = 3 << 8  # NFNL_SUBSYS_QUEUE; the messages: <linux/netfilter/nfnetlink_queue.h>
+SUBSYSTEM = 3 << 8  # NFNL_SUBSYS_QUEUE; see <linux/netfilter/nfnetlink_queue.h> for the messages
 PACKET, VERDICT, CONFIG = SUBSYSTEM | 0, SUBSYSTEM | 1, SUBSYSTEM | 2
 CFG_CMD, CFG_PARAMS, CFG_MAXLEN, CFG_MASK, CFG_FLAGS = 1, 2, 3, 4, 5
 PACKET_HDR, VERDICT_HDR = 1, 2
@@ -93,7 +93,7 @@ def _await_ready(helper: subprocess.Popen[bytes]) -> None:
         if not started:
             helper.kill()
         said = "" if started else helper.stderr.read().decode(errors="replace").strip().rpartition("\n")[2]
-    helper.wait()  # the helper has forked the process that serves, and exits
+    helper.wait()  # the helper exits after forking the process that serves the queue
     if not started:
         raise FaultError(f"delay: the helper did not start: {said or 'no response'}")
 
@@ -103,7 +103,7 @@ def _socket_name(name: str) -> str:
 
 
 def _ask_to_exit(name: str) -> None:
-    """Ask the helper to exit, and wait until it has closed the connection."""
+    """Ask the packet delay helper to exit, and wait until it has closed the connection."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as line, contextlib.suppress(OSError):
         line.settimeout(START_TIMEOUT)
         line.connect(_socket_name(name))
@@ -165,7 +165,10 @@ def open_queue(namespace: str) -> socket.socket:
 
 
 def serve(queue: socket.socket, end: socket.socket, delay: float, jitter: float) -> None:
-    """Release every packet after its delay, until a process connects to `end`. Times are in seconds."""
+    """Release each queued packet after its delay, until a process connects to the socket `end`.
+
+    `delay` and `jitter` are in seconds.
+    """
     held: list[tuple[float, int]] = []  # a heap
     chance = random.Random()
     while True:
@@ -199,7 +202,7 @@ def _received(queue: socket.socket) -> Iterator[int]:
 
 
 def main(argv: Sequence[str]) -> int:
-    """Run the helper with the arguments NAMESPACE NAME MILLISECONDS JITTER."""
+    """Run the packet delay helper with the arguments NAMESPACE NAME MILLISECONDS JITTER."""
     namespace, name, milliseconds, jitter = argv
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as end:
         end.bind(_socket_name(name))

@@ -49,7 +49,7 @@ def _fill(descriptor: int) -> None:
             step //= 2
 
 
-# Each step can be repeated, so an interrupted one loses nothing.
+# Every step is idempotent, so no data is lost if the script is interrupted and run again.
 _MOVE_BACK = """
 if [ -d "$1.small" ]; then umount "$1.small" || true; rmdir "$1.small"; fi
 if [ "$(stat -c %d "$1")" != "$(stat -c %d "$1/..")" ]; then
@@ -74,7 +74,7 @@ def small_disk(directory: str, megabytes: int, *, pid: int) -> Fault:
     """
 
     def inside(script: str) -> None:
-        # The script of a command that was killed may still run.
+        # Take a lock, because a script started by a killed command may still be running.
         in_turn = ["flock", str(Path(directory).parent)]
         enter = ["nsenter", f"--mount=/proc/{pid}/ns/mnt", "--"]
         command = [*enter, *in_turn, "sh", "-ec", script, "sh", directory]
@@ -85,7 +85,7 @@ def small_disk(directory: str, megabytes: int, *, pid: int) -> Fault:
             'mkdir "$1.small"\n'
             f'mount -t tmpfs -o size={megabytes}m,mode=700 tmpfs "$1.small"\n'
             'cp -a "$1/." "$1.small/"\n'
-            # A mount below a shared one cannot be moved.
+            # Bind instead of moving, because a mount under a shared mount cannot be moved.
             'mount --bind "$1.small" "$1"\n'
             'umount "$1.small"\n'
             'rmdir "$1.small"'

@@ -1,14 +1,15 @@
 """Delays the fsync calls of one program, or makes them fail.
 
 The kernel passes the program's fsync-like system calls to a helper first (seccomp user notification,
-seccomp_unotify(2)). The helper lets each call continue, at once or after a delay, or responds to it with an
-error. This works for programs in any language. Neither the disk nor its other users are affected.
+seccomp_unotify(2)). The helper lets each call continue, at once or after a delay, or fails it with an error.
+This works for programs in any language. Neither the disk nor its other users are affected.
 
     python -m hardway.chaos.faults.linux.fsync RULE -- etcd --name a ...
 
-runs the program (with the same pid) and a helper beside it. RULE is the path of a file with the delay or
-error, read at every such call. Without the file, calls pass. `slow_fsync` and `failing_fsync` write and
-remove it. The helper exits with the last process that it serves.
+starts the helper and then executes the program, which keeps the same PID. RULE is the path of a file that
+specifies the delay or error, and is read on every intercepted call. If the file does not exist, calls proceed
+normally. `slow_fsync` and `failing_fsync` write and remove the file. The helper exits when the last filtered
+process has exited.
 """
 
 from __future__ import annotations
@@ -52,8 +53,9 @@ POLL_SECONDS = 0.05  # how soon a delayed call notices that its rule was removed
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """What to do with an fsync call: wait `delay` seconds, then fail with the errno `error`
-    unless it is 0.
+    """Describes how to handle an fsync call.
+
+    The call waits `delay` seconds, and then fails with the errno `error` unless `error` is 0.
     """
 
     delay: float = 0.0
@@ -61,8 +63,9 @@ class Rule:
 
 
 def read_rule(path: str | Path) -> Rule:
-    """Read the current fsync rule from a file. A missing or incomplete file means that calls
-    pass unchanged.
+    """Read the current fsync rule from a file.
+
+    If the file is missing or incomplete, return a rule that leaves fsync calls unaffected.
     """
     try:
         document = json.loads(Path(path).read_bytes())
@@ -109,7 +112,7 @@ def _program(architecture: int) -> bytes:
 
 
 def install() -> int:
-    """Install the filter for this process and its children. Returns the descriptor for the helper.
+    """Install the fsync seccomp filter for this process and its children, and return its listener fd.
 
     Raises OSError, or NotImplementedError if the system call numbers of this machine are not known.
     """
@@ -131,7 +134,10 @@ def install() -> int:
 
 
 def attach(rule: str | Path) -> None:
-    """Start the helper and install the filter in this process. No other thread may exist yet."""
+    """Start the fsync helper process, and install the seccomp filter in this process.
+
+    This must be called before any other thread is started.
+    """
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_STREAM)
     child = os.fork()
     if child == 0:
@@ -142,7 +148,7 @@ def attach(rule: str | Path) -> None:
         listener = install()
         socket.send_fds(ours, [b"listener"], [listener])
         os.close(listener)
-        ours.recv(1)  # The helper has the descriptor now, so a sync cannot wait forever.
+        ours.recv(1)  # wait until the helper has the descriptor, so that no fsync can block forever
     os.waitpid(child, 0)
 
 
@@ -161,8 +167,9 @@ def main(argv: Sequence[str]) -> NoReturn:
 
 
 def _helper(rule: str, channel: socket.socket) -> NoReturn:
-    """Detach from the program, so that it has no unexpected child process, and then handle its
-    fsync calls.
+    """Run the helper process that handles the program's intercepted fsync calls.
+
+    The helper detaches first, so that the program does not have an unexpected child process.
     """
     try:
         if os.fork() != 0:

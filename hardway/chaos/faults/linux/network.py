@@ -36,8 +36,9 @@ def run_inside(namespace: str | Path, *command: str, feed: str = "") -> str:
 
 
 def refuse_own(namespace: str | Path) -> None:
-    """Raise FaultError if the path is the caller's own network namespace, to protect the
-    machine's network.
+    """Raise FaultError if the path is the caller's own network namespace.
+
+    This protects the machine's network from faults.
     """
     try:
         identity = Path(namespace).stat().st_ino
@@ -78,8 +79,9 @@ def lossy(
     direction: Direction = "both",
     table: str | None = None,
 ) -> Fault:
-    """Build a fault that randomly drops `percent` of the packets. See `partitioned` for the
-    other arguments.
+    """Build a fault that randomly drops `percent` of the packets in a network namespace.
+
+    See `partitioned` for the other arguments.
     """
     if not 0 < percent < 100:
         raise ValueError(f"percent must lie between 0 and 100, not {percent}")

@@ -14,9 +14,10 @@ from hardway.chaos.faults.fault import FaultError
 
 
 def kill(pid: int, *, timeout: float = 10.0) -> None:
-    """Send SIGKILL and wait until the process is dead, though not necessarily reaped. It may be dead already.
+    """Send SIGKILL to a process and wait until it has exited, even if it has not been reaped yet.
 
-    Raises FaultError if it is still alive after `timeout` seconds.
+    It is not an error if the process has already exited. Raises FaultError if it is still alive after
+    `timeout` seconds.
     """
     try:
         descriptor = linux.open_process(pid)

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from hardway.chaos.faults.fault import Fault
 from hardway.chaos.faults.linux import network
 
-LONGEST_ACKNOWLEDGEMENT = 80  # bytes: the header of IPv4, and that of TCP with all options
+LONGEST_ACKNOWLEDGEMENT = 80  # bytes: an IPv4 header plus a TCP header with all options
 _SOCKET = re.compile(r"\d+\s+\d+\s+\S+:(?P<port>\d+)\s+\S+:(?P<peer_port>\d+)\s.*\bino:(?P<inode>\d+)")
 
 
@@ -54,7 +54,7 @@ def _counter(line: str, name: str) -> int:
 
 
 def choose(candidates: Sequence[Connection], which: str) -> Sequence[Connection]:
-    """Select the connection that a client uses for its `watches` or its next `requests`, or `all` of them.
+    """Select the TCP connections to stall: the client's connection for `watches`, for `requests`, or `all`.
 
     Hardway's watch connections use PINGs instead of TCP keepalive. A Go client uses one connection for
     everything.
@@ -68,8 +68,9 @@ def choose(candidates: Sequence[Connection], which: str) -> Sequence[Connection]
 
 
 def ruleset(table: str, stalled: Collection[Connection]) -> str:
-    """Return nftables rules that drop all data on these connections, and the peer's attempts
-    to close them.
+    """Return nftables rules that drop all incoming data on the given TCP connections.
+
+    The peer's attempts to close the connections are dropped too.
     """
     rules = [
         f"tcp dport {connection.port} tcp sport {connection.peer_port} {packets} counter drop"

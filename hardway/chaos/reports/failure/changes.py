@@ -22,7 +22,7 @@ _CONDITION = re.compile(r"status\.conditions\[(.*)\]\.status")
 _MAJOR = re.compile(
     r"status\.(phase|conditions\[Ready\]\.status)|.*(restartCount|deletionGracePeriodSeconds)"
 )
-# These fields change along with others, which say more.
+# These fields usually change together with more informative fields.
 _MINOR = re.compile(r"(Time|Timestamp|At|[gG]eneration|ID|message|reason)$|^metadata\.annotations")
 
 
@@ -82,7 +82,7 @@ def _parts(value: object) -> dict[str, object] | None:
 def _presentable(obj: Object, kind: str) -> Object:
     """Return a copy of an object without bookkeeping fields or Secret values, because reports get shared."""
     shown = dict(obj)
-    left_out = (*_BOOKKEEPING, "annotations") if kind == "Secret" else _BOOKKEEPING  # kubectl's has a copy
+    left_out = (*_BOOKKEEPING, "annotations") if kind == "Secret" else _BOOKKEEPING  # may hold a copy of data
     if "metadata" in obj:
         shown["metadata"] = {name: value for name, value in o.meta(obj).items() if name not in left_out}
     for field in ("data", "stringData"):
@@ -110,7 +110,7 @@ def describe(write: Write) -> tuple[str, str]:
     fields = list(compare(_presentable(write.old, kind), _presentable(write.new, kind)))
     details = "\n".join(field.format(LONGEST_DETAILS) for field in fields)
     told = [moment.text for moment in story.of_change(write.old, write.new)]
-    if told and kind == "Pod":  # each of its moments changes a dozen fields
+    if told and kind == "Pod":  # each pod lifecycle event changes a dozen fields
         fields = [field for field in fields if _MAJOR.fullmatch(field.path)]
     line = "; ".join([*told, *_main_fields(fields)])
     return line or "no visible field has changed", _shorten(details, LONGEST_DETAILS)

@@ -106,8 +106,9 @@ class Concerned:
         return [obj for obj in objects if obj["kind"] == kind and general.is_built_in(obj)]
 
     def _includes_lease(self, write: Write) -> bool:
-        """Return True if a Lease write changes the holder, or if the violation concerns the Lease or its
-        owner.
+        """Return True if a write to a Lease belongs in the violation's timeline.
+
+        It does if it changes the Lease's holder, or if the violation concerns the Lease or its owner.
         """
         name = name_of(write.object)
         if name in self.subjects or self._owners[name].intersection(self.subjects[:1]):
@@ -123,7 +124,7 @@ class Concerned:
             return self._includes_lease(write)
         if name_of(obj) in self.names or name_of(obj) in self._nodes:
             return True
-        # Of the other pods on a node, it matters only when they came and went.
+        # For other pods on an affected node, include only the writes that add or remove them.
         return f"Node {_node_of(obj)}" in self.subjects and _node_of(write.old) != _node_of(write.new)
 
 

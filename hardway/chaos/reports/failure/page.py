@@ -87,7 +87,7 @@ def _verdict(run: Run, explanation: Explanation, promise: str) -> Iterator[str]:
     yield f'<p>The rule says: {escape(promise)}.</p><p class="dim">Scenario: {escape(run.scenario.title)}</p>'
     if offending := explanation.offending:
         writer = f"<strong>{escape(offending.who)}</strong>"
-        if offending.who == "user":  # who may ask for anything
+        if offending.who == "user":  # the user may send any request, so the API server is at fault
             writer = "the user, and <strong>an API server</strong> accepted it"
         yield f'<p class="writer">The write that broke it came from {writer}.</p>'
     elif violation.daemon:

@@ -19,11 +19,11 @@ from hardway.chaos.reports.failure import changes
 from hardway.chaos.reports.failure.concerned import Concerned, is_event, name_in, name_of
 from hardway.why import story
 
-MOST_ROWS = 400  # of writes, and of actions
-OPEN_ROWS = 15  # of each: actions, the subjects' writes, and other writes
-LOG_LINES = 25  # beside one row
-LAST_LINES = 6  # more of the daemon that broke the rule
-LOG_REACH = 10.0  # seconds between a row and its log lines, at most
+MOST_ROWS = 400  # the limit for writes, and separately for actions
+OPEN_ROWS = 15  # expanded rows each for actions, writes to the subjects, and other writes
+LOG_LINES = 25  # per row
+LAST_LINES = 6  # extra log lines from the daemon that broke the rule
+LOG_REACH = 10.0  # maximum seconds between a row and its log lines
 
 
 @dataclass(eq=False)
@@ -37,7 +37,7 @@ class Row:
     revision: int = 0
     is_folded: bool = False
     logs: list[LogLine] = field(default_factory=list)
-    log_count: int = 0  # with those that are left out
+    log_count: int = 0  # including omitted lines
 
 
 @dataclass(frozen=True)
@@ -45,7 +45,7 @@ class Explanation:
     violation: Violation
     rows: list[Row]
     offending: Row | None  # the write that broke the rule
-    subjects: dict[str, str]  # the YAML of each at the violation, by name; empty for one that is gone
+    subjects: dict[str, str]  # each subject's YAML at the time of the violation; empty if it was deleted
     is_complete: bool
 
 
@@ -93,7 +93,10 @@ def _write_row(write: Write) -> Row:
 
 
 def _fold_writes(rows: Sequence[Row], concerned: Concerned, start: float) -> None:
-    """Collapse all but the latest relevant writes. Setup writes and other objects' events rarely matter."""
+    """Collapse all timeline rows for writes, except the latest relevant ones.
+
+    Writes during the setup and events about other objects rarely matter.
+    """
     of_subjects: list[Row] = []
     others: list[Row] = []
     for row in rows:
@@ -109,7 +112,7 @@ def _fold_writes(rows: Sequence[Row], concerned: Concerned, start: float) -> Non
 def _action_rows(journal: Journal, concerned: Concerned, until: float) -> Iterator[Row]:
     """Yield a row for each user action. If there are many, collapse the actions on unrelated objects.
 
-    A run that was shrunk has few actions, and all of them matter.
+    A run that has been shrunk to a minimal reproduction has few actions, and all of them matter.
     """
     actions = [action for action in journal.actions if action.at <= until][-MOST_ROWS:]
     names = {o.name(concerned.latest[name].object) for name in concerned.names}

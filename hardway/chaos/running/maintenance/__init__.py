@@ -1,1 +1,1 @@
-"""Performs rollouts and drains and watches their workloads, for the built-in load and user applications."""
+"""Performs rollouts and drains and monitors the affected workloads, for both test loads and applications."""

@@ -23,7 +23,7 @@ T = TypeVar("T")
 
 
 async def ask(client: RestClient, question: Callable[[ClusterState], T]) -> T:
-    """Evaluate a `hardway.why` query, fetching the objects it asks for until it has them all.
+    """Evaluate a `hardway.why` query, fetching the objects that it needs until none is missing.
 
     Raises TimeoutError if the API server does not respond.
     """

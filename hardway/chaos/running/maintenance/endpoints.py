@@ -20,7 +20,7 @@ SERVICE_NAME = "kubernetes.io/service-name"
 
 
 class _Endpoint(NamedTuple):
-    key: str  # the UID of its pod, or its address if it names no pod
+    key: str  # the pod's UID, or the endpoint's address if it does not refer to a pod
     is_ready: bool
     ports: dict[str, int]
 
@@ -30,8 +30,8 @@ class Endpoints:
 
     def __init__(self, services: Iterable[Ref]) -> None:
         self._slices: dict[Ref, dict[str, list[_Endpoint]]] = {service: {} for service in services}
-        self._pods: dict[str, PodHistory] = {}  # those that are not gone, by UID
-        self._known_keys: set[str] = set()  # also of the pods that are gone
+        self._pods: dict[str, PodHistory] = {}  # the pods that still exist, by UID
+        self._known_keys: set[str] = set()  # includes the keys of deleted pods
         self.changed_at = 0.0
 
     @property
@@ -39,7 +39,7 @@ class Endpoints:
         return sorted({service.namespace for service in self._slices})
 
     def note_slice(self, old: EndpointSlice | None, new: EndpointSlice | None) -> None:
-        """Record that a slice was added, changed or removed."""
+        """Record that an EndpointSlice was added, changed or removed."""
         changed: dict[Ref, None] = {}
         for version in filter(None, (old, new)):
             service = Ref("v1", "Service", o.namespace(version), o.labels(version).get(SERVICE_NAME, ""))
@@ -54,7 +54,7 @@ class Endpoints:
                 self._update(history, service)
 
     def note_pod(self, history: PodHistory) -> None:
-        """Record that a pod is new, has changed or is gone."""
+        """Record that a pod was added, changed or removed."""
         self._known_keys |= _keys_of(history)
         self._pods[o.uid(history.pod)] = history
         for service in self._slices:

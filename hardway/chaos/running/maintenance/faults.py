@@ -56,13 +56,14 @@ class Maintenance:
     async def settle(self) -> None:
         """Wait until all workloads are ready, as a careful administrator does before the next step."""
         await self._observer.wait_until(self._observer.is_complete)
-        await asyncio.sleep(PROXY_DELAY)  # so that each lost request belongs to one step
+        await asyncio.sleep(PROXY_DELAY)  # so that each lost request can be attributed to one step
 
     # -- rollouts
 
     async def _roll_out(self, name: str) -> None:
-        """Restart the named workload, or all workloads at once as a chart upgrade would, and
-        wait for them.
+        """Restart the named workload, and wait for its rollout to finish.
+
+        The name `all` restarts all workloads at once, as a chart upgrade would.
         """
         chosen = [workload for workload in self._observer.workloads if name in ("all", workload.name)]
         if not chosen:
@@ -108,11 +109,11 @@ class Maintenance:
             raise FaultError("no other worker accepts pods, so no application could survive this drain")
 
     async def _drain(self, node: str) -> None:
-        # A workload that has blocked one drain would only make each later one wait too.
+        # Skip workloads that have already blocked a drain, because they would only block this one too.
         blocking = {stall.workload for stall in self._observed.stalls if stall.step == "drain"}
         pods = [pod for pod in self._observer.movable_pods() if pod.node == node]
         pods = [pod for pod in pods if pod.workload not in blocking]
-        # Like kubectl, we evict no pod that nothing would replace.
+        # Like kubectl, do not evict pods that have no controller to replace them.
         managed = [pod for pod in pods if pod.workload.kind != "Pod"]
         refusals: dict[str, str] = {}
 
@@ -167,7 +168,7 @@ class Maintenance:
         workload = history.workload
         budgets = await api.list_all(self._client, PODDISRUPTIONBUDGETS, workload.namespace)
         selecting = tuple(budget for budget in budgets if workloads.selects(budget, history.pod))
-        # If the eviction was accepted, the pod itself does not go.
+        # If the eviction was accepted, the pod is stuck terminating, so diagnose the pod itself.
         pod = {**history.pod, "apiVersion": "v1", "kind": "Pod"}
         chain = await api.why(self._client, self._observer.current(workload) if refusal else pod)
         stall = Stall("drain", time.monotonic(), workload, chain, history.node, refusal, selecting)

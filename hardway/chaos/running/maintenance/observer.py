@@ -26,8 +26,8 @@ from kubeclient.resources import ENDPOINTSLICES, PODS, SERVICES
 from kubeclient.rest import RestClient
 
 POLL = 0.5
-PROGRESS_TIMEOUT = 30.0  # seconds in which controllers and scheduler do what they can
-START_TIMEOUT = 90.0  # further seconds for a pod on a node: for its volumes, images and programs
+PROGRESS_TIMEOUT = 30.0  # seconds for the controllers and the scheduler to make progress
+START_TIMEOUT = 90.0  # extra seconds for a scheduled pod to mount volumes, pull images and start
 LONGEST_WAIT = 3600.0
 
 
@@ -107,7 +107,7 @@ class Observer:
         if o.is_terminating(pod) and history.deleted == NEVER:
             history.deleted = now = self._note_progress(history)
         is_ready = o.condition_status(pod, "Ready") == "True" and not o.is_terminating(pod)
-        if is_ready and not history.ready:  # only the first time counts, or a crash loop would be progress
+        if is_ready and not history.ready:  # first time only, or a crash loop would count as progress
             self._note_progress(history)
         if is_ready and not history.is_ready:
             history.ready.append(Period(now))
@@ -116,7 +116,7 @@ class Observer:
         self.endpoints.note_pod(history)
 
     def _note_update(self, old: Pod, new: Pod) -> None:
-        if o.uid(old) != o.uid(new):  # after a new list, a StatefulSet's pod may be another of the same name
+        if o.uid(old) != o.uid(new):  # after a relist, this may be a new StatefulSet pod with the same name
             self._note_removal(old)
         self._note_pod(new)
 
@@ -130,12 +130,10 @@ class Observer:
             history.ready[-1].end = history.gone
         self.endpoints.note_pod(history)
 
-    # -- the present
+    # -- current state
 
     def current(self, workload: Ref) -> Object:
-        """Return the latest known version of a workload, from either the watch or the run's
-        own last write.
-        """
+        """Return the latest known version of a workload, from the watch or from the run's last write."""
         written = self.observed.objects[workload]
         watched = self._stores[workload].get(o.key(written))
         if (
@@ -155,9 +153,7 @@ class Observer:
         return [pod for workload in movable for pod in self.pods(workload) if pod.node]
 
     def is_complete(self, workload: Ref) -> bool:
-        """Return True if the workload has its desired number of pods, all are ready, and no
-        old pod remains.
-        """
+        """Return True if the workload has all its desired pods ready, and no old pod remains."""
         current, pods = self.current(workload), self.pods(workload)
         if len(pods) != workloads.wanted_pods(current):
             return False

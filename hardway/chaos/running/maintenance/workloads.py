@@ -111,8 +111,9 @@ def max_unavailable(workload: Object) -> int:
 
 
 def why_no_rollout(workload: Object) -> str:
-    """Explain why changing the pod template would not replace the workload's pods, or return
-    "" if it would.
+    """Explain why changing the pod template would not replace the workload's pods.
+
+    Returns an empty string if the change would trigger a rollout.
     """
     if workload["kind"] not in ("Deployment", "StatefulSet", "DaemonSet"):
         return f"a {workload['kind']} has no rollouts"
