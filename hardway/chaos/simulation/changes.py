@@ -31,9 +31,7 @@ class Writer:
     current_at: float = math.inf
     """The last time at which both the sender's caches and its API server's cache were up to date."""
     has_failed: bool = False
-    """True if the sender received an error, cancelled the request or died. The request may
-    still take effect.
-    """
+    """True if the sender got an error, cancelled the request or died. The write may still take effect."""
     server: str = "apiserver"
     """The API server that handled the request, as `host/unit` if the host is known."""
 
@@ -43,9 +41,7 @@ class Writer:
 
     @property
     def name(self) -> str:
-        """Return the writer's service account if it is a controller (such as `job-controller`), or else its
-        unit.
-        """
+        """Return a controller's service account, such as `job-controller`, or else the writer's unit."""
         if self.user.startswith(_ACCOUNT_PREFIX):
             return self.user.removeprefix(_ACCOUNT_PREFIX)
         return self.unit

@@ -247,9 +247,7 @@ class SimulatedCluster:
         return installation.path(installation.units["etcdlite"].flags["data-dir"])
 
     def client(self, server: str | None = None) -> RestClient:
-        """Return an admin client that connects through the load balancer, or directly to the API server on
-        `server`.
-        """
+        """Return an admin client for the load balancer, or for the API server on the host `server`."""
         url = self.topology.server if server is None else f"https://{self.address(server)}:{API_PORT}"
         return RestClient(replace(self._admin, server=url), user_agent="user")
 
@@ -266,11 +264,12 @@ class SimulatedCluster:
     def random(self, purpose: str) -> Random:
         return self.machine.timeline.random(purpose)
 
-    # -- faults; those of the network are in `network`
+    # -- faults (network faults are in `network`)
 
     def start(self, host: str, unit: str, flags: Flags | None = None) -> None:
-        """Start a unit, undoing `stop`. `flags` override the planned flags for this start and
-        all later ones.
+        """Start a unit, undoing `stop`.
+
+        `flags` override the planned flags for this start and all later ones.
         """
         supervised = self._units[host, unit]
         if flags is not None:
@@ -322,8 +321,9 @@ class SimulatedCluster:
                 self._units[host, unit].start_if_wanted()
 
     def skew_clock(self, host: str, seconds: float) -> None:
-        """Offset a host's wall clock by `seconds`, or correct it with 0. Monotonic time and timers are not
-        affected.
+        """Offset a host's wall clock by `seconds`, or correct it with 0.
+
+        Monotonic time and timers are not affected.
         """
         jump = abs(self.machine.hosts[host].clock_skew - seconds)
         self._skews_pass_at = max(self._skews_pass_at, self.commits.now + jump)
@@ -409,9 +409,7 @@ class SimulatedCluster:
         return next((name for name, host in self._hosts.items() if host.runtime.serves(address, port)), None)
 
     def proxy_rules(self, host: str) -> RuleSet | None:
-        """Return the kube-proxy rules on a host, or None if kube-proxy has not synced since
-        the host booted.
-        """
+        """Return the kube-proxy rules on a host, or None if kube-proxy has not synced since boot."""
         return self._hosts[host].packet_filter.rules
 
     def _read_key(self, key: bytes) -> Object | None:

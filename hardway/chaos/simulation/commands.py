@@ -41,8 +41,9 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _read_scenarios(names: list[str], arguments: argparse.Namespace) -> dict[str, Scenario]:
-    """Load and validate all named scenarios except `generated`, so that errors are reported before any run
-    starts.
+    """Load and validate the named scenarios, so that errors are reported before any run starts.
+
+    The scenario `generated` is skipped, because it has no file.
     """
     if GENERATED not in names and (arguments.length is not None or arguments.only is not None):
         raise ValueError(f"chaos: --length and --only apply only to the scenario `{GENERATED}`")

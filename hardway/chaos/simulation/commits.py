@@ -49,9 +49,7 @@ class Restored(NamedTuple):
 
 
 class Diverged(NamedTuple):
-    """The event reported when an etcd member applies different changes at a revision than the first member
-    did.
-    """
+    """The event reported when two etcd members apply different changes at the same revision."""
 
     host: str
     revision: int
@@ -127,14 +125,12 @@ class Commits:
         return Writer(str(process), process.pid, sent_at=self.now, current_at=current_at)
 
     def note_failed_call(self, handle: str) -> None:
-        """Record a failed CSI driver call, which delays the current process just like a failed
-        API request.
-        """
+        """Record a failed CSI driver call, which delays the current process like a failed API request."""
         call = Writer(path=f"disk {handle}", sent_at=self.now, has_failed=True)
         finished = Finished(call, HTTPStatus.SERVICE_UNAVAILABLE, self.now)
         self.traffic_of(self._machine.current).finished.append(finished)
 
-    # -- the way of a request --------------------------------------------------------------------------------
+    # -- tracing a request -----------------------------------------------------------------------------------
 
     def on_send(self, request: message.Request) -> Callable[[int], None]:
         writer = self._new_writer()
@@ -159,7 +155,7 @@ class Commits:
         if request.method == "GET":
             _serving.set(None)
             return
-        # A client that does not use kubeclient sends no number.
+        # A client that does not use kubeclient does not send the tracing header.
         writer = self._requests.get(request.headers.get(HEADER, ""))
         writer = writer or Writer(method=request.method, path=request.info.path)
         writer.current_at = min(writer.current_at, self.traffic_of(self._machine.current).current_at)

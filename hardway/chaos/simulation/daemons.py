@@ -1,5 +1,4 @@
-"""Installs the daemons on each simulated host, using the files, certificates and flags of a real cluster's
-plan.
+"""Installs the daemons on each simulated host, with the files, certificates and flags of a real cluster.
 
 Each host keeps its files in its own directory, which is prefixed to the paths in flags and configuration
 files.
@@ -37,7 +36,8 @@ UNITS: Final = {
     "worker": ("kubelet", "kubeproxy"),
     "balancer": ("haproxy",),
 }
-# There is no cloud. The audit log would only fill the real disk: `on_request` sees the same requests.
+# There is no cloud provider. The audit log is off because it would only fill the real disk, and `on_request`
+# reports the same requests.
 _OTHER_FLAGS: Final[Mapping[str, Flags]] = {
     "apiserver": {"audit-log-path": None, "audit-policy-file": None},
     "controllers": {"cloud-provider": None},

@@ -1,6 +1,4 @@
-"""Pure functions that detect rare situations in logs, writes and CSI calls, and pick targets for user
-actions.
-"""
+"""Pure functions that detect rare situations in logs, writes and CSI calls, and target user actions."""
 
 from __future__ import annotations
 
@@ -95,8 +93,10 @@ def aim(action: Action, changed: Object, history: History) -> Action | None:
 
 
 def _related_pods(obj: Any, history: History) -> list[Any]:
-    """Return the pods related to an object: the pod itself, or the pods that use a claim or a
-    VolumeAttachment's disk.
+    """Return the pods that are related to an object.
+
+    For a pod, this is the pod itself. For a claim or a VolumeAttachment, these are the pods that use its
+    disk.
     """
     if obj["kind"] == "Pod":
         return [obj]

@@ -80,6 +80,6 @@ async def _replace(etcd: EtcdClient, peer_url: str) -> None:
     for member in (await etcd.member_list(linearizable=True)).members:
         if peer_url in member.peerURLs:
             if not member.name:
-                return  # this is the new one, which has not started yet
+                return  # this is the new member, which has not started yet
             await etcd.member_remove(member.ID)
     await etcd.member_add(peer_url)

@@ -78,8 +78,9 @@ class Faults:
     def _holding(
         self, begin: Callable[..., None], end: Callable[..., None], *where: str
     ) -> AbstractContextManager[None]:
-        """Return a context manager that calls `begin(*where)` on entry, and `end(*where)` when the last
-        overlapping fault ends.
+        """Return a context manager that holds a fault active while any overlapping fault needs it.
+
+        It calls `begin(*where)` on entry, and `end(*where)` when the last overlapping fault ends.
         """
 
         def apply(holders: float) -> None:
@@ -369,7 +370,5 @@ def why_not_simulated(scenario: Scenario, workers: int = Settings.workers) -> st
 
 
 def why_not_under_own_load(scenario: Scenario) -> str | None:
-    """Return why a scenario cannot be simulated with its built-in load (that is, without `-f`), or None if it
-    can.
-    """
+    """Return why a scenario cannot be simulated with its built-in load (without `-f`), or None if it can."""
     return why_not_simulated(scenario) or preflight.why_no_load(scenario, PlannedCluster.with_workers())

@@ -39,9 +39,7 @@ START_SECONDS = 120.0
 
 @dataclass(frozen=True)
 class FrozenStore:
-    """A read-only store that holds a single revision of etcd. See `Store` for a description of
-    the methods.
-    """
+    """A read-only store that holds a single revision of etcd. `Store` describes the methods."""
 
     keys: dict[str, Stored]
     revision: int
@@ -102,7 +100,7 @@ def run_command(store: FrozenStore, command: Sequence[str], folder: Path, *, is_
         pki = snapshots.make_pki(folder, port)
         flags = [f"--{name}={value}" for name, value in snapshots.serving_flags(pki, port).items()]
         values = options.declare_flags(plugins.describe()).parse(flags)
-        # kubectl would keep a cache for each port in the user's home.
+        # Otherwise kubectl would create a cache for each port in the user's home directory.
         variables = {"KUBECONFIG": str(pki.admin_kubeconfig), "KUBECACHEDIR": str(folder / "cache")}
         if is_shell:
             _explain_shell(pki.admin_kubeconfig)

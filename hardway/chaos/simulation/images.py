@@ -1,4 +1,4 @@
-"""The container images that the generated user runs.
+"""The container images of the workloads that the simulated user creates.
 
 Each image stands for a set of behaviour annotations, so a rollout changes how pods behave.
 `kubelet/pods/behaviour.py` defines the annotations. Annotations on a pod or namespace take precedence.

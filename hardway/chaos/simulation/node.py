@@ -98,9 +98,7 @@ class _Volumes(VolumeManager):
 
 
 class _Plugins(PluginManager):
-    """A plugin manager that registers the simulated CSI driver directly, because the driver has no socket to
-    discover.
-    """
+    """A plugin manager that registers the simulated CSI driver directly, because it has no socket."""
 
     async def run(self) -> None:
         about = PluginInfo(type="CSIPlugin", name=DRIVER, supported_versions=["1.0.0"])
@@ -148,8 +146,9 @@ class _Kubelet(ModelKubelet):
         return super()._make_resizer(admitter, None)
 
     async def _relieve_pressure(self) -> None:
-        """Do nothing, because simulated containers use no memory or disk and the real machine's resources
-        must not matter.
+        """Skip pressure eviction.
+
+        Simulated containers use no memory or disk, and the real machine's resources must not affect a run.
         """
 
 

@@ -53,7 +53,7 @@ class RaftTrace:
         self._members: dict[str, Member] = {}
         self._recent: deque[RaftStep] = deque(maxlen=MAX_STEPS_BEFORE_WIN)
         self._last_fault: RaftStep | None = None
-        self._steps_to_add = 0  # to the last election that was won
+        self._steps_to_add = 0  # steps still to be appended to the last successful election
 
     @property
     def elections(self) -> list[Election]:
@@ -127,7 +127,7 @@ class RaftTrace:
     def _end_campaign(self, host: str, ending: str) -> None:
         campaign = self._campaigns.pop(host)
         if self._won_at >= campaign.at and campaign.attempts == 1:
-            self._failed.remove(campaign)  # the record of the winner shows this attempt
+            self._failed.remove(campaign)  # the winner's election record already shows this attempt
             return
         campaign.ending = f"after {time.monotonic() - campaign.at:.1f} s, {ending}"
         if self._recent and campaign.steps[-1] is not self._recent[-1]:
@@ -146,7 +146,7 @@ class RaftTrace:
             self._steps_to_add = STEPS_AFTER_WIN
         if own := self._campaigns.get(leader):
             self._end_campaign(leader, "it wins")
-            own.attempts -= 1  # the last one has not failed
+            own.attempts -= 1  # the last attempt succeeded
 
 
 def _reaction(node: RawNode, message: m.Message) -> str:

@@ -1,4 +1,4 @@
-"""Records the data that the report and `--stop-at` need.
+"""Records the object changes, logs and user actions that the report and `--stop-at` need.
 
 It only observes, so it does not affect a run's history.
 """

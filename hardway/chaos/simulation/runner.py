@@ -48,10 +48,11 @@ class Stop(NamedTuple):
 
 
 def run_plan(plan: Plan, log: Path, say: Say, stop: Stop | None = None) -> Run:
-    """Run a plan and return its record, writing all daemon logs to `log`. Each process can run
-    only one plan.
+    """Run a plan and return its record, writing all daemon logs to `log`.
+
+    Each process can run only one plan.
     """
-    # Each line is written at once, so the log is complete at a breakpoint and after a crash.
+    # The file is line-buffered, so the log is complete at a breakpoint and after a crash.
     with log.open("w", encoding="utf-8", buffering=1) as file:
         try:
             settings = plan.settings
@@ -104,7 +105,7 @@ class _Simulation:
     async def run(self) -> Run:
         self._cluster.on_log(self._write_log)
         with patches.raft_observed(rafttrace.INPUTS, self._trace.note_input), self._coverage.counting():
-            # The machine owns these tasks, and ends them with all others when we return.
+            # The machine owns these tasks, and cancels them along with all others when this method returns.
             self._cluster.machine.user.start(self._webhook.run)
             work = asyncio.get_running_loop().create_task(self._work(), name="plan")
             while not work.done() and not self._is_over():
@@ -116,7 +117,7 @@ class _Simulation:
         run = self._record()
         assert run.simulated is not None
         run.simulated.violations = list(self._judges.violations)
-        run.simulated.journal = self._recorder.journal  # it is too large for the copy of the record
+        run.simulated.journal = self._recorder.journal  # attached afterwards, because it is too large to copy
         return run
 
     def _is_over(self) -> bool:
@@ -144,11 +145,12 @@ class _Simulation:
                 await self._judges.check_restart()
 
     async def _act(self) -> None:
-        """Perform the user's actions at their planned times, concurrently so that a slow action does not
-        delay the next.
+        """Perform the user's actions at their planned times.
+
+        The actions run concurrently, so that a slow action does not delay the next one.
         """
         self._trace.is_recording = True
-        if self._stop:  # a timer of our own loop would change the history
+        if self._stop:  # a timer on this event loop would change the run's history
             self._cluster.machine.timeline.call_later(self._stop.at, self._freeze)
         async with asyncio.TaskGroup() as group:
             for action in self._plan.actions:
@@ -196,13 +198,11 @@ class _Simulation:
             strike.began = strike.began or now
             strike.ended = strike.ended or now
         self._testbed.add_etcd_record(run)
-        # Tasks that still run would change the record while they are unwound.
+        # Tasks that are still running would modify the record while they are being cancelled.
         return copy.deepcopy(run) if simulated.cut_short else run
 
     def _results(self) -> list[CheckResult]:
-        """Return the result of every rule, with the violated rules first in the order in which they were
-        violated.
-        """
+        """Return the result of every rule. Violated rules come first, in the order of their violations."""
         by_rule: dict[str, list[str]] = {}
         for violation in self._judges.violations:
             when = self._elapsed(violation.at).strip()

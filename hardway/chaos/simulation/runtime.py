@@ -48,7 +48,7 @@ class SimulatedRuntime(ModelRuntime):
         self._chance = timeline.random(f"runtime of {host.name}")
         self._pod_numbers = itertools.cycle(_POD_NUMBERS)
         self._host_address = host_address
-        self._started: dict[str, dict[str, Pod]] = {}  # by address, the id and the pod of each container
+        self._started: dict[str, dict[str, Pod]] = {}  # pods by IP address and container ID
         self._subscribers: list[Callable[[], None]] = []
         self.read_key: Callable[[bytes], Object | None] = lambda key: None
         """Reads an object directly from etcd, because a kubelet is not allowed to read namespaces.
@@ -78,8 +78,9 @@ class SimulatedRuntime(ModelRuntime):
         )
 
     def serves(self, address: str, port: int) -> bool:
-        """Return True if the container that owns this port is serving requests, regardless of the pod's other
-        containers.
+        """Return True if the container that owns this port is serving requests.
+
+        The state of the pod's other containers does not matter.
         """
         for container_id, pod in self._started.get(address, {}).items():
             process = self.processes.get(container_id)

@@ -45,21 +45,22 @@ REACTION_TIMES = (0.01, 0.03, 0.1, 0.3)
 DIRECTIONS = ("both", "in", "out")
 
 SHARE_WITHOUT_FAULTS = 0.03
-# In these runs the leaders live long, and gather much state. Further controllers would only cost CPU there.
-SHARE_ONLY_ON_WORKERS = 0.5  # of the clusters with one controller
-SHARE_WITH_RESTORE = 0.15  # of the others
-SHARE_WITH_NEW_MEMBER = 0.2  # of those without a restore
-SHARE_WITH_MISSED_CHANGE = 0.7  # of those without a restore, if two members may fail
+# In these runs the leaders are long-lived and accumulate a lot of state. More control plane hosts would only
+# cost CPU time.
+SHARE_ONLY_ON_WORKERS = 0.5  # of the clusters with one control plane host
+SHARE_WITH_RESTORE = 0.15  # of the remaining runs
+SHARE_WITH_NEW_MEMBER = 0.2  # of the runs without a restore
+SHARE_WITH_MISSED_CHANGE = 0.7  # of the runs without a restore, if etcd tolerates two failed members
 MISSED_CHANGE_SECONDS = 12.0
 SHARE_WITH_LOST_NODE = 0.4
 # A later fault would hide the node loss: a restarted controller manager restarts its timers, and a restarted
 # kubelet repairs any incorrect state.
-SHARE_WITH_LOSS_AT_THE_END = 0.5  # of those; it ends its burst
+SHARE_WITH_LOSS_AT_THE_END = 0.5  # of the runs that lose a node; the loss ends its burst of faults
 SHARE_AIMED_AT_DISKS = 0.5  # of the actions on the database
 BURST_STARTS = (8.0, 20.0, 35.0)  # seconds into each of the user's rounds
 BURST = 70.0  # seconds
 CALM_AROUND_RESTORE = 15.0  # seconds
-# Seconds without a Node. Its pods are deleted after 40 to 60.
+# How long a deleted Node stays absent, in seconds. Its pods are deleted after 40 to 60 seconds.
 NODE_ABSENCES = (1.0, 20.0, 75.0)
 
 
@@ -77,7 +78,7 @@ class Kind:
     def steps(self, random: Random, at: float, settings: Settings) -> list[Step]:
         parameters = {name: random.choice(values) for name, values in self.parameters.items()}
         if settings.controllers == 1:
-            parameters.pop("from", None)  # it has no other controller to be cut off from
+            parameters.pop("from", None)  # there is no other control plane host to be cut off from
         moment = None
         if self.moments:
             moment = Moment(random.choice(self.moments).value, random.choice((0.0, 0.003, *REACTION_TIMES)))
@@ -104,11 +105,10 @@ def _name_hosts(target: str, random: Random, settings: Settings) -> list[str]:
 
 @dataclass(frozen=True)
 class Pair:
-    """Two faults that reach a rare code path only in combination. The second starts while the first is
-    active.
+    """Two overlapping faults that reach a rare code path only in combination.
 
-    If the second fault has no targets, it hits the same host as the first. If it has trigger situations, it
-    starts waiting for one when the first fault begins.
+    The second fault starts while the first is active. If it has no targets, it hits the same host as the
+    first. If it has trigger situations, it starts waiting for one when the first fault begins.
     """
 
     first: Kind
@@ -192,7 +192,7 @@ _CUT_OFF_LEADER = Kind("partition", ("leader",), (3.0, 6.0), {"traffic": ("store
 ETCD_PAIRS = (
     # A member that lacks entries takes part in an election.
     Pair(Kind("kill", MEMBERS, (2.0, 6.0)), _KILL_LEADER),
-    # A new leader is lost before it has committed anything, or the voters forget what is not on disk.
+    # A new leader fails before it has committed anything, or the voters lose their unsynced state.
     Pair(_CUT_OFF_LEADER, replace(_KILL_LEADER, moments=(Situation.ELECTION,))),
     Pair(_KILL_LEADER, replace(_CUT_OFF_LEADER, moments=(Situation.ELECTION,))),
     Pair(
@@ -204,7 +204,7 @@ ETCD_PAIRS = (
         Kind("kill", ("one-controller/etcdlite",), _ABSENCES),
         Kind("power-off", (), _BRIEFLY, moments=(Situation.SNAPSHOT,)),
     ),
-    # The power fails while much is written, but not yet synced.
+    # The power fails while a lot of data has been written but not yet synced.
     Pair(Kind("disk-slow", ("controllers",), (2.0,), {"ms": (400,)}), Kind("power-off", ("controllers",))),
 )
 _KILL_API_SERVERS = Kind("kill", ("each-controller/apiserver",), (0.5,))
@@ -301,9 +301,7 @@ def _aim_at_disks(
 
 
 def generate_failovers(random: Random, faults: Sequence[Step], actions: Sequence[Action]) -> list[Action]:
-    """Return actions that mark a lost worker as out of service, so that its disks move without the long
-    detach timeout.
-    """
+    """Return actions that mark a lost worker as out of service, so that its disks skip the detach timeout."""
     losses = [step for step in faults if step.duration in _LOSSES]
     if not losses or not any(action.name == STORE.name for action in actions):
         return []
@@ -325,9 +323,7 @@ def _choose_kinds(random: Random, settings: Settings) -> list[Kind | Pair]:
 
 
 def _restarts_for_deleted_nodes(random: Random, actions: Sequence[Action]) -> list[Step]:
-    """Return a kubelet restart for each Node that the user deletes, because a kubelet registers its Node only
-    at startup.
-    """
+    """Return a kubelet restart for each deleted Node, because a kubelet registers only at startup."""
     return [
         Step(round(action.at + random.choice(NODE_ABSENCES), 2), "restart", f"{action.name}/kubelet")
         for action in actions
@@ -336,9 +332,7 @@ def _restarts_for_deleted_nodes(random: Random, actions: Sequence[Action]) -> li
 
 
 def _choose_times(random: Random, seconds: float, action_times: Sequence[float]) -> list[float]:
-    """Choose random start times for faults within the bursts, so that some faults overlap and others are far
-    apart.
-    """
+    """Choose random start times for faults within the bursts, some overlapping and some far apart."""
     rate = 1 / random.choice(MEAN_PAUSES)
     calm_start = min(random.choice(BURST_STARTS), seconds / 2)
     times = []

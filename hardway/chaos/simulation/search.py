@@ -1,6 +1,4 @@
-"""Runs many simulation plans in parallel on all cores, and prints the first failure as a short list of
-events.
-"""
+"""Runs simulation plans in parallel on all cores, and prints the first failure as a short list of events."""
 
 from __future__ import annotations
 
@@ -29,7 +27,7 @@ from hardway.chaos.simulation.workers import Worker
 SHOWN_EVENTS = 30
 WIDTH = 100
 NAME_WIDTH = max(map(len, RULES))
-PROGRESS_INTERVAL = 10.0  # seconds between two lines, if the output is no terminal
+PROGRESS_INTERVAL = 10.0  # seconds between progress lines when the output is not a terminal
 
 
 @dataclass(frozen=True)
@@ -41,9 +39,7 @@ class Failure:
 
 
 class Progress:
-    """A progress line that is updated in place on a terminal, and printed periodically to any
-    other output.
-    """
+    """A progress line that is updated in place on a terminal, and printed periodically otherwise."""
 
     def __init__(self) -> None:
         self._printed_at = time.monotonic()
@@ -62,10 +58,10 @@ class Progress:
 
 
 class Search:
-    """A search for a failing run among many plans. `simulate` runs one plan and writes its log to a file in
-    `folder`.
+    """A search for a failing run among many plans.
 
-    The attributes are always up to date, so they can be reported after Ctrl-C.
+    `simulate` runs one plan and writes its log to a file in `folder`. The attributes are always up to date,
+    so they can be reported after Ctrl-C.
     """
 
     def __init__(self, simulate: Callable[[Plan, Path], Run], folder: Path, jobs: int) -> None:
@@ -102,8 +98,7 @@ class Search:
         return f"{self.passed} passed, {self.failed} failed, {simulated}"
 
     def coverage(self) -> str:
-        """Return tables of the cases that each rule has checked and of the rare situations that the runs have
-        reached.
+        """Return tables of the cases that each rule checked and the rare situations that the runs reached.
 
         A passing search says nothing about the rules and situations that it did not exercise.
         """

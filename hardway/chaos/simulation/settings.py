@@ -41,8 +41,9 @@ _FLAGS: Mapping[str, Mapping[str, tuple[str | None, ...]]] = {
 
 @dataclass(frozen=True)
 class _Limit:
-    """A threshold that a seed may lower: a module constant or, if `parameter` is set, an argument of a class
-    that the module uses.
+    """A daemon threshold that a seed may lower.
+
+    It is a module constant or, if `parameter` is set, an argument of a class that the module uses.
     """
 
     module: object
@@ -107,7 +108,7 @@ def generate_settings(random: Random) -> Settings:
     for unit, choices in _FLAGS.items():
         chosen = {name: random.choice(values) for name, values in choices.items()}
         flags[unit] = {name: value for name, value in chosen.items() if value is not None}
-    if controllers >= TWO_TO_SPARE:  # by default, etcd adds no member while another one is away
+    if controllers >= TWO_TO_SPARE:  # by default, etcd refuses to add a member while another is down
         flags["etcdlite"]["strict-reconfig-check"] = "false"
     limits = {name: random.choice(limit.choices) for name, limit in _LIMITS.items() if random.random() < 0.5}
     return Settings(controllers, workers, flags, limits)

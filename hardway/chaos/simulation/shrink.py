@@ -18,9 +18,7 @@ from hardway.chaos.simulation.plan import Event
 
 Numbers = frozenset[int]
 FirstFailing = Callable[[Sequence[Numbers]], Numbers | None]
-"""A function that runs several subsets of the plan in parallel, and returns the first one that fails, or
-None.
-"""
+"""A function that runs several subsets of the plan in parallel, and returns the first failing one or None."""
 
 
 class Shrinker:
@@ -40,8 +38,7 @@ class Shrinker:
         self._tried = {self.kept}
 
     def shrink(self, violation: str, failed_at: float) -> Numbers:
-        """Drop events until no single event can be removed or no runs are left, and return the remaining
-        event numbers.
+        """Drop events until none can be removed or no runs are left, and return the remaining event numbers.
 
         `violation` is the failure message, which is used to guess which events are irrelevant.
         """
@@ -82,7 +79,7 @@ class Shrinker:
             chunks = [
                 frozenset().union(*groups[first : first + size]) for first in range(0, len(groups), size)
             ]
-            # Late events go first: without them, all further runs are shorter.
+            # Drop late events first, because that shortens all further runs.
             self._try_to_drop(chunks[::-1])
 
     def _try_to_drop(self, chunks: list[Numbers]) -> None:

@@ -1,6 +1,4 @@
-"""Adapts a simulated cluster to the chaos `Testbed` interface, and reports each fault to the judges and the
-Raft trace.
-"""
+"""Adapts a simulated cluster to the `Testbed` interface, and reports faults to the judges and Raft trace."""
 
 from __future__ import annotations
 
@@ -25,13 +23,11 @@ from kubeproxy.trace import Packet, Tracer
 
 LOG_INTERVAL = 5.0  # seconds
 HARMLESS = ("compact", "small-disk", "watched-disk", "power-on")
-"""The faults that excuse nothing, because all guarantees must hold while they are active."""
+"""The faults during which all guarantees must still hold, so no rule is relaxed for them."""
 
 
 class SimulatedTestbed:
-    """The `Testbed` implementation for a simulated cluster. See `Testbed` for a description of
-    the methods.
-    """
+    """The `Testbed` implementation for a simulated cluster. `Testbed` describes the methods."""
 
     def __init__(self, cluster: SimulatedCluster, judges: Judges, trace: RaftTrace) -> None:
         self._cluster = cluster
@@ -63,9 +59,7 @@ class SimulatedTestbed:
         return await etcdadmin.member_lacking(self._cluster, host)
 
     async def service_responds(self, worker: str, address: str) -> bool:
-        """Return True if a packet to the Service, traced through the worker's proxy rules, reaches a running
-        container.
-        """
+        """Return True if the worker's proxy rules route a packet for the Service to a running container."""
         cluster = self._cluster
         rules = cluster.proxy_rules(worker)
         if rules is None:
@@ -108,9 +102,7 @@ class SimulatedTestbed:
         run.etcd = running.result()
 
     def add_etcd_record(self, run: Run) -> None:
-        """Add the etcd clients' results so far to the run's record, because a run may end while they are
-        still working.
-        """
+        """Add the etcd clients' results so far to the record, because a run may end before they do."""
         if self._load is not None:
             recorder = self._load.recorder
             run.etcd.calls = recorder.calls
@@ -118,8 +110,9 @@ class SimulatedTestbed:
             run.bindings = recorder.bindings
 
     async def _keep_reading_log(self, load: etcd.Load) -> None:
-        """Periodically read etcd's change history for the load, because a seed may make compaction much more
-        frequent than usual.
+        """Periodically read etcd's change history for the linearizability checker.
+
+        This is necessary because a seed may make compaction much more frequent than usual.
         """
         async with self._cluster.etcd_client() as client:
             while True:
@@ -127,8 +120,9 @@ class SimulatedTestbed:
                 await load.read_log(client, load.reached)
 
     async def _compactable_revision(self) -> int:
-        """Return the highest revision that may be compacted without losing changes that the linearizability
-        checker has not read.
+        """Return the highest revision that can be compacted without losing unread changes.
+
+        The linearizability checker must read each change before it is compacted.
         """
         if self._load is not None:
             async with self._cluster.etcd_client() as client:

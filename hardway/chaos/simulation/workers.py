@@ -23,9 +23,7 @@ from hardway.chaos.simulation.plan import Plan
 
 
 class Worker:
-    """A child process that calls `work` and sends the result back to its parent. The owner
-    must call `close`.
-    """
+    """A child process that calls `work` and sends the result to its parent. The owner must call `close`."""
 
     def __init__(self, plan: Plan, work: Callable[[], Run]) -> None:
         internals.check()  # in the child, this error would be reported as a cluster failure
@@ -33,7 +31,7 @@ class Worker:
         self._folder = tempfile.TemporaryDirectory(prefix="hardway-worker-")
         self._exit_code: int | None = None
         self.pipe, sending = connection.Pipe(duplex=False)
-        sys.stdout.flush()  # or both processes would write what is in the buffer
+        sys.stdout.flush()  # otherwise both processes would write the buffered output
         self._pid = os.fork()
         if self._pid == 0:
             self._work_and_exit(work, sending)
@@ -56,9 +54,7 @@ class Worker:
             os._exit(exit_code)
 
     def result(self) -> Run:
-        """Wait for the run's record and return it. If the worker process dies, the run is
-        reported as broken.
-        """
+        """Wait for the run's record and return it. If the worker dies, the run is reported as broken."""
         try:
             run: Run = self.pipe.recv()
         except EOFError:

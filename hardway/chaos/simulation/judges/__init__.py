@@ -1,9 +1,9 @@
 """The judges, which check that a simulated cluster keeps the guarantees of etcd and Kubernetes.
 
-The judges see every change of every object at its commit, with its writer (`../commits.py`).
+The judges see every change to every object when it is committed, along with its writer (`../commits.py`).
 
 history.py     the stored objects, and their latest changes (pure)
-rules/         what a change may do, and what the cluster must reach (pure)
+rules/         which changes are allowed, and which state the cluster must reach (pure)
 verdicts.py    applies the rules, and decides when a liveness rule has timed out (pure)
 delays.py      measures which daemons are delayed by a fault
 raft.py        checks Raft's safety rules across the members (pure)

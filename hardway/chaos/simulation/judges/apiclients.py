@@ -29,12 +29,12 @@ from kubeclient.rest import RestClient
 
 NAMESPACE = "default"
 INTERVAL = 4.0  # seconds between two rounds of writes and reads
-IDLE_INTERVAL = 20.0  # the same, once nothing has happened for that long
+IDLE_INTERVAL = 20.0  # the interval once the cluster has been idle for this long
 TIMEOUT = 5.0
-READ_TIMEOUT = 15.0  # longer than the server's etcd timeout, so that we see its response to that
+READ_TIMEOUT = 15.0  # longer than the API server's etcd timeout, so that its error response is observed
 WATCH_SECONDS = 20  # watches are short, so that they are often resumed
-FARTHEST_BACK = 60  # changes of one kind, for the start of a watch
-MAX_WAITING = 5000  # responses that wait for the history
+FARTHEST_BACK = 60  # how many changes of one kind back a watch may start
+MAX_WAITING = 5000  # responses that cannot be checked until the history reaches their revision
 
 THE_PROBE = Query("ConfigMap", NAMESPACE, PROBE)
 QUERIES = (
@@ -85,7 +85,7 @@ class ApiClients:
         self._random = random
         self._listener = listener
         self._waiting: deque[Response] = deque(maxlen=MAX_WAITING)
-        self._acknowledged = 0  # the highest revision of a write
+        self._acknowledged = 0  # the highest revision of an acknowledged write
 
     async def run(self, is_idle: Callable[[], bool]) -> None:
         async with asyncio.TaskGroup() as group:
@@ -97,9 +97,7 @@ class ApiClients:
                 await asyncio.sleep(IDLE_INTERVAL if is_idle() else INTERVAL)
 
     def judge_responses(self) -> None:
-        """Check the recorded responses whose revision the history has reached, and keep the
-        others for later.
-        """
+        """Check the responses whose revision the history has reached, and keep the rest for later."""
         for _ in range(len(self._waiting)):
             response = self._waiting.popleft()
             if max(response.revision, response.since) > self._history.revision:
@@ -231,9 +229,7 @@ class ApiClients:
         return revision
 
     async def _keep_reading_the_past(self, is_idle: Callable[[], bool]) -> None:
-        """Keep sending requests for old revisions, to test the limits of the watch cache and of etcd's
-        history.
-        """
+        """Keep requesting old revisions, to test the limits of the watch cache and of etcd's history."""
         while True:
             await asyncio.sleep(IDLE_INTERVAL if is_idle() else INTERVAL)
             server, query = self._pick_server(), self._random.choice(QUERIES)
@@ -336,8 +332,9 @@ class ApiClients:
     # -- watches ---------------------------------------------------------------------------------------------
 
     async def _keep_watching(self, query: Query) -> None:
-        """Watch a query as an informer does, but resume on a random server and only after a pause in which
-        changes are missed.
+        """Watch a query as an informer does, but resume each watch on a random API server.
+
+        A pause before each resumption makes the new watch catch up on missed changes.
         """
         position = 0
         while True:

@@ -30,7 +30,7 @@ from kubeclient.reflector import Reflector
 INTERVAL = 1.0
 SLOW = 0.3  # seconds per request; a sync with a few such requests exceeds the normal lag
 SETTLING = 1.5  # seconds for a daemon to finish work that it started while it was delayed
-RENEWAL = 4.0  # seconds; a leader renews its lease every 2
+RENEWAL = 4.0  # seconds; a leader renews its lease every 2 seconds
 LONGEST_BACKOFF = 60.0  # seconds
 LONGEST_QUEUE_BACKOFF = 1000.0
 _EXPECTED = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.GONE)
@@ -43,9 +43,7 @@ class _Record:
 
     held_up_at: float = -math.inf
     retries: dict[str, tuple[int, float]] = field(default_factory=dict)
-    """For each failing request path, the number of consecutive failures and the latest time at which its
-    back-off ends.
-    """
+    """By request path: the number of consecutive failures, and the latest possible end of the back-off."""
 
 
 def _backoff(first: float, failures: int, longest: float) -> float:
@@ -58,21 +56,17 @@ def _can_block_work(request: Writer) -> bool:
 
 
 class Delays:
-    """Tracks which daemons are delayed, and updates `History.delays` and each process's
-    `Traffic.current_at`.
-    """
+    """Tracks which daemons are delayed, and updates `History.delays` and each `Traffic.current_at`."""
 
     def __init__(self, cluster: SimulatedCluster, history: History) -> None:
         self._cluster = cluster
         self._history = history
         self._earlier_revision = 0
         self._measured_at = -math.inf
-        self._refusals: dict[str, int] = {}  # in a row, by the UID of a workload
+        self._refusals: dict[str, int] = {}  # consecutive pod rejections, by workload UID
 
     def measure(self, *, had_fault: bool) -> None:
-        """Record which daemons are currently delayed. A delay is recorded only if there was a
-        recent fault.
-        """
+        """Record which daemons are currently delayed, but only if there was a recent fault."""
         history = self._history
         reasons = dict.fromkeys(ELECTIONS.values(), "it has no leader")
         for host in self._cluster.hosts("worker"):
@@ -98,9 +92,7 @@ class Delays:
         self._measured_at = history.now
 
     def _measure_process(self, process: Process, had_fault: bool) -> str:
-        """Update a process's record, and return the reason why it is delayed, or an empty string if it is
-        not.
-        """
+        """Update a process's record, and return why the process is delayed, or "" if it is not."""
         now = self._history.now
         record: _Record = process.state.setdefault(_Record, _Record())
         traffic = self._cluster.commits.traffic_of(process)
@@ -116,9 +108,7 @@ class Delays:
         return reason or ("it backs off after a failed request" if record.retries else "")
 
     def _take_requests(self, traffic: Traffic, record: _Record) -> bool:
-        """Consume a process's finished requests, and return True if any request failed, was slow or is
-        overdue.
-        """
+        """Consume a process's finished requests, and return True if any failed, was slow or is overdue."""
         now = self._history.now
         had_trouble = any(
             _can_block_work(request) and now - request.sent_at > SLOW for request in traffic.pending
@@ -140,8 +130,9 @@ class Delays:
         return had_trouble
 
     def _note_admission(self, finished: Finished) -> None:
-        """Record whether the API server rejected a workload's pod, because the workload cannot converge while
-        that lasts.
+        """Record whether the API server rejected a workload's pod.
+
+        A workload cannot converge while its pods are being rejected.
         """
         request, status, at = finished
         if request.method != "POST" or not request.path.endswith("/pods"):

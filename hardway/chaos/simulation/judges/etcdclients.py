@@ -28,15 +28,13 @@ class Listener(Protocol):
 
 
 class EtcdClients:
-    """Checks the watches, reads and leases of etcd. `members` maps each host to a client for
-    its etcd member.
-    """
+    """Checks etcd's watches, reads and leases. `members` maps each host to a client for its etcd member."""
 
     def __init__(self, members: Mapping[str, EtcdClient], listener: Listener) -> None:
         self._members = members
         self._listener = listener
         self._stored: dict[bytes, KeyValue] = {}
-        self._revision = 0  # 0 while a list is needed
+        self._revision = 0  # 0 until the keys have been listed
 
     async def follow(self) -> None:
         """List and watch all API keys until cancelled, switching to the next member after a failure."""
@@ -95,8 +93,7 @@ class EtcdClients:
                 self._report("etcd members", what, host)
 
     async def keep_reading(self, host: str, is_calm: Callable[[], bool]) -> None:
-        """Keep checking that linearizable reads from a member include every revision that the watch has
-        delivered.
+        """Keep checking that a member's linearizable reads include every revision that the watch delivered.
 
         A member lags most just after it comes back, so a failed read is retried quickly.
         """
@@ -115,9 +112,7 @@ class EtcdClients:
                 await asyncio.sleep(READ_INTERVAL)
 
     async def let_leases_expire(self, is_calm: Callable[[], bool]) -> None:
-        """Repeatedly put a key with a lease, and check that the key is deleted when the lease expires and not
-        earlier.
-        """
+        """Repeatedly put a key with a lease, and check that it is deleted on expiry and not earlier."""
         for member in itertools.cycle(self._members.values()):
             await asyncio.sleep(LEASE_SECONDS)
             with contextlib.suppress(EtcdError):

@@ -1,5 +1,4 @@
-"""The judges' in-memory view of the cluster: the objects in etcd, their recent changes and the state of the
-nodes.
+"""The judges' in-memory view of the cluster: the objects in etcd, their recent changes and the node state.
 
 A daemon makes decisions from its cache, and its request may arrive late. A rule therefore asks whether a
 write was correct in any state that its writer may have seen. `lag` says how far back those states go. It is
@@ -22,9 +21,7 @@ from kubeproxy.rules import RuleSet
 
 KEPT_CHANGES = 4000
 LAG = 3.0
-"""The maximum number of seconds between the state that a daemon saw and its resulting write, if no fault
-delays it.
-"""
+"""The maximum time in seconds between a daemon seeing a state and acting on it, if no fault delays it."""
 ELECTIONS = {"kube-system/kube-scheduler": "scheduler", "kube-system/kube-controller-manager": "controllers"}
 """Maps each leader election Lease to the unit that competes for it."""
 
@@ -70,23 +67,17 @@ class History:
     def __init__(self, objects: Iterable[Object] = (), revision: int = 0) -> None:
         self.now = 0.0
         self.lag = LAG
-        """How many seconds of changes the writer of the change being checked may have missed."""
+        """How stale the writer's view may have been for the change being checked, in seconds."""
         self.containers: Sequence[Container] = ()
         self.proxy_rules: Mapping[str, RuleSet] = {}
         self.delays: dict[str, Delay] = {}
-        """The latest delay of each daemon, keyed by unit for the control plane and by
-        `host/unit` for nodes.
-        """
+        """The latest delay of each daemon, keyed by unit (control plane) or by `host/unit` (nodes)."""
         self.restored_at = -math.inf
         self.powered_off_at: dict[str, float] = {}
         self.wrong_clocks_until = -math.inf
-        """The time until which a clock is skewed, or a timestamp or timer from a skewed clock is still in the
-        future.
-        """
+        """The time until which clock skew has an effect, including timestamps and timers derived from it."""
         self.refused_until: dict[str, float] = {}
-        """For each workload whose last pod was rejected, the time at which its back-off ends, by workload
-        UID.
-        """
+        """When the back-off ends for each workload whose last pod was rejected, by workload UID."""
         self.begin(objects, revision)
 
     def begin(self, objects: Iterable[Object], revision: int) -> None:
@@ -136,9 +127,7 @@ class History:
         self._changed_at[o.uid(obj)] = self.now
 
     def _count_job_pods(self, change: Change) -> None:
-        """Update a Job's pod counts: all pods, succeeded pods, and the succeeded pods that the Job is
-        required to count.
-        """
+        """Update a Job's counts of all pods, succeeded pods, and succeeded pods that it must count."""
         if change.kind == "Job" and change.old is None:
             self.job_pods[o.uid(change.new)] = Counter()
         elif change.kind == "Pod" and (owner := o.controller_of(change.object)):
@@ -163,9 +152,7 @@ class History:
         return [obj for obj in objects if namespace is None or o.namespace(obj) == namespace]
 
     def living(self, kind: str) -> list[Any]:
-        """Return the objects of a kind, except those that are terminating or are in a
-        terminating namespace.
-        """
+        """Return the objects of a kind that are neither terminating nor in a terminating namespace."""
         return [obj for obj in self.all(kind) if self.is_living(obj)]
 
     def is_living(self, obj: AnyObject) -> bool:
@@ -184,9 +171,7 @@ class History:
         return self._by_uid.get(uid)
 
     def controller_of(self, obj: AnyObject, *kinds: str) -> Any:
-        """Return the controlling owner of an object if it is of one of `kinds` and is not being deleted, or
-        else None.
-        """
+        """Return an object's controlling owner if it is one of `kinds` and not being deleted, or None."""
         reference = o.controller_of(obj)
         owner = self.by_uid(reference["uid"]) if reference else None
         return owner if owner and owner["kind"] in kinds and self.is_living(owner) else None
@@ -214,17 +199,16 @@ class History:
         return self._created_at.get(o.uid(obj), -math.inf)
 
     def lag_of(self, daemon: str) -> float:
-        """Return the lag to allow for a write that depends on another daemon's work, such as a status that it
-        reports.
-        """
+        """Return the lag to allow for a write that depends on another daemon's work, such as its status."""
         delay = self.delays.get(daemon)
         if delay is None or delay.at < self.now - self.lag:
             return self.lag
         return max(self.lag, self.now - delay.since + LAG)
 
     def recent_changes(self, kind: str, seconds: float | None = None) -> Iterator[Change]:
-        """Yield the changes that the writer may not have seen, or those of the last `seconds`,
-        newest first.
+        """Yield the changes that the writer may not have seen, newest first.
+
+        If `seconds` is given, yield the changes from that many seconds instead.
         """
         since = self.now - (self.lag if seconds is None else seconds)
         for change in reversed(self._changes_by_kind.get(kind, ())):
@@ -254,9 +238,7 @@ class History:
         return [self.get(kind, key), *(change.old for change in changes if o.key(change.object) == key)]
 
     def changes_between(self, kind: str, after: int, until: int) -> list[Change]:
-        """Return the changes to a kind with a revision greater than `after` and up to `until`,
-        oldest first.
-        """
+        """Return the changes to a kind after revision `after` and up to `until`, oldest first."""
         found = []
         for change in reversed(self._changes_by_kind.get(kind, ())):
             if change.revision <= after:

@@ -50,9 +50,9 @@ from kubeclient.rest import RestClient
 from kubeproxy.rules import RuleSet
 
 STATE_INTERVAL = 2.0  # seconds between two checks of the liveness rules
-CACHE_INTERVAL = 5.0  # seconds between two checks of the informers; without faults, none lags longer
+CACHE_INTERVAL = 5.0  # seconds between informer checks; without faults, no informer lags longer
 QUIET = 12.0  # seconds without a write; the longest back-off of the scheduler is 10
-CONVERGENCE_TIMEOUT = 400.0  # seconds; for a cluster that keeps changing, so that no rule times out
+CONVERGENCE_TIMEOUT = 400.0  # seconds; ends the wait if constant changes keep every rule from timing out
 MAX_REPEATS = 150  # per request in STATE_INTERVAL; more indicate a loop without back-off
 MAX_VIOLATIONS = 20
 CALM = 40.0  # seconds after a fault by which etcd has certainly elected a leader again
@@ -68,7 +68,7 @@ def _caches_of(process: Process) -> Iterator[informers.Cache]:
             yield informers.Cache(reflector.selection, int(reflector.resource_version), versions)
     for cacher in process.state.get(Cacher, ()):
         for kind, cache in cacher.all_caches():
-            if cache.generation:  # it has its first list
+            if cache.generation:  # the initial list has completed
                 resource = GVR(kind.group, kind.version, kind.resource, kind.namespaced, kind.kind)
                 versions = {key: entry.revision for key, entry in cache.entries.items()}
                 yield informers.Cache(
@@ -202,12 +202,12 @@ class Judges:
                 continue
             self.count(rule)
             for cache in caches:
-                # The informer of a version that is served again is still in its back-off.
+                # When an API version is served again, its informer may still be backing off.
                 has_floor = not is_custom(cache.selection.gvr.api_version)
                 if problem := informers.find_stale_object(cache, history, floor if has_floor else 0):
                     yield Violation(rule, f"{process} {problem}", daemon=str(process))
 
-    # -- what the run tells the judges -----------------------------------------------------------------------
+    # -- notifications from the run --------------------------------------------------------------------------
 
     @contextlib.contextmanager
     def during_fault(self) -> Iterator[None]:
@@ -230,7 +230,7 @@ class Judges:
         self.history.restored_at = time.time()
         self._begin()
 
-    # -- what the judges see ---------------------------------------------------------------------------------
+    # -- observing the cluster -------------------------------------------------------------------------------
 
     def report(self, *violations: Violation) -> None:
         for violation in violations:
@@ -297,7 +297,7 @@ class Judges:
 
     def _on_request(self, request: ApiRequest) -> None:
         what = f"{request.user} asks to {request.info.verb} {request.info.path}"
-        if request.info.verb != "create":  # these have one path for all objects
+        if request.info.verb != "create":  # creates use the same path for all objects
             self._requests[what] += 1
         elif request.code == HTTPStatus.FORBIDDEN and request.info.namespace and not request.info.subresource:
             self._advance()
@@ -360,13 +360,12 @@ class Judges:
                 self.report(obstacle)
 
     async def _stop_endless_work(self) -> None:
-        """Suspend CronJobs and delete ownerless crash-looping pods, which would otherwise cause writes
-        forever.
+        """Suspend CronJobs and delete ownerless crash-looping pods, which would cause writes forever.
 
         Request errors propagate.
         """
         client = self._random.choice(list(self._servers.values()))
-        # Suspending a CronJob that is behind would hide that.
+        # Suspending a CronJob that is behind schedule would hide the missed run.
         behind = [cron_job for cron_job, _ in cron_jobs_converge(self.history)]
         for cron_job in self.history.all("CronJob"):
             if not cron_job["spec"].get("suspend") and cron_job not in behind:
@@ -422,11 +421,10 @@ class Judges:
         return None
 
     async def check_capacity(self) -> None:
-        """Create a pod that exactly fills each node, and then one that does not fit. The cluster must have
-        converged.
+        """Create a pod that exactly fills each node, and then one that does not fit.
 
-        A scheduler or kubelet that still counts a deleted pod, or has lost track of a pod, then violates a
-        rule.
+        The cluster must have converged. A scheduler or kubelet that still counts a deleted pod, or has lost
+        track of a pod, then violates a rule.
         """
         for cpu_beyond in (0, 1):
             for node in self.history.all("Node"):
@@ -483,9 +481,7 @@ class Judges:
             self.report(Violation("restart", what, daemon=f"{host}/kubelet"))
 
     def _find_leftovers(self) -> None:
-        """Report each pod sandbox that is no longer needed, because a ready sandbox keeps its IP address
-        allocated.
-        """
+        """Report each pod sandbox that is no longer needed, because it keeps an IP address allocated."""
         for host in self._cluster.hosts("worker"):
             for uid, count in Counter(self._cluster.sandboxes(host)).items():
                 self.count("no sandbox is forgotten")
@@ -495,8 +491,9 @@ class Judges:
                     self.report(Violation("no sandbox is forgotten", what, awaited=(f"{host}/kubelet",)))
 
     def _name_pod(self, uid: str) -> str:
-        """Return the name of the pod with this UID, even if it was deleted, so that the report can find its
-        changes.
+        """Return the name of the pod with this UID, even if it was deleted.
+
+        The report uses the name to find the pod's changes.
         """
         versions = self.history.recent_objects("Pod", math.inf)
         return next((describe(pod) for pod in versions if o.uid(pod) == uid), f"the former pod {uid}")

@@ -21,9 +21,7 @@ from etcdlite.raft.types import Index, NodeId, Role
 KEPT = 5000  # entries, terms, votes and reads
 
 Problems = Iterator[tuple[str, str]]
-"""Pairs of a rule name and a problem description, which continues a sentence that starts with the member's
-name.
-"""
+"""Pairs of a rule name and a problem description. The description is appended to the member's name."""
 
 
 @dataclass
@@ -33,7 +31,7 @@ class _BeforeBlocking:
     term: int
     acknowledged: int
     commit: tuple[int, int]  # the cluster's commit index, and the term in which it became known
-    later_votes: list[int] = field(default_factory=list)  # their terms
+    later_votes: list[int] = field(default_factory=list)  # the terms of the votes cast while running ahead
 
 
 @dataclass
@@ -48,7 +46,7 @@ class _Member:
     term: int = 0  # the term that the member believes to be on disk
     before_blocking: _BeforeBlocking | None = None
     acknowledged: int = 0  # the last entry that it has acknowledged to a leader
-    reads: dict[int, int] = field(default_factory=dict)  # the cluster's commit index at the start of each
+    reads: dict[int, int] = field(default_factory=dict)  # commit index at each read's start
 
 
 def _has_entry(raft: Raft, index: int, term: int | None) -> bool:
@@ -74,7 +72,7 @@ class RaftJudge:
         self._votes: dict[int, dict[NodeId, NodeId]] = {}  # by term and voter
         self._terms: dict[int, int | None] = {}  # of the committed entries, by index
         self._committed = 0
-        self._committed_in = 0  # the term of the member that first knew of that commit
+        self._committed_in = 0  # the term of the member that first learned of that commit
 
     def judge_ready(self, raft: Raft, ready: Ready, *, is_ahead: bool = False) -> Problems:
         member = self._members.get(raft.id)
@@ -128,8 +126,7 @@ class RaftJudge:
             member.reads.setdefault(context, self._committed)
 
     def judge_read(self, index: int, committed: int | None = None) -> Problems:
-        """Yield a problem if a linearizable read at `index` misses an entry that was committed before the
-        read began.
+        """Yield a problem if a linearizable read at `index` misses an entry committed before it began.
 
         `committed` is the cluster's commit index at the start of the read, and defaults to the current one.
         """

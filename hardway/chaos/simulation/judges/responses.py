@@ -65,8 +65,9 @@ def _first_difference(returned: Sequence[Object], stored: Sequence[Object]) -> s
 
 @dataclass(frozen=True)
 class Read:
-    """The response to a GET or LIST. It shows the state at `revision` and must include all changes up to
-    `floor`.
+    """The response to a GET or LIST request.
+
+    It shows the state at `revision`, and must include all changes up to `floor`.
     """
 
     rule: ClassVar[str] = "API reads"
@@ -81,7 +82,7 @@ class Read:
         return max(self.floor, self.revision)
 
     def problems(self, history: History) -> Iterator[str]:
-        # An older revision is right only if nothing that the query selects has changed since then.
+        # An older revision is correct only if none of the selected objects has changed since then.
         stored = self.query.select(history, max(self.revision, self.floor))
         if difference := _first_difference(self.items, stored):
             yield f"a read of {self.query}, not older than revision {self.floor}, returned {difference}"
@@ -97,8 +98,9 @@ class Read:
 
 @dataclass(frozen=True)
 class Write:
-    """An acknowledged write of `data` to a ConfigMap. `replaces` is the resourceVersion
-    precondition, if any.
+    """An acknowledged write of `data` to a ConfigMap.
+
+    `replaces` is the resourceVersion precondition, if any.
     """
 
     rule: ClassVar[str] = "API writes"
@@ -158,9 +160,7 @@ class WatchStep:
             yield f"{what} with a {o.key(self.object)} that differs from etcd"
 
     def objects(self, history: History) -> list[str]:
-        """Return the names of the objects that the watch should have delivered, and of the object that it did
-        deliver.
-        """
+        """Return the names of the objects that the watch should have delivered or actually delivered."""
         changes = history.changes_between(self.query.kind, self.since, self.revision)
         expected = [change.object for change in changes if self._event_type(change)]
         return [f"{self.query.kind} {o.key(obj)}" for obj in (*expected[:3], self.object) if o.name(obj)]

@@ -28,16 +28,14 @@ _BOOKKEEPING = frozenset(
         "lastUpdateTime",
         "message",
         "images",  # a node reports them with its next status
-        "zone",  # an endpoint gets a new label of its node with the next change of its Service
+        "zone",  # a Node's new zone label reaches an endpoint only when the Service next changes
         "endpoints.kubernetes.io/last-change-trigger-time",
     }
 )
 
 
 def _is_routine(obj: Object) -> bool:
-    """Return True for objects that are written even when the cluster does not change, or whenever an API
-    server starts.
-    """
+    """Return True for objects that are written even in an idle cluster, or when an API server starts."""
     if obj["kind"] in ("Endpoints", "EndpointSlice"):
         return o.key(obj) == "default/kubernetes"
     if obj["kind"] == "HorizontalPodAutoscaler":
@@ -79,9 +77,7 @@ def breaks_quiet(change: Change, crash_looping: Sequence[Object] = ()) -> bool:
 
 
 def _has_expired_timer(before: Object, after: Object, history: History) -> bool:
-    """Return True if a timeout recorded in the object has expired, which explains a status change during the
-    restart.
-    """
+    """Return True if a timeout in the object has expired, which explains a status change at the restart."""
     starts = []
     if before["kind"] == budgets.BUDGET:
         starts = [(stamp, DELETION_TIMEOUT) for stamp in o.status(before).get("disruptedPods", {}).values()]
@@ -109,8 +105,7 @@ def unless_backoff_ended(changes: Sequence[Change], refused: Set[str]) -> Case:
 def changes_by_restart(
     before: Sequence[Object], changes: Sequence[Change], history: History
 ) -> Iterator[tuple[Object, str]]:
-    """Yield each object that the restart created, deleted or permanently changed, with a description of the
-    change.
+    """Yield each object that the restart created, deleted or permanently changed, with a description.
 
     A status that changes only temporarily is ignored.
     """

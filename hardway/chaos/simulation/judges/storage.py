@@ -1,6 +1,4 @@
-"""Connects the simulated CSI driver, which knows the state of the disks, with the judges, which know the API
-objects.
-"""
+"""Connects the simulated CSI driver, which tracks the disks, to the judges, which track the API objects."""
 
 from __future__ import annotations
 

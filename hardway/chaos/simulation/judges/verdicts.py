@@ -29,10 +29,8 @@ from hardway.chaos.simulation.judges.rules.excuses import RESTORED, WRONG_CLOCK
 from hardway.chaos.simulation.judges.rules.lifecycle import DEFINITION
 
 RECOVERY = 90.0
-"""The number of seconds after the last fault from which a daemon that is down or stale is no
-longer excused.
-"""
-_JUST_NOW = 1.5  # seconds; the delays are renewed every second
+"""For how many seconds after the last fault a daemon may be down or stale without violating a rule."""
+_JUST_NOW = 1.5  # seconds; delays are measured every second
 
 
 def _violation(rule: str, obj: AnyObject, problem: str) -> Violation:
@@ -50,7 +48,7 @@ def _wrong_write(rule: str, change: Change, problem: str) -> Violation:
 
 
 class Verdicts:
-    """Evaluates all rules against one history and keeps count of their cases."""
+    """Evaluates all rules against one cluster history, and counts the cases that each rule has checked."""
 
     def __init__(self, history: History) -> None:
         self.history = history
@@ -91,9 +89,7 @@ class Verdicts:
         return violations
 
     def count_refusal(self, kind: str, namespace: str) -> None:
-        """Count an object creation that an API server has forbidden as a case of each rule that requires the
-        rejection.
-        """
+        """Count a create request that was rejected as Forbidden as a case of each rule that requires this."""
         for rule in SAFETY:
             is_concerned = not rule.kinds or kind in rule.kinds
             if is_concerned and rule.must_refuse and rule.must_refuse(kind, namespace, self.history):
@@ -114,9 +110,7 @@ class Verdicts:
     # -- liveness --------------------------------------------------------------------------------------------
 
     def judge_state(self) -> list[Violation]:
-        """Check the liveness rules, and return the findings that have persisted for longer than their rule's
-        timeout.
-        """
+        """Check the liveness rules, and return the problems that have outlasted their rule's timeout."""
         history = self.history
         earlier, self._found_at = self._found_at, {}
         overdue = []
@@ -138,7 +132,7 @@ class Verdicts:
         For a leader-elected unit, this is the leader.
         """
         if obj["kind"] == DEFINITION and o.is_terminating(obj):
-            return ("apiserver",)  # no controller deletes the objects of a CRD
+            return ("apiserver",)  # the API server, not a controller, deletes a CRD's objects
         return tuple(map(self.history.daemon_of, _daemons_for(rule, obj)))
 
     def _count_progress(self, change: Change) -> None:
@@ -168,8 +162,9 @@ class Verdicts:
         return None
 
     def judge_totals(self) -> Iterator[Violation]:
-        """Check the end-of-run totals, such as Job and quota counts, once the cluster has converged after the
-        restart.
+        """Check the end-of-run totals, such as Job and quota counts.
+
+        Call this once the cluster has converged after the final restart.
         """
         for rule in TOTALS:
             awaited = (self.history.daemon_of(rule.unit),)

@@ -1,3 +1,1 @@
-"""A deterministic simulation of hosts, processes, a network and disks, driven by one seed. See
-../DESIGN.md.
-"""
+"""A deterministic simulation of hosts, processes, a network and disks. See ../DESIGN.md."""

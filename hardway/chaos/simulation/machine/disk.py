@@ -1,5 +1,4 @@
-"""Simulates one host's disk as a real directory plus a list of the changes that a power loss could still
-undo.
+"""Simulates a host's disk as a real directory plus a list of the changes that a power loss could undo.
 
 The real files act as the page cache, so reads need no simulation and a killed process loses no data. No real
 fsync is ever issued. A power loss leaves any state that POSIX allows:
@@ -34,8 +33,8 @@ _open, _close, _truncate, _rename, _unlink = os.open, os.close, os.ftruncate, os
 
 @dataclass(slots=True)
 class _Change:
-    inode: int  # of the file or folder whose sync makes it durable
-    clock: ProcessClock  # of the process that made it
+    inode: int  # the file or directory whose sync makes the change durable
+    clock: ProcessClock  # the clock of the process that made the change
     made_at: float
     durable_at: float = field(default=math.inf, kw_only=True)
 
@@ -97,9 +96,7 @@ class Disk:
         )
 
     def before_naming(self, clock: ProcessClock, path: Path, source: Path | None = None) -> None:
-        """Save the file that is currently at `path` before that name is created, removed or replaced by a
-        rename.
-        """
+        """Save the file at `path`, if any, before that name is created, removed or replaced by a rename."""
         folder = path.parent.stat().st_ino
         if folder not in self._descriptors:
             self._descriptors[folder] = _open(path.parent, os.O_RDONLY)
@@ -110,9 +107,7 @@ class Disk:
         self._changes.append(_Naming(folder, clock, clock.monotonic(), path, source, backup))
 
     def sync(self, clock: ProcessClock, descriptor: int) -> None:
-        """Make a file or directory durable, and block the calling process for the time that
-        the sync takes.
-        """
+        """Make a file or directory durable, and block the calling process for the duration of the sync."""
         clock.advance(self._chance.uniform(*SYNC_SECONDS) + self.slow)
         self.make_durable(descriptor, clock.monotonic())
 
@@ -124,9 +119,7 @@ class Disk:
         self._forget_durable(self._timeline.now)
 
     def finish_calls(self, clock: ProcessClock) -> None:
-        """Complete the blocking disk calls of a killed process immediately, because its successor will see
-        their results.
-        """
+        """Complete a killed process's blocking disk calls now, because its successor sees the results."""
         now = self._timeline.now
         for change in self._changes:
             if change.clock is clock:
@@ -151,12 +144,13 @@ class Disk:
     def lose_power(self) -> None:
         now = self._timeline.now
         self._forget_durable(now)
-        # Once a change of a folder or an atomic write is kept, all earlier ones are too.
+        # If a directory change or an atomic write survives, all earlier changes to the same inode survive
+        # too.
         settled: set[int] = set()
         for change in reversed(self._changes):
             if change.inode in settled:
                 continue
-            # A process that blocks is ahead of the timeline. Its last changes have not happened yet.
+            # A blocked process is ahead of the timeline, so its last changes have not happened yet.
             is_lost = change.made_at > now or self._chance.random() < 0.5
             if is_lost and isinstance(change, _Naming):
                 _undo_naming(change)

@@ -1,6 +1,4 @@
-"""Tracks the open files of one process, intercepting its `os` and LMDB calls and reporting
-them to its disk.
-"""
+"""Tracks a simulated process's open files, and reports its `os` and LMDB calls to its simulated disk."""
 
 from __future__ import annotations
 
@@ -42,7 +40,7 @@ class Files:
             if self.disk.full:
                 raise os_error(errno.ENOSPC)
             self.disk.before_naming(self.clock, Path(path))
-        if flags & os.O_WRONLY:  # the disk must read what a write replaces
+        if flags & os.O_WRONLY:  # the simulated disk must be able to read the data that a write overwrites
             flags = flags & ~os.O_WRONLY | os.O_RDWR
         descriptor = _open(path, flags & ~os.O_TRUNC, mode)
         self._descriptors.add(descriptor)

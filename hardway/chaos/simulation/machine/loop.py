@@ -1,5 +1,4 @@
-"""The event loop of one simulated process. It never waits, but runs one turn whenever the timeline schedules
-it.
+"""The event loop of one simulated process, which runs one turn at a time when the timeline schedules it.
 
 Within a turn, callbacks run in asyncio's usual order, which programs may rely on. The seed decides what is
 nondeterministic on a real machine: how late each turn starts, and how long a job in a thread takes.
@@ -26,8 +25,8 @@ T = TypeVar("T")
 
 ITERATIONS_PER_TURN: Final = 8  # consecutive iterations of one process make better use of CPU caches
 TURN_SECONDS: Final = 50e-6
-# The longest waits for a CPU, in seconds. Each process gets one of the usual ones, so that some fall behind
-# others, and their caches are stale.
+# The maximum waits for a CPU, in seconds. Each process is assigned one of the usual latencies, so that some
+# processes fall behind others and have stale caches.
 USUAL_LATENCIES: Final = (50e-6, 50e-6, 1e-3, 5e-3)
 RARE_LATENCY: Final = 20e-3
 RARE_SHARE: Final = 0.005
@@ -91,8 +90,8 @@ class SteppedLoop(BaseVirtualLoop):
         self._timers: list[tuple[float, int, asyncio.TimerHandle]] = []
         self._timer_numbers = itertools.count()
         self._timer_limit = _FEW_TIMERS
-        self._has_turn = False  # one is running, or on the timeline
-        self._alarms = [math.inf]  # the times of our alarms on the timeline, the earliest last
+        self._has_turn = False  # True while a turn is running or scheduled on the timeline
+        self._alarms = [math.inf]  # the times of this loop's alarms on the timeline, the earliest last
         self._pools_busy_until: dict[object, float] = {}
         self.tasks: dict[asyncio.Task[Any], None] = {}
         self.signal_handlers: dict[int, Callable[[], object]] = {}
@@ -103,9 +102,7 @@ class SteppedLoop(BaseVirtualLoop):
     # -- turns
 
     def run_turn(self) -> None:
-        """Run loop iterations until no callback is ready, the process blocks, or the limit per turn is
-        reached.
-        """
+        """Run loop iterations until no callback is ready, the process blocks, or the turn's limit is hit."""
         for _ in range(ITERATIONS_PER_TURN):
             self._iterate()
             if self.paused or not self._callbacks:
@@ -161,9 +158,7 @@ class SteppedLoop(BaseVirtualLoop):
             self._set_alarm()
 
     def discard_work(self) -> None:
-        """Drop all tasks, callbacks, timers and signal handlers, so that a dead process's objects can be
-        freed.
-        """
+        """Drop all tasks, callbacks, timers and signal handlers, so that a dead process can be freed."""
         self.tasks.clear()
         self._callbacks.clear()
         self._timers.clear()
@@ -215,9 +210,7 @@ class SteppedLoop(BaseVirtualLoop):
     def run_in_executor(  # type: ignore[override]
         self, executor: Any, func: Callable[..., T], *args: Any
     ) -> asyncio.Future[T]:
-        """Run a thread pool job immediately, and deliver its result after the simulated time that the job
-        took.
-        """
+        """Run a thread pool job immediately, and deliver its result after its simulated duration."""
         future: asyncio.Future[T] = self.create_future()
         if self.dead:
             return future

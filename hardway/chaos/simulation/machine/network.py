@@ -20,7 +20,7 @@ Undo = Callable[[], None]
 
 ANY: Final = "0.0.0.0"
 LOOPBACK: Final = "127.0.0.1"
-# Seconds for one packet.
+# The latency of one packet, in seconds.
 MIN_LATENCY: Final = 100e-6
 JITTER: Final = 400e-6
 _PACKET_HEADER: Final = struct.Struct("!dQ")
@@ -85,25 +85,19 @@ class Network:
         jitter: float = 0.0,
         ports: Collection[int] = (),
     ) -> Undo:
-        """Delay each packet from `source` to `destination` by `seconds`, plus a random amount of up to
-        `jitter`.
-        """
+        """Delay each packet from `source` to `destination` by `seconds`, plus up to `jitter` at random."""
         return self._add(_LinkFault(source, destination, ports, delay=seconds, jitter=jitter))
 
     def lose_requests(
         self, source: str, destination: str, share: float = 1.0, *, ports: Collection[int] = ()
     ) -> Undo:
-        """Reset the connection when a client on `source` sends a request, so that the server never receives
-        it.
-        """
+        """Reset the connection when a client on `source` sends a request, so that the request is lost."""
         return self._add(_LinkFault(source, destination, ports, lost_requests=share))
 
     def lose_responses(
         self, source: str, destination: str, share: float = 1.0, *, ports: Collection[int] = ()
     ) -> Undo:
-        """Reset the connection when a server on `source` responds, which is after it has processed the
-        request.
-        """
+        """Reset the connection when a server on `source` has processed a request and is about to respond."""
         return self._add(_LinkFault(source, destination, ports, lost_responses=share))
 
     def stall(
@@ -114,8 +108,7 @@ class Network:
         ports: Collection[int] = (),
         keepalive: bool | None = None,
     ) -> Undo:
-        """Drop all packets of a host's currently open connections, in both directions. New connections still
-        work.
+        """Drop all packets of a host's open connections in both directions. New connections still work.
 
         `keepalive` selects only the connections with, or only those without, TCP keepalive.
         """
@@ -143,7 +136,7 @@ class Network:
 
         return undo
 
-    # -- the fate of one packet
+    # -- delivering a packet
 
     def _faults_of(self, source: str, destination: str, port: int) -> list[_LinkFault]:
         if not self._faults:
@@ -182,18 +175,14 @@ class Network:
     # -- addresses
 
     def resolve(self, name: str) -> str:
-        """Resolve a host name as /etc/hosts would, without DNS. Raises socket.gaierror if the name is
-        unknown.
-        """
+        """Resolve a host name as /etc/hosts would. Raises socket.gaierror if the name is unknown."""
         address = LOOPBACK if name == "localhost" else self.addresses.get(name, name)
         if not address.replace(".", "").isdigit():
             raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
         return address
 
     def route(self, source: str, address: str) -> str | None:
-        """Return the host that receives packets sent from `source` to an address, or None if there is no such
-        host.
-        """
+        """Return the host that receives packets sent from `source` to an address, or None if none does."""
         if address.startswith("127."):
             return source
         return next((host for host, own in self.addresses.items() if own == address), None)

@@ -66,7 +66,7 @@ _FILE_CALLS: Final = (
     *("open", "fdopen", "close", "write", "ftruncate", "fsync", "fdatasync"),
     *("replace", "rename", "unlink"),
 )
-# Python's audit events for what would leave the simulation.
+# The Python audit events of operations that would escape the simulation.
 _FORBIDDEN: Final = frozenset(
     {
         *("socket.__new__", "socket.getaddrinfo", "socket.gethostbyname", "socket.gethostbyaddr"),
@@ -109,8 +109,9 @@ class Patcher(contextlib.ExitStack):
         setattr(owner, name, value)
 
     def update_copies(self, holder: object, seed: int) -> None:
-        """Patch the references that a module or class captured at import time, such as
-        `clock=time.monotonic`, and reseed its `Random` objects.
+        """Patch the references that a module or class captured at import time, and reseed its `Random`s.
+
+        An example of such a reference is the default argument `clock=time.monotonic`.
         """
         for name, value in list(vars(holder).items()):
             if id(value) in self._replacements:
@@ -163,9 +164,7 @@ def applied(machine: Machine) -> Iterator[None]:
 
 
 class _VirtualDatetime(datetime):
-    """A `datetime` whose `now` uses the simulated clock. The built-in `now` reads the real
-    clock from C code.
-    """
+    """A `datetime` whose `now` uses the simulated clock. The built-in `now` reads the real clock in C."""
 
     @classmethod
     def now(cls, tz: tzinfo | None = None) -> Self:
@@ -306,8 +305,9 @@ def _patch_threads(patcher: Patcher) -> None:
 
 
 def _patch_start(patcher: Patcher, machine: Machine) -> None:
-    """Patch process startup so that each daemon runs its real `main`, including flag validation and SIGTERM
-    handling.
+    """Patch process startup so that each daemon runs its real `main`.
+
+    That includes flag validation and SIGTERM handling.
     """
     log_failure = tasks._log_failure
 
@@ -328,7 +328,7 @@ def _patch_start(patcher: Patcher, machine: Machine) -> None:
     patcher.set(tasks, "_log_failure", note_failure)
     patcher.set(log, "setup", set_up_log)
     patcher.set(os, "getpid", lambda: machine.current.pid)
-    # Daemons read proxies, flags and the address of systemd from their environment.
+    # Hide the environment, from which daemons would read proxies, flags and systemd's notification socket.
     kept = {name: value for name, value in os.environ.items() if name.startswith(("PYTHON", "TERM", "HOME"))}
     patcher.set(os, "environ", kept)
 
@@ -349,9 +349,7 @@ def _patch_gates(patcher: Patcher, machine: Machine) -> None:
 
 
 def _patch_metrics(patcher: Patcher, machine: Machine) -> None:
-    """Give each simulated process its own metric values, although metrics are declared only once, at import
-    time.
-    """
+    """Give each simulated process its own metric values, although metrics are declared once at import."""
 
     def store(key: object, value: object) -> None:
         machine.current.state[key] = value
@@ -373,7 +371,7 @@ def _patch_metrics(patcher: Patcher, machine: Machine) -> None:
         return machine.current.state.get(value, 0.0)
 
     def set_value(value: object, number: float) -> None:
-        vars(value).setdefault("_value", 0.0)  # for the time after the simulation
+        vars(value).setdefault("_value", 0.0)  # keeps the metric usable after the simulation
         store(value, number)
 
     patcher.set(sys.modules["prometheus_client.values"].ValueClass, "_value", property(own_value, set_value))
@@ -396,7 +394,7 @@ def _control_garbage(patcher: Patcher, machine: Machine) -> None:
     for name in ("freeze", "enable", "set_threshold"):
         patcher.set(gc, name, lambda *_: None)
     patcher.set(linux, "release_free_memory", lambda: None)
-    # FastAPI caches facts about each handler, which would keep every dead API server in memory.
+    # FastAPI caches information about each handler, which would keep every dead API server in memory.
     modules = [module for name, module in sys.modules.items() if name.startswith("fastapi.dependencies.")]
     caches = [value for module in modules for value in vars(module).values()]
     machine.after_death += [cache.cache_clear for cache in caches if hasattr(cache, "cache_clear")]
@@ -414,7 +412,7 @@ def _refuse(what: str) -> NoReturn:
     raise NotSimulated(f"{_guarded[-1].current}: {what} is not possible in a simulation")
 
 
-@functools.cache  # Python cannot remove such a hook
+@functools.cache  # audit hooks cannot be removed, so add this one only once
 def _add_audit_hook() -> None:
     sys.addaudithook(_refuse_escapes)
 
@@ -423,7 +421,7 @@ def _guard(patcher: Patcher, machine: Machine) -> None:
     _add_audit_hook()
     _guarded.append(machine)
     patcher.callback(_guarded.pop)
-    # Not every version of Python has an event for these two.
+    # Some Python versions have no audit event for these two calls.
     patcher.set(threading.Thread, "start", lambda _: _refuse("a thread"))
     patcher.set(socket, "socketpair", lambda *_: _refuse("socket.socketpair"))
     handler = signal.signal(signal.SIGVTALRM, lambda _, frame: machine.check_progress(frame))
@@ -434,9 +432,7 @@ def _guard(patcher: Patcher, machine: Machine) -> None:
 
 @contextlib.contextmanager
 def observed(logs: logging.Handler, on_request: Callable[[Request], None]) -> Iterator[None]:
-    """Send every log record to `logs`, and call `on_request` for every request that an API
-    server finishes.
-    """
+    """Send every log record to `logs`, and call `on_request` whenever an API server finishes a request."""
     record = RequestMetrics.record
 
     def record_and_report(metrics: RequestMetrics, request: Request, *durations: float) -> None:
@@ -482,9 +478,7 @@ class _MountTable:
 def driver_connected(
     channel: Callable[[], object], mount_points: Callable[[], Iterable[str]]
 ) -> Iterator[None]:
-    """Route every gRPC channel to the simulated CSI driver, and show only that driver's mounts in the mount
-    table.
-    """
+    """Route every gRPC channel to the simulated CSI driver, and show only its mounts in the mount table."""
     with Patcher() as patcher:
         patcher.set(grpcio, "_keep_running", lambda: None)
         patcher.set(grpc.aio, "insecure_channel", lambda *_, **__: channel())
@@ -503,9 +497,7 @@ def compaction_limited(limit: Callable[[], float]) -> Iterator[None]:
 
 @contextlib.contextmanager
 def raft_observed(methods: Iterable[str], on_call: Callable[[RawNode, str, object], None]) -> Iterator[None]:
-    """Call `on_call` after each call to the given Raft methods, with the node, the method name and the first
-    argument.
-    """
+    """Call `on_call(node, method name, first argument)` after each call to the given Raft methods."""
 
     def reporting(name: str) -> Callable[..., None]:
         method = getattr(RawNode, name)

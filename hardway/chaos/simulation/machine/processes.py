@@ -1,5 +1,4 @@
-"""Simulated hosts and processes. All processes share one thread, and `Machine.current` is the one that is
-running.
+"""Simulated hosts and processes. All processes share one thread, and `Machine.current` is the running one.
 
 A killed process must run no more code, but Python cannot free a coroutine without running its `finally`
 blocks. Those blocks therefore run as the dead process, where they have no effect: its loop gets no turns, its
@@ -134,7 +133,7 @@ class Process:
         self.loop.set_exception_handler(lambda *_: None)
         for task in list(self.loop.tasks):
             coroutine: Any = task.get_coro()
-            # Each attempt gets as far as the next `await` in a `finally` block.
+            # Each attempt runs the coroutine up to the next `await` in a `finally` block.
             for _ in range(100):
                 with contextlib.suppress(Exception, asyncio.CancelledError, BaseExceptionGroup):
                     coroutine.close()
@@ -273,7 +272,8 @@ class Machine:
 
     def collect_garbage(self, *, full: bool = True) -> None:
         with self._without_effects(self._collector):
-            # A finalizer that hands work to a dead loop revives its objects. A second pass frees those.
+            # A finalizer that schedules work on a dead loop resurrects its objects, so a second pass frees
+            # them.
             for generation in (2, 2) if full else (0,):
                 gc.collect(generation)
                 self._collector.free()

@@ -16,7 +16,7 @@ from hardway.chaos.simulation.machine.processes import Machine
 from kubeclient.http1 import message
 from kubeclient.rest import RestClient
 
-CANCELLED = 499  # the status of a request that its client has closed
+CANCELLED = 499  # the status recorded when a client cancels its request
 
 
 class WritePath(Protocol):
@@ -92,9 +92,7 @@ def instances_listed(machine: Machine, kind: Any) -> Iterator[None]:
 
 @contextlib.contextmanager
 def results_observed(kind: type, name: str, report: Callable[..., None]) -> Iterator[None]:
-    """Call `report` after each call to a method, with the instance, the result and the
-    positional arguments.
-    """
+    """Call `report(instance, result, *positional arguments)` after each call to a method of a class."""
     method = getattr(kind, name)
 
     def call_and_report(instance: object, *arguments: object, **options: object) -> object:

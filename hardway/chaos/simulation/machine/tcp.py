@@ -1,5 +1,4 @@
-"""Simulates the behaviour of a TCP socket that a program can observe, even while its process is paused or
-dead.
+"""Simulates the observable behaviour of a TCP socket, including while its process is paused or dead.
 
 - Bytes arrive in order and at most once. A lost packet is retransmitted with exponential back-off, so a
   connection stays silent for a while after a long partition has healed.
@@ -26,7 +25,7 @@ from hardway.chaos.simulation.machine.network import ANY, LOOPBACK, Address, Net
 FIRST_RETRANSMISSION: Final = 0.2
 LONGEST_RETRANSMISSION: Final = 120.0
 GIVE_UP: Final = 924.0
-WINDOW: Final = 1 << 20  # unread bytes at which a receiver takes no more
+WINDOW: Final = 1 << 20  # the number of unread bytes at which a receiver stops accepting data
 _EPHEMERAL_PORTS: Final = range(32768, 61000)
 _DEFAULT_OPTIONS: Final = {
     (socket.IPPROTO_TCP, portable.TCP_KEEPIDLE): 7200,
@@ -76,7 +75,7 @@ class Socket:
         self._heard_at = self._timeline.now
         self.at_eof = False
         self.error = 0
-        self.notify: Callable[[], None] = _ignore  # there is something to read, or room to write
+        self.notify: Callable[[], None] = _ignore  # called when the socket becomes readable or writable
         # Sending.
         self._unsent: deque[bytes | Flag] = deque()
         self.unsent_bytes = 0
@@ -113,7 +112,7 @@ class Socket:
         self._options[level, option] = value
         if (level, option) == (socket.SOL_SOCKET, socket.SO_KEEPALIVE) and not self.has_keepalive:
             self.has_keepalive = True
-            self._timeline.call_later(0, self._keep_alive, 0)  # when the other options are set too
+            self._timeline.call_later(0, self._keep_alive, 0)  # deferred until the other options are set
 
     def bind(self, address: Address) -> None:
         ip = ANY if address[0] in ("", "::") else self._network.resolve(address[0])
@@ -175,9 +174,7 @@ class Socket:
         self._transmit()
 
     def loses_message(self) -> bool:
-        """Reset the connection and return True if a fault drops the request or response that is about to be
-        sent.
-        """
+        """Reset the connection and return True if a fault drops the next request or response."""
         is_lost = self._network.loses_response if self.is_server else self._network.loses_request
         if not is_lost(self.host, self._peer.host, self.server_port):
             return False
@@ -259,7 +256,7 @@ class Socket:
             self._lost_packet = False
             self._resume_sending()
         else:
-            self._lost_packet = True  # or its acknowledgement: the sender cannot tell
+            self._lost_packet = True  # the sender cannot tell a lost packet from a lost acknowledgement
             wait = min(2 * waited, LONGEST_RETRANSMISSION)
             self._timeline.call_at(min(self._timeline.now + wait, deadline), self._retransmit, wait)
 

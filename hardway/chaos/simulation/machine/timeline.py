@@ -8,7 +8,7 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
-# The time, a number that keeps equal times in their order, a function and its arguments.
+# The time, a sequence number that breaks ties, a function and its arguments.
 _Event = tuple[float, int, Callable[..., object], tuple[Any, ...]]
 
 
@@ -22,8 +22,9 @@ class Timeline:
         self._numbers = itertools.count()
 
     def random(self, purpose: str) -> Random:
-        """Return a new random generator seeded for one purpose, so that extra draws for one purpose do not
-        affect the others.
+        """Return a new random generator that is seeded for one purpose.
+
+        Extra draws for one purpose therefore do not affect the others.
         """
         return Random(f"{self.seed}/{purpose}")
 

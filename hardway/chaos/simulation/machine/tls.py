@@ -22,7 +22,7 @@ _SERVER_HELLO: Final = b"\x16"
 _ROUND_TRIPS: Final = 3  # enough for TLS 1.2 and 1.3
 _MAX_SESSIONS: Final = 256
 
-Session = tuple[ssl.SSLObject, ssl.SSLObject]  # of the client, and of the server
+Session = tuple[ssl.SSLObject, ssl.SSLObject]  # the client's and the server's side
 
 
 class Handshakes:
@@ -82,8 +82,9 @@ def _shake_hands(client: ssl.SSLContext, server: ssl.SSLContext, name: str | Non
 
 
 class _Client(asyncio.Protocol):
-    """The client side of a handshake, which waits for the server's reply and then switches to the
-    application's protocol.
+    """The client side of a TLS handshake.
+
+    It waits for the server's reply, and then switches to the application's protocol.
     """
 
     def __init__(
@@ -113,8 +114,9 @@ class _Client(asyncio.Protocol):
 
 
 class ServerHandshake(asyncio.Protocol):
-    """The server side of a handshake, which waits for the ClientHello and then switches to the application's
-    protocol.
+    """The server side of a TLS handshake.
+
+    It waits for the ClientHello, and then switches to the application's protocol.
     """
 
     def __init__(
@@ -131,7 +133,7 @@ class ServerHandshake(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         self._timer.cancel()
         client = self._handshakes.waiting.get(data)
-        if client is None:  # it has given up, or does not speak TLS
+        if client is None:  # the client has given up, or does not speak TLS
             self._transport.abort()
             return
         self._transport.write(_SERVER_HELLO)

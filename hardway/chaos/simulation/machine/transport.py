@@ -17,9 +17,7 @@ HIGH_WATER: Final = 64 * 1024
 
 
 class Transport(asyncio.Transport):
-    """A transport that calls its protocol only during turns of `loop`, so that a paused process reads
-    nothing.
-    """
+    """A transport that calls its protocol only during turns of `loop`, so a paused process reads nothing."""
 
     _extra: dict[str, Any]
 

@@ -42,9 +42,7 @@ class Disk:
     needs_attaching: bool = True
     needs_staging: bool = True
     file_system_size: int = 0
-    """The size of the file system, which is set at the first mount and later changed only by
-    NodeExpandVolume.
-    """
+    """The size of the file system, which is set at the first mount and changed only by NodeExpandVolume."""
     attached: set[str] = field(default_factory=set)
     staged: dict[str, str] = field(default_factory=dict)
     """The staging path on each node."""
@@ -72,9 +70,7 @@ class Disk:
 
 
 def judge(call: Call, disk: Disk) -> Iterator[tuple[Rule, str]]:
-    """Yield each rule that applies to a CSI call with the problem found, which is an empty string if the call
-    obeys the rule.
-    """
+    """Yield (rule, problem) for each rule that applies to a CSI call. `problem` is "" if it is obeyed."""
     if call.method == "DeleteVolume":
         yield Rule.DELETION, _in_use_on(disk.users())
     if call.method in ("ControllerPublishVolume", "NodeStageVolume", "NodePublishVolume"):

@@ -71,15 +71,11 @@ class SimulatedDriver(Services):
         self.on_judgement: Callable[[Judgement], None] = lambda judgement: None
 
     def channel(self, node: str = "") -> Channel:
-        """Return a gRPC channel to the Node service on `node`, or to the Controller service if no node is
-        given.
-        """
+        """Return a gRPC channel to the Node service on `node`, or by default to the Controller service."""
         return Channel(self, node)
 
     def excuse_detach(self, handle: str, node: str) -> None:
-        """Allow a forced detach, because Kubernetes has legitimately stopped waiting for this node to unmount
-        the disk.
-        """
+        """Allow a forced detach, because Kubernetes has legitimately stopped waiting for an unmount."""
         if handle in self.disks:
             self.disks[handle].given_up.add(node)
 
@@ -116,7 +112,7 @@ class SimulatedDriver(Services):
         self.calls.append(call)
         self.on_call(call)
         problems = self._judge(call)
-        # A cloud cannot see the mounts inside a machine, so it refuses no detach.
+        # A cloud provider cannot see the mounts inside a machine, so it never refuses a detach.
         if problems and call.method != DETACH:
             raise rpc_error(StatusCode.FAILED_PRECONDITION, f"{call.handle}: {problems[0]}")
         failure = self.choose_failure(call)

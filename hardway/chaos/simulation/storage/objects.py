@@ -8,7 +8,7 @@ DRIVER = "disks.simulate.hardway.dev"
 # The driver uses its own labels, because a user can edit a Node's standard ones without moving it.
 ZONE_LABEL = f"{DRIVER}/zone"
 NODE_LABEL = f"{DRIVER}/node"
-SIDECARS = "csi-sidecars"  # their unit
+SIDECARS = "csi-sidecars"  # the unit name of the sidecars
 ATTACHER_FINALIZER = f"external-attacher/{DRIVER.replace('.', '-')}"
 LOCAL = "local"
 """A StorageClass parameter. If it is "true", each disk is local to a single node."""

@@ -1,5 +1,4 @@
-"""Implements the effect of each CSI call on the simulated disks, for the Controller service and all Node
-services.
+"""Implements the effect of each CSI Controller and Node call on the simulated disks.
 
 The methods are named after the calls. They take no time and do not check the call order, which `driver.py`
 does. Nothing is really mounted: a published disk is an empty directory, or an empty file for a raw block
@@ -44,7 +43,7 @@ class Services:
     def __init__(self, zones: Mapping[str, str]) -> None:
         self.zones = zones
         self.capabilities: Collection[Capability.Type] = CAPABILITIES
-        self.max_volumes = 0  # for each node; 0 is no limit
+        self.max_volumes = 0  # per node; 0 means unlimited
         self.disks: dict[str, Disk] = {}
         self.deleted: dict[str, Disk] = {}
 
@@ -76,8 +75,9 @@ class Services:
         return self.disks[call.handle]
 
     def _find_to_unmount(self, call: Call) -> Disk:
-        """Return the disk for an unmount call, even if it was deleted after a forced detach while its node
-        was down.
+        """Return the disk for an unmount call, even if it was deleted after a forced detach.
+
+        That can happen while the disk's node is down.
         """
         return self.deleted.get(call.handle) or self._find(call)
 
@@ -182,7 +182,7 @@ class Services:
 
     def NodeGetVolumeStats(self, call: Call) -> pb.NodeGetVolumeStatsResponse:
         size = self._find(call).file_system_size
-        used = size // 16  # by the file system itself, which has only its root folder
+        used = size // 16  # the overhead of a file system that has only its root directory
         space = pb.VolumeUsage(total=size, used=used, available=size - used, unit=pb.VolumeUsage.BYTES)
         inodes = pb.VolumeUsage(total=INODES, used=1, available=INODES - 1, unit=pb.VolumeUsage.INODES)
         return pb.NodeGetVolumeStatsResponse(usage=[space, inodes])

@@ -28,7 +28,7 @@ from kubeclient.informer import Informer
 from kubeclient.resources import GVR, PERSISTENTVOLUMES, VOLUMEATTACHMENTS
 
 SETTINGS = Settings(provisioner=DRIVER)
-RETRY = 1.0  # seconds after a failed call of the attacher
+RETRY = 1.0  # seconds before the attacher retries a failed call
 
 
 def builders(driver: SimulatedDriver) -> list[Callable[[Context], Runnable]]:

@@ -1,8 +1,8 @@
-"""A randomly generated user, who works with the cluster while faults are injected.
+"""A simulated user, who performs random actions on the cluster while faults are injected.
 
-actions.py    one step of the user, as data
-manifests.py  the objects that the user creates
-generator.py  chooses the actions of a seed
-webhook.py    serves the mutating webhook
-perform.py    sends the requests of an action
+- `actions.py` describes one action as data.
+- `manifests.py` builds the objects that the user creates.
+- `generator.py` chooses the actions for a seed.
+- `webhook.py` serves the mutating webhook.
+- `perform.py` sends the API requests for an action.
 """

@@ -1,4 +1,4 @@
-"""Describes one action of the generated user as plain data.
+"""Describes one action of the simulated user as plain data.
 
 An action contains no UIDs or generated names. Any subset of a list of actions is therefore valid too, so a
 failure can be shrunk by leaving actions out.
@@ -20,18 +20,14 @@ Verb = Literal[
 
 WIDGETS = GVR("example.com", "v1", "widgets", True, "Widget")
 METRICS = GVR("external.metrics.k8s.io", "v1beta1", "queuelengths", True, "QueueLength")
-"""The custom resource that serves the autoscalers' external metric, which is just a list of items with
-values.
-"""
+"""The custom resource that serves the autoscalers' external metric as a list of items with values."""
 CUSTOM_RESOURCES = (WIDGETS, METRICS)
 RESOURCES = {gvr.kind: gvr for gvr in (*vars(resources).values(), *CUSTOM_RESOURCES) if isinstance(gvr, GVR)}
 
 ORIGIN = "origin"
 """The label that records which workload an object came from. No workload selector uses it."""
 PRUNED_KINDS = ("Job", "ReplicaSet", "ControllerRevision", "Pod")
-"""The kinds whose orphans are deleted periodically, because objects with generated names would otherwise pile
-up.
-"""
+"""The kinds whose orphans are deleted periodically, because objects with generated names would pile up."""
 FINALIZER = "example.com/hold"
 
 WEBHOOK = "mark.example.com"
@@ -41,7 +37,7 @@ ADMITTED = "example.com/admitted"
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """An action that the generated user performs `at` seconds after the start of the run."""
+    """An action that the simulated user performs `at` seconds after the start of the run."""
 
     at: float
     verb: Verb
@@ -49,17 +45,15 @@ class Action:
     name: str = ""
     namespace: str = ""
     body: Object = field(default_factory=dict)
-    """The manifest, patch or DeleteOptions. For the verb `own`, it holds the kind and name of
-    the new owner.
-    """
+    """The manifest, patch or DeleteOptions. For the verb `own`, it is the new owner's kind and name."""
     pod: int | None = None
     """If set, `name` refers to a workload, and the action targets the workload's pod with this index."""
     comment: str = ""
     moment: str = ""
-    """An optional `Situation` to wait for on a pod of the workload `name`. The action is dropped if it never
-    occurs.
+    """An optional `Situation` that the action waits for on a pod of the workload `name`.
 
-    If the action's kind is Pod or PersistentVolumeClaim, it then targets that pod or its claim.
+    The action is dropped if the situation never occurs. If the action's kind is Pod or PersistentVolumeClaim,
+    it targets that pod or its claim.
     """
 
     @property

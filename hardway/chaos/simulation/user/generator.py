@@ -50,7 +50,7 @@ ROLLOUTS = (8.0, 15.0, 25.0)  # seconds; three pods may or may not become availa
 HEALTHY_IMAGES = ("server:1", "server:2", "server:3")
 BUDGET_SETTLES = 5.0  # seconds
 SHARE_WITH_DISKS = 0.6
-SHARE_INTERFERED_WITH = 0.2  # of the changes to workloads
+SHARE_INTERFERED_WITH = 0.2  # of the workload changes
 DEFINITION = Target("CustomResourceDefinition", WIDGETS.qualified)
 
 
@@ -159,8 +159,9 @@ class _User(Script):
                 story()
 
     def interfere_with_changes(self) -> None:
-        """For some workload changes, add an action that waits until the change affects a pod and then
-        interferes with it.
+        """Add actions that wait until a workload change affects a pod, and then interfere with that pod.
+
+        Only a fraction of the workload changes get such an action.
         """
         changes = [action for action in self.actions if action.kind in WORKLOADS and action.verb != "delete"]
         for change in changes:
@@ -216,7 +217,7 @@ class _User(Script):
     def change_workload(self) -> None:
         workload = self.random.choice(self.workloads)
         if self.chance(0.3):
-            # Its last creation may have failed.
+            # The last attempt to create the workload may have failed.
             self.create_workload(workload)
         if workload.kind in ("Job", "CronJob"):
             self.change_job(workload)
@@ -240,8 +241,7 @@ class _User(Script):
             self.add("patch", workload, {"spec": {"paused": False}}, later=self.pick_delay())
 
     def tend_healthy_workload(self) -> None:
-        """Create a workload whose pods can always be scheduled, and then roll it out, scale it, evict its
-        pods or orphan them.
+        """Create an always schedulable workload, then roll it out, scale it, or evict or orphan its pods.
 
         The other workloads compete for nodes, so most of them have a pending pod that blocks their rollouts.
         """
@@ -361,7 +361,7 @@ class _User(Script):
             self.add("delete", service, {})
             self.create_service(service, self.pick_delay())
             return
-        # These fields concern only kube-proxy. No change of an EndpointSlice follows them.
+        # These fields affect only kube-proxy, so changing them does not update any EndpointSlice.
         routing = {
             "type": self.random.choice(("ClusterIP", "NodePort")),
             "internalTrafficPolicy": self.random.choice(("Cluster", "Local")),
@@ -388,8 +388,7 @@ class _User(Script):
         )
 
     def evict_all(self, workload: Target, later: float = 0.0) -> None:
-        """Evict all pods of a workload in quick succession, so that the evictions race for its disruption
-        budget.
+        """Evict all pods of a workload in quick succession, so that they race for its disruption budget.
 
         The same happens when several nodes are drained at once.
         """
@@ -490,9 +489,7 @@ class _User(Script):
             self.add("create", owner, {}, later=delay)
 
     def apply_exported_objects(self) -> None:
-        """Create objects as if exported from another cluster, so that an owner reference contains an outdated
-        UID.
-        """
+        """Create objects as if exported from another cluster, so that an owner reference has a stale UID."""
         owner = Target("ConfigMap", "exported-owner", self.namespace)
         self.add("create", owner, {})
         reference = {"apiVersion": "v1", "kind": owner.kind, "name": owner.name, "uid": "of-another-cluster"}

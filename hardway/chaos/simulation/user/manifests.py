@@ -1,4 +1,4 @@
-"""Builds the manifests that the generated user creates.
+"""Builds the manifests that the simulated user creates.
 
 Each function returns one variant, without its kind and name.
 """
@@ -43,7 +43,7 @@ _ANY_SCHEMA = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unkn
 _CHECK = {"exec": {"command": ["check"]}}
 # The probes leave just enough time for the image that is slow to start.
 _CONTAINER_FIELDS: dict[str, Object] = {
-    # A node has 8 CPUs and 32 GiB, so it has room for two pods with much CPU, or one with much memory.
+    # A node has 8 CPUs and 32 GiB, so it fits two pods with the trait "much CPU" or one with "much memory".
     "much CPU": {"resources": {"requests": {"cpu": "3"}}},
     "much memory": {"resources": {"requests": {"memory": "20Gi"}}},
     "readiness probe": {"readinessProbe": {**_CHECK, "initialDelaySeconds": 2, "periodSeconds": 3}},
@@ -96,7 +96,7 @@ def pod_template(name: str, image: str, traits: Sequence[str]) -> Object:
 
 def _pod_fields(name: str, trait: str) -> Object:
     siblings = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {ORIGIN: name}}}
-    # A brief toleration of the user's taint would let pods be scheduled and evicted for ever.
+    # Tolerating the user's taint only briefly would make pods be scheduled and evicted in an endless loop.
     briefly = {
         "key": "node.kubernetes.io/unreachable",
         "operator": "Exists",
@@ -232,7 +232,7 @@ def _failure_policy(random: Random, *, is_indexed: bool) -> Object:
 
 
 def _cron_job_spec(random: Random, name: str, traits: Sequence[str]) -> Object:
-    # The policy Allow is left out: Jobs that find no node would pile up.
+    # The policy Allow is not used, because Jobs whose pods cannot be scheduled would pile up.
     return {
         "schedule": "* * * * *",
         "concurrencyPolicy": random.choice(("Forbid", "Replace")),

@@ -123,9 +123,7 @@ async def _drain(client: RestClient, node: str) -> None:
 
 
 async def _taint(client: RestClient, name: str, taint: Object) -> None:
-    """Add a taint to a node, or remove it if `taint` has no `effect` field. Taints with other
-    keys are kept.
-    """
+    """Add a taint to a node, or remove it if `taint` has no `effect`. Taints with other keys are kept."""
     node: Node = await client.get(NODES, name)
     others = [other for other in node["spec"].get("taints", []) if other["key"] != taint["key"]]
     patch = {

@@ -1,4 +1,4 @@
-"""Collects the generated user's actions, and tracks the time at which the next action is scheduled."""
+"""Collects the simulated user's actions, and tracks the time at which the next action is scheduled."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from apimachinery.objects import Object
 from hardway.chaos.simulation.user.actions import Action, Verb
 
 BETWEEN_REQUESTS = 0.1  # seconds
-DELAYS = (0.0, 1.0, 8.0, 20.0)  # seconds until the user takes back a change
+DELAYS = (0.0, 1.0, 8.0, 20.0)  # seconds until the user reverts a change
 
 
 class Target(NamedTuple):

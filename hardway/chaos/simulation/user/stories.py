@@ -1,6 +1,4 @@
-"""Scripted sequences of actions on the same object, which independent random actions would rarely produce
-within seconds.
-"""
+"""Scripted sequences of quick actions on one object, which independent random actions rarely produce."""
 
 from __future__ import annotations
 
@@ -18,16 +16,14 @@ CLAIM = "PersistentVolumeClaim"
 DISKS = Target("StorageClass", "disks")
 STORE = Target("StatefulSet", "store", "default")
 STORE_REPLICAS = 2
-BETWEEN_STEPS = (4.0, 10.0, 18.0)  # seconds; a disk needs about eight to follow its pod
+BETWEEN_STEPS = (4.0, 10.0, 18.0)  # seconds; a disk takes about 8 seconds to follow its pod to another node
 POD_MOMENTS = (Situation.POD_CREATION, Situation.BINDING, Situation.POD_START, Situation.POD_DELETION)
 DISK_MOMENTS = (Situation.BINDING, Situation.ATTACH, Situation.DETACH, Situation.POD_DELETION)
 FORCE = {"gracePeriodSeconds": 0}
 
 
 def interfere(script: Script, workload: Target, moments: Sequence[Situation] = POD_MOMENTS) -> None:
-    """Add an action that waits until one of the workload's pods is in transition, and then changes that pod
-    or its owner.
-    """
+    """Add an action that waits until a workload's pod is in transition, then changes it or its owner."""
     pod = workload._replace(kind="Pod")
     choices: list[tuple[Verb, Target, Object]] = [
         ("delete", pod, {}),
@@ -44,9 +40,7 @@ def interfere(script: Script, workload: Target, moments: Sequence[Situation] = P
 
 
 class DatabaseStory:
-    """Scripts a StatefulSet that uses the simulated driver's disks, and the actions that move, expand or
-    delete those disks.
-    """
+    """Scripts a StatefulSet with simulated CSI disks, and actions that move, expand or delete those disks."""
 
     def __init__(self, script: Script) -> None:
         self._script = script
@@ -82,9 +76,7 @@ class DatabaseStory:
         self._script.add("patch", STORE, {"spec": {"template": template}}, comment=f"set image {image}")
 
     def _drain(self) -> None:
-        """Cordon a node and evict only this StatefulSet's pods, which is cheaper to simulate than a full
-        drain.
-        """
+        """Cordon a node and evict only this StatefulSet's pods, which is cheaper than a full drain."""
         node = self._script.pick_node()
         self._script.add("patch", node, {"spec": {"unschedulable": True}}, comment="cordon")
         for ordinal in range(STORE_REPLICAS):
@@ -115,8 +107,9 @@ class DatabaseStory:
         self._script.add("delete", pod, self._random.choice(({}, FORCE)), later=self._script.pick_delay())
 
     def _remove_volume(self) -> None:
-        """Force-delete a claim's volume so that the claim becomes Lost, and later delete the claim and the
-        pod to start afresh.
+        """Force-delete a claim's volume, so that the claim becomes Lost.
+
+        The claim and its pod are deleted later, so that the StatefulSet recreates them.
         """
         pod, claim = self._pick_pod_and_claim()
         self._script.add("remove volume", claim, {})
@@ -128,8 +121,7 @@ class DatabaseStory:
 
 
 def fail_over(script: Script, lost_at: float, back_at: float) -> None:
-    """Place a pod with a disk on the script's only node, and mark the node as out of service while it is
-    lost.
+    """Place a pod with a disk on the script's only node, and mark the node out of service while it is lost.
 
     This is how an administrator would free the disk.
     """
@@ -145,7 +137,7 @@ def fail_over(script: Script, lost_at: float, back_at: float) -> None:
 
     script.now = lost_at + script.random.choice((20.0, 45.0))
     script.add("taint", node, {"key": manifests.OUT_OF_SERVICE, "effect": "NoExecute"})
-    # The pod collector would do this too, but most losses end before its turn.
+    # The pod garbage collector would do this too, but most node outages end before it runs.
     script.add("delete", Target("Pod", f"{ledger.name}-0", ledger.namespace), FORCE, later=1.0)
     script.now = back_at
     script.add("taint", node, {"key": manifests.OUT_OF_SERVICE})
@@ -156,7 +148,7 @@ def exceed_limits(script: Script) -> None:
     namespace = "trial"
     script.add("create", Target("ResourceQuota", "tight", namespace), {"spec": {"hard": {"secrets": "1"}}})
     for name in ("first", "second"):
-        script.now += 5.0  # longer than the lag that the judges grant an API server's cache
+        script.now += 5.0  # longer than the lag that the judges allow for an API server's cache
         script.add("create", Target("Secret", name, namespace), {})
     for name, cpus in (("small", 0), ("huge", 1000)):
         pod = manifests.pod_on_node(script.pick_node().name, cpus)

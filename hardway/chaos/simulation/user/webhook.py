@@ -1,4 +1,4 @@
-"""The generated user's mutating webhook, which annotates every pod that it sees.
+"""The simulated user's mutating webhook, which annotates every pod that it sees.
 
 Simulated containers run no programs, so the webhook runs on the user's host. Network faults affect it too.
 """
@@ -33,10 +33,10 @@ class Webhook:
         await server.serve(_serve, host="0.0.0.0", port=PORT, ssl_context=context)
 
     def add_certificate(self, action: Action) -> Action:
-        """Add the webhook's URL and CA certificate to the action that registers it, and return other actions
-        unchanged.
+        """Add the webhook's URL and CA certificate to the action that registers the webhook.
 
-        The plan cannot contain the certificate, because each run generates its own.
+        Other actions are returned unchanged. The plan cannot contain the certificate, because each run
+        generates its own.
         """
         if (action.verb, action.name) != ("create", WEBHOOK):
             return action

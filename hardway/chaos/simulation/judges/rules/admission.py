@@ -1,4 +1,4 @@
-"""Rules for admission control: namespaces, resource quotas and the generated user's webhook.
+"""Rules for admission control: namespaces, resource quotas and the simulated user's webhook.
 
 Admission reads the API server's cache, so the lag allowed for a write includes the lag of that cache.
 """
@@ -66,8 +66,9 @@ def quotas_report_usage(history: History) -> Findings:
 
 
 def _usage(quota: ResourceQuota, kind: str) -> tuple[int, int] | None:
-    """Return the used and allowed object counts of a kind, or None if the quota does not cover all objects of
-    that kind.
+    """Return a quota's used and allowed object counts for a kind.
+
+    Returns None if the quota does not cover all objects of that kind.
     """
     used, hard = (o.dig(quota, "status", part, COUNTED[kind]) for part in ("used", "hard"))
     if not used or not hard or o.spec(quota).get("scopes") or o.spec(quota).get("scopeSelector"):
@@ -113,7 +114,7 @@ def quota_adds_up(quota: ResourceQuota, history: History) -> Iterator[str]:
 
 
 def webhook_is_called(change: Change, history: History) -> Objections:
-    """Check that the generated user's webhook marks the new pods that it is configured for, and no others.
+    """Check that the simulated user's webhook marks exactly the new pods that it is configured for.
 
     With the failure policy Fail, no matching pod may be admitted without the mark.
     """

@@ -1,5 +1,6 @@
-"""Rules for HorizontalPodAutoscalers. Only the generated user's external metric has a value in
-a simulation.
+"""Rules for HorizontalPodAutoscalers.
+
+The only metric that has a value in a simulation is the simulated user's external metric.
 """
 
 from __future__ import annotations
@@ -37,9 +38,7 @@ def _within_limits(autoscaler: HorizontalPodAutoscaler, replicas: int) -> int:
 
 
 def _recommendation(autoscaler: HorizontalPodAutoscaler, metric: AnyObject) -> int | None:
-    """Return the replica count that the metric calls for, or None if the autoscaler uses a
-    different metric.
-    """
+    """Return the replica count that the metric calls for, or None if the autoscaler uses another metric."""
     metrics = [each.get("external") for each in autoscaler["spec"].get("metrics", [])]
     if len(metrics) != 1 or o.dig(metrics[0], "metric", "name") != METRICS.resource:
         return None
@@ -70,10 +69,10 @@ def scaling_follows_the_metric(change: Change, history: History) -> Objections:
 
 def _may_scale(autoscaler: HorizontalPodAutoscaler, before: int, after: int, history: History) -> bool:
     if before == 0:
-        return False  # that turns the autoscaler off
+        return False  # scaling to zero disables the autoscaler
     if before != _within_limits(autoscaler, before):
         return after == _within_limits(autoscaler, before)
-    # The stabilization window and the policies may let it take only a part of the step.
+    # The stabilization window and the scaling policies may allow only part of the recommended change.
     metrics = history.recent_objects(METRICS.kind)
     recommendations = filter(None, (_recommendation(autoscaler, metric) for metric in metrics))
     return any(min(before, wanted) <= after <= max(before, wanted) for wanted in recommendations)

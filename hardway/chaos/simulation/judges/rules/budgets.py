@@ -27,8 +27,9 @@ SCALABLE = ("ReplicaSet", "ReplicationController", "StatefulSet", "Deployment")
 
 
 def _expected_pods(pods: Sequence[Pod], history: History) -> int | None:
-    """Return the total replicas of the workloads that own these pods, or None if an owner is missing or has
-    no replica count.
+    """Return the total replicas of the workloads that own these pods.
+
+    Returns None if an owner is missing or does not have a replica count.
     """
     replicas = {}
     for pod in pods:
@@ -78,13 +79,13 @@ def evictions_respect_budgets(change: Change, history: History) -> Objections:
         if is_new or not all(selects(budget, version) for version in history.recent_versions(change.old)):
             continue
         yield excuses.RESTORED if history.now - lag < history.restored_at else excuses.unless_late(change)
-        # The status has been charged for each eviction of a healthy pod.
+        # Each eviction of a healthy pod has already been deducted from the budget's status.
         evictions = [each for each in history.recent_changes("Pod", lag) if _is_eviction(each)]
         evicted = {o.uid(each.old) for each in evictions if _was_charged(each, budget, history, lag)}
         pods = history.recent_objects("Pod", lag)
         healthy = {o.uid(pod) for pod in pods if selects(budget, pod) and is_healthy(pod)}
         left = len(healthy - evicted) - 1
-        # `budgets_converge` judges this number. Unlike the count of pods, it does not follow an eviction.
+        # `budgets_converge` checks desiredHealthy. Unlike the pod count, an eviction does not change it.
         versions = history.recent_versions(budget)
         if all(left < o.status(version).get("desiredHealthy", 0) for version in versions):
             yield f"was evicted, which leaves {left} healthy pods for {describe(budget)}"
@@ -111,8 +112,7 @@ def budgets_converge(history: History) -> Findings:
 
 
 def has_unseen_replicas(budget: PodDisruptionBudget, history: History) -> bool:
-    """Return True if a workload was scaled or changed owner after the last change to any of the budget's
-    pods.
+    """Return True if a workload was scaled or changed owner after the budget's pods last changed.
 
     The disruption controller does not watch workloads, so it sees new replica counts only when a pod changes.
     """

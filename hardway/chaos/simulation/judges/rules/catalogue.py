@@ -50,9 +50,7 @@ class SafetyRule(NamedTuple):
     promise: str
     kinds: tuple[str, ...] = ()
     must_refuse: Callable[[str, str, History], object] | None = None
-    """Returns whether the rule forbids creating a kind in a namespace, so that rejections can be counted
-    as cases.
-    """
+    """Returns whether the rule forbids creating a kind in a namespace, so that rejections count as cases."""
 
     @property
     def name(self) -> str:
@@ -219,9 +217,7 @@ AT_THE_NEXT_SYNC = 3.0
 A longer one would let the next change hide a missed update.
 """
 BEFORE_A_POD_STOPS = 5.0
-"""The timeout for endpoints, because traffic must stop going to a terminating pod while it is
-still running.
-"""
+"""The timeout for endpoints, because traffic to a terminating pod must stop while it is still running."""
 AFTER_A_BACKOFF = 13.0
 """The timeout for the scheduler, whose longest back-off is 10 seconds."""
 AT_ONCE = 12.0
@@ -230,13 +226,12 @@ AT_ONCE = 12.0
 A longer one would let the next event hide a missed reaction.
 """
 BEFORE_A_TAINT_GOES = 5.0
-"""The timeout for reacting to a taint, which may be removed within seconds and would then hide a missed
-eviction.
+"""The timeout for reacting to a taint.
+
+A taint may be removed within seconds, which would hide a missed eviction.
 """
 AFTER_A_RETRY = 40.0
-"""The timeout for work that may wait for a heartbeat, for API discovery, or for the back-off after a failed
-sync.
-"""
+"""The timeout for work that may wait for a heartbeat, API discovery or the back-off after a failed sync."""
 AFTER_A_TIMER = 90.0
 """The timeout for work that may wait for a periodic sync."""
 

@@ -14,13 +14,9 @@ from hardway.chaos.simulation.judges.history import History
 from hardway.chaos.simulation.storage.objects import SIDECARS
 
 Objections = Iterator[Case | str]
-"""The output of a safety rule: its case, followed by problem descriptions that are appended to the object's
-name.
-"""
+"""The output of a safety rule: its case, and then problem descriptions to append to the object's name."""
 Findings = Iterator[tuple[AnyObject, str]]
-"""The output of a liveness rule: pairs of an object and a problem description that is appended
-to its name.
-"""
+"""The output of a liveness rule: pairs of an object and a problem description to append to its name."""
 
 POD_CONTROLLERS = {
     "ReplicaSet": "replicaset-controller",
@@ -199,8 +195,9 @@ def is_by_user(change: Change) -> bool:
 
 
 def scaling_owner(change: Change, history: History, *kinds: str) -> Any:
-    """Return the owning workload if this change is its controller creating a pod or deleting an active pod,
-    or else None.
+    """Return the owning workload if its controller made this change in order to scale, or else None.
+
+    Scaling means creating a pod or deleting an active pod.
     """
     if change.old is not None and (not change.begins_deletion or is_finished(change.old)):
         return None
@@ -214,9 +211,7 @@ def recent_pods(owner: AnyObject, history: History) -> list[Pod]:
 
 
 def counted_pods(owner: AnyObject, history: History) -> list[Pod]:
-    """Return the active pods that a workload's controller has certainly counted, because it has seen or
-    created them.
-    """
+    """Return the active pods that a workload's controller has certainly counted (it saw or created them)."""
 
     def is_counted(pod: Pod) -> bool:
         return is_active(pod) and selects(owner, pod) and o.is_controlled_by(pod, owner)
@@ -226,8 +221,9 @@ def counted_pods(owner: AnyObject, history: History) -> list[Pod]:
 
 
 def countable_pods(owner: AnyObject, history: History) -> set[str]:
-    """Return the UIDs of all pods that a workload's controller may have counted as active, except those that
-    it deleted itself.
+    """Return the UIDs of the pods that a workload's controller may have counted as active.
+
+    Pods that the controller deleted itself are excluded.
     """
     controller = POD_CONTROLLERS[owner["kind"]]
     changes = history.recent_changes("Pod")

@@ -1,6 +1,4 @@
-"""Rules for kubelets, which must run their pods' containers, leave them undisturbed and report their status
-correctly.
-"""
+"""Rules for kubelets, which must run their pods' containers undisturbed and report their status correctly."""
 
 from __future__ import annotations
 
@@ -74,8 +72,9 @@ def pod_outlives_its_containers(change: Change, history: History) -> Objections:
 
 
 def pod_runs_once(change: Change, history: History) -> Objections:
-    """Check that a kubelet, even after a restart, neither revives a finished pod nor runs a container twice
-    or out of order.
+    """Check that a kubelet neither revives a finished pod nor runs a container twice or out of order.
+
+    This must hold even after a kubelet restart.
     """
     if not change.is_update or change.writer.name != "kubelet":
         return
@@ -104,7 +103,7 @@ def _is_report(change: Change) -> bool:
     """
     if not change.is_update or change.writer.name != "kubelet":
         return False
-    return o.generation(change.new) <= 1 + o.is_terminating(change.new)  # a deletion raises it too
+    return o.generation(change.new) <= 1 + o.is_terminating(change.new)  # deletion also increments it
 
 
 def pod_status_is_true(change: Change, history: History) -> Objections:
@@ -150,14 +149,12 @@ def _unless_disturbed(change: Change, history: History) -> Case:
 
 
 def running_containers_stay(change: Change, history: History) -> Objections:
-    """Check that a healthy container is never stopped or restarted, even after a kubelet restart or an API
-    server outage.
-    """
+    """Check that no healthy container is stopped or restarted, even after a kubelet restart or API outage."""
     if not _is_report(change) or o.is_terminating(change.new) or is_finished(change.old):
         return
     pod: Pod = change.new
     earlier = programs_of(change.old, history)
-    # A rejected, evicted or overdue pod has a reason. `rejection_has_a_cause` judges some of them.
+    # A rejected, evicted or timed-out pod has a status reason. `rejection_has_a_cause` checks some of these.
     if o.status(pod).get("reason") or not any(program.is_running for program in earlier):
         return
     yield _unless_disturbed(change, history)
@@ -180,8 +177,7 @@ def running_containers_stay(change: Change, history: History) -> Objections:
 
 
 def _has_lost_readiness(before: Program, after: Program) -> bool:
-    """Return True if a container without a simulated probe result went from ready to not ready in a Ready
-    pod.
+    """Return True if a container in a Ready pod became unready without a simulated probe result.
 
     Pods that the node controller marked as not ready are excluded, because a restarted kubelet then waits for
     its own probe.
@@ -210,9 +206,7 @@ def grace_period_is_honoured(change: Change, history: History) -> Objections:
 
 
 def rejection_has_a_cause(change: Change, history: History) -> Objections:
-    """Check that a kubelet does not reject a pod that fits on its node, which would mean that it miscounts
-    resources.
-    """
+    """Check that a kubelet does not reject a pod that fits, which would mean that it miscounts resources."""
     if not change.is_update or change.writer.name != "kubelet" or is_finished(change.old):
         return
     pod: Pod = change.new

@@ -55,8 +55,9 @@ def _belongs_on(node: Node, owner: DaemonSet, *effects: str) -> bool:
 
 
 def _limit(owner: DaemonSet, name: str, history: History) -> int:
-    """Return an upper bound for a DaemonSet's maxSurge or maxUnavailable, resolving a percentage against all
-    nodes.
+    """Return an upper bound for a DaemonSet's maxSurge or maxUnavailable.
+
+    A percentage is resolved against the total number of nodes.
     """
     value = o.dig(owner, "spec", "updateStrategy", "rollingUpdate", name)
     return o.scaled_value(value or 0, len(history.all("Node")), round_up=True)
@@ -97,7 +98,7 @@ def update_spares_enough_pods(change: Change, history: History) -> Objections:
     if not any(may_be_replaced(pod, version, history) for version in versions):
         yield "was deleted, although its DaemonSet needs it and is not updating it"
         return
-    # An outdated pod that is not available may go at once.
+    # An outdated pod that is unavailable may be deleted immediately.
     if not all(map(is_healthy, history.recent_versions(pod, history.lag + min_ready))):
         return
     countable = countable_pods(owner, history)
@@ -108,9 +109,7 @@ def update_spares_enough_pods(change: Change, history: History) -> Objections:
 
 
 def _steady_nodes(versions: Sequence[DaemonSet], history: History, *effects: str) -> set[str]:
-    """Return the nodes that are eligible for the DaemonSet in every state that its controller
-    may have seen.
-    """
+    """Return the nodes that are eligible for the DaemonSet in every state its controller may have seen."""
     steady = set()
     for name in map(o.name, history.all("Node")):
         nodes = history.recent_namesakes("Node", name)
@@ -141,7 +140,7 @@ def daemon_sets_converge(history: History) -> Findings:
         ready = sum(map(is_healthy, wanted))
         if not is_surging:
             yield from compare_status(owner, numberReady=ready, numberAvailable=ready)
-        # A node that may keep a pod, but not get one, can hold up an update.
+        # A node that may keep its pod but cannot receive a new one can block an update.
         can_update = ready == len(pods) and is_rolling(owner)
         for pod in wanted:
             if can_update and not is_updated(pod, owner, history):

@@ -43,9 +43,7 @@ def attachments_of(volume: str, history: History) -> dict[str, VolumeAttachment]
 
 
 def users_of(attachment: VolumeAttachment, pods: Iterable[Pod], history: History) -> list[Pod]:
-    """Return the pods among `pods` that need a VolumeAttachment, even if its claim or its volume has been
-    deleted.
-    """
+    """Return the pods among `pods` that need a VolumeAttachment, even if its claim or volume was deleted."""
     name = volume_of(attachment)
     claims = {o.key(claim) for claim in history.all(CLAIM) if claim["spec"].get("volumeName") == name}
     reference = o.dig(history.get(VOLUME, name), "spec", "claimRef")
@@ -78,9 +76,7 @@ def _disks_of(pod: Pod, history: History) -> Iterator[tuple[PersistentVolumeClai
 
 
 def missing_disks(pod: Pod, history: History) -> Iterator[PersistentVolume]:
-    """Yield the pod's volumes that are not attached to its node yet, and that the kubelet therefore cannot
-    mount.
-    """
+    """Yield the pod's volumes that are not attached to its node yet, so the kubelet cannot mount them."""
     for _, volume in _disks_of(pod, history):
         attachment = attachments_of(o.name(volume), history).get(node_of(pod), {})
         is_attached = o.status(attachment).get("attached") and not o.is_terminating(attachment)
@@ -126,8 +122,9 @@ def disks_leave_lost_nodes(history: History) -> Findings:
 
 
 def unmount_timeout(attachment: AnyObject, history: History) -> float:
-    """Return the extra seconds to allow before a forced detach, because a restarted controller manager
-    restarts its unmount timeout.
+    """Return the extra seconds to allow before a forced detach.
+
+    A controller manager restart resets the timeout for unmounting.
     """
     node = history.get("Node", attachment["spec"]["nodeName"])
     return 0.0 if node and OUT_OF_SERVICE in taint_keys(node) else LONGEST_UNMOUNT

@@ -1,6 +1,6 @@
-"""The circumstances in which Kubernetes itself does not keep a guarantee.
+"""The circumstances in which Kubernetes itself does not keep a guarantee, called excuses.
 
-Each rule picks the excuses that apply to it.
+A rule does not report a violation if one of the excuses that it has chosen applies.
 """
 
 from __future__ import annotations
@@ -28,8 +28,7 @@ def first_excuse(*cases: Case) -> Case:
 
 
 def unless_late(change: Change) -> Case:
-    """Excuse a change whose request took effect after the sender had given up on it, and return JUDGED
-    otherwise.
+    """Return an excuse if a change took effect after its sender had given up, and JUDGED otherwise.
 
     The sender may already have sent another request in its place.
     """
@@ -37,8 +36,7 @@ def unless_late(change: Change) -> Case:
 
 
 def unless_writes_are_unknown(change: Change, history: History, concerns: Callable[[Object], bool]) -> Case:
-    """Excuse a change if its controller may be unaware of a related earlier write, or if the request was
-    late.
+    """Return an excuse if the controller may be unaware of a related earlier write, or the write was late.
 
     A controller tracks its writes until they appear in its cache, but only those that it saw succeed.
     """
@@ -56,14 +54,12 @@ def unless_siblings_are_unknown(change: Change, history: History) -> Case:
 
 
 def unless_clocks_are_wrong(history: History, seconds: float = 0.0) -> Case:
-    """Excuse a decision that compares timestamps up to `seconds` old if a clock was skewed, and return JUDGED
-    otherwise.
-    """
+    """Return an excuse if clock skew may affect timestamps up to `seconds` old, and JUDGED otherwise."""
     return WRONG_CLOCK if history.now - history.lag - seconds < history.wrong_clocks_until else JUDGED
 
 
 def unless_restored(pod: Pod, history: History) -> Case:
-    """Excuse a pod that existed before etcd was restored, and return JUDGED otherwise.
+    """Return an excuse if the pod existed before etcd was restored, and JUDGED otherwise.
 
     A restore rolls back the Pod object, but not what has happened to its containers.
     """

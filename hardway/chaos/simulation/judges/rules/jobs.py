@@ -33,7 +33,7 @@ TRACKING = "batch.kubernetes.io/job-tracking"
 INDEX = "batch.kubernetes.io/job-completion-index"
 FIRST_BACKOFF = 10.0  # seconds; it doubles with each failed pod
 LONGEST_BACKOFF = 600.0
-SHORT_TIMER = 60  # seconds; the end of a run waits for a deadline or a time to live that is due so soon
+SHORT_TIMER = 60  # seconds; the end of a run waits for a deadline or TTL that expires within this time
 
 
 def outcome(job: Job) -> str:
@@ -78,8 +78,9 @@ def pods_are_counted_once(change: Change, history: History) -> Objections:
 
 
 def result_is_recorded_first(change: Change, history: History) -> Objections:
-    """Check that a finished pod keeps its finalizer until its Job's status lists it, so that a crash cannot
-    lose its result.
+    """Check that a finished pod keeps its finalizer until its Job's status lists it.
+
+    Otherwise a crash could lose the pod's result.
     """
     pod = change.old
     if pod is None or not is_finished(pod) or TRACKING not in o.finalizers(pod):
@@ -91,7 +92,8 @@ def result_is_recorded_first(change: Change, history: History) -> Objections:
         return
     if not all(o.is_controlled_by(version, job) for version in history.recent_versions(pod)):
         return  # it was released as an orphan
-    # The controller releases the pods of a suspended Job uncounted, and may not have seen this one finish.
+    # The controller releases a suspended Job's pods without counting them, and it may not have seen this pod
+    # finish.
     was_active = any(map(is_active, history.recent_versions(pod)))
     was_suspended = any(version["spec"].get("suspend") for version in history.recent_versions(job))
     yield Case("its Job was suspended") if was_active and was_suspended else excuses.unless_late(change)
@@ -114,9 +116,7 @@ def _is_ending(job: Job) -> bool:
 
 
 def _failure_action(job: Job, pod: Pod) -> str:
-    """Return the action of the first podFailurePolicy rule that matches the pod, or an empty string if none
-    does.
-    """
+    """Return the action of the first podFailurePolicy rule that matches the pod, or "" if none matches."""
     for rule in o.dig(job, "spec", "podFailurePolicy", "rules") or []:
         conditions = rule.get("onPodConditions") or []
         if any(o.condition_status(pod, each["type"]) == each["status"] for each in conditions):
@@ -174,9 +174,7 @@ def parallelism_is_kept(change: Change, history: History) -> Objections:
 
 
 def working_pods_stay(change: Change, history: History) -> Objections:
-    """Check that the Job controller deletes a pod only if the Job is ending, is suspended or has too many
-    pods.
-    """
+    """Check that the Job controller deletes a pod only if the Job is ending, suspended or has too many."""
     job: Job | None = scaling_owner(change, history, "Job")
     if job is None or change.old is None:
         return
@@ -199,16 +197,12 @@ def working_pods_stay(change: Change, history: History) -> Objections:
 
 
 def _may_end_its_job(pod: Pod) -> bool:
-    """Return True if a pod has finished, is terminating or has restarted, any of which can cause its Job to
-    end.
-    """
+    """Return True if a pod has finished, is terminating or has restarted, which can all end its Job."""
     return not is_active(pod) or any(status["restartCount"] for status in container_statuses(pod).values())
 
 
 def deadline_is_honoured(change: Change, history: History) -> Objections:
-    """Check that a Job does not fail before activeDeadlineSeconds have passed since it started or was last
-    resumed.
-    """
+    """Check that a Job does not fail within activeDeadlineSeconds of being started or resumed."""
     reasons = [o.dig(o.condition(job or {}, "FailureTarget"), "reason") for job in (change.old, change.new)]
     if reasons != [None, "DeadlineExceeded"]:
         return
@@ -216,7 +210,7 @@ def deadline_is_honoured(change: Change, history: History) -> Objections:
     yield excuses.unless_clocks_are_wrong(history, deadline)
     for earlier in history.recent_changes_of(change.new, deadline):
         is_start = earlier.old is None or o.condition_status(earlier.old, "Suspended") == "True"
-        # The startTime is taken before its write, and has whole seconds.
+        # startTime is determined before it is written, and is truncated to whole seconds.
         started = min(earlier.at, earlier.writer.current_at) - 1
         if is_start and history.now < started + deadline:
             yield f"has failed {history.now - earlier.at:.0f} s into its deadline of {deadline} s"
@@ -225,7 +219,7 @@ def deadline_is_honoured(change: Change, history: History) -> Objections:
 
 def jobs_converge(history: History) -> Findings:
     for pod in history.all("Pod"):
-        # With a limit for each index, a failed pod keeps its finalizer until it has a replacement.
+        # With backoffLimitPerIndex, a failed pod keeps its finalizer until it has been replaced.
         is_held = "backoffLimitPerIndex" in o.spec(history.controller_of(pod, "Job") or {})
         if (
             TRACKING in o.finalizers(pod)
@@ -270,8 +264,7 @@ def _check_job_progress(job: Job, history: History) -> Findings:
 
 
 def longest_wait(job: AnyObject, history: History) -> float:
-    """Return the extra seconds that a Job may wait for one of its timers or for the back-off before its next
-    pod.
+    """Return the extra seconds that a Job may wait for a timer or for the back-off before its next pod.
 
     Failures that the podFailurePolicy ignores also lengthen the back-off.
     """

@@ -64,7 +64,7 @@ def deletion_is_final(change: Change, history: History) -> Objections:
     if not any(history.recent_namesakes(change.kind, o.key(change.new), seconds)):
         return
     earlier = history.recent_changes_of(change.new, seconds)
-    # After a lost response of etcd, the API server repeats a creation. The deletion may come in between.
+    # If etcd's response is lost, the API server retries the create, and the deletion may happen in between.
     is_repeated = any(each.old is None and each.writer is change.writer for each in earlier)
     yield excuses.LATE_REQUEST if is_repeated else JUDGED
     if earlier:
@@ -105,9 +105,7 @@ def _settings_of_user(obj: AnyObject) -> dict[str, object]:
 
 
 def settings_of_user_stay(change: Change, history: History) -> Objections:
-    """Check that no daemon overwrites the user's settings, as could happen when it writes from
-    a stale copy.
-    """
+    """Check that no daemon overwrites the user's settings, for example by writing from a stale copy."""
     if not change.is_update or is_by_user(change) or change.writer.path.endswith("/scale"):
         return
     yield JUDGED
@@ -157,8 +155,7 @@ def _has_unserved_owner(obj: AnyObject, history: History) -> bool:
 
 
 def _unless_definition_changed(kinds: Sequence[str], history: History) -> Case:
-    """Excuse a garbage collector action if the CRD of one of `kinds` changed recently, and return JUDGED
-    otherwise.
+    """Return an excuse if the CRD of one of `kinds` changed recently, and JUDGED otherwise.
 
     An API version that is no longer served returns 404, just like a missing object.
     """
@@ -229,7 +226,7 @@ def ownerless_pods_stay(change: Change, history: History) -> Objections:
     if not change.begins_deletion or change.writer.name not in POD_CONTROLLERS.values():
         return
     yield JUDGED
-    # A StatefulSet deletes by name, so it may hit the successor of its pod.
+    # A StatefulSet deletes by name, so it may delete a newer pod with the same name.
     namesakes = history.recent_namesakes("Pod", o.key(change.old))
     if not any(pod and o.owner_references(pod) for pod in namesakes):
         yield f"was deleted by {change.writer.name}, although it has no owner"
@@ -244,9 +241,7 @@ def _dependents(owner: AnyObject, history: History) -> Iterator[tuple[AnyObject,
 
 
 def propagation_is_obeyed(change: Change, history: History) -> Objections:
-    """Check that an owner is not removed until its dependents are orphaned or, in a foreground deletion,
-    deleted.
-    """
+    """Check that an owner stays until its dependents are orphaned or, in a foreground deletion, deleted."""
     if change.new is not None or not {FOREGROUND, "orphan"} & set(o.finalizers(change.old)):
         return
     # A second deletion may change the policy, and the user may remove the finalizer.
@@ -292,12 +287,12 @@ def _is_held(obj: AnyObject, history: History) -> bool:
         return True
     if obj["kind"] in ("Namespace", DEFINITION):
         in_namespace = [other for other in history.everything() if o.namespace(other) == o.name(obj)]
-        # The pods of a namespace go first, and all else waits for them.
+        # A namespace's pods are deleted first, and all other objects wait for them.
         in_namespace = history.all("Pod", o.name(obj)) or in_namespace
         content = in_namespace if obj["kind"] == "Namespace" else history.all(obj["spec"]["names"]["kind"])
         return bool(content) and all(o.is_terminating(other) for other in content)
     if obj["kind"] == disks.ATTACHMENT or o.dig(obj, "spec", "csi", "driver") == DRIVER:
-        return True  # `disks.py` judges the work of the sidecars
+        return True  # `disks.py` checks the work of the sidecars
     if obj["kind"] == "PersistentVolume":
         return o.status(obj).get("phase") == "Bound"
     if obj["kind"] == "PersistentVolumeClaim":

@@ -31,7 +31,7 @@ QUARANTINE = 40.0  # seconds for which a Node is missing before its pods are del
 COLLECTOR_PERIOD = 20.0  # seconds
 UNREACHABLE = "node.kubernetes.io/unreachable"
 NOT_READY = "node.kubernetes.io/not-ready"
-LONG_TOLERATION = 20  # seconds; the judges do not wait for a longer one to end
+LONG_TOLERATION = 20  # seconds; the judges do not wait for longer tolerations to expire
 
 
 def _silence(node: Node, history: History) -> float:
@@ -61,9 +61,7 @@ def heartbeats_are_honoured(change: Change, history: History) -> Objections:
 
 
 def ready_nodes_are_left_alone(change: Change, history: History) -> Objections:
-    """Check that the node controller taints a node or marks its pods as not ready only after the node was not
-    Ready.
-    """
+    """Check that the node controller taints a node or marks its pods unready only if it was not Ready."""
     if not change.is_update or change.writer.name != CONTROLLER:
         return
     if change.kind == "Pod":
@@ -147,7 +145,7 @@ def taint_eviction_has_a_cause(change: Change, history: History) -> Objections:
     if not change.begins_deletion or change.writer.name != CONTROLLER:
         return
     name = node_of(change.old)
-    # The eviction goes by name, so it may have been meant for an earlier pod.
+    # Pods are evicted by name, so the eviction may have been meant for an earlier pod.
     limits = [
         _tolerated_seconds(pod, node)
         for pod in filter(None, history.recent_namesakes("Pod", o.key(change.old)))
@@ -158,7 +156,7 @@ def taint_eviction_has_a_cause(change: Change, history: History) -> Objections:
     if tolerated == math.inf:
         yield f"was evicted for a taint, although it tolerates all taints of {name}"
         return
-    # Only the oldest version counts: the controller may miss that a taint was gone for a moment.
+    # Only the oldest version counts, because the controller may miss a brief removal of the taint.
     oldest = history.recent_namesakes("Node", name, tolerated - LAG)[-1]
     if tolerated > history.lag and oldest and _tolerated_seconds(change.old, oldest) == math.inf:
         yield f"was evicted from {name} before the end of its toleration of {tolerated:g} s"
@@ -171,7 +169,7 @@ def pods_of_existing_nodes_stay(change: Change, history: History) -> Objections:
     name = node_of(change.old)
     if all(history.recent_namesakes("Node", name)):
         yield f"was collected, although its node {name} exists"
-    # The collector may miss that a Node was back for a while. So the first of several deletions counts.
+    # The pod garbage collector may miss that a Node briefly reappeared, so the first deletion counts.
     changes = history.recent_changes("Node", math.inf)
     deletions = [each.at for each in changes if each.new is None and o.name(each.old) == name]
     if history.now - min(deletions, default=-math.inf) < QUARANTINE - LAG < history.now - history.began_at:

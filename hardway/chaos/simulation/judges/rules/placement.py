@@ -171,9 +171,7 @@ def affinity_objection(pod: Pod, node: Node, pods: Sequence[Pod], history: Histo
 
 
 def has_domain_for(pod: Pod, other: Pod, history: History) -> bool:
-    """Return True if the node of `other` exists and has a topology label that the pod's
-    affinity terms use.
-    """
+    """Return True if the node of `other` exists and has a topology label used by the pod's affinity terms."""
     labels = o.labels(history.get("Node", node_of(other)) or {})
     return any(term["topologyKey"] in labels for term in _terms(pod, "podAffinity"))
 

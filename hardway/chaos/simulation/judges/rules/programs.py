@@ -1,6 +1,4 @@
-"""Predicts how a pod's containers should behave, based on the pod spec and the container model in
-`images.py`.
-"""
+"""Predicts how a pod's containers should behave, from the pod spec and the container model in `images.py`."""
 
 from __future__ import annotations
 
@@ -75,7 +73,7 @@ class Program(NamedTuple):
     @property
     def may_end(self) -> bool:
         """Return True if this run of the container may end without the pod being deleted or changed."""
-        # The runtime also follows a command that ends with `exit N`.
+        # The simulated runtime also honours a command that ends with `exit N`.
         has_exit = _FINAL_EXIT.search(" ".join([*self.spec.get("command", []), *self.spec.get("args", [])]))
         return self.behaviour.exit is not None or self.may_fail_a_probe or bool(has_exit)
 
@@ -106,8 +104,9 @@ class Program(NamedTuple):
 
 
 def programs_of(pod: Pod, history: History, restarts: int | None = None) -> list[Program]:
-    """Return a pod's containers in start order, each in its current run or, if `restarts` is given, after
-    that many restarts.
+    """Return a pod's containers in start order.
+
+    Each is in its current run or, if `restarts` is given, in the run after that many restarts.
     """
     namespace_annotations = o.annotations_of(history.get("Namespace", o.namespace(pod)) or {})
     statuses = container_statuses(pod)
@@ -133,8 +132,9 @@ def crashes_for_ever(pod: Pod, history: History) -> bool:
 
 
 def stated_seconds(pod: Any, history: History) -> float:
-    """Return the total seconds of start-up time, run time, hooks, probes and back-off before a pod's status
-    can settle.
+    """Return how many seconds a pod's status may take to settle.
+
+    This is the sum of its start-up times, run times, hooks, probes and restart back-offs.
     """
     waits: list[float] = []
     for program in programs_of(pod, history) if pod["kind"] == "Pod" else ():
@@ -148,9 +148,7 @@ def stated_seconds(pod: Any, history: History) -> float:
 
 
 def needed_objects(pod: Pod) -> Iterator[tuple[str, str, str | None]]:
-    """Yield the kind, name and required key of each ConfigMap and Secret that a pod needs in
-    order to start.
-    """
+    """Yield the kind, name and required key of each ConfigMap and Secret that a pod needs to start."""
     containers = all_containers(pod)
     mounted = {mount["name"] for container in containers for mount in container.get("volumeMounts", [])}
     sources: list[AnyObject] = []
@@ -169,8 +167,7 @@ def needed_objects(pod: Pod) -> Iterator[tuple[str, str, str | None]]:
 
 
 def has_missing_dependency(pod: Pod, history: History) -> bool:
-    """Return True if a missing ConfigMap, Secret, volume or ServiceAccount keeps the pod's containers from
-    starting.
+    """Return True if a missing ConfigMap, Secret, volume or ServiceAccount keeps the pod from starting.
 
     Containers that are already running are not affected.
     """

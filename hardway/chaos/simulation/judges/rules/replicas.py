@@ -108,9 +108,7 @@ def availability_takes_time(change: Change, history: History) -> Objections:
 
 
 def selectors_decide_ownership(history: History) -> Findings:
-    """Check that each workload adopts the orphans that it selects and releases the objects that it no longer
-    selects.
-    """
+    """Check that each workload adopts matching orphans and releases objects that no longer match."""
     for kind in ADOPTING_KINDS:
         for owner in history.living(kind):
             for obj in history.living("ReplicaSet" if kind == "Deployment" else "Pod"):
@@ -143,31 +141,27 @@ def _available(replica_set: ReplicaSet) -> int:
 
 
 def _rollout_bounds(deployment: Deployment) -> tuple[int, int]:
-    """Return the minimum number of available replicas and the maximum total replicas during a
-    rolling update.
-    """
+    """Return the minimum available replicas and the maximum total replicas during a rolling update."""
     replicas = o.replicas(deployment)
     limits = deployment["spec"]["strategy"]["rollingUpdate"]
     surge = o.scaled_value(limits["maxSurge"], replicas, round_up=True)
     unavailable = o.scaled_value(limits["maxUnavailable"], replicas, round_up=False)
     if not surge and not unavailable:
-        unavailable = 1  # a percentage was rounded down, and the rollout could not begin
+        unavailable = 1  # otherwise a percentage that rounds down to zero would block the rollout
     return max(replicas - unavailable, 0), replicas + surge
 
 
 def _acting_deployment(change: Change, history: History) -> Deployment | None:
-    """Return the owning Deployment if the Deployment controller made this change to a ReplicaSet, or else
-    None.
-    """
+    """Return the owning Deployment if the Deployment controller made this ReplicaSet change, or else None."""
     deployment: Deployment | None = history.controller_of(change.object, "Deployment")
     return deployment if change.writer.name == "deployment-controller" else None
 
 
 def replica_sets_are_kept(change: Change, history: History) -> Objections:
-    """Check that a Deployment neither deletes a ReplicaSet that has replicas nor creates a duplicate for the
-    same template.
+    """Check that a Deployment neither deletes a ReplicaSet that has replicas nor creates a duplicate one.
 
-    Losing track of a ReplicaSet would replace all its pods.
+    A duplicate is a second ReplicaSet for the same template. Losing track of a ReplicaSet would replace all
+    its pods.
     """
     deployment = _acting_deployment(change, history)
     if deployment is None:
@@ -227,7 +221,9 @@ def _is_being_scaled(deployment: Deployment, replica_sets: list[ReplicaSet]) -> 
 
 
 def _has_steady_goal(deployment: Deployment, history: History) -> bool:
-    """Return False if a Deployment is paused, or was recently created, scaled, or given a new strategy or
+    """Return True if a Deployment's target has been stable recently.
+
+    It is not stable if the Deployment is paused, was recently created or scaled, has a new strategy, or has
     overlapping rollouts.
     """
     new_templates = 0
@@ -259,9 +255,7 @@ def deployments_converge(history: History) -> Findings:
 
 
 def _waits_for_old_pods(deployment: Deployment, history: History) -> bool:
-    """Return True if a Recreate rollout is waiting for old pods to terminate, which may take any amount of
-    time.
-    """
+    """Return True if a Recreate rollout is waiting for old pods to terminate, which has no time limit."""
     pods = [pod for pod in history.all("Pod") if selects(deployment, pod)]
     return deployment["spec"]["strategy"]["type"] == "Recreate" and any(map(o.is_terminating, pods))
 
@@ -279,7 +273,7 @@ def _check_rollout_progress(deployment: Deployment, replica_sets: list[ReplicaSe
         yield deployment, "has an old ReplicaSet with a higher revision than the new one"
     wanted, updated = o.replicas(deployment), sum(map(o.replicas, current))
     total = sum(map(o.replicas, replica_sets))
-    # A rolling update rightly waits for new pods that do not become available.
+    # A rolling update is expected to wait for new pods that do not become available.
     is_waiting = sum(map(_available, current)) < updated
     is_rolling_update = deployment["spec"]["strategy"]["type"] == "RollingUpdate"
     if total < wanted or (not (is_waiting and is_rolling_update) and not updated == total == wanted):

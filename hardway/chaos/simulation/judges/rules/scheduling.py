@@ -64,10 +64,10 @@ def binding_is_feasible(change: Change, history: History) -> Objections:
 
 
 def _objections_of_pods(pod: Pod, node: Node, history: History, lag: float) -> Iterator[str]:
-    """Yield the reasons why other pods should have prevented this binding, ignoring changes that the
-    scheduler may have missed.
+    """Yield the reasons why other pods should have prevented this binding.
 
-    The scheduler knows its own bindings immediately, but sees other changes only after up to `lag` seconds.
+    Changes that the scheduler may have missed are ignored. It knows its own bindings immediately, but sees
+    other changes only after up to `lag` seconds.
     """
     changes = list(history.recent_changes("Pod", lag))
     unscheduled = {o.uid(each.new) for each in changes if each.old is None and node_of(each.new)}
@@ -80,7 +80,7 @@ def _objections_of_pods(pod: Pod, node: Node, history: History, lag: float) -> I
     steady = [other for other in pods if o.uid(other) not in relabelled]
     yield placement.anti_affinity_objection(pod, node, steady, history)
 
-    # The scheduler may have counted a pod that is gone, or whose binding is on its way.
+    # The scheduler may have counted a pod that has been deleted, or whose binding is still in flight.
     for other in history.recent_objects("Pod", lag):
         if o.uid(other) != o.uid(pod) and placement.is_counted_for(pod, other, history):
             present = history.by_uid(o.uid(other))
@@ -98,9 +98,7 @@ def _has_new_labels(change: Change) -> bool:
 
 
 def _was_overtaken(pod: Pod, changes: Sequence[Change], history: History) -> bool:
-    """Return True if a pod with volumes may have been assigned its node before other pods that were bound
-    sooner.
-    """
+    """Return True if a pod with volumes may have been assigned a node before pods that were bound sooner."""
     bound = [change.new for change in changes if is_binding(change)]
     return bool(claim_names(pod)) and any(placement.is_counted_for(pod, other, history) for other in bound)
 
@@ -118,7 +116,7 @@ def preemption_needs_priority(change: Change, history: History) -> Objections:
         return
     yield JUDGED
     waiting = [pod for pod in history.recent_objects("Pod") if not node_of(pod)]
-    # The deletion goes by name, so it may have been meant for an earlier pod.
+    # Pods are deleted by name, so the deletion may have been meant for an earlier pod.
     victims = filter(None, history.recent_namesakes("Pod", o.key(change.old)))
     if not any(_may_preempt(pod, victim) for victim in victims for pod in waiting):
         yield "was preempted, although no pod with a higher priority waits"
@@ -152,7 +150,7 @@ def _find_room_for(pods: Sequence[Pod], history: History) -> Findings:
     for pod in filter(_is_queued, pods):
         if o.condition(pod, "PodScheduled") is None:
             yield pod, "was never tried by the scheduler"
-        # A pod that waits for its volumes holds its node, even against more important pods.
+        # A pod that is waiting for its volumes keeps its node reserved, even against higher-priority pods.
         rivals = [each for each in queued if _priority(each) >= _priority(pod) or claim_names(each)]
         reserved = {o.status(other).get("nominatedNodeName") for other in rivals if other is not pod}
         for node in history.all("Node"):

@@ -32,7 +32,7 @@ from kubeproxy.rules import PortKey, RuleSet, ServiceKey
 from kubeproxy.trace import Packet, Tracer
 
 HEADLESS = "service.kubernetes.io/headless"
-# Addresses for traced packets, from the range for documentation.
+# Addresses for traced packets, from the range that is reserved for documentation.
 CLIENT_ADDRESS = "192.0.2.1"
 NODE_ADDRESS = "192.0.2.2"
 
@@ -60,7 +60,7 @@ class ServiceProbe(NamedTuple):
     packet: Packet
     policy: str | None
     endpoints: set[Endpoint]
-    prefers_near: bool  # hints let a node use only some of the endpoints
+    prefers_near: bool  # topology hints let a node use only some of the endpoints
 
 
 def _allocations(service: Service) -> set[str]:
@@ -106,9 +106,7 @@ def _ready_pods(endpoint_slice: EndpointSlice | None) -> set[str]:
 
 
 def healthy_endpoints_stay(change: Change, history: History) -> Objections:
-    """Check that a healthy pod is never removed from its Service's EndpointSlices, not even briefly during a
-    fault.
-    """
+    """Check that a healthy pod never drops out of its Service's EndpointSlices, even during a fault."""
     if change.old is None or change.writer.name != "endpointslice-controller":
         return
     service = history.controller_of(change.old, "Service")
@@ -126,9 +124,7 @@ def healthy_endpoints_stay(change: Change, history: History) -> Objections:
 
 
 def _target(pod: Pod, port: ServicePort) -> str | None:
-    """Return the pod's `ip:port` for a Service port, or None if the pod does not have the
-    named target port.
-    """
+    """Return the pod's `ip:port` for a Service port, or None if the pod lacks the named target port."""
     number = port["targetPort"]
     if isinstance(number, str):
         ports = [each for container in all_containers(pod) for each in container.get("ports", [])]
@@ -157,7 +153,7 @@ def _endpoints_in_slices(service: Service, port: ServicePort, history: History) 
         if number is None or o.labels(each).get("kubernetes.io/service-name") != o.name(service):
             continue
         if HEADLESS in o.labels(each) and service["spec"].get("clusterIP") != "None":
-            continue  # an earlier Service of this name has left it, and kube-proxy does not watch it
+            continue  # left over from an earlier Service with this name; kube-proxy does not watch it
         for endpoint in each.get("endpoints") or []:
             conditions = endpoint.get("conditions", {})
             ready = conditions.get("ready", True)
@@ -185,7 +181,7 @@ def _compare_slices(listed: Set[Endpoint], pods: Mapping[Endpoint, Pod], history
     """
     for endpoint in (*sorted(listed - pods.keys()), *sorted(pods.keys() - listed)):
         if history.get("Node", endpoint.node) is None:
-            continue  # the controller leaves out the pods of a deleted Node, but only at its next sync
+            continue  # the controller drops the pods of a deleted Node, but only at its next sync
         if endpoint in listed:
             yield f"lists {endpoint} in an EndpointSlice, but selects no pod with that address and state"
         else:
@@ -218,8 +214,9 @@ def endpoints_follow_pods(history: History) -> Findings:
 
 
 def _usable_addresses(endpoints: Set[Endpoint], policy: str | None, node: Node) -> set[str]:
-    """Return the addresses that a node should route to: the ready endpoints or, if there are none, the
-    serving terminating ones.
+    """Return the addresses that a node should route a Service's traffic to.
+
+    These are the ready endpoints or, if there are none, the terminating endpoints that are still serving.
     """
     allowed = [endpoint for endpoint in endpoints if policy != "Local" or endpoint.node == o.name(node)]
     ready = {endpoint.address for endpoint in allowed if endpoint.ready}
@@ -227,8 +224,9 @@ def _usable_addresses(endpoints: Set[Endpoint], policy: str | None, node: Node) 
 
 
 def _destinations(rules: RuleSet, packet: Packet) -> set[str]:
-    """Return every destination that the rules can send a packet to, by tracing it once for each outcome of
-    the random choice.
+    """Return every destination that the proxy rules can send a packet to.
+
+    The packet is traced once for each outcome of the random endpoint choice.
     """
     found = set()
     choice, choices = 0, 1

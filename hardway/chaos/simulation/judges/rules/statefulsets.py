@@ -110,7 +110,7 @@ def _objection_to_deletion(pod: Pod, owner: StatefulSet, history: History) -> st
     if not is_outdated or ordinal not in _updated_ordinals(owner):
         return "was deleted, although its StatefulSet needs it and is not updating it"
     is_one_by_one = o.dig(owner, "spec", "updateStrategy", "rollingUpdate", "maxUnavailable") in (None, 1)
-    # An old pod that was just ready does not count.
+    # An outdated pod that was ready until recently does not count.
     updated = {_ordinal(other) for other in pods if is_healthy(other) and is_updated(other, owner, history)}
     higher = range(ordinal + 1, _ordinals(owner).stop)
     if is_one_by_one and all(map(is_healthy, namesakes)) and not updated.issuperset(higher):
@@ -119,8 +119,7 @@ def _objection_to_deletion(pod: Pod, owner: StatefulSet, history: History) -> st
 
 
 def claims_are_retained(change: Change, history: History) -> Objections:
-    """Check that a claim gets an owner reference only if the StatefulSet's retention policy allows deleting
-    the claim.
+    """Check that a claim gets an owner reference only if the retention policy allows deleting the claim.
 
     The garbage collector deletes a claim together with its owner.
     """

@@ -100,9 +100,7 @@ def _is_taken(claim: PersistentVolumeClaim, history: History) -> bool:
 
 
 def can_serve(pod: Pod, node: Node, history: History) -> bool:
-    """Return True if every claim of a pod has a volume that this node can use, or can get a separate volume
-    there.
-    """
+    """Return True if each claim of a pod has a volume usable on this node, or can get its own there."""
     choices = []
     for name in claim_names(pod):
         claim = history.get(CLAIM, name, o.namespace(pod))
@@ -173,7 +171,7 @@ def volumes_converge(history: History) -> Findings:
             expected == "Released"
             and volume["spec"].get("persistentVolumeReclaimPolicy", "Retain") != "Retain"
         ):
-            continue  # only the driver's volumes can be deleted, which `released_disks_go` judges
+            continue  # only the CSI driver's volumes can be deleted; `released_disks_go` checks them
         if o.status(volume).get("phase") != expected:
             yield volume, f"is {o.status(volume).get('phase')} instead of {expected}"
         if claim and not o.is_terminating(volume) and claim["spec"].get("volumeName") != o.name(volume):
