@@ -1,1 +1,4 @@
-"""The record of a chaos run (`record.py`) and the checks on it, which `expectations.py` runs. No I/O."""
+"""The record of a chaos run (`record.py`), and the checks that `expectations.py` runs on that record.
+
+This package does no I/O.
+"""

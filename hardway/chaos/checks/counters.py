@@ -48,9 +48,7 @@ class Seen:
 
 @dataclass(slots=True)
 class Counters:
-    """The history of all API clients: their timed writes, reads and failures, and the watch
-    events in order.
-    """
+    """The history of all API clients: their timed writes, reads and failures, and the watch events."""
 
     keys: dict[str, KeyHistory] = field(default_factory=dict)
     writes: list[Seen] = field(default_factory=list)

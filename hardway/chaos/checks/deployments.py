@@ -17,7 +17,7 @@ class Look:
     at: float
     ready: int
     nodes: dict[str, str] | None
-    restarts: dict[str, int] = field(default_factory=dict)  # of the containers on each node
+    restarts: dict[str, int] = field(default_factory=dict)  # container restarts, by node
     ready_since: dict[str, str] = field(default_factory=dict)  # `lastTransitionTime` of each ready pod
 
 
@@ -31,9 +31,7 @@ class Seen:
 
 @dataclass(slots=True)
 class Rollout:
-    """The seconds until the nodes were Ready and until a new Deployment rolled out, or None if
-    not reached.
-    """
+    """The seconds until all nodes were Ready and until a new Deployment rolled out, or None if never."""
 
     nodes_ready: float | None = None
     rolled_out: float | None = None

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from html import escape
 
 MAX_ELECTIONS = 10  # applies separately to won and to failed elections
-SHOWN_ATTEMPTS = 2  # of a candidate that fails again and again
+SHOWN_ATTEMPTS = 2  # for a candidate that keeps failing
 SHOWN_ENTRIES = 5
 TERM_COLOURS = 5
 STYLE = """

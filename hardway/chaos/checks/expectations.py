@@ -41,8 +41,8 @@ class Evaluation:
 
     results: tuple[CheckResult, ...]
     back: Back
-    gap: float  # longest time without an acknowledged write to etcd, from the first fault on
-    left_out: tuple[str, ...] = ()  # the faults that other faults have prevented
+    gap: float  # the longest time without an acknowledged etcd write since the first fault
+    left_out: tuple[str, ...] = ()  # the faults that were skipped because other faults prevented them
     no_verdict: str = ""  # why the run has neither passed nor failed
 
     @property
@@ -270,9 +270,7 @@ def _why_no_verdict(run: Run, results: Sequence[CheckResult]) -> str:
 
 
 def decide(run: Run) -> Evaluation:
-    """Run all checks of the scenario. For a simulated run, append the results of the
-    simulation's checkers.
-    """
+    """Run all checks of the scenario. For a simulated run, append the results of the simulation's judges."""
     if run.could_not_start:
         reasons = [f"the run could not start: {run.broken}", cpu.shortage(run, Interval(0.0, math.inf))]
         return Evaluation((), Back({}), 0.0, no_verdict="; ".join(filter(None, reasons)))

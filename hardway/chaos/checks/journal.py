@@ -9,13 +9,11 @@ from typing import NamedTuple
 from apimachinery import objects as o
 from apimachinery.objects import Object
 
-KEPT = 10_000  # of each kind of entry; a long run keeps its latest
+KEPT = 10_000  # entries of each kind; a long run keeps only the latest
 
 
 class Write(NamedTuple):
-    """One committed write to an API object. `old` is None for a creation, and `new` is None
-    for a deletion.
-    """
+    """One committed write to an API object. `old` is None for a creation, and `new` for a deletion."""
 
     at: float
     revision: int
@@ -41,7 +39,7 @@ class LogLine(NamedTuple):
     at: float
     daemon: str  # host/unit
     text: str
-    is_warning: bool  # or worse
+    is_warning: bool  # or a higher level
 
 
 @dataclass

@@ -18,16 +18,17 @@ from hardway.chaos.catalogue import Values
 from hardway.chaos.targets import Target, View
 
 MEMBER = "etcdlite"
-# Beside its units, a host can lose these parts.
-CONTAINERS = "containers"  # they do not run
+# The components that a host can lose, in addition to its units.
+CONTAINERS = "containers"  # the containers are not running
 POWER = "power"  # containers restart afterwards, and kube-proxy's rules are lost
-PODS = "pods"  # they are deleted on purpose
+PODS = "pods"  # the pods are deleted deliberately
 CPU = "CPU"  # everything runs, but too slowly for any deadline
-CLIENTS = "the clients"  # they are outside the cluster, and count as one more host
-# Seconds that a fault may add to each step of a write. With more, elections and handshakes time out.
+CLIENTS = "the clients"  # the clients are outside the cluster, and count as an additional host
+# The seconds that a fault may add to each step of a write before elections and handshakes time out.
 BEARABLE_DELAY = 0.5
 PACKETS_PER_STEP = 4
-# TCP sends a lost packet again after 0.2 s, and doubles that wait. Above 5 %, it may stand still for long.
+# TCP retransmits a lost packet after 0.2 s and doubles the wait each time. Above 5 % loss, a connection may
+# stall for a long time.
 DELAY_PER_LOST_PERCENT = 0.1
 FULL_CORE = 100  # percent
 
@@ -79,9 +80,7 @@ class Losses:
         )
 
     def quorum(self, hosts: View) -> frozenset[str]:
-        """Return the etcd members that belong to a fully connected majority, in which Raft can
-        make progress.
-        """
+        """Return the etcd members that belong to a fully connected majority, so Raft can make progress."""
         running = [host for host in hosts.controllers if not self.lacks(host, MEMBER)]
         found: set[str] = set()
         for group in itertools.combinations(running, _majority(hosts)):
@@ -177,9 +176,7 @@ class Effect:
 
 @dataclass(frozen=True)
 class Victim:
-    """One target of a fault, with the fault's parameters. `side` lists the hosts of all the
-    fault's targets.
-    """
+    """One target of a fault, with the fault's parameters. `side` lists the hosts of all its targets."""
 
     target: Target
     values: Values

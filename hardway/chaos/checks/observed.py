@@ -18,11 +18,11 @@ from apimachinery.objects import Object
 from hardway.why.chain import Chain, Ref
 
 NEVER = math.inf
-PROXY_DELAY = 3.0  # seconds in which every kube-proxy follows a change
-OUTAGE_GAP = 2.0  # seconds without a loss that end an outage
-DNS_DELAY = 1.0  # seconds in which the clients of a headless Service follow a change
-HEALTH_CHECK_PERIOD = 5.0  # of a load balancer. One success adds a worker.
-BALANCER_DELAY = 2 * HEALTH_CHECK_PERIOD  # Two failures remove it.
+PROXY_DELAY = 3.0  # seconds until every kube-proxy has applied a change
+OUTAGE_GAP = 2.0  # an outage ends after this many seconds without a lost request
+DNS_DELAY = 1.0  # seconds until the clients of a headless Service see a change
+HEALTH_CHECK_PERIOD = 5.0  # seconds; a load balancer adds a worker after one successful check
+BALANCER_DELAY = 2 * HEALTH_CHECK_PERIOD  # it removes a worker after two failed checks
 
 
 class Remark(NamedTuple):
@@ -30,8 +30,8 @@ class Remark(NamedTuple):
 
     about: Ref | None
     text: str
-    reason: str = ""  # a stable reason code, which the user can list to accept that this was not judged
-    diff: str = ""  # the change between two versions that it is about
+    reason: str = ""  # a stable reason code, which the user can list to accept a skipped check
+    diff: str = ""  # the difference between the two versions that the note refers to
 
     def __str__(self) -> str:
         return f"{self.about}: {self.text}" if self.about else self.text
@@ -86,7 +86,7 @@ class PodHistory:
     deleted: float = NEVER
     gone: float = NEVER
     created: float = 0.0
-    services: dict[Ref, Membership] = field(default_factory=dict)  # each Service that it was ever behind
+    services: dict[Ref, Membership] = field(default_factory=dict)  # each Service that ever listed it
 
     @property
     def node(self) -> str:
@@ -148,10 +148,10 @@ class Requests:
     sent: int = 0
     lost: list[float] = field(default_factory=list)
     via: Via = Via.CLUSTER_IP
-    earlier: list[ServiceVersion] = field(default_factory=list)  # before an upgrade or a rollback
-    is_removed: bool = False  # by an upgrade. It gets no more requests.
-    unserved_at: float = NEVER  # when the run gave up waiting for it after an upgrade
-    only_connects: bool = False  # it speaks no HTTP, so a request counts as served once it is accepted
+    earlier: list[ServiceVersion] = field(default_factory=list)  # versions before an upgrade or rollback
+    is_removed: bool = False  # an upgrade removed the port, so it gets no more requests
+    unserved_at: float = NEVER  # when the run stopped waiting for the port after an upgrade
+    only_connects: bool = False  # the port does not speak HTTP, so an accepted connection counts as success
 
     @property
     def versions(self) -> list[ServiceVersion]:
@@ -197,7 +197,7 @@ class Stall:
     at: float
     workload: Ref
     chain: Chain
-    node: str = ""  # that was drained or lost
+    node: str = ""  # the node that was drained or lost
     refusal: str = ""  # the API's response to the last eviction
     budgets: tuple[Object, ...] = ()  # the budgets that select the pod that could not be evicted
 
@@ -205,10 +205,10 @@ class Stall:
 class Remedy(enum.Enum):
     """A manual fix by which an administrator makes a rejected upgrade succeed."""
 
-    DELETE = enum.auto()  # the object, with its pods
+    DELETE = enum.auto()  # delete the object and its pods
     ORPHAN = enum.auto()  # delete the object, but not its pods
-    ADOPT = enum.auto()  # give the object Helm's label and annotations
-    CLIENT_SIDE = enum.auto()  # do without server-side apply
+    ADOPT = enum.auto()  # add Helm's label and annotations to the object
+    CLIENT_SIDE = enum.auto()  # use client-side apply instead of server-side apply
 
 
 class Refusal(NamedTuple):
@@ -219,15 +219,15 @@ class Refusal(NamedTuple):
     message: str
     field: str
     old_manifest: Object | None = None  # None if the release did not have the object
-    stored: Object | None = None  # as the run last saw it
-    remedy: Remedy | None = None  # which the run has applied, to go on
+    stored: Object | None = None  # the object as the run last saw it
+    remedy: Remedy | None = None  # the fix that the run applied in order to continue
 
 
 class FailedHook(NamedTuple):
     event: str  # such as pre-upgrade
     hook: Ref
     chain: Chain
-    too_early_for: tuple[Ref, ...]  # the objects of its release that it needs, and that did not exist
+    too_early_for: tuple[Ref, ...]  # the objects of its release that it needed before they existed
 
 
 class Update(NamedTuple):
@@ -248,13 +248,13 @@ class Snapshot:
 
     step: str
     began: float
-    objects: dict[Ref, Object]  # also the custom resources that were left out
+    objects: dict[Ref, Object]  # includes the custom resources that were skipped
     pods: list[PodHistory] = field(default_factory=list)
     # All such objects in the application's namespaces, regardless of who created them:
     claims: dict[Ref, Object] = field(default_factory=dict)
     policies: list[Object] = field(default_factory=list)
     namespaces: list[Object] = field(default_factory=list)
-    is_complete: bool = True  # False if a refusal or a failed hook has ended the step early
+    is_complete: bool = True  # False if a rejected write or a failed hook ended the step early
     with_foreign_endpoints: set[Ref] = field(default_factory=set)  # Services that also route elsewhere
 
     def behind(self, service: Ref) -> list[PodHistory]:
@@ -277,16 +277,17 @@ class Observed:
     server_side: bool = False  # the objects were written by server-side apply
     snapshots: list[Snapshot] = field(default_factory=list)
     pods: list[PodHistory] = field(default_factory=list)
-    zones: dict[str, str] = field(default_factory=dict)  # of the workers that have one
+    zones: dict[str, str] = field(default_factory=dict)  # by worker, for the workers that have a zone
     job_pods: list[PodHistory] = field(default_factory=list)
     requests: list[Requests] = field(default_factory=list)
-    loop_lags: list[Period] = field(default_factory=list)  # in which the run itself sent and saw nothing
+    # Periods in which the run's own event loop was blocked.
+    loop_lags: list[Period] = field(default_factory=list)
     stalls: list[Stall] = field(default_factory=list)
     refusals: list[Refusal] = field(default_factory=list)
     failed_hooks: list[FailedHook] = field(default_factory=list)
     updates: list[Update] = field(default_factory=list)
-    self_admitting: set[str] = field(default_factory=set)  # webhooks that fail closed and got their own pods
-    recovered: bool | None = None  # None if the run did not get so far
+    self_admitting: set[str] = field(default_factory=set)  # fail-closed webhooks that match their own pods
+    recovered: bool | None = None  # None if the run did not get that far
     unjudged: list[Remark] = field(default_factory=list)
     notes: list[Remark] = field(default_factory=list)
     assumptions: list[str] = field(default_factory=list)

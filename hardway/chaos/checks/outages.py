@@ -19,8 +19,8 @@ from hardway.chaos.checks.record import Run, Strike
 from hardway.chaos.scenarios.schema import Step
 from hardway.chaos.targets import View
 
-RETURN = 5.0  # seconds after a fault in which a daemon starts, connects and catches up
-NOTICE = 20.0  # seconds in which a daemon notices a silent connection
+RETURN = 5.0  # seconds that a daemon needs after a fault to start, connect and catch up
+NOTICE = 20.0  # seconds that a daemon needs to notice a stalled connection
 POWER_FAULTS = ("power-off", "power-on")
 ONLY_STOPPING = ("kill", "balancer", "pause", "restart", "sleep", "power-off")
 """Faults that start no daemon until they end. Other faults may restart a daemon in order to take effect."""
@@ -50,9 +50,7 @@ class Period:
 
 @dataclass(frozen=True)
 class Timeline:
-    """A gapless sequence of periods with their losses, from the start of the schedule to the
-    end of the load.
-    """
+    """A gapless sequence of periods with their losses, from the start of the schedule until the load ends."""
 
     hosts: View
     periods: Sequence[Period]
@@ -64,15 +62,15 @@ class Timeline:
         return self.periods[first:last]
 
     def during(self, start: float, end: float) -> Period:
-        """Merge an interval into one period, with the losses that were certain throughout or
-        ever possible.
+        """Merge an interval into one period.
+
+        Its certain losses were certain throughout the interval, and its possible losses were possible at any
+        time in it.
         """
         return joined(self.between(start, end), start, end)
 
     def first(self, worker: str, *parts: str) -> float:
-        """Return the first time at which a worker may have lost any of these components, or infinity if
-        never.
-        """
+        """Return when a worker may first have lost any of these components, or infinity if it never did."""
         return next((each.start for each in self.periods if each.possible.lacks(worker, *parts)), math.inf)
 
 

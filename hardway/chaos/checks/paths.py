@@ -14,7 +14,7 @@ from hardway.chaos.checks.losses import POWER
 from hardway.chaos.checks.outages import Timeline, timeline
 from hardway.chaos.checks.record import NOT_UNDONE, PathGap, Run
 
-PROBE_INTERVAL = 0.25  # seconds between two datagrams on a path
+PROBE_INTERVAL = 0.25  # seconds between datagrams on each path
 LONGEST_GAP = 2.0  # seconds
 
 
@@ -23,7 +23,7 @@ def why_testbed_failed(run: Run) -> str:
     gaps = [gap for gap in run.path_gaps if _is_long(gap)]
     if not gaps or not run.start:
         return ""
-    end = run.end or max(gap.lost[-1] for gap in gaps)  # a run that an error has stopped has none
+    end = run.end or max(gap.lost[-1] for gap in gaps)  # a run that stopped with an error has no end time
     strikes = [
         replace(each, undone=end) if each.error.startswith(NOT_UNDONE) else each for each in run.strikes
     ]
@@ -63,7 +63,8 @@ def _unexplained(gap: PathGap, outages: Timeline) -> Iterator[PathGap]:
         is_in_the_run = bool(outages.between(at, at))
         return is_in_the_run and lost.connects(*ends) and lost.delays.keys().isdisjoint(ends)
 
-    # A loss of power explains the whole rest: the pod returns only when its kubelet has reached the API.
+    # A power loss explains the rest of the gap, because the pod returns only after its kubelet has reached
+    # the API server.
     with_power = itertools.takewhile(has_power, gap.lost)
     for is_unexplained, times in itertools.groupby(with_power, should_work):
         if is_unexplained:

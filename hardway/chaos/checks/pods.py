@@ -17,11 +17,11 @@ from hardway.chaos.checks.losses import CPU, PODS, POWER
 from hardway.chaos.checks.outages import Period, Timeline, joined
 from hardway.chaos.checks.record import Outcome, Run
 
-GRACE_PERIOD = 50.0  # seconds of silence after which a node is taken for lost
-# Its last heartbeat may be 10 s old at a fault, and its next attempt may come 10 s after the end.
+GRACE_PERIOD = 50.0  # seconds without a heartbeat after which a node is considered lost
+# A node's last heartbeat may be 10 s before a fault starts, and its next attempt 10 s after the fault ends.
 SAFE_SILENCE = GRACE_PERIOD - 20.0
-LEASE = 15.0  # seconds without etcd after which a new controller-manager begins, and counts anew
-MOVE = 65.0  # seconds after the grace period, in which nodes are tainted one by one and new pods start
+LEASE = 15.0  # seconds without etcd after which a new controller manager takes over and resets its timers
+MOVE = 65.0  # seconds after the grace period for tainting the nodes one by one and starting new pods
 ROLLOUT = 60.0  # seconds
 MOST_LOST_NODES = 2  # with more, a small cluster may stop all evictions
 DISTURBED = "each pod was on a node that was switched off, drained, or silent for too long"
@@ -95,7 +95,7 @@ def pods_ready(run: Run, timeline: Timeline) -> Outcome:
     if too_few:
         ready, at = min(too_few)
         late[f"at {at - run.start:.1f} s, only {ready} pods were Ready"] = Interval(run.start, at)
-    # A pod may fail and recover between two looks. The time in its condition shows that.
+    # A pod may fail and recover between two snapshots, which its condition's lastTransitionTime reveals.
     for uid, since in sorted(whole[0].ready_since.items()):
         changed = (look.at for look in whole if look.ready_since.get(uid, since) != since)
         if (at := next(changed, math.inf)) < until[uid]:

@@ -21,7 +21,7 @@ from hardway.chaos.checks.observed import Observed
 from hardway.chaos.scenarios.schema import Scenario, as_options
 from hardway.chaos.targets import Target, View
 
-NOT_UNDONE = "could not be undone"  # the beginning of such an error of a fault
+NOT_UNDONE = "could not be undone"  # the prefix of the error message for a fault that could not be undone
 
 
 @dataclass(slots=True)
@@ -67,8 +67,9 @@ class Strike:
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """An etcd member's status at one time. `role` is 1 (leader), 0 (follower), -1 (no leader)
-    or -2 (down).
+    """An etcd member's status at one time.
+
+    `role` is 1 (leader), 0 (follower), -1 (no leader) or -2 (down).
     """
 
     at: float
@@ -80,9 +81,7 @@ class Sample:
 
 @dataclass(frozen=True, slots=True)
 class CpuSample:
-    """The total seconds that the cluster's threads spent running, and waiting for a CPU,
-    during an interval.
-    """
+    """The total seconds that the cluster's threads spent running and waiting for a CPU during an interval."""
 
     start: float
     end: float
@@ -107,8 +106,8 @@ class Backup:
     during: str
     began: float
     numbers: Mapping[str, int] | None = None
-    refused: str = ""  # why there is none
-    damaged: str = ""  # why it does not restore
+    refused: str = ""  # why the backup could not be taken
+    damaged: str = ""  # why the backup cannot be restored
     ended: float = 0.0
 
 
@@ -138,10 +137,10 @@ class CheckResult:
     meaning: str
     violations: tuple[str, ...] = ()
     judged: int | None = None  # the number of cases, if the check counts them
-    excused: int = 0  # further cases, in which Kubernetes promises nothing
-    why_not_judged: str = ""  # why it had no case, or what it saw during `cpu_shortage`
-    at: float = math.inf  # the end of the time that its first violation is about, if that is known
-    cpu_shortage: str = ""  # the measurement that explains all that came late
+    excused: int = 0  # additional cases, for which Kubernetes gives no guarantee
+    why_not_judged: str = ""  # why the check had no case, or the violation that `cpu_shortage` explains
+    at: float = math.inf  # the end of the interval that the first violation refers to, if known
+    cpu_shortage: str = ""  # the measured CPU starvation that explains all missed deadlines
 
     @property
     def holds(self) -> bool:
@@ -153,24 +152,25 @@ class Simulated:
     """The additional data that is recorded only for a simulated run."""
 
     options: tuple[str, ...] = ()  # the options that a replay needs in addition to the seed
-    settings: tuple[str, ...] = ()  # what the seed has chosen for the cluster
+    settings: tuple[str, ...] = ()  # the cluster settings that the seed selected
     history_hash: str = ""
     seconds: float = 0.0  # of simulated time
     actions: list[tuple[float, str]] = field(default_factory=list)  # what the user did, and when
-    results: list[CheckResult] = field(default_factory=list)  # of the judges
+    results: list[CheckResult] = field(default_factory=list)  # the judges' results
     cases: Tally = field(default_factory=Tally)
     situations: Counter[str] = field(default_factory=Counter)  # how often each rare situation occurred
     elections: list[Election] = field(default_factory=list)
-    violations: list[Violation] = field(default_factory=list)  # of the judges, in their order
+    violations: list[Violation] = field(default_factory=list)  # in the order in which they were found
     journal: Journal = field(default_factory=Journal)
     log: str = ""  # the file with the logs of all daemons
-    cut_short: bool = False  # it ended at a violation, so the record of its clients is not complete
+    cut_short: bool = False  # the run ended at a violation, so the clients' record is incomplete
 
 
 @dataclass(slots=True)
 class Run:
-    """The record of one run of a scenario. `start` is when the load became steady, and `end`
-    when it stopped.
+    """The record of one run of a scenario.
+
+    `start` is when the load became steady, and `end` is when the load stopped.
     """
 
     scenario: Scenario
@@ -196,7 +196,7 @@ class Run:
     broken: str = ""  # the error that stopped the scenario
     simulated: Simulated | None = None
     application: Observed = field(default_factory=Observed)
-    id: str = "simulated"  # marks what it changes in a cluster that has other users
+    id: str = "simulated"  # labels the run's changes in a cluster that has other users
 
     @property
     def hosts(self) -> View:

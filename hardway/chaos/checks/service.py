@@ -20,7 +20,7 @@ from hardway.chaos.checks.record import Outcome, Run
 BAD_LUCK = 1e-6  # failures that are less likely than this count as a violation
 STRAY = 0.005  # the share of requests that may fail without any cause; three in a row are then too many
 ON_A_BAD_LINK = 0.5  # the share of requests that may time out on a slow or lossy link
-LONGEST_SERIES = 200  # of requests that are judged together
+LONGEST_SERIES = 200  # the maximum number of consecutive requests that are checked together
 
 
 class Request(NamedTuple):
@@ -64,8 +64,8 @@ def _requests(run: Run, timeline: Timeline, worker: str) -> Iterator[Request]:
             continue
         period = timeline.during(sent, at)
         sent = at
-        # A loss of power takes kube-proxy's rules, and starved pods fail their probes.
-        # Afterwards, only a response shows that the rules lead to pods again.
+        # A power loss erases kube-proxy's rules, and CPU-starved pods fail their probes. Afterwards, only a
+        # response proves that the rules route to pods again.
         has_rules = (has_rules or responded) and not period.possible.lacks(worker, POWER, CPU)
         risk = _risk(nodes, until, worker, period)
         if has_rules and risk < 1 and not period.possible.lacks(worker, "kubeproxy", CONTAINERS):
@@ -81,7 +81,7 @@ def _risk(nodes: Mapping[str, str], until: Mapping[str, float], worker: str, per
         if lost.connects(worker, node) and not lost.lacks(node, CONTAINERS):
             has_bad_link = node != worker and (worker in lost.delays or node in lost.delays)
             reached += 1 - ON_A_BAD_LINK if has_bad_link else 1
-    endpoints = 2 * len(nodes) - len(kept)  # a pod that was given up may have a successor
+    endpoints = 2 * len(nodes) - len(kept)  # a pod that may have been evicted may also have a replacement
     return 1 - reached / endpoints if endpoints else 1.0
 
 

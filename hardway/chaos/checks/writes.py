@@ -11,9 +11,10 @@ from hardway.chaos.checks.outages import Period, Timeline, joined
 from hardway.chaos.checks.record import Backup, Outcome, Run, leaders
 
 ELECTION = 4.0  # seconds; enough for a split vote
-# A writer may send its last request to a lost leader just before that, wait for it, and pause.
+# A writer may send a request to the failed leader just before the election ends, wait for the timeout, and
+# pause.
 PATIENCE = 8.0
-STEPS_PER_WRITE = 16  # with an election; each is slowed down by a slow disk or link
+STEPS_PER_WRITE = 16  # including an election; a slow disk or link delays each step
 LONGEST_PAUSE = 4.0  # seconds between two attempts of a writer: its timeout, its pause, and some slack
 
 
@@ -62,9 +63,7 @@ def _owed_write(run: Run, timeline: Timeline, gap: Interval) -> Period | None:
 
 
 def _windows_with_quorum(timeline: Timeline, gap: Interval) -> Iterator[Period]:
-    """Yield every sequence of consecutive periods in a gap throughout which clients could
-    reach one quorum.
-    """
+    """Yield each run of consecutive periods in a gap throughout which clients could reach one quorum."""
     periods = timeline.between(*gap)
     for index, first in enumerate(periods):
         window = first
@@ -155,7 +154,7 @@ def _had_leader(backup: Backup, timeline: Timeline) -> bool:
 def _missing_writes(run: Run, backup: Backup) -> list[str]:
     if backup.numbers is None:
         return []
-    # A restore takes earlier writes back.
+    # A restore rolls back earlier writes.
     restores = [each.over for each in run.strikes if each.fault == "restore" and each.ended <= backup.ended]
     since = max(restores, default=0.0)
     before = {seen.key: seen.number for seen in run.counters.writes if since <= seen.at < backup.began}

@@ -1,7 +1,8 @@
-"""Finds the cause of each etcd revision that appears in no response.
+"""Finds the cause of each etcd revision that does not appear in any response.
 
-A request that timed out may have taken effect all the same, even much later. It can explain any revision that
-equals its effect, and that was not seen before it was sent. But it can explain only one. For example:
+A request that timed out may still have taken effect, even much later. It can explain any revision that
+matches its effect and that no client saw before the request was sent, but it can explain only one revision.
+For example:
 
     revision 5   a deleted      by "delete [a, c)" or by "delete a"
     revision 9   b deleted      only by "delete [a, c)"
@@ -22,7 +23,7 @@ from hardway.chaos.checks.etcd.replay import Replay
 from hardway.chaos.checks.etcd.seen import Seen
 from hardway.chaos.checks.etcd.violation import Violation, format_changes
 
-_MOST_SHOWN = 2  # calls in one violation
+_MOST_SHOWN = 2  # calls shown per violation
 
 
 @dataclass(slots=True)
@@ -30,7 +31,7 @@ class Findings:
     """The violations found so far, and the request or lease expiry that caused each revision."""
 
     violations: list[Violation] = field(default_factory=list)
-    writers: dict[int, Call] = field(default_factory=dict)  # revision -> the call that made it
+    writers: dict[int, Call] = field(default_factory=dict)  # revision -> the call that created it
     expired: dict[int, int] = field(default_factory=dict)  # revision -> the lease that expired
 
 
@@ -47,7 +48,7 @@ def attribute_remaining(history: History, replay: Replay, seen: Seen, findings: 
     """Attribute each unexplained revision to a request or a lease expiry, or else report a violation."""
     remaining = [revision for revision in replay.revisions if revision not in findings.writers]
     ended_leases = {revision: _lease_ended_at(revision, replay) for revision in remaining}
-    # A possible expiry comes last, so that it takes no call away from a revision that needs one.
+    # Possible lease expiries are matched last, so that they do not use up a call that another revision needs.
     remaining.sort(key=lambda revision: ended_leases[revision] != 0)
     candidates = _find_candidates(history, seen, replay.last)
     options = {revision: _possible_writers(revision, candidates, replay) for revision in remaining}
@@ -104,7 +105,7 @@ def _match_writers(options: Mapping[int, Sequence[_Candidate]]) -> dict[int, Cal
             if candidate in tried:
                 continue
             tried.add(candidate)
-            # Take a free candidate, or one whose revision can move to another.
+            # Use an unmatched candidate, or one whose revision can be reassigned to another candidate.
             if candidate not in revision_of or assign(revision_of[candidate], tried):
                 revision_of[candidate] = revision
                 return True

@@ -35,7 +35,7 @@ class Call:
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """A change of one key at a revision. `value` None: the key was deleted.
+    """A change to one key at a revision. `value` is None if the key was deleted.
 
     `previous` is the previous value as the watch reported it, or None.
     """
@@ -60,8 +60,7 @@ class Batch:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Watch:
-    """One watcher of the key range [key, end) from revision `start`, possibly over several successive
-    streams.
+    """One watcher of the key range [key, end) from revision `start`, possibly across several streams.
 
     `complete` is a revision that the watcher must have reached, or 0.
     """
@@ -71,7 +70,7 @@ class Watch:
     end: str
     start: int
     batches: tuple[Batch, ...] = ()
-    previous: bool = False  # the watch asked for previous values
+    previous: bool = False  # the watch requested previous values
     complete: int = 0
 
 
@@ -131,9 +130,7 @@ def to_json(history: History) -> dict[str, Any]:
 
 
 def from_json(document: Mapping[str, Any]) -> History:
-    """Parse a history from a document that `to_json` wrote. Raises KeyError or TypeError if it
-    is malformed.
-    """
+    """Parse a history that `to_json` wrote. Raises KeyError or TypeError if the document is malformed."""
     return History(
         calls=[_call(entry) for entry in document["calls"]],
         watches=[_watch(entry) for entry in document["watches"]],

@@ -29,9 +29,7 @@ class _End(NamedTuple):
 
 
 def check(history: History, replay: Replay, findings: Findings) -> list[Violation]:
-    """Check that no lease ended early and no key outlived its lease, using the result of
-    `revisions.check`.
-    """
+    """Check that no lease ended early and no key outlived its lease. `findings` is from `revisions.check`."""
     granted = {lease.id: lease for lease in history.leases}
     seen = Seen(history)
     violations: list[Violation] = []
@@ -70,9 +68,9 @@ def _check_not_early(lease: Lease, revision: int, seen: Seen) -> Violation | Non
     """Return a violation if the lease ended at `revision` while an acknowledged renewal was still valid."""
     seen_at = seen.when(revision)
     if seen_at is None:
-        return None  # nothing says when it happened
+        return None  # no client observed the revision, so its time is unknown
     if lease.revoking is not None and lease.revoking < seen_at:
-        return None  # a client had asked for the end
+        return None  # a client had requested the revocation
     for renewal in lease.renewals:
         promised_until = renewal.invoked + renewal.ttl
         if renewal.returned < seen_at < promised_until:

@@ -1,16 +1,16 @@
 """A reference model of etcd, which computes the expected effect of a request to compare responses with.
 
-The state of etcd is a set of keys with their values, creation and modification revisions, versions and
-leases (etcd's `mvccpb.KeyValue`). Every request is a transaction: comparisons, then one of two lists of
-operations, all with one revision. A put is a transaction with one put. The end of a lease is a transaction
-that deletes its keys.
+The state of etcd is a set of keys with their values, creation and modification revisions, versions and leases
+(etcd's `mvccpb.KeyValue`). Every request is modelled as a transaction, which evaluates its comparisons and
+then applies one of two lists of operations at a single revision. A put is a transaction with one operation,
+and a lease expiry is a transaction that deletes the lease's keys.
 
 For example, with a=1 (created 2, modified 2, version 1) and the next revision 5:
 
     request   if mod(a) = 2 then {put a=7; get a}
     effect    succeeded; results: none, a=7; changes: a=7 (created 2, modified 5, version 2)
 
-The model shares no code with etcdlite. Otherwise a bug would be in both, and they would agree.
+The model shares no code with etcdlite, because a bug in shared code would go unnoticed.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ class Revoke:
 
 
 Op = Put | Get | Delete | Revoke
-# of Delete: the number of keys; of Get: the keys; of Put and Revoke: None
+# The number of deleted keys for a Delete, the keys for a Get, and None for a Put or Revoke.
 OpResult = int | tuple[KeyValue, ...] | None
 
 
@@ -158,7 +158,7 @@ class View(Protocol):
         """Return the state at an earlier revision."""
 
 
-Changes = Mapping[str, KeyValue | None]  # None: deleted
+Changes = Mapping[str, KeyValue | None]  # None means that the key was deleted
 
 
 @dataclass(frozen=True, slots=True)

@@ -44,7 +44,7 @@ class Replay:
         for event in sorted(log, key=lambda event: event.revision):
             self._apply_event(event)
         self._keys = sorted(self._revisions)
-        self.revisions: Sequence[int] = sorted(self._changes)  # all that have changes
+        self.revisions: Sequence[int] = sorted(self._changes)  # the revisions that have changes
 
     def _append(self, revision: int, key: str, value: KeyValue | None) -> None:
         self._revisions.setdefault(key, []).append(revision)
@@ -73,7 +73,7 @@ class Replay:
         if not value.agrees(expected):
             self._reject(event, f"{format_value(value)} must be {format_value(expected)}")
         if expected.version is None:
-            return replace(expected, version=value.version)  # the initial state had none
+            return replace(expected, version=value.version)  # the initial state had no version
         return expected
 
     def _reject(self, event: Event, what: str) -> None:

@@ -1,22 +1,24 @@
-"""Checks linearizability by etcd's revisions.
+"""Checks that a history is linearizable, using etcd's revisions to order the requests.
 
-In general, a checker has to search for an order of the requests. But every response of etcd has the
-revision of its state, and every write makes a new revision. So the order is known, and three rules check it:
+In general, a linearizability checker has to search for a valid order of the requests. However, every etcd
+response contains a revision, and every write creates a new revision. The order is therefore known, and three
+rules verify it:
 
-1. Each response of a read is right for the state of its revision. Each response of a write is right for the
-   state before its revision, and the write turns that state into the next.
-2. No two writes share a revision. Every change belongs to an acknowledged request, to one with unknown
-   outcome, or to the end of a lease (`attribution`).
-3. A request that began after another one had ended does not come before it in this order.
+1. The response to a read matches the state at its revision. The response to a write matches the state just
+   before its revision, and the write transforms that state into the next one.
+2. No two writes share a revision. Every change belongs to an acknowledged request, to a request whose outcome
+   is unknown, or to a lease expiry (see `attribution`).
+3. A request that began after another request had ended is not ordered before that request.
 
-If all three hold, the order is a linearization. If one fails, no linearization agrees with the revisions in
-the responses. An example, with time from left to right:
+If all three rules hold, the order is a linearization. If one fails, no linearization agrees with the
+revisions in the responses. In this example, time runs from left to right:
 
     A   |-- put x=new: revision 8 --|
     B               |-- get x: old, revision 7 --|
     C                                   |-- get x: old, revision 7 --|
 
-Both reads keep rule 1. B overlaps the put, so it may come first. C breaks rule 3: it is a *stale read*.
+Both reads satisfy rule 1. B overlaps the put, so it may be ordered first. C breaks rule 3, which makes it a
+*stale read*.
 """
 
 from __future__ import annotations
@@ -28,7 +30,7 @@ from hardway.chaos.checks.etcd.replay import Replay
 from hardway.chaos.checks.etcd.seen import Seen
 from hardway.chaos.checks.etcd.violation import Violation, format_changes
 
-_MOST_LISTED = 5  # revisions in one message
+_MOST_LISTED = 5  # revisions listed per message
 
 
 def check(history: History, replay: Replay) -> Findings:
@@ -38,7 +40,7 @@ def check(history: History, replay: Replay) -> Findings:
     out_of_order: list[Violation] = []
     for call in history.calls:
         if call.response is None or call.request.revokes:
-            continue  # no response names the revision that it made
+            continue  # no response identifies the revision that this call created
         wrote = _check_response(call, call.response, replay, findings)
         if call.request.serializable:
             continue  # the client has allowed a stale read
@@ -52,9 +54,7 @@ def check(history: History, replay: Replay) -> Findings:
 
 
 def _check_response(call: Call, response: Response, replay: Replay, findings: Findings) -> bool:
-    """Check that a response matches the log at its revision (rule 1), and return True if the
-    call wrote it.
-    """
+    """Check a response against the log (rule 1), and return True if the call created its revision."""
     revision = response.revision
     as_write: Effect | None = None
     if call.request.may_write:

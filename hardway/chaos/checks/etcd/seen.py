@@ -30,9 +30,7 @@ class Seen:
             self._highest.append((highest, witness))
 
     def before(self, time: float) -> tuple[int, Call | None]:
-        """Return the highest revision seen before `time`, and the call that returned it (None
-        for a watch).
-        """
+        """Return the highest revision seen before `time`, and the call that saw it (None for a watch)."""
         position = bisect_left(self._times, time)
         return self._highest[position - 1] if position else (self._base, None)
 

@@ -20,9 +20,7 @@ from hardway.chaos.checks.etcd.model import (
 
 @dataclass(frozen=True, slots=True)
 class Violation:
-    """A violation of the guarantee `rule`. `what` describes it, and `calls` are the
-    contradicting requests.
-    """
+    """A violation of the guarantee `rule`, described by `what`. `calls` are the contradicting requests."""
 
     rule: str
     what: str
@@ -34,7 +32,7 @@ class Violation:
     at: float = field(default=0.0, compare=False)
     """The monotonic time at which a check found the violation during the run."""
     awaited: tuple[str, ...] = field(default=(), compare=False)
-    """For an action that never happened, the daemons (`host/unit`) of which one should have acted."""
+    """For an action that never happened, the daemons (`host/unit`), one of which should have acted."""
     daemon: str = field(default="", compare=False)
     """For an incorrect action, the daemon that performed it."""
 

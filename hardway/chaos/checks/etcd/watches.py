@@ -1,19 +1,19 @@
 """Checks watches against etcd's guarantees (its "Watch APIs" page).
 
-All guarantees come down to one rule: each response is exactly the next part of the log, for the watch's keys.
-The rest of this file finds the name for a difference. Say that revision 5 changes a, revision 6 changes b and
-c, and a watch starts at 5. Each pair of brackets is one response:
+All guarantees reduce to one rule: each response is exactly the next part of the log for the watched keys. The
+rest of this module determines which guarantee a difference violates. Suppose that revision 5 changes a,
+revision 6 changes b and c, and a watch starts at revision 5. Each pair of brackets is one response:
 
     [a5] [b6 c6]            right
     [b6 c6 a5]              not ordered
     [a5] [a5]               not unique
     [a5] [b6] [c6]          not atomic: one revision is split
-    [b6 c6]                 not reliable: an event is left out
-    [a5] [bookmark 6]       not reliable: a bookmark says that all up to its revision was sent
-    [a4] [a5]               not resumable: it begins before its start
+    [b6 c6]                 not reliable: an event is missing
+    [a5] [bookmark 6]       not reliable: a bookmark promises that all earlier events were sent
+    [a4] [a5]               not resumable: the watch delivers an event from before its start
     [a5] [b6 c6 d6]         not true: the log has no such change
 
-Upstream: tests/robustness/validate/watch.go.
+This corresponds to etcd's tests/robustness/validate/watch.go.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ def _check_batch(watch: Watch, batch: Batch, reached: int, replay: Replay) -> Vi
         return _violation(watch, "bookmarks", f"header {batch.revision} under event {until}")
     expected = replay.events(watch.key, watch.end, reached, until)
     shown = [Change(event.revision, event.key, event.value) for event in batch.events]
-    shown.sort(key=_revision_and_key)  # the order inside a revision is free
+    shown.sort(key=_revision_and_key)  # events within a revision may be in any order
     return _compare_with_log(watch, shown, expected) or _check_previous_values(watch, batch.events, replay)
 
 
