@@ -39,7 +39,7 @@ class Connection:
     port: int = CLOSED_PORT
     name: str = ""  # for a DNS query
     protocol: str = "tcp"
-    uid: str = ""  # of the pod that resolves the name
+    uid: str = ""  # the UID of the pod that resolves the name
     request: str = ""
     tls_name: str = ""
 
@@ -60,9 +60,7 @@ class Connection:
         return outcome not in (OK, NOT_TRIED) and (outcome, self.port) != (REFUSED, CLOSED_PORT)
 
     def cause(self, seen: Observation) -> Finding:
-        """Return the cause of this connection's failure: the first obstacle on its path, or
-        else the symptom.
-        """
+        """Return why this connection failed: the first obstacle on its path, or else the symptom."""
         if self.name:
             return _dns_cause(seen, self)
         outcome, where = self.outcome(seen), host_port(self.target.address, self.port)
@@ -119,9 +117,7 @@ class Connection:
                     yield port
 
     def endpoints(self, seen: Observation) -> list[tuple[End, int]]:
-        """Return the connection's backends: the Service's endpoints, or the target itself if it is not a
-        Service.
-        """
+        """Return the backends of the connection: a Service's endpoints, or else the target itself."""
         if not seen.objects.services_at(self.target.address):
             return [(self.target, self.port)]
         endpoints = (each for port in self._service_ports(seen) for each in port.internal_endpoints)
@@ -139,8 +135,10 @@ class Connection:
             yield from seen.obstacles(self.source, target, is_translated=target != self.target)
 
     def explanation(self, seen: Observation, symptom: str) -> Finding | None:
-        """Explain a failed connection with a definite obstacle, a NetworkPolicy or a likely cause, in that
-        order.
+        """Explain a failed connection.
+
+        A definite obstacle takes precedence over a NetworkPolicy denial, which takes precedence over a likely
+        cause.
         """
         for obstacle in self.obstacles(seen):
             return obstacle
@@ -181,7 +179,8 @@ def dns_query(topology: Topology, objects: Snapshot, pod: Pod, name: str = "") -
 def cluster_dns_query(topology: Topology, objects: Snapshot, source: End) -> Connection | None:
     """Return a query to the cluster DNS for the `kubernetes` Service, or None if the cluster has no DNS."""
     network = topology.network
-    if topology.is_bare or not objects.services_at(network.cluster_dns):  # bare: the user picks the domain
+    # On bare hosts, the user chooses the cluster domain.
+    if topology.is_bare or not objects.services_at(network.cluster_dns):
         return None
     name = f"kubernetes.default.svc.{network.cluster_domain}"
     return Connection(source, End("", network.cluster_dns), DNS_PORT, name, "udp")

@@ -1,4 +1,4 @@
-"""Finds daemons that are stopped, paused or not listening, and the log line that explains why."""
+"""Finds daemons that are stopped, paused or not listening, and the log line that explains each failure."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from hardway.probes.layout import Layout
 from hardway.probes.units import HostUnits, process_of, works
 
 COMPLAINT = re.compile(r"^[EFW]\d{4} |error|fail|fatal|invalid|unknown|refused|denied|forbidden|cannot", re.I)
-LOG_END = 500  # lines; some programs print all their help after an error
+LOG_END = 500  # log lines to read; some programs print their whole help text after an error
 LAST_LINES = 3
 LINES_OF_A_START = 200
 STARTING = 5.0  # seconds allowed for a unit to execute its program
@@ -93,7 +93,7 @@ def problems(layout: Layout, seen: HostUnits, facts: HostFacts | None = None) ->
 def _out_of_service(layout: Layout, access: ClusterHost, unit: UnitStatus) -> Finding:
     last_words = ""
     if unit.supervised and (unit.failed or not unit.is_stopped):
-        # In a crash loop, the next run may already have logged its start.
+        # In a crash loop, the next run may already have logged its startup messages.
         count = LINES_OF_A_START if unit.is_crashing else LAST_LINES
         last_words = last_complaint(log_end(access, unit.name), count)
     finding = not_running(access.host, unit.name, "restarting" if works(unit) else unit.state, last_words)

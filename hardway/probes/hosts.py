@@ -27,9 +27,7 @@ class NotInspected(Exception):
 
 @dataclass
 class Request:
-    """Optional extra work for a host inspection: connections to attempt, and IP addresses of
-    pods to inspect.
-    """
+    """Optional extra work for a host inspection: connections to attempt, and pod IPs to inspect."""
 
     attempts: list[Attempt] = field(default_factory=list)
     pods: list[str] = field(default_factory=list)

@@ -27,16 +27,16 @@ NEXT_STEP_OF_LAB_00 = "`hardway lab check 00` names the next step."
 class Layout:
     """The hosts and endpoints of one cluster that can be inspected, and the fixes to suggest for them."""
 
-    hosts: Sequence[Host]  # with the router, if it runs units
+    hosts: Sequence[Host]  # includes the router, if it runs any units
     kubeconfig: Path
     etcd_client: EtcdClient | None = None  # a member's address and credentials; None if etcd is not queried
-    api_host: Host | None = None  # the only host that can reach the API, if there is such a host
-    is_local: bool = True  # the hosts run on this machine
+    api_host: Host | None = None  # set if the API is reachable from only one host
+    is_local: bool = True  # true if the hosts run on this machine
     has_our_certificates: bool = True
     dns_deployment: str = "clusterdns"
     host_fix: str = START_HOSTS
     unit_fix: str = ""  # replaces the advice to use `hardway start`. It may contain {host} and {unit}
-    unsupervised_fix: str = ""  # the same, only for daemons that no service manager runs
+    unsupervised_fix: str = ""  # like `unit_fix`, for daemons that no service manager runs
 
 
 def layout_of(topology: Topology, state: State) -> Layout:
@@ -53,7 +53,7 @@ def layout_of(topology: Topology, state: State) -> Layout:
             host_fix="hardway bare up",
             unit_fix="hardway logs {host} {unit}",
         )
-    if solo.is_its_topology(topology):  # its other hosts are never started
+    if solo.is_its_topology(topology):  # the other hosts in this topology are never started
         admin = state.host(solo.NAME) / ADMIN.lstrip("/")
         return Layout([solo.HOST], admin, api_host=solo.HOST, unsupervised_fix=NEXT_STEP_OF_LAB_00)
     return Layout([*topology.hosts, router_host(topology)], state.kubeconfig, partial(_our_etcd, state))

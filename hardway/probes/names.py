@@ -125,9 +125,7 @@ def _workload_mixup(objects: Snapshot, namespace: str, name: str) -> Finding | N
 
 
 def _not_created(pods: list[Pod], host: str) -> Finding:
-    """Explain a failed lookup of a hostname that no pod has, for example a StatefulSet pod not
-    yet created.
-    """
+    """Explain a failed lookup of a hostname that no pod has, such as that of a missing StatefulSet pod."""
     stem, _, ordinal = host.rpartition("-")
     members = [each for each in pods if (o.controller_of(each) or {}).get("kind") == "StatefulSet"]
     for pod in (each for each in members if _workload_name(each) == stem and ordinal.isdecimal()):

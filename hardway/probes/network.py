@@ -61,7 +61,7 @@ def bridge_ports(facts: HostFacts) -> Iterator[Finding]:
     return links(facts, [link["ifname"] for link in facts.links if link.get("master") in OUR_LINKS])
 
 
-# -- the range of a node's pods ------------------------------------------------------------------------------
+# -- pod CIDRs -----------------------------------------------------------------------------------------------
 
 
 class BridgeConfig(NamedTuple):

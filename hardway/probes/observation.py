@@ -89,9 +89,7 @@ class Observation:
         return [each for each in self.daemons if (each.host, each.topic) == (host, Topic.HOST) and each.fatal]
 
     def _blame(self, finding: Finding, *units: str) -> Finding:
-        """Prefix a finding about rules with the failure of the daemon that maintains them, if
-        it has failed.
-        """
+        """If the daemon that maintains some rules has failed, add that failure to a finding about them."""
         for each in self.daemons:
             if each.host == finding.host and each.unit in units:
                 return replace(finding, text=f"{each.text}; {finding.text}", fix=each.fix, unit=each.unit)
@@ -100,9 +98,7 @@ class Observation:
     # -- settings and routes
 
     def settings(self, host: str, family: IPFamily) -> Iterator[Finding]:
-        """Yield findings for a host's interfaces that are down, and for disabled IP forwarding where it is
-        needed.
-        """
+        """Yield a finding if a host's interface is down, or if it needs IP forwarding but has it off."""
         if facts := self.facts.get(host):
             yield from network.links(facts)
             forwards = host == ROUTER or self.objects.pods_on(host)
@@ -233,9 +229,7 @@ class Observation:
             yield from self.routes(target.host, source)
 
     def _as_gateway(self, end: End) -> Iterator[Finding]:
-        """Yield the problems between a pod and its node's network: default route, interfaces
-        and forwarding.
-        """
+        """Yield problems with a pod's default route, and with its node's interfaces and IP forwarding."""
         if end.pod:
             if (inside := self.inside(end)) and not inside.has_default_route:
                 yield Finding(Topic.ROUTE, end.host, f"pod {end.pod} has no default route", "Delete the pod.")

@@ -21,7 +21,7 @@ from kubeproxy.trace import Packet, Tracer
 
 PEERS = {"Ingress": "from", "Egress": "to"}
 NOT_FOR_SELECTORS = ("-hash", "pod-name", "-index", "-generation", "managed-by", "version", "chart")
-MAX_RULES = 4  # the most rules that one explanation lists
+MAX_RULES = 4  # the maximum number of rules that one explanation lists
 
 
 class Policies:
@@ -41,14 +41,14 @@ class Policies:
         return self._compiled[node, family.name]
 
     def denying(self, packet: Packet) -> tuple[Pod, str] | None:
-        """Return the pod whose NetworkPolicies drop the packet and the direction, or None if
-        it is allowed.
-        """
+        """Return the pod and direction whose NetworkPolicies drop the packet, or None if it is allowed."""
         for direction, address in (("Egress", packet.source), ("Ingress", packet.destination)):
             pod = self._objects.pod_at(address) if self._objects.policies else None
             if pod is None or not self._objects.isolating(pod, direction):
                 continue
-            if packet.source in (packet.destination, o.status(pod).get("hostIP")):  # this is not forwarded
+            # Policies apply only to forwarded packets, and traffic from the pod itself or its node is not
+            # forwarded.
+            if packet.source in (packet.destination, o.status(pod).get("hostIP")):
                 continue
             outcome = Tracer(self.rules(pod["spec"]["nodeName"], of_address(address))).send(packet)
             if outcome.verdict != "accept" and outcome.path[-1].startswith(f"{direction.lower()}-"):
@@ -73,9 +73,7 @@ class Policies:
         return Finding(Topic.CONNECTION, "", text, fix)
 
     def has_rules(self, pod: Pod, direction: str) -> bool:
-        """Return True if the NetworkPolicies that select the pod have at least one rule for
-        this direction.
-        """
+        """Return True if any NetworkPolicy that selects the pod has a rule for this direction."""
         return any(o.spec(each).get(direction.lower()) for each in self._objects.isolating(pod, direction))
 
     def allowed(self, pod: Pod, direction: str) -> str:

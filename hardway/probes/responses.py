@@ -84,9 +84,7 @@ class Response(NamedTuple):
 
 
 def needs_other_scheme(sent: Response, other: Response) -> bool:
-    """Return True if the request failed because it used the wrong scheme (HTTP instead of HTTPS, or vice
-    versa).
-    """
+    """Return True if a request failed because it sent HTTP to an HTTPS port, or vice versa."""
     if sent.tls:
         return not sent.reply.text and not sent.has_timed_out and bool(other.status) and other.status != 400
     speaks_tls = (

@@ -20,8 +20,9 @@ from kubeproxy.family import FAMILIES, IPFamily, of_address
 
 Endpoint = tuple[str, int]
 HOOK = "PREROUTING"
-PROTOCOLS = {"6": "tcp", "17": "udp", "132": "sctp"}  # the tools print numbers without /etc/protocols
-# The tables of the cluster's daemons, and those in which nftables holds the rules of iptables.
+# Nft and iptables print numbers if /etc/protocols is missing.
+PROTOCOLS = {"6": "tcp", "17": "udp", "132": "sctp"}
+# Matches the tables that belong to the cluster's daemons, and those in which nftables stores iptables rules.
 _KNOWN_TABLE = re.compile(r"\S+ (kube-|kubelet-|cni_|hardway-(?!chaos)).*|ip6? (nat|filter|raw|mangle)")
 _TABLE = re.compile(r"^table (\S+ \S+) \{[^\n]*\n(.*?)^\}", re.MULTILINE | re.DOTALL)
 _ADDRESS = r"\d+\.\d+\.\d+\.\d+|[\da-f]*:[\da-f:]*:[\da-f]*"
@@ -73,13 +74,11 @@ class Rules:
         for table in re.findall(r"^\*nat\n(.*?)^COMMIT", saved, re.MULTILINE | re.DOTALL):
             for chain, rule in re.findall(r"^-A (\S+)(.*)", table, re.MULTILINE):
                 options = dict(re.findall(r"(?<!!) (-d|-p|--dport) ([^\s/]+)", rule))
-                if "--dst-type LOCAL" not in rule:  # node ports and host ports
+                if "--dst-type LOCAL" not in rule:  # skip the rules for node ports and host ports
                     self._add(chain, rule, *(options.get(each, "") for each in ("-d", "-p", "--dport")))
 
     def _add_ipvs(self, listing: str) -> None:
-        """Add the IPVS rules from /proc/net/ip_vs, which lists each virtual server followed by
-        its endpoints.
-        """
+        """Add the IPVS rules from /proc/net/ip_vs, where each virtual server precedes its endpoints."""
         server = ("", "", "")
         for first, digits, port, rest in re.findall(r"(\w+|->) +([\dA-F]{8}):([\dA-F]{4})(.*)", listing):
             address = str(IPv4Address(int(digits, 16)))
@@ -89,9 +88,7 @@ class Rules:
                 self._add(HOOK, f"to {address}:{int(port, 16)}", *server)
 
     def endpoints(self, address: str, protocol: str, port: int) -> set[Endpoint] | None:
-        """Return the endpoints to which the rules forward a Service port, or None if that cannot be
-        determined.
-        """
+        """Return the endpoints to which the rules forward a Service port, or None if they are unknown."""
         found: set[Endpoint] = set()
         waiting, seen = [HOOK], {HOOK}
         while waiting:
@@ -104,7 +101,8 @@ class Rules:
                     waiting += following
         found = {each for each in found if of_address(each[0]) is of_address(address)}
         loopback = (each for link in self.facts.links if link["ifname"] == "lo" for each in link["addr_info"])
-        is_relayed = any(each["local"] == address for each in loopback)  # by a proxy in user space
+        # True if a userspace proxy handles this address.
+        is_relayed = any(each["local"] == address for each in loopback)
         is_unknown = is_relayed or self.facts.nftables is None or self.facts.iptables is None
         return None if is_unknown and not found else found
 
@@ -125,17 +123,13 @@ class Rules:
         return found
 
     def drops_as_unknown(self, address: str) -> bool:
-        """Return True if the NetworkPolicy rules drop traffic to unknown pods and do not yet list this
-        address.
-        """
+        """Return True if the policy rules drop traffic to this address because it is not yet a known pod."""
         table = self._policies[of_address(address)]
         is_known = any(address in each for each in table.get(f"elements of {policy.KNOWN_PODS}", ()))
         return "chain to-unknown" in table and not is_known
 
     def firewalls(self) -> Iterator[Finding]:
-        """Yield a finding for each firewall table or rule that drops packets and belongs to no cluster
-        daemon.
-        """
+        """Yield a finding for each firewall table or rule that drops packets and is not the cluster's own."""
         host, saved = self.facts.host, self.facts.iptables or ""
         for name, table in self.tables.items():
             rule = re.search(r"^\t\t(.*\b(?:drop|reject)\b.*)", table, re.MULTILINE)

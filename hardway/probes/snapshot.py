@@ -15,8 +15,8 @@ from deploy.access.api import Api, unless_gone
 
 SERVICE_LABEL = "kubernetes.io/service-name"
 SETTLING = 5.0
-"""The seconds that a node may take to apply a change. A mismatch is not reported during this time."""
-JOINING = 10.0  # seconds in which a new node gets its routes and rules
+"""How many seconds a node may take to apply a change. A mismatch is not reported during this time."""
+JOINING = 10.0  # seconds allowed for a new node to set up its routes and rules
 PATHS = {
     "nodes": "/api/v1/nodes",
     "pods": "/api/v1/pods",
@@ -30,8 +30,9 @@ PATHS = {
 
 @dataclass(frozen=True)
 class Snapshot:
-    """A snapshot of the API objects that determine packet routing and DNS answers. Implements
-    `records.View`.
+    """A snapshot of the API objects that determine packet routing and DNS answers.
+
+    It implements the `records.View` interface.
     """
 
     nodes: list[Node] = field(default_factory=list)
@@ -41,7 +42,7 @@ class Snapshot:
     endpoint_slices: list[EndpointSlice] = field(default_factory=list)
     policies: list[NetworkPolicy] = field(default_factory=list)
     service_cidrs: list[ServiceCIDR] = field(default_factory=list)
-    now: float = 0.0  # the API's time, in seconds since the epoch
+    now: float = 0.0  # the API server's time, in seconds since the epoch
 
     def service(self, namespace: str, name: str) -> Service | None:
         return _named(self.services, namespace, name)
@@ -168,7 +169,7 @@ def snapshot(api: Api) -> Snapshot:
 
 
 def _items(api: Api, path: str) -> list[Object]:
-    with unless_gone():  # the server does not serve this kind, so there are no objects of it
+    with unless_gone():  # treat a kind that the server does not serve as an empty list
         return list(api.get(path).get("items") or ())
     return []
 

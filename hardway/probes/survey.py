@@ -27,7 +27,7 @@ from kubeproxy.family import FAMILIES, IPV4, IPFamily
 NEIGHBOURS = 7  # each host connects to at most this many others, so the work grows linearly
 # These problems do not resolve themselves, so they are reported even for a pod or Service that just changed.
 LASTING = (Topic.HOST, Topic.SETTING, Topic.POD_RANGE, Topic.ROUTE, Topic.LISTENER)
-MAX_PODS = 10  # the most endpoints of one Service that are inspected
+MAX_PODS = 10  # the maximum number of endpoints inspected per Service
 
 
 Extend = Callable[[Observation, Sequence[Connection]], Observation]
@@ -38,9 +38,7 @@ Code that needs several rounds of test connections takes this as a parameter, so
 
 
 class Survey(NamedTuple):
-    """The findings of a cluster survey, with root causes first, and the observation that they
-    are based on.
-    """
+    """The findings of a cluster survey, with root causes first, and the observation behind them."""
 
     findings: list[Finding]
     seen: Observation
@@ -65,7 +63,7 @@ def observe(
     listed = [each for each in known if each.host in chosen] or units.read_all(
         topology, state, [host for host in chosen if host not in joined], chooser
     )
-    # A host that has refused to list its units is reachable, so it can still be inspected.
+    # A host that refused the request for its units is still reachable, so it can be inspected.
     failed = {
         each.host.name: each.cause for each in listed if each.error and not isinstance(each.error, Refused)
     }
@@ -84,9 +82,7 @@ def observe(
 def extend(
     state: State, seen: Observation, tried: Sequence[Connection], chooser: Chooser = access_to
 ) -> Observation:
-    """Attempt more connections, and return the observation extended with facts from the hosts
-    on their paths.
-    """
+    """Attempt more connections, and add the facts from the hosts on their paths to the observation."""
     topology, objects = seen.topology, seen.objects
     needed = set(_requests(topology, objects, tried))
     if not needed:
@@ -107,7 +103,8 @@ def _requests(topology: Topology, objects: Snapshot, tried: Iterable[Connection]
     requests: dict[str, hosts.Request] = defaultdict(hosts.Request)
     unseen = Observation(topology, objects, {})
     for each in tried:
-        if each.protocol == "tcp" or each.name:  # any other packet would be data for its receiver
+        # The receiver would treat any other packet as application data.
+        if each.protocol == "tcp" or each.name:
             requests[each.source.host].attempts.append(each.attempt)
         for end in (each.source, *(end for end, _ in each.endpoints(unseen)[:MAX_PODS])):
             if end.address not in requests[end.host].pods:
@@ -151,7 +148,8 @@ def survey(
         yield from seen.daemons
         for host in seen.facts:
             yield from of_host(seen, host)
-        # The API may show pods that no host has: those of simulated nodes, or of a node that has just booted.
+        # The API may list pods that do not exist on any host, because their node is simulated or has just
+        # booted.
         yield from failures(seen, [each for each in tried if not each.target.pod or seen.inside(each.target)])
         for rules in seen.rules.values() if seen.has_our_network and layout.is_local else ():
             yield from rules.firewalls()
@@ -170,7 +168,7 @@ def one_of_each_kind(findings: Iterable[Finding]) -> list[Finding]:
     return list(first.values())
 
 
-# -- what is tried -------------------------------------------------------------------------------------------
+# -- test connections ----------------------------------------------------------------------------------------
 
 
 def _ring(ends: Sequence[End]) -> Iterator[Connection]:
@@ -237,13 +235,11 @@ def to_dns(topology: Topology, objects: Snapshot) -> Iterator[Connection]:
         yield from filter(None, [newest or connections.cluster_dns_query(topology, objects, End.of(client))])
 
 
-# -- what is found -------------------------------------------------------------------------------------------
+# -- findings ------------------------------------------------------------------------------------------------
 
 
 def failures(seen: Observation, tried: Iterable[Connection]) -> Iterator[Finding]:
-    """Yield the cause of each failed connection, unless a recent change to its source or target may explain
-    it.
-    """
+    """Yield the cause of each failed connection, unless a recent change at either end may explain it."""
     for each in tried:
         ends = (each.source, each.target)
         if each.has_failed(seen) and all(_pod_of(seen, end) for end in ends if end.pod):
@@ -257,8 +253,9 @@ def _pod_of(seen: Observation, end: End) -> Pod | None:
 
 
 def is_steady(seen: Observation, end: End) -> bool:
-    """Return True if the nodes have had time to apply the last change to this pod and its policies, or
-    Service.
+    """Return True if the nodes have had time to apply the last change to one end of a connection.
+
+    The end is either a Service, or a pod together with the NetworkPolicies in its namespace.
     """
     objects = seen.objects
     if end.pod:

@@ -15,7 +15,7 @@ from deploy.bringup.finding import Finding, Topic
 from hardway.probes.hosts import AT_ONCE
 
 SYSTEM = "kube-system"
-COREFILE = "coredns"  # the ConfigMap
+COREFILE = "coredns"  # the name of the ConfigMap that holds the Corefile
 DNS_READY_PORT = 8181
 
 

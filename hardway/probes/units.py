@@ -23,8 +23,8 @@ from deploy.topology import Host, Topology
 
 AT_ONCE = 32
 TIMEOUT = 20.0
-PAUSED = "paused"  # the state of a daemon that was started by hand, and stopped by a signal
-START_TIME_FIELD = 19  # in /proc/PID/stat, counted from the field after the program's name
+PAUSED = "paused"  # the state of a manually started daemon that a signal has suspended
+START_TIME_FIELD = 19  # its index in /proc/PID/stat, counted from the field after the program name
 
 
 @dataclass(frozen=True)
@@ -85,9 +85,7 @@ def read_all(topology: Topology, state: State, hosts: Iterable[Host], chooser: C
 
 
 def planned_arguments(access: ClusterHost, name: str) -> Sequence[str]:
-    """Return a unit's command line from a simulated host's supervisor. It is empty for other
-    kinds of host.
-    """
+    """Return a unit's command line from a simulated host's supervisor, or () on other kinds of host."""
     if isinstance(access, SimulatedHost):
         with contextlib.suppress(*HOST_ERRORS, OSError):
             return Unit.from_json(access.control.call("describe", unit=name)["unit"]).argv
@@ -98,7 +96,7 @@ def process_of(access: ClusterHost, unit: UnitStatus) -> Process | None:
     """Return the uptime and command line of a unit's main process, or None if they are unavailable."""
     if unit.pid is None:
         return None
-    # A supervisor may have forked the daemon, and then /proc has the supervisor's command line.
+    # If the supervisor forked the daemon, /proc shows the supervisor's command line instead of the daemon's.
     if unit.seconds is not None and (argv := planned_arguments(access, unit.name)):
         return Process(unit.seconds, argv)
     files = ["/proc/uptime", f"/proc/{unit.pid}/stat", f"/proc/{unit.pid}/cmdline"]
