@@ -1,1 +1,1 @@
-"""The smoke test, which verifies once that each daemon does its job, from outside and with standard tools."""
+"""The smoke test, which uses standard clients to check from the outside that each daemon works."""

@@ -38,12 +38,14 @@ class Context:
     addresses: dict[str, str]
     on_host: Callable[[str, Sequence[str]], str]
     unbound_kubeconfig: Path
-    kubelet_kubeconfig: Path  # of the first worker, with the API's address on the machine
+    kubelet_kubeconfig: Path  # the first worker's kubeconfig, with the API address as seen from this machine
     outside_server: str
     domain: str = wellknown.CLUSTER_DOMAIN
     has_policies: bool = True
-    absent: Mapping[str, str] = field(default_factory=dict)  # left out and not replaced: part -> sentence
-    ipv6_addresses: Mapping[str, str] = field(default_factory=dict)  # of the hosts, in a dual-stack cluster
+    # Maps each component that was omitted and not replaced to a message for the user.
+    absent: Mapping[str, str] = field(default_factory=dict)
+    # By host; set only in a dual-stack cluster.
+    ipv6_addresses: Mapping[str, str] = field(default_factory=dict)
     pods: list[Object] = field(default_factory=list)
     shared_node: str = ""
 
@@ -231,7 +233,7 @@ def _neighbours(context: Context) -> str:
 
 
 def within_a_node(context: Context) -> str:
-    """Check Service and DNS traffic between pods on the same node, which passes only the node's bridge."""
+    """Check Service and DNS traffic between pods on one node, which crosses only that node's bridge."""
     node = _neighbours(context)
     ip = context.client.get(f"{context.base}/services/near")["spec"]["clusterIP"]
     _reliably(context, "neighbour", _fetching(ip))
@@ -290,9 +292,7 @@ def unbound_user(context: Context) -> str:
 
 
 def kubelet_confined(context: Context) -> str:
-    """Check that a kubelet's credentials cannot change other nodes or read a Secret that its
-    pods do not use.
-    """
+    """Check that a kubelet's credentials cannot modify other nodes or read Secrets its pods do not use."""
     nodes = "/api/v1/nodes"
     with Curl(context.kubelet_kubeconfig, server=context.outside_server) as kubelet:
         stranger = {"metadata": {"name": context.namespace}}
@@ -326,7 +326,7 @@ CHECKS: tuple[tuple[str, Callable[[Context], str]], ...] = (
     ("kubelet confined to its node", kubelet_confined),
 )
 DUAL_STACK_CHECKS = (("Services and pods over IPv6", both_families),)
-# The parts that a check needs. It is skipped if one is left out and not replaced.
+# The components that each check needs. A check is skipped if one of them was omitted and not replaced.
 NEEDS: Mapping[Callable[[Context], str], tuple[str, ...]] = {
     **dict.fromkeys((nodes_ready, deployment_runs, logs, execute, policy), (NETWORK,)),
     **dict.fromkeys((cluster_ip, node_port, within_a_node), (NETWORK, PROXY)),

@@ -25,7 +25,7 @@ class Failed(Exception):
 
 def run(argv: Sequence[str], *, stdin: str = "", timeout: float = TIMEOUT) -> str:
     """Run a program and return its output. Raises Failed if it times out or exits with an error."""
-    environment = {**os.environ, "KUBERC": "off"}  # that file can give kubectl another --server
+    environment = {**os.environ, "KUBERC": "off"}  # a kuberc file could override --server
     try:
         done = subprocess.run(
             argv, env=environment, input=stdin, capture_output=True, text=True, timeout=timeout, check=False
@@ -86,7 +86,7 @@ class Curl:
 
     def request(self, method: str, path: str, body: Object | None = None) -> tuple[int, str]:
         """Send a request to the API server, and return the status code and the body."""
-        argv = ["curl", "--disable"]  # it must not read ~/.curlrc
+        argv = ["curl", "--disable"]  # --disable makes curl ignore ~/.curlrc
         argv += ["--silent", "--show-error", "--max-time", "45", "--request", method, *self._tls]
         argv += ["--write-out", "\n%{http_code}", self._server + path]
         if body is not None:
