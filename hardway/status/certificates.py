@@ -1,6 +1,4 @@
-"""Detects failures caused by certificates. Such a failure does not mean that a daemon or its
-data is broken.
-"""
+"""Detects failures that are caused by certificates, and not by a broken daemon or corrupt data."""
 
 from __future__ import annotations
 

@@ -30,7 +30,7 @@ from hardway.probes.daemons import real_name
 from hardway.probes.units import AT_ONCE, HostUnits, Process, planned_arguments, process_of, works
 
 TIMEOUT = 5.0
-SELF_CHECK_TIMEOUT = 120.0  # a machine checks its units one after the other
+SELF_CHECK_TIMEOUT = 120.0  # long, because a machine checks its units sequentially
 ELECTED = ("controllers", "scheduler")
 _WITH_OWN_SECTION = ("etcdlite", "apiserver")
 
@@ -47,9 +47,9 @@ def unhealthy(topology: Topology, state: State, hosts: Sequence[HostUnits]) -> l
             return None
         argv = planned_arguments(access, instance.name)
         if instance.is_static_pod:
-            from deploy.bringup.plan import Plan  # it loads slowly, and most clusters have no static pods
+            from deploy.bringup.plan import Plan  # slow to import, and most clusters have no static pods
 
-            with contextlib.suppress(*HOST_ERRORS, ValueError, OSError):  # then the usual port is tried
+            with contextlib.suppress(*HOST_ERRORS, ValueError, OSError):  # fall back to the default port
                 argv = daemons.describe(Plan(topology, state), instance).argv
         problem = problem_of(access, health.check_of(name, argv))
         return Finding(Topic.HEALTH, "", f"{instance}: {problem}", _logs(instance)) if problem else None
@@ -63,7 +63,8 @@ def _running(topology: Topology, seen: HostUnits) -> Iterator[Instance]:
     if seen.host.name == ROUTER or seen.error:
         return
     yield from (Instance(seen.host, name) for name, unit in seen.units.items() if works(unit))
-    if all(unit.supervised for unit in seen.units.values()):  # else the host lists its static pods itself
+    # Otherwise the host's units already include its static pods.
+    if all(unit.supervised for unit in seen.units.values()):
         names = staticpods.names(topology, seen.host)
         yield from (Instance(seen.host, name, is_static_pod=True) for name in names)
 
@@ -75,14 +76,15 @@ def problem_of(access: ClusterHost, check: health.Check) -> str | None:
     reply = probes.ask(connect, check.address, check.path, context)
     if isinstance(reply.error, TimeoutError):
         return f"{check.path} does not respond within {TIMEOUT:g} s"
-    # A configuration file may move or close the port, and a daemon may refuse anonymous requests.
+    # Only 5xx counts as a failure, because a configuration file may change or disable the port, and a daemon
+    # may reject anonymous requests.
     if reply.code < http.HTTPStatus.INTERNAL_SERVER_ERROR:
         return None
     return one_line(f"{check.path} responds {reply.code}: {reply.failed_checks}")
 
 
 def self_check(seen: HostUnits) -> Mapping[str, str] | Exception:
-    """Run the health checks on a machine itself, because its ssh server may not allow port forwarding.
+    """Run the health checks on the remote machine, because its ssh server may forbid port forwarding.
 
     Returns each unit's problem (empty for a healthy unit), or the exception if the checks could not run.
     """
@@ -103,9 +105,7 @@ def self_check(seen: HostUnits) -> Mapping[str, str] | Exception:
 def leaderless(
     leaders: Mapping[str, Leadership], hosts: Sequence[HostUnits], pods: Sequence[Pod], now: float
 ) -> Iterator[Finding]:
-    """Yield a finding for each daemon that should have won leader election by now, but whose
-    lease is stale.
-    """
+    """Yield a finding for each running daemon that should be the leader by now, but whose lease is stale."""
     for seen in hosts:
         for daemon in map(real_name, ELECTED):
             leadership = leaders.get(daemon)

@@ -84,9 +84,7 @@ class Inspector:
         return survey(self.topology, self.state, api, only, self.chooser, known)
 
     def expired(self) -> list[Finding]:
-        """Return a finding if a certificate that Hardway issued for the cluster has expired or is not yet
-        valid.
-        """
+        """Return a finding if a certificate that Hardway issued has expired or is not yet valid."""
         if not self.layout.has_our_certificates:
             return []
         leaves = pki_layout.leaves(self.topology.cluster_names())
@@ -108,7 +106,7 @@ class Inspector:
             if report.nodes is None:
                 report.problems += self._quorum_by_self_checks(report)
             return report
-        with ThreadPoolExecutor(1) as pool:  # both parts mostly wait for the hosts
+        with ThreadPoolExecutor(1) as pool:  # run both concurrently, as they mostly wait for hosts
             of_daemons = pool.submit(self._daemon_problems, report.hosts)
             self._add_control_plane(report)
             report.problems += of_daemons.result()
@@ -116,9 +114,7 @@ class Inspector:
         return report
 
     def api_problems(self) -> list[Finding]:
-        """Return the reasons why the API does not respond, root cause first, without retrying the failed
-        request.
-        """
+        """Return why the API is not responding, root cause first, without retrying the failed request."""
         if self.layout.is_local and not self.state.router_netns.exists():
             return [Finding(Topic.API, "", "the cluster is down", "`hardway up` starts it.")]
         report = self._hosts()
@@ -214,8 +210,8 @@ class Inspector:
         is_ready, lost = any(not each.problem for each in servers), quorum.lost(members, report.hosts)
         # A server may close the connection because of an expired certificate, regardless of quorum.
         if not any(each.topic is Topic.CERTIFICATES for each in report.problems):
-            # A member that fails the handshake has responded, so nothing is known of the quorum. And if an
-            # API server is ready, etcd works and only this command cannot reach the members.
+            # A member that fails the TLS handshake did respond, so the state of the quorum is unknown. If an
+            # API server is ready, etcd is working, and only this command cannot reach the members.
             is_doubtful = is_ready or any(certificates.is_cause(each.error) for each in members)
             report.problems += [lost] if lost and not is_doubtful else _server_problems(members, servers)
         return is_ready or lost is None
@@ -252,7 +248,7 @@ class Inspector:
             if ready
         ]
 
-    # -- the API's objects
+    # -- API objects
 
     def _add_cluster(self, report: Report, *, has_api: bool) -> None:
         """Add the API objects to the report, and the differences between those objects and the hosts."""

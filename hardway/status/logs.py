@@ -15,7 +15,7 @@ from pathlib import Path
 from deploy.access.api import Api, APIError, Unreachable
 from deploy.plan.state import State
 
-OBJECTS = ("nodes", "events")  # pods are left out: their variables may hold passwords
+OBJECTS = ("nodes", "events")  # pods are omitted, because their environment variables may contain passwords
 
 
 def begin(target: Path) -> None:

@@ -19,7 +19,7 @@ def state(pod: AnyObject) -> str:
     for each in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
         if reason := o.dig(each, "state", "waiting", "reason"):
             return str(reason)
-        # Between its exit and its back-off, a crashing container has no waiting reason.
+        # A crashing container has no waiting reason between its exit and the start of its back-off.
         has_crashed_again = o.dig(each, "state", "terminated", "exitCode") and each.get("restartCount")
         if has_crashed_again and phase in ("Pending", "Running"):
             return "CrashLoopBackOff"

@@ -19,7 +19,7 @@ from hardway.probes.units import HostUnits, works
 from hardway.status.pods import WELL, state_by_readiness
 
 Row = tuple[str, ...]
-MAX_NAMES = 3  # of pods in one row
+MAX_NAMES = 3  # the maximum number of pod names in one row
 NO_NETWORK = "NotReady (no pod network)"  # expected until the user installs a pod network
 
 
@@ -41,7 +41,7 @@ class NodeStatus(NamedTuple):
     awaits_network: bool
     pressures: Sequence[str]
     pod_range: str
-    message: str  # of the condition Ready
+    message: str  # the message of the Ready condition
 
     @classmethod
     def from_node(cls, node: Node, *, has_pod_network: bool) -> NodeStatus:
@@ -78,8 +78,9 @@ class Section(NamedTuple):
 
 @dataclass
 class Report:
-    """Everything that `hardway status` has collected. `problems` lists the causes, and other fields the
-    effects.
+    """All the data that `hardway status` has collected about a cluster.
+
+    `problems` lists the causes of failures, and the other fields show their effects.
 
     A component that was not queried is None. `is_up` is None if nothing was seen running but some host was
     unreachable. `self_checks` holds the results of the machines' own health checks, by host and unit.
@@ -95,7 +96,7 @@ class Report:
     pods: Sequence[Pod] | None = None
     left_out: Sequence[LeftOut] = ()
     forwards: Sequence[Row] = ()
-    registry: tuple[str, str] | None = None  # its name and its state
+    registry: tuple[str, str] | None = None  # the local registry's name and state
     problems: list[Finding] = field(default_factory=list)
 
     @property
@@ -115,9 +116,7 @@ class Report:
 
     @property
     def cause(self) -> str:
-        """Return the main reason why the cluster is degraded or its state is unknown, or "" if
-        there is none.
-        """
+        """Return the main reason why the cluster's state is `degraded` or `unknown`, or "" otherwise."""
         if self.is_up is False:
             return ""
         causes = [str(each) for each in self.ranked if each.fatal]
@@ -178,9 +177,7 @@ class Report:
 
 
 def _pod_rows(pods: Iterable[Pod]) -> Iterator[Row]:
-    """Yield rows that count pods by namespace, phase and state, with the first few names of
-    unhealthy pods.
-    """
+    """Yield rows that count pods by namespace, phase and state, and name the first few unhealthy pods."""
     groups: dict[Row, list[str]] = {}
     for pod in sorted(pods, key=o.name):
         key = o.namespace(pod), o.status(pod).get("phase", "Unknown"), state_by_readiness(pod)
