@@ -11,9 +11,7 @@ from deploy.hosts.inspection import Reply
 
 
 class TraceError(Exception):
-    """Raised when a trace cannot start: the source or target is missing or ambiguous, or a
-    node has no rules.
-    """
+    """Raised when the source or target of a trace is missing or ambiguous, or a node has no rules."""
 
 
 class Hop(NamedTuple):
@@ -25,9 +23,7 @@ class Hop(NamedTuple):
 
 
 class Sent(NamedTuple):
-    """The packet as the source pod sends it. `name` is the Service name that the pod resolves
-    first, if any.
-    """
+    """The packet that the source pod sends. `name` is the Service name that it resolves first, if any."""
 
     pod: Pod
     address: str
@@ -50,12 +46,12 @@ class Trace:
     hops: list[Hop] = field(default_factory=list)
     arrived: bool = False
     sent: Sent | None = None
-    endpoint: tuple[str, int] | None = None  # the destination after the rules of Services
+    endpoint: tuple[str, int] | None = None  # the destination after Service address translation
     alternatives: list[Trace] = field(default_factory=list)  # the paths to the Service's other endpoints
     entrance: tuple[str, int] | None = None  # where a request from the machine enters the cluster
     cause: str = ""
     fix: str = ""
-    differs_at: int = 0  # the number of the first hop that is not as computed
+    differs_at: int = 0  # the number of the first hop that deviates from the computed path
     evidence: list[str] = field(default_factory=list)  # what was observed, and what was only computed
 
     def add(self, where: str, step: str, detail: str) -> None:

@@ -54,9 +54,7 @@ Follow = Callable[[str, str], Trace]
 
 
 class Asked(NamedTuple):
-    """The HTTP request to trace and its destination. `source` is the sending pod, or empty for
-    this machine.
-    """
+    """The HTTP request to trace. `source` is the pod that sends it, or empty if this machine does."""
 
     scheme: str
     server: str
@@ -220,9 +218,7 @@ def _conditions(rule: Rule) -> str:
 
 
 def _others(frontend: Frontend, request: Request) -> str:
-    """Return a hint that lists the paths with rules for the request's host, or otherwise the hosts with
-    rules.
-    """
+    """Return a hint that lists the paths routed for the request's host, or else the hosts with rules."""
     paths = [
         rule.match.path or "/"
         for rule in frontend.rules
@@ -281,7 +277,7 @@ def is_for_proxy(cache: Cache, objects: Snapshot, asked: Asked, address: str) ->
         return False
     if address in (services.address_of(cache.get("Service", key)) for key in proxies) and address:
         return True
-    # The hosts of Ingresses are seldom in DNS. The client is assumed to know the proxy's address.
+    # Ingress hostnames are rarely in DNS, so assume that the client knows the proxy's address.
     hosts = (rule.host for frontend in plan.frontends for rule in frontend.rules)
     return any(host.name and host.matches(asked.request.host) for host in hosts)
 
@@ -304,7 +300,8 @@ def trace(
 
     def connection(source: str, target: str) -> Trace:
         model = packets.follow(objects, topology, source, target, modes, lookup=lambda pod, name: answer)
-        # The client knows the proxy by the URL, and not by the name of its Service.
+        # Skip the DNS test, because the client reaches the proxy through the URL and not through the proxy's
+        # Service name.
         return observed.check(topology, state, objects, model, resolves=False)
 
     if asked.source:

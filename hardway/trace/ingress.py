@@ -26,7 +26,7 @@ from deploy.gateway.urls import NotReachable, Row
 from deploy.plan.state import State
 from kubeclient.resources import GVR, SERVICES
 
-WAIT_TIMEOUT = 60.0  # seconds to wait for the proxy, which starts with the first Ingress
+WAIT_TIMEOUT = 60.0  # seconds to wait for the proxy, which starts when the first Ingress is created
 POLL = 0.5
 KINDS = {"ing": "Ingress", "ingress": "Ingress", "ingresses": "Ingress"}
 KINDS |= {"httproute": "HTTPRoute", "httproutes": "HTTPRoute", "route": "HTTPRoute"}
@@ -86,9 +86,7 @@ def host_port_rows(cache: Cache) -> list[Row]:
 
 
 def forward(rows: Sequence[Row], balancer: LoadBalancer, frontend: Frontend, host: str) -> Row | None:
-    """Return the open port forward for a frontend, if any. `NAME.localhost` prefers the
-    forward on 127.0.0.1.
-    """
+    """Return a frontend's open port forward, or None. For `NAME.localhost`, prefer one on 127.0.0.1."""
     kinds = [ON_LOCALHOST] * f".{host}".endswith(".localhost") + ["LoadBalancer", HOST_PORT]
     key = f"{NAMESPACE}/{balancer.service}"
     mine = [
@@ -105,8 +103,9 @@ def _upstreams(rule: Rule) -> list[Upstream]:
 
 
 def listeners(plan: Plan, wanted: Ref) -> Iterator[ListenerAddress]:
-    """Yield the rules of the Ingress or route `wanted`. If it has no kind, yield the rules for
-    that Service.
+    """Yield the rules of the Ingress or route `wanted`.
+
+    If `wanted` has no kind, it is treated as a Service, and the rules that route to it are yielded.
     """
 
     def fits(rule: Rule) -> bool:
@@ -129,7 +128,7 @@ def best_listener(plan: Plan, wanted: Ref) -> ListenerAddress | None:
         host, match = place.rule.host.name, place.rule.match
         more = any((match.headers, match.header_patterns, match.cookies, match.query))
         more = more or match.method not in ("", "GET")
-        # An Ingress that redirects to HTTPS is opened there.
+        # If an Ingress redirects to HTTPS, prefer its HTTPS rule.
         detour = place.rule.origin.kind == "Ingress" and not _upstreams(place.rule)
         return more, detour, bool(host), not host.endswith("localhost"), len(match.path), place.frontend.port
 
@@ -137,9 +136,7 @@ def best_listener(plan: Plan, wanted: Ref) -> ListenerAddress | None:
 
 
 def path_of(match: Match) -> str:
-    """Return a URL path that satisfies the match. For a regular expression, this guesses its
-    literal prefix.
-    """
+    """Return a URL path that satisfies the match. For a regular expression, use its literal prefix."""
     return (regex.literal_prefix(match.path) if match.pattern else match.path) or "/"
 
 
@@ -174,7 +171,7 @@ def _wanted(api: Api, text: str) -> Ref | None:
     """
     first, _, rest = text.partition("/")
     if first in KINDS and rest:
-        # `ingress/web` is also the Service web of a namespace with that name.
+        # `ingress/web` could also mean the Service `web` in a namespace named `ingress`.
         if "/" not in rest and _get(api, SERVICES, text) is not None:
             return None
         return Ref(KINDS[first], urls.parse_service(rest))
@@ -221,7 +218,7 @@ def find(api: Api, state: State, text: str) -> Way | None:
     except (Unreachable, APIError) as error:
         if wanted is not None and wanted.kind:
             raise NotReachable(f"{wanted}: {error}") from error
-    return None  # the port forward of a Service also works while the API is down
+    return None  # a Service's port forward works even while the API is down
 
 
 def _refusal(ref: Ref, problem: str) -> str:

@@ -66,9 +66,7 @@ def resolve(topology: Topology, state: State, objects: Snapshot, pod: Pod, name:
 
 
 def check_entrance(trace: Trace) -> None:
-    """Test the TCP connection from this machine to the cluster's entry port, and record the result in the
-    trace.
-    """
+    """Test the TCP connection from this machine to the cluster's entry port, and add it to the trace."""
     if trace.entrance is None:
         return
     what = f"a TCP connection from this machine to {host_port(*trace.entrance)}"
@@ -196,9 +194,7 @@ class _Way:
             yield from self.seen.bridge_filter(end.host, family)
 
     def _as_computed(self) -> Trace:
-        """Return the computed trace with the cause of its failure, such as a NetworkPolicy,
-        Service or route.
-        """
+        """Return the computed trace with the cause of its failure: a NetworkPolicy, Service or route."""
         last, leg = self.model.hops[-1], self.last_leg
         finding = leg.denial(self.seen) if self.is_denied else leg.service_problem(self.seen)
         finding = finding or next(self.seen.routes(leg.source.host, leg.target), None)

@@ -45,7 +45,7 @@ Resolve = Callable[[str], str]
 Lookup = Callable[[Pod, str], Answer | None]
 """A function that resolves a name from inside a pod. It returns None if the lookup cannot be run."""
 MAX_HOPS = 8
-"""A packet that passes more nodes than this is considered to be in a routing loop."""
+"""A packet that passes through more than this many nodes is considered to be in a routing loop."""
 MAX_ENDPOINTS = 10
 """The maximum number of a Service's endpoints for which a path is computed."""
 AT_ONCE = 32
@@ -59,7 +59,7 @@ class _End(NamedTuple):
     namespace: str
     name: str
     port: str
-    is_bare: bool = False  # it has neither a kind nor a namespace
+    is_bare: bool = False  # true if the user gave neither a kind nor a namespace
 
 
 KINDS = {"pod": "pod", "pods": "pod", "svc": "service", "service": "service", "host": "host", "node": "host"}
@@ -88,11 +88,11 @@ class _Follower:
     lookup: Lookup | None = None
     trace: Trace = field(default_factory=Trace)
     name: str = ""  # the in-cluster name that the sender has resolved
-    choice: int = 0  # stands for the kernel's random number
-    choices: int = 1  # the number of endpoints among which a rule has chosen
+    choice: int = 0  # replaces the random number with which the kernel picks an endpoint
+    choices: int = 1  # the number of endpoints that a rule could choose from
     compiled: dict[str, RuleSet] = field(default_factory=dict)
 
-    # -- ends
+    # -- source and target
 
     def source(self, end: _End) -> Pod:
         """Return the pod that sends the packet. For a Service, this is the pod of its first endpoint."""
@@ -119,9 +119,7 @@ class _Follower:
         return found[0]
 
     def family_for(self, end: _End) -> IPFamily:
-        """Return IPv6 if the target is an IPv6 address or an IPv6-only Service, and otherwise the selected
-        family.
-        """
+        """Return IPv6 for an IPv6 address or an IPv6-only Service, and otherwise the selected IP family."""
         if IPV6.has(end.name):
             return IPV6
         service = self.objects.service(end.namespace, end.name) if end.kind in ("", "service") else None
@@ -181,9 +179,7 @@ class _Follower:
         return address
 
     def _external_address(self, name: str) -> str:
-        """Return the address of a target outside the cluster, resolving names with this machine's DNS
-        servers.
-        """
+        """Return the IP address of an external target. Names are resolved with this machine's DNS servers."""
         with contextlib.suppress(ValueError):
             return str(ipaddress.ip_address(name))
         if "." not in name or not self.topology.network.is_open or self.family is IPV6:
@@ -286,9 +282,7 @@ class _Follower:
 
     @cached_property
     def hosts(self) -> dict[str, str]:
-        """Return each host's address by name, including nodes that joined later and are not in
-        the topology.
-        """
+        """Return each host's address by name, including nodes that joined but are not in the topology."""
         joined = {
             node["metadata"]["name"]: each["address"]
             for node in self.objects.nodes
@@ -468,7 +462,7 @@ class _Follower:
             self.trace.arrived = True
 
 
-# Chains that every packet passes. They are left out of the output.
+# Every packet passes through these chains, so they are omitted from the output.
 _COMMON_CHAINS = frozenset(
     {
         "ipvs-input",
@@ -505,10 +499,10 @@ def follow(
     family: IPFamily = IPV4,
     lookup: Lookup | None = None,
 ) -> Trace:
-    """Compute the path of one connection. `modes` gives the proxy mode of nodes that differ from the
-    topology.
+    """Compute the path of one connection.
 
-    Raises TraceError if the source or target does not exist. A dropped packet does not raise.
+    `modes` gives the proxy mode of each node whose mode differs from the topology's. Raises TraceError if the
+    source or target does not exist. A dropped packet is not an error.
     """
     follower = _Follower(objects, topology, modes or {}, resolve, family, lookup)
     follower.family = follower.family_for(parse_end(target))
@@ -563,9 +557,7 @@ def _follow_cnames(records: Records, name: str, record_type: str) -> tuple[Resul
 
 
 def _port_of(service: Service, end: _End) -> tuple[int, str]:
-    """Return the number and protocol of the Service port that the target selects, by default
-    the first port.
-    """
+    """Return the number and protocol of the Service port that the target names, or else of its first port."""
     for each in service["spec"].get("ports") or []:
         if end.port in ("", str(each["port"]), each.get("name") or ""):
             return int(each["port"]), str(each.get("protocol", "TCP")).lower()

@@ -27,7 +27,7 @@ from hardway.probes.observation import End, Observation
 from hardway.probes.responses import Response
 from hardway.probes.snapshot import Snapshot
 
-SAFE_METHODS = ("GET", "HEAD")  # no other is ever sent
+SAFE_METHODS = ("GET", "HEAD")  # requests with other methods are never sent
 MAX_ENDPOINTS = 10
 
 
@@ -236,7 +236,7 @@ class _Test:
         if front.status == 503 and upstream and upstream.certificates.authorities:
             fix = "Compare the pod's certificate with `proxy-ssl-secret` and `proxy-ssl-name`."
             return _finding(f"{self._pod} responds only if its certificate is not verified", fix)
-        # The proxy may not have the newest rules yet, or another pod may have written the error.
+        # The proxy may not have loaded the latest rules yet, or the error may have come from another pod.
         return _finding(f"the proxy's response differs from that of {self._pod} ({direct})", fatal=False)
 
     def _backend_error(self, direct: Response) -> Finding:
