@@ -18,7 +18,7 @@ def binding(cluster: ClusterState, obj: Object) -> Chain:
         advice = "Create the role, or create the binding again; its `roleRef` cannot be changed."
         return [Step(obj, f"Its {kind} {name} does not exist", by.RBAC, advice=advice)]
     if o.labels(obj).get("kubernetes.io/bootstrapping") == "rbac-defaults":
-        return []  # the API server creates these for components that a cluster need not have
+        return []  # the API server also creates these for optional components
     subjects = obj.get("subjects") or []
     for subject in subjects:
         namespace, name = subject.get("namespace") or o.namespace(obj), subject["name"]

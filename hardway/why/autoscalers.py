@@ -14,8 +14,8 @@ from hardway.why.clusterstate import ClusterState
 from hardway.why.messages import Known
 from kubeclient.resources import APISERVICES, HORIZONTALPODAUTOSCALERS
 
-FIRST_METRICS = 120.0  # seconds until a new pod has been measured
-TOLERANCE = "0.1"  # the default of the controller manager
+FIRST_METRICS = 120.0  # seconds allowed for a new pod's first metrics to arrive
+TOLERANCE = "0.1"  # the controller manager's default
 NO_API = re.compile(r"unable to fetch metrics from (resource|custom|external) metrics API")
 NO_METRICS_YET = re.compile("no metrics returned|did not receive metrics|no pods returned")
 # fmt: off

@@ -31,9 +31,7 @@ class Ref(NamedTuple):
 
 
 class Log(NamedTuple):
-    """Identifies a container's log: that of the current run or, if `previous` is true, of the
-    previous run.
-    """
+    """Identifies the log of a container's current run, or of its previous run if `previous` is true."""
 
     container: str
     previous: bool
@@ -46,13 +44,15 @@ class Step:
     obj: Object
     title: str
     by: Component
-    words: str = ""  # the cluster's own message, such as that of an event
+    words: str = ""  # the message that the cluster reported, for example in an event
     advice: str = ""
     field: str = ""  # the relevant field in the pod's spec
     log: Log | None = None
     passing: bool = False  # the condition is transient, and should resolve by itself
     silent: str = ""  # the upstream name of a daemon that is not working
-    may_be_meant: bool = False  # may be intentional, like `suspend`, so it is a fault only for dependents
+    # True if the state may be intentional, like `suspend`. It then counts as a fault only for objects that
+    # depend on this one.
+    may_be_meant: bool = False
 
     def data(self) -> dict[str, Any]:
         return {

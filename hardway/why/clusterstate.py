@@ -21,7 +21,7 @@ from kubeclient.resources import EVENTS, GVR, PODS
 MAX_DEPTH = 12
 LOG_LINES = 60  # lines of a container's log that the rules examine
 LONGEST_LINE = 1000
-API_SERVER_LOG = "log:kube-apiserver"  # stands for a path; its body is a list of times with messages
+API_SERVER_LOG = "log:kube-apiserver"  # a pseudo-path whose body is a list of (time, message) pairs
 
 
 class Reply(NamedTuple):
@@ -36,7 +36,7 @@ class Reach(NamedTuple):
 
     has_logs: bool = False
     is_offline: bool = False  # the cluster has no egress
-    substitutes: Mapping[str, str] = {}  # the tags that work offline, as a pattern for each repository
+    substitutes: Mapping[str, str] = {}  # by repository, a pattern for the tags available offline
 
 
 ONLY_OBJECTS = Reach()
@@ -58,7 +58,7 @@ class ClusterState:
         self.checked: dict[str, None] = {}
         self.unchecked: dict[str, None] = {}
         self.examined: dict[Ref, None] = {}  # the objects whose rules have run
-        self.pods: dict[Ref, Object] = {}  # those among them that are pods
+        self.pods: dict[Ref, Object] = {}  # the examined objects that are pods
         self._replies, self._rule = replies, rule
         self._trail: list[Ref] = []
 
@@ -91,9 +91,7 @@ class ClusterState:
         return self._trail[:1] == [Ref.to(obj)]
 
     def worst(self, objects: Iterable[Object]) -> Chain:
-        """Return the chain of the first unhealthy object, or otherwise of the first object that is
-        progressing.
-        """
+        """Return the chain of causes for the first unhealthy object, or else the first progressing one."""
         passing: Chain = []
         for obj in objects:
             chain = self.why(obj)
@@ -158,16 +156,14 @@ class ClusterState:
 
     def events(self, obj: Object, *reasons: str) -> list[Object]:
         """Return the events about an object, newest first, optionally filtered by reason."""
-        # A kubelet gives the name of its node as the uid.
+        # Select a Node's events by name, because the kubelet puts the node's name in the UID field.
         by = f"kind=Node,involvedObject.name={o.name(obj)}" if obj["kind"] == "Node" else f"uid={o.uid(obj)}"
         found = self.all(EVENTS, o.namespace(obj) or "default", fields=f"involvedObject.{by}")
         chosen = [each for each in found if not reasons or each.get("reason") in reasons]
         return sorted(chosen, key=lambda each: (seen_at(each), o.name(each)), reverse=True)
 
     def warnings(self, obj: Object) -> list[Object]:
-        """Return the Warning events about an object, except those that a later `Resolved`
-        event has cleared.
-        """
+        """Return an object's Warning events, except those cleared by a later `Resolved` event."""
         resolved = [(seen_at(each), each.get("message", "")) for each in self.events(obj, "Resolved")]
         return [
             each

@@ -6,9 +6,7 @@ from typing import NamedTuple
 
 
 class Component(NamedTuple):
-    """A daemon, identified by its upstream name. `source` is its file in this project, or
-    empty if external.
-    """
+    """A daemon's upstream name, and its source file in this project (empty for an external daemon)."""
 
     daemon: str
     source: str = ""
@@ -90,13 +88,13 @@ STOPPING = Component(KUBELET, "kubelet/sync/stopping.py")
 EVICTION = Component(KUBELET, "kubelet/node/eviction.py")
 NODE_STATUS = Component(KUBELET, "kubelet/node/status.py")
 
-# By the component that an event names.
+# Keyed by the source component that an event reports.
 COMPONENTS = {
     "default-scheduler": SCHEDULING,
     "deployment-controller": DEPLOYMENT,
     "replicaset-controller": REPLICA_SET,
     "replication-controller": REPLICA_SET,
-    "replicationcontroller-controller": REPLICA_SET,  # in the events of released versions
+    "replicationcontroller-controller": REPLICA_SET,  # appears in events from earlier releases
     "statefulset-controller": STATEFUL_SET,
     "daemonset-controller": DAEMON_SET,
     "job-controller": JOB,
@@ -115,7 +113,7 @@ COMPONENTS = {
     "ingress-starter": INGRESS_START,
     KUBELET: STARTING,
 }
-# By the reason of an event of the kubelet.
+# Keyed by the reason of a kubelet event.
 KUBELET_REASONS = {
     **dict.fromkeys(("Pulling", "Pulled", "ErrImageNeverPull", "FailedToRetrieveImagePullSecret"), IMAGES),
     **dict.fromkeys(("Unhealthy", "ProbeWarning"), PROBES),
@@ -125,7 +123,7 @@ KUBELET_REASONS = {
     "FailedMount": MOUNTING,
     "Evicted": EVICTION,
 }
-# By the kind whose status they write, or whose children they create.
+# Maps each kind to the component that writes its status or creates its child objects.
 KINDS = {
     "Deployment": DEPLOYMENT,
     "ReplicaSet": REPLICA_SET,

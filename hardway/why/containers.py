@@ -62,9 +62,7 @@ class Container(NamedTuple):
 
     @property
     def command(self) -> list[str]:
-        """Return the container's `command` and `args`. The image's entrypoint is not known, so
-        it is omitted.
-        """
+        """Return the container's `command` and `args`, without the image's entrypoint, which is unknown."""
         return [*(self.spec.get("command") or ()), *(self.spec.get("args") or ())]
 
     def security(self, key: str) -> Any:

@@ -14,7 +14,7 @@ from hardway.why.chain import Chain, Ref, Step
 from hardway.why.clusterstate import ClusterState
 from kubeclient.resources import APISERVICES, PERSISTENTVOLUMECLAIMS
 
-MAX_LEFT = 5  # objects of each kind that are examined
+MAX_LEFT = 5  # the maximum number of remaining objects examined per kind
 CUSTOM_OBJECTS = "customresourcecleanup.apiextensions.k8s.io"  # the finalizer of a CRD
 # Finalizers that the controller manager removes.
 OURS = {

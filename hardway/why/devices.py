@@ -54,7 +54,7 @@ def refused(cluster: ClusterState, pod: Object, words: str) -> Chain:
         if cause := (cluster.why(obj) if o.is_terminating(obj) else _missing_class(cluster, obj)):
             return cause
     if "does not support" in words or "CEL" in words:
-        return []  # the scheduler has named the cause
+        return []  # the scheduler's message already states the cause
     if "not available on the node" in words:
         return next((_tied(obj) for obj in claims if _devices(obj)), [])
     unallocated = [obj for obj in claims if not _devices(obj)]
@@ -89,7 +89,7 @@ def _devices(obj: Object) -> list[Object]:
 
 def _missing_class(cluster: ClusterState, obj: Object) -> Chain:
     if _devices(obj):
-        return []  # only the allocation needs the class
+        return []  # the class is no longer needed once the devices are allocated
     for request in o.dig(obj, "spec", "devices", "requests") or ():
         for option in request.get("firstAvailable") or [request["exactly"]]:
             name = option["deviceClassName"]

@@ -1,4 +1,4 @@
-"""Finds pods that a kubelet has evicted or rejected, a problem that their replacement pods would hide."""
+"""Finds pods that a kubelet has evicted or rejected, even if healthy replacements now hide the problem."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from hardway.why.chain import Chain, Step
 from hardway.why.clusterstate import ClusterState, said, seen_at
 from kubeclient.resources import EVENTS
 
-RECENT = 600.0  # seconds after which a pod's failure is only a note
+RECENT = 600.0  # seconds; an older pod failure is reported only as a note
 REJECTED = "Pod was rejected: "
 OWN_LIMIT = re.compile("exceeds the|exceeded its")  # each replacement will exceed the same limit
 # fmt: off

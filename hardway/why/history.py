@@ -1,6 +1,4 @@
-"""Adds notes about warnings and restarts, so that an explanation shows at least what `kubectl
-describe` does.
-"""
+"""Adds notes about warnings and restarts, so an explanation shows at least as much as `kubectl describe`."""
 
 from __future__ import annotations
 
@@ -13,18 +11,19 @@ from hardway.why import containers
 from hardway.why.chain import Chain, Ref, count, listed, shorten
 from hardway.why.clusterstate import ClusterState, said, seen_at
 
-FRESH = 300.0  # seconds for which a warning counts
+FRESH = 300.0  # seconds for which a warning is considered recent
 MAX_WARNINGS = 5
 MAX_RESTARTS = 3
-LONGEST = 600  # characters of a message
-# What differs between the attempts of one failure: IDs, generated names and the ports of clients.
+LONGEST = 600  # the maximum length of a quoted message, in characters
+# Matches the parts of a message that vary when the same failure repeats: IDs, generated names and client
+# ports.
 VARYING = re.compile(r"[0-9a-f]{12,}|:\d+(?=->)|-[a-z0-9]{5}(?=\")")
 # These warnings only repeat the state of a container.
 STATE_ONLY = re.compile(r"Error: (ErrImage\w+|ImagePullBackOff|InvalidImageName)$|Back-off restarting failed")
 
 
 def note_warnings(cluster: ClusterState, objects: Sequence[Object], chain: Chain) -> None:
-    """Add a note for each recent warning that the explanation lacks, and list older warnings by reason.
+    """Add a note for each recent warning that is not yet in the explanation, and list older ones by reason.
 
     `objects[0]` is the object that the user asked about.
     """
@@ -59,7 +58,8 @@ def _is_over(event: Object, obj: Object, subject: Object) -> bool:
     ready = o.condition(obj, "Ready") if obj is not subject and Ref.to(obj)[:2] == ("v1", "Pod") else None
     if ready is None or ready["status"] != "True":
         return False
-    return seen_at(event) <= o.parse_time(ready.get("lastTransitionTime")) + 1  # times are whole seconds
+    # Timestamps are in whole seconds.
+    return seen_at(event) <= o.parse_time(ready.get("lastTransitionTime")) + 1
 
 
 def note_restarts(cluster: ClusterState, pods: Sequence[Object]) -> None:

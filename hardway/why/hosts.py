@@ -41,7 +41,7 @@ MAX_CONTAINERS = 4
 
 @dataclass
 class _Cluster:
-    """Gives access to a cluster's API and hosts. `seen` grows with each round of test connections."""
+    """Provides access to a cluster's API and hosts. Each round of test connections extends `seen`."""
 
     inspector: Inspector
     api: Api
@@ -55,9 +55,7 @@ class _Cluster:
         return self.seen
 
     def log(self, pod: Pod) -> list[str]:
-        """Return the last log lines of a pod's containers, including the previous run of any that is
-        restarting.
-        """
+        """Return the last log lines of a pod's containers, including the previous run of restarting ones."""
         lines = []
         started = [
             each for each in containers.in_pod(dict(pod)) if not (each.must_exit and each.status.get("ready"))
@@ -92,7 +90,8 @@ def check(inspector: Inspector, api: Api, explanation: Explanation, examined: Se
         refusals = throughapi.corefile(api, pods)
         if refusals is None:
             return replace(explanation, notes=[*explanation.notes, "No DNS pod reports its loaded Corefile."])
-        return replace(explanation, chain=[step(obj, each) for each in refusals])  # an event may be outdated
+        # Trust the DNS pods rather than the events, which may be outdated.
+        return replace(explanation, chain=[step(obj, each) for each in refusals])
     services = [each for each in examined if each[:2] == ("v1", "Service")]
     if services and (
         _is_kind(obj, "Ingress") or Ref.to(obj).api_version.startswith("gateway.networking.k8s.io/")
@@ -128,7 +127,7 @@ def _check_requests(cluster: _Cluster, explanation: Explanation) -> tuple[Explan
 
     Returns the updated explanation, and whether the proxy has any route for the object.
     """
-    # These load the ingress controller's compiler, which no other kind needs.
+    # Imported here because these modules load the ingress controller's compiler, which no other kind needs.
     from hardway.trace import ingress
     from hardway.why.live import frontdoor
 
@@ -136,7 +135,7 @@ def _check_requests(cluster: _Cluster, explanation: Explanation) -> tuple[Explan
     if not routes:
         return Outcome(unchecked=["requests through its proxy"]).added_to(explanation), False
     outcome = frontdoor.check(cluster.seen, explanation.obj, routes, cluster.extend)
-    if explanation.chain:  # the API's cause stays, and only the status is new
+    if explanation.chain:  # keep the cause found through the API, and add only the response status
         outcome = Outcome(notes=[*outcome.notes, *(each.words for each in outcome.causes[:1] if each.words)])
     explanation = _without_guesses(outcome.added_to(explanation))
     return _conclude(explanation, [], cluster.seen), True
@@ -225,15 +224,13 @@ def _silences(finding: Finding, daemon: str) -> bool:
 
 
 def _find_host_cause(inspector: Inspector, api: Api, explanation: Explanation) -> Explanation:
-    """Inspect the node for a deeper cause if the chain ends at an unresponsive node or a pod that cannot
-    start.
-    """
+    """Look for a deeper cause on the node, if the chain ends at an unresponsive node or an unstarted pod."""
     last = explanation.chain[-1]
     if _is_kind(last.obj, "Node") and last.silent:
         findings, seen = _survey_node(inspector, api, last.obj)
         causes = [each for each in findings if _silences(each, last.silent)]
         if not causes and last.silent == by.KUBELET and not seen.missed:
-            # It also cannot renew its lease if etcd takes no writes.
+            # A healthy kubelet also fails to renew its lease if etcd is rejecting writes.
             alarms = (each for each in inspector.api_problems() if "alarm:" in each.text)
             causes = [Finding(Topic.DAEMON, "", str(each), each.fix, "etcdlite") for each in alarms]
     elif _is_kind(last.obj, "Pod") and last.by == by.STARTING and not last.field:
@@ -380,7 +377,7 @@ def judge(
     for service in _services(seen.objects, names):
         for node in seen.facts:
             yield from survey.of_service(seen, node, service)
-        # One connection tries one endpoint, so the paths to the others are checked too.
+        # A test connection reaches only one endpoint, so also check the paths to the other endpoints.
         for each in ports.to_cluster_ip(seen, service) if seen.objects.has_settled_endpoints(service) else ():
             if each.source.host in seen.facts and survey.is_steady(seen, each.source):
                 yield from each.obstacles(seen)

@@ -19,7 +19,7 @@ REASONS = {"ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeve
 LOGIN_TYPES = ("kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg")
 LOAD = "`hardway load IMAGE` copies an image from this machine to the nodes."
 UNREACHABLE = re.compile(r"dial (tcp|udp)|lookup \S+|no such host|i/o timeout|unreachable|name resolution")
-# The nodes of a cluster without egress have no name server, so they ask themselves.
+# In a cluster without egress, nodes have no name server configured, so their DNS queries go to localhost.
 NO_NAME_SERVER = re.compile(r"on (\[::1\]|127\.0\.0\.1):53")
 DENIED = re.compile(r"(?i)unauthorized|access denied|authorization failed|no basic auth|403 Forbidden")
 ADVICE = (
@@ -56,7 +56,7 @@ def _is_offline(cluster: ClusterState, words: str) -> bool:
 
 
 def _is_outside(wanted: reference.Reference) -> bool:
-    """Return True if the image's registry is external, and not possibly on the node or in the cluster."""
+    """Return True if the image's registry is certainly outside the node and the cluster."""
     return not re.search(r"^localhost\b|^[\d.:]+$|^[^.]+$|\.(svc|local|internal)\b", wanted.registry)
 
 
@@ -94,7 +94,8 @@ def _unreachable(cluster: ClusterState, wanted: reference.Reference, present: li
     works = [f"the node's images ({listed(map(_short, usable), 8)})"] if usable else []
     tags = cluster.reach.substitutes.get(wanted.repository) if wanted.registry == reference.HUB else None
     is_wrong_tag = tags is not None and not re.fullmatch(tags, wanted.tag)
-    # If the pull of a usual tag has failed, this cluster has no substitutes.
+    # Suggest substitute images, unless a supported tag has failed to pull, which shows that this cluster has
+    # none.
     if cluster.reach.substitutes and (tags is None or is_wrong_tag):
         works += [f"the usual tags of nginx and busybox, and {ownimages.REGISTRY}/toolbox"]
     advice = f"The node cannot reach {wanted.registry}. Check that name, and `egress` in `hardway doctor`."

@@ -24,9 +24,10 @@ USUAL = re.compile(
 SYSTEM, PROXY = "kube-system", "ingress"
 MAX_BACKENDS = 20
 NGINX = "nginx.ingress.kubernetes.io/"
-# With these annotations, one Ingress may have a path for HTTP, and another the same path for HTTPS.
+# With these annotations, two Ingresses may share a path, because one serves it over HTTP and the other over
+# HTTPS.
 SCHEMES = ("/router.entrypoints", "/router.tls", "/listen-ports", "/protocols")
-STALE = 1800  # seconds. Our controller repeats a warning sooner than this while it still applies
+STALE = 1800  # seconds; our controller repeats a warning within this time for as long as it applies
 # A title and advice for each problem that our controller reports only as a Warning event, by reason.
 WARNINGS = {
     "AccessControlFailed": (
@@ -69,9 +70,9 @@ def ingress(cluster: ClusterState, obj: Object) -> Chain:
     if ours and not chain:
         chain = _warned(cluster, obj, "AccessControlFailed")
         if any(o.annotations_of(obj).get(f"{NGINX}{kind}-redirect") for kind in ("permanent", "temporal")):
-            services = []  # they get no requests, and often do not exist
+            services = []  # with a redirect, the backends get no requests and often do not exist
     chain = chain or next(filter(None, (_backend(cluster, obj, each, ours) for each in services)), [])
-    if ours:  # this comes first, since requests get through without the certificate
+    if ours:  # check this first, because requests still get through without a certificate
         chain = chain or _warned(cluster, obj, "UnsupportedValue")
     chain = chain or _certificates(cluster, obj)
     if ours and not chain:
@@ -103,9 +104,7 @@ def _paths(obj: Object) -> Iterator[tuple[str, Object]]:
 
 
 def _is_action(backend: Object) -> bool:
-    """Return True if the backend refers to an annotation of the AWS load balancer controller,
-    not a Service.
-    """
+    """Return True if the backend refers to an AWS load balancer controller annotation, not to a Service."""
     return bool(o.dig(backend, "service", "port", "name") == "use-annotation")
 
 
@@ -181,8 +180,10 @@ def _backend(cluster: ClusterState, obj: Object, backend: Object, ours: bool) ->
 
 
 def _lookalike_hint(cluster: ClusterState, obj: Object, kind: GVR, name: str) -> str:
-    """Return a hint for a dangling reference: a same-named object in another namespace, or the local
-    Services.
+    """Return a hint for a reference to a missing object.
+
+    The hint points to an object with the same name in another namespace, or else lists the Services in the
+    Ingress's namespace.
     """
     if elsewhere := cluster.all(kind, fields=f"metadata.name={name}"):
         return f"There is one in the namespace {o.namespace(elsewhere[0])}, which the Ingress cannot use."
@@ -291,9 +292,7 @@ def _two_certificates(cluster: ClusterState, obj: Object) -> Chain:
 
 
 def _tls_changed_at(cluster: ClusterState, obj: Object) -> float:
-    """Return when an Ingress or one of its TLS Secrets last changed. A missing Secret counts
-    as changed now.
-    """
+    """Return when an Ingress or its TLS Secrets last changed, or the current time if a Secret is missing."""
     names = filter(None, (entry.get("secretName") for entry in o.spec(obj).get("tls") or ()))
     secrets = (cluster.get(SECRETS, o.namespace(obj), name) for name in names)
     return max([_changed_at(obj), *(_changed_at(each) if each else cluster.now for each in secrets)])

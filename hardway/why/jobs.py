@@ -41,7 +41,7 @@ def job(cluster: ClusterState, obj: Object) -> Chain:
     cause = worst_pod(cluster, active or pods)
     failed = [pod for pod in pods if o.status(pod).get("phase") == "Failed"]
     if failed and (len(failed) > 1 or cause) and (not cause or cause[-1].passing):
-        cause = worst_pod(cluster, failed)  # the next attempt will probably end in the same way
+        cause = worst_pod(cluster, failed)  # the next attempt will probably fail the same way
     if cause:
         return [Step(obj, "It has not completed", by.JOB), *cause]
     if not active:
@@ -70,7 +70,8 @@ def _failed(cluster: ClusterState, obj: Object, end: Object, pods: list[Object])
     if not pods:
         _note_deleted_pod(cluster, obj)
     cause = worst_pod(cluster, pods)
-    # The controller stops the pods at the deadline, so their exit is a result and not the cause.
+    # The controller stops the pods at the deadline, so their exit is a consequence of the failure and not its
+    # cause.
     return (
         [step] if reason == "DeadlineExceeded" and cause and cause[-1].by == by.RESTARTS else [step, *cause]
     )
@@ -95,7 +96,7 @@ def cron_job(cluster: ClusterState, obj: Object) -> Chain:
     jobs = cluster.children(obj, JOBS)
     if piled_up := _piled_up(cluster, obj, jobs):
         return piled_up
-    # While the newest Job has not ended, the one before it tells how the runs end.
+    # If the newest Job is still running, also examine the previous Job, which shows how a run ends.
     if cause := cluster.worst(jobs[: 1 if jobs and _has_ended(jobs[0]) else 2]):
         return [Step(obj, "Its last Job has not succeeded", by.CRON_JOB), *cause]
     skips = cluster.events(obj, *SKIPS)

@@ -11,7 +11,7 @@ from kubeclient import resources
 from kubeclient.resources import GVR
 
 BUILT_IN = [kind for kind in vars(resources).values() if isinstance(kind, GVR)]
-USUAL = ("v1", "apps/v1", "batch/v1", "networking.k8s.io/v1")  # asked first, one after the other
+USUAL = ("v1", "apps/v1", "batch/v1", "networking.k8s.io/v1")  # these groups are searched first, in order
 MAX_OWNERS = 5
 
 
@@ -28,7 +28,7 @@ def named(cluster: ClusterState, word: str) -> GVR | None:
                 if name in names:
                     return kind
         if cluster.needs and version in USUAL:
-            break  # it may be in this group, and a later one may be served by a pod that hangs
+            break  # fetch this group first, because a later group may be served by a pod that hangs
     return None
 
 
@@ -62,9 +62,7 @@ def owners(cluster: ClusterState, obj: Object) -> list[Object]:
 
 
 def _versions(cluster: ClusterState) -> Iterator[str]:
-    """Yield the API group versions: the common ones first, and then each group with its preferred version
-    first.
-    """
+    """Yield the API group versions, with the common ones first and each group's preferred version first."""
     yield from USUAL
     for group in (cluster.read("/apis") or {}).get("groups") or ():
         versions = [group["preferredVersion"], *group["versions"]]

@@ -32,12 +32,12 @@ CODES = {
     137: "No event shows who killed it. One possible cause is that a child process reached the memory limit.",
     139: "The program has accessed invalid memory. That is a bug in it, or in a library of the image.",
 }
-# With this message, the runtime of a cluster without root explains why a program lacks permissions.
+# The runtime of a rootless cluster uses this message to explain why a program lacks permissions.
 SINGLE_USER = "users are not told apart"
-STABLE = 600.0  # seconds of running after which the kubelet forgets a crash
-MARGIN = 10.0  # seconds by which a run must outlast the crashed one
-WAIT_TIMEOUT = 30.0  # seconds after which a container that should end is reported
-# The usual ways in which an init container waits for a Service of its own namespace.
+STABLE = 600.0  # seconds of uptime after which the kubelet resets a container's crash back-off
+MARGIN = 10.0  # seconds by which the current run must outlast the crashed run to count as recovered
+WAIT_TIMEOUT = 30.0  # seconds to wait before reporting a container that should have finished
+# Matches the commands that init containers commonly use to wait for a Service in their own namespace.
 AWAITED = re.compile(
     r"(?:\bnc (?:-\w+ (?:\d+ )?)*|\bnslookup |https?://| -h )([a-z][a-z0-9-]*)(?=[\s:;/\"']|$)"
 )
@@ -48,13 +48,14 @@ def broken(cluster: ClusterState, container: Container) -> Chain:
     state, last = container.status.get("state") or {}, o.dig(container.status, "lastState", "terminated")
     if terminated := state.get("terminated"):
         if container.is_sidecar and o.status(container.pod).get("phase") == "Failed":
-            return []  # the kubelet has stopped it, since the others had exited
+            return []  # the kubelet stopped the sidecar because the other containers had exited
         is_done = terminated["exitCode"] == 0 and container.may_exit
         return [] if is_done else _terminated(cluster, container, terminated, previous=False)
     if (running := state.get("running")) is not None:
         if not last or not _may_exit_again(cluster, running, last):
             return []
-        # One crash is common at the start of an application, for example while its database starts.
+        # A single crash is common when an application starts, for example while its database is still
+        # starting.
         chain = _terminated(cluster, container, last, previous=True)
         is_killed = chain[0].by == by.PROBES or last.get("reason") == "OOMKilled"
         return chain if container.status["restartCount"] > 1 or is_killed else []
@@ -81,7 +82,7 @@ def _terminated(cluster: ClusterState, container: Container, run: Object, *, pre
         return [_out_of_memory(container, log)]
     if run.get("reason") in ("StartError", "ContainerCannotRun"):
         return [startup.not_started(cluster, container, run["reason"], run.get("message", ""))]
-    # A kubelet limits the events of a pod, so the last kill of a long loop may have none.
+    # The kubelet rate-limits a pod's events, so the latest kill in a long restart loop may not have an event.
     since = 0.0 if code in STOPPED else o.parse_time(run.get("startedAt"))
     kills = [
         each for each in container.events(cluster, "Killing", "FailedPostStartHook") if seen_at(each) >= since
@@ -89,7 +90,7 @@ def _terminated(cluster: ClusterState, container: Container, run: Object, *, pre
     for kill in kills:
         if "PostStartHook" in said([kill]):
             hook = _failed_hook(container, "FailedPostStartHook", log)
-            # The hook also fails if the program has exited before it.
+            # The hook also fails if the main program exits before the hook finishes.
             return [hook] if code in STOPPED else [hook, *_exited(cluster, container, run, log)]
         if match := re.search("failed (liveness|startup) probe", said([kill])):
             title = f"Container {container.name} is restarted because its {match[1]} probe fails"

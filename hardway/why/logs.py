@@ -14,8 +14,8 @@ from hardway.why.chain import listed
 from hardway.why.clusterstate import ClusterState
 from hardway.why.containers import GENERATED, Container
 
-CANNOT_EXECUTE = 126  # the exit code of a shell
-LAST_LINES = 6  # without stack frames; an earlier error is unlikely to be why the program exited
+CANNOT_EXECUTE = 126  # a shell's exit code for a file that it cannot execute
+LAST_LINES = 6  # not counting stack frames; an earlier error is unlikely to explain the exit
 ERROR = re.compile(
     r"(?i)error|fatal|panic|exception|emerg|fail|denied|refused|forbidden|invalid|cannot|can't|could ?n.t"
     r"|unable|no such|not (found|set|permitted|empty)|missing|required|read-only|bad address|timed out"

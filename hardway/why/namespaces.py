@@ -13,7 +13,7 @@ from kubeclient import resources as r
 
 MAX_OBJECTS = 200
 GATEWAY_API = "gateway.networking.k8s.io/v1"
-# Workloads come first, because the other objects usually fail only as their result.
+# Workloads come first, because the other objects usually fail only as a result of a broken workload.
 KINDS = (
     *(
         r.DEPLOYMENTS,
@@ -30,7 +30,7 @@ KINDS = (
 
 
 def namespace(cluster: ClusterState, obj: Object) -> Chain:
-    """Diagnose a namespace: list each unhealthy object with its cause, and follow the chain of the first."""
+    """Diagnose a namespace: list each unhealthy object with its cause, and explain the first in detail."""
     objects = _contents(cluster, o.name(obj))
     cluster.has_checked(f"{count(len(objects[:MAX_OBJECTS]), 'object')} in it")
     cluster.cannot_check(

@@ -10,7 +10,8 @@ from hardway.why.chain import Chain, Step
 from hardway.why.clusterstate import ClusterState
 from kubeclient.resources import LEASES
 
-# A kubelet renews its lease every quarter of the lease duration. After this fraction, it has missed twice.
+# A kubelet renews its lease four times per lease duration, so after this fraction of the duration it has
+# missed two renewals.
 OVERDUE = 0.6
 PRESSURES = {"MemoryPressure": "memory", "DiskPressure": "disk space", "PIDPressure": "process ids"}
 

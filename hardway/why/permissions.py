@@ -14,7 +14,7 @@ from hardway.why.chain import Chain, Log, Ref, Step, listed
 from hardway.why.clusterstate import ClusterState
 from kubeclient.resources import CLUSTERROLEBINDINGS, CLUSTERROLES, ROLEBINDINGS, ROLES
 
-# A log may have the message inside JSON, so backslashes are removed before this is applied.
+# The message may be embedded in a JSON log line, so backslashes are removed before matching.
 FORBIDDEN = re.compile(
     r'(?:"(?P<name>[^" ]+)" is forbidden: )?User "system:serviceaccount:(?P<home>[^:"]+):(?P<account>[^"]+)" '
     r'cannot (?P<verb>\w+) resource "(?P<resource>[^"]+)" in API group "(?P<group>[^"]*)"'
@@ -26,8 +26,9 @@ FIELD = "serviceAccountName"
 
 
 class Request(NamedTuple):
-    """A forbidden API request by the ServiceAccount `home/account`. An empty `namespace` means
-    cluster scope.
+    """A forbidden API request by the ServiceAccount `account` in the namespace `home`.
+
+    An empty `namespace` means that the request is cluster-scoped.
     """
 
     home: str

@@ -28,8 +28,8 @@ class Refusal(NamedTuple):
     advice: str
 
 
-# The scheduler names the first filter that refused each node. The late filters come first here, because the
-# nodes that reached them were the candidates.
+# The scheduler reports only the first filter that rejected each node. Later filters are listed first here,
+# because the nodes that got that far were the best candidates.
 REFUSALS = (
     Refusal("(?i)allocate all claims|resource ?claim|device class|resource pools|DynamicResources|[(]DRA",
             by.DEVICES, devices.FIELD, "No node can give it the devices that it asks for."),
@@ -81,7 +81,7 @@ def unplaced(cluster: ClusterState, pod: Object) -> Chain:
     if missing := devices.missing_claim(cluster, pod):
         return missing
     stopped = daemons.leader(cluster, by.SCHEDULER)
-    # The scheduler writes nothing into a pod while it waits for a provisioner.
+    # The scheduler does not update a pod's status while it is waiting for a volume to be provisioned.
     if scheduled is None and not stopped and (claims := volumes.claims_of(cluster, pod)):
         return [Step(pod, "It is waiting for a volume", by.VOLUME_BINDING, field="volumes"), *claims]
     if scheduled is None or stopped:
@@ -94,7 +94,7 @@ def unplaced(cluster: ClusterState, pod: Object) -> Chain:
         return [Step(pod, "The scheduler's attempt has failed", by.SCHEDULING, words, advice)]
     chain = _refused(cluster, pod, words)
     if len(chain) == 1 and chain[0].by in (by.FIT, by.PORTS, by.POD_AFFINITY, by.SPREAD):
-        chain += _preemption(cluster, pod)  # other pods are in its way
+        chain += _preemption(cluster, pod)  # other pods are preventing it from being scheduled
     return chain
 
 
@@ -121,7 +121,7 @@ def _refused(cluster: ClusterState, pod: Object, words: str) -> Chain:
     advice = " ".join(match.expand(each.advice) for each, match in found)
     wanted = o.spec(pod).get("nodeSelector") or {}
     advice = " ".join(filter(None, [advice, *(_details(cluster, pod, each, match) for each, match in found)]))
-    if _pinned(pod):  # a further node would not help
+    if _pinned(pod):  # adding a node would not help
         advice = advice.replace("or add a node", f"or make room on {listed(sorted(_pinned(pod)))}")
     step = Step(pod, "No node can take it", first.by, words, advice, first.field)
     if first.by == by.DEVICES:
@@ -137,9 +137,7 @@ def _refused(cluster: ClusterState, pod: Object, words: str) -> Chain:
 
 
 def _details(cluster: ClusterState, pod: Object, refusal: Refusal, match: re.Match[str]) -> str:
-    """Return details that the scheduler's message omits, such as the required labels or
-    untolerated taints.
-    """
+    """Return details that the scheduler's message omits, such as required labels or untolerated taints."""
     if refusal.by == by.NODE_AFFINITY and (wanted := _wanted_labels(o.spec(pod))):
         return f"It asks for {wanted}."
     if refusal.by == by.TAINTS and (taints := _untolerated(cluster.all(NODES), o.spec(pod))):

@@ -1,4 +1,4 @@
-"""Explains why a pod does not run, is not ready, or does not terminate."""
+"""Explains why a pod is not running, is not ready, or is stuck terminating."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from hardway.why.chain import Chain, Log, Ref, Step, shorten
 from hardway.why.clusterstate import ClusterState, said
 from kubeclient.resources import NODES
 
-WAIT_TIMEOUT = 30.0  # seconds in which a kubelet reports what it has done
+WAIT_TIMEOUT = 30.0  # seconds allowed for a kubelet to report a status change
 START_TIMEOUT = 300.0  # seconds without an event after which a pod no longer counts as starting
 
 
@@ -59,9 +59,7 @@ def _active(cluster: ClusterState, obj: Object) -> Chain:
 
 
 def in_logs(cluster: ClusterState, obj: Object) -> Chain:
-    """Return the cause if a ready pod's log shows a forbidden API request. Other logged errors
-    become notes.
-    """
+    """Return the cause if a ready pod's log shows a forbidden API request. Add other errors as notes."""
     for container in (each for each in containers.in_pod(obj) if each.is_running):
         log = Log(container.name, False)
         lines = cluster.log(obj, log)

@@ -1,6 +1,4 @@
-"""Checks which ports the NetworkPolicies of a pod allow. Unlike `hardway trace`, it does not
-follow a packet.
-"""
+"""Checks which ports a pod's NetworkPolicies allow, without following a packet as `hardway trace` does."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Finds out which pod preempted which. The victim is deleted, so only the scheduler's event records this."""
+"""Finds the pod that preempted another pod. The victim is deleted, so the only record is an event."""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ def failure(cluster: ClusterState, container: Container, probe: str) -> str:
 
 
 def allowance(container: Container, probe: str) -> int:
-    """Return how many seconds after the container starts a probe that never succeeds is considered failed."""
+    """Return how long a probe may keep failing after the container starts, in seconds, before it gives up."""
     spec = container.spec.get(f"{probe}Probe") or {}
     return int(
         spec.get("initialDelaySeconds", 0) + spec.get("periodSeconds", 10) * spec.get("failureThreshold", 3)

@@ -62,9 +62,7 @@ def keys_of(obj: Object | None) -> list[str]:
 
 
 def lookalike(cluster: ClusterState, kind: GVR, namespace: str, name: str) -> str:
-    """Return a sentence that suggests an existing object in place of a missing one, or "" if
-    none is similar.
-    """
+    """Return a sentence that suggests an existing object similar to a missing one, or "" if none exists."""
     close = difflib.get_close_matches(name, list(map(o.name, cluster.all(kind, namespace))), 1, 0.8)
     if close:
         return f"There is a {kind.kind} {close[0]}."

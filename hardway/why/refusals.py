@@ -13,7 +13,8 @@ from hardway.why.chain import Chain, Step
 from hardway.why.clusterstate import ClusterState, said, seen_at
 from kubeclient.resources import LIMITRANGES
 
-# A pattern of the API's message, the decider, the title with the pattern's groups, and advice.
+# Each row has a pattern for the API server's error, the responsible component, a title that may refer to the
+# pattern's groups, and advice.
 REFUSALS = (
     (r"exceeded quota: ([^,]+)", by.QUOTA, r"ResourceQuota \1 does not allow them",
      "Raise the quota, lower the requests, or delete objects that are not needed."),
@@ -36,7 +37,7 @@ REFUSALS = (
     (r'User "([^"]+)" cannot', by.RBAC, r"\1 is not allowed to create them", "See its roles and bindings."),
     (r" is invalid: ", by.STORING, "The template is not valid", "Correct the field that the message names."),
 )  # fmt: skip
-# The API has accepted the template, so a limit that is lower than its request comes from a default.
+# The API server accepted the template, so a limit that is below the request must have come from a default.
 ABOVE_LIMIT = re.compile(r"must be less than or equal to (\S+) limit")
 
 
@@ -61,9 +62,7 @@ def refused(cluster: ClusterState, obj: Object, words: str, children: str = "pod
 
 
 def last_refusal(cluster: ClusterState, obj: Object) -> str:
-    """Return the API server's error message if the controller's last attempt to create a child
-    object failed.
-    """
+    """Return the API server's error if the controller's last attempt to create a child object failed."""
     if failure := o.condition(obj, "ReplicaFailure"):
         return str(failure.get("message", ""))
     failed, made = cluster.events(obj, "FailedCreate"), cluster.events(obj, "SuccessfulCreate")

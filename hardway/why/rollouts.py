@@ -17,7 +17,7 @@ REVISION = "controller-revision-hash"
 NO_ROOM = re.compile("exceeded quota|Insufficient |Too many pods")
 EXCLUDED = re.compile(r"anti-affinity|free ports|topology spread constraints(?! \(missing)")
 VOLUME_IN_USE = re.compile("Multi-Attach|ReadWriteOncePod")
-# The parts of a pod that decide whether it fits where its predecessor runs.
+# The pod spec fields that determine whether a new pod fits on the node where its predecessor runs.
 PLACEMENT = ("nodeSelector", "affinity", "topologySpreadConstraints")
 
 
@@ -69,7 +69,7 @@ def outdated(cluster: ClusterState, pod: Object, cause: Chain) -> Chain:
         title = f"It has an old template, and StatefulSet {owner['name']} has the update strategy OnDelete"
     newest = o.status(found)["updateRevision"]
     words = f"Its revision is {o.labels(pod).get(REVISION)}, and the newest is {newest}."
-    # A deleted pod is not created again while a pod with a lower ordinal is broken.
+    # A StatefulSet does not recreate a deleted pod while a pod with a lower ordinal is broken.
     unready = (each for each in cluster.children(found, PODS) if o.condition_status(each, "Ready") != "True")
     names = sorted({o.name(pod), *(o.name(each) for each in unready if _awaits_update(found, each))})
     advice = (

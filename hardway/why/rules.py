@@ -31,10 +31,11 @@ from hardway.why import components as by
 from hardway.why.chain import Chain, Explanation, Ref, Step, count
 from hardway.why.clusterstate import ClusterState, Rule
 
-MAX_PODS = 3  # whose logs, warnings and restarts are read when no rule has found a fault
+# The maximum number of pods whose logs, warnings and restarts are checked when no rule finds a fault.
+MAX_PODS = 3
 # The kinds whose diagnosis also covers the application that runs in their pods.
 RUN_PODS = ("Pod", "Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "Job")
-# By API group and kind. All other kinds have the rule `general.anything`.
+# The rule for each API group and kind. All other kinds use `general.anything`.
 RULES: Mapping[tuple[str, str], Rule] = {
     ("", "Pod"): pods.pod,
     ("", "Node"): nodes.node,
@@ -79,9 +80,7 @@ def rule(cluster: ClusterState, obj: Object) -> Chain:
 
 
 def explain(cluster: ClusterState, obj: Object) -> Explanation:
-    """Return the full explanation for an object: its chain of causes, and notes on owners, warnings and
-    restarts.
-    """
+    """Explain an object: return its chain of causes, with notes on its owners, warnings and restarts."""
     cluster.notes, cluster.checked, cluster.unchecked, cluster.examined = [], {}, {}, {}
     cluster.pods = {}
     chain = cluster.why(obj) or _in_logs(cluster, obj)

@@ -34,7 +34,8 @@ def ask(controllers: Iterable[HostAccess], admin: Path, pod: str) -> str:
     """
     key = pod if "/" in pod else f"default/{pod}"
     context = tls_context(load(admin))
-    # The scheduler makes a new serving certificate at every start. Its host's loopback identifies it instead.
+    # The scheduler generates a new serving certificate at every start, so it cannot be verified. Connecting
+    # to the host's loopback address identifies the scheduler instead.
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     said = []
     for place in controllers:

@@ -1,4 +1,4 @@
-"""Explains why a Service does not respond."""
+"""Explains why a Service is not responding."""
 
 from __future__ import annotations
 

@@ -13,7 +13,8 @@ from hardway.why.clusterstate import ClusterState, author, said
 from hardway.why.containers import GENERATED, Container
 from hardway.why.messages import Known
 
-# The warnings that explain a pod without containers, each with a title and a field.
+# The warning reasons that explain why a pod's containers have not been created, each with a title and the
+# relevant spec field.
 SETUP = {
     "FailedMount": ("A volume cannot be mounted", "volumes"),
     "FailedAttachVolume": ("A volume cannot be attached", "volumes"),
@@ -21,7 +22,7 @@ SETUP = {
     "FailedPrepareDynamicResources": ("Its devices cannot be prepared", devices.FIELD),
     "FailedSync": ("The kubelet cannot set it up", ""),
 }
-TIMEOUT = re.compile("timed out waiting")  # such a warning follows the one that has the cause
+TIMEOUT = re.compile("timed out waiting")  # a timeout warning only follows the warning that states the cause
 COMMAND = "The command of container {} cannot be started"
 MOUNT = "A volume of container {} cannot be mounted"
 NON_ROOT = "Container {} must not run as root"
@@ -43,7 +44,7 @@ SETUP_ADVICE = (
     ("(?i)prepare dynamic resources|DRA driver",
      "Check that their driver runs on its node. Only the scheduler allocates, so do not set `nodeName`."),
 )
-# The title gets the container's name.
+# The container's name is substituted into each title.
 START_ERRORS = (
     Known(r"runAsNonRoot and image has non-numeric user \(([\w.-]+)\)",
           "The user of container {} is not a number",

@@ -67,7 +67,7 @@ def tell(cluster: ClusterState, obj: Object) -> list[Moment]:
     moments = _family_moments(cluster, obj, _request(obj), seen)
     if len(seen) >= MAX_OBJECTS:
         cluster.note(f"The story has only the first {MAX_OBJECTS} objects.")
-    # Each pod of a set has found the same preemptions.
+    # All pods of a workload find the same preemption events, so remove the duplicates.
     preemptions = {(each.time, each.text): each for each in moments if each.reason == "Preempted"}
     others = [each for each in moments if each.reason != "Preempted"]
     return sorted([*preemptions.values(), *others], key=lambda each: each.time)
@@ -178,9 +178,7 @@ def of_event(obj: Object, event: Object) -> Moment:
 
 
 def _facts(obj: Object, reasons: set[str]) -> Iterator[Moment]:
-    """Yield timeline entries from an object's own fields, except those covered by events with
-    these reasons.
-    """
+    """Yield timeline entries from an object's fields, except those that events with `reasons` cover."""
     host = ""
     if Ref.to(obj)[:2] == ("v1", "Pod"):
         host = o.spec(obj).get("nodeName", "")

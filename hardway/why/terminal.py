@@ -1,6 +1,4 @@
-"""Implements `hardway why` and `hardway story`: fetches the objects that rules need, and
-formats the result.
-"""
+"""Implements `hardway why` and `hardway story`: fetches the objects for the rules and formats the result."""
 
 from __future__ import annotations
 
@@ -28,7 +26,7 @@ MAX_ROUNDS = 100
 LOG_LINES = 5
 WIDTH = 110
 STATES = {"progressing": "is progressing", "unhealthy": "is not healthy"}
-# Logs and messages come from users' programs, which must not control the terminal.
+# Logs and messages come from users' programs, so control characters are stripped to protect the terminal.
 CONTROL = re.compile(r"\x1b\[[0-9;]*m|[\x00-\x09\x0b-\x1f\x7f-\x9f]")
 T = TypeVar("T")
 
@@ -116,7 +114,7 @@ class Reader:
         if found := self.ask(lambda cluster: cluster.get(kind, namespace, name)):
             return found
         if (reply := self._replies[kind.path(namespace, name)]).code != 404:
-            if reply.code >= HTTPStatus.INTERNAL_SERVER_ERROR:  # the caller looks for the cause
+            if reply.code >= HTTPStatus.INTERNAL_SERVER_ERROR:  # the caller diagnoses server errors
                 raise APIError(reply.code, str(reply.body).removeprefix(f"{reply.code}: "))
             raise ValueError(str(reply.body))
         place = f" in the namespace {namespace}" if kind.namespaced else ""
@@ -127,17 +125,13 @@ class Reader:
         raise ValueError(f"there is no {kind.kind} {name}{place}{hint}")
 
     def last_lines(self, step: Step) -> list[str]:
-        """Return the last lines of the container log that a step refers to, or an empty list if there is
-        none.
-        """
+        """Return the last lines of the container log that a step refers to, if it refers to one."""
         text = self._read_log(log_path(step.obj, step.log, LOG_LINES)) if step.log else ""
         return text.splitlines()[-LOG_LINES:]
 
 
 def render(explanation: Explanation, logs: Mapping[str, list[str]]) -> str:
-    """Format an explanation for the terminal. `logs` maps a title to the log lines to show
-    below the chain.
-    """
+    """Format an explanation for the terminal. `logs` maps titles to log lines to print after the chain."""
     lines = [_summary(explanation)]
     for number, step in enumerate(explanation.chain):
         lines += ["", f"{'because ' if number else ''}{Ref.to(step.obj)}: {step.title}."]
@@ -164,9 +158,7 @@ def _summary(explanation: Explanation) -> str:
 
 
 def _no_fault(explanation: Explanation) -> str:
-    """Return the "No fault found" line, which lists what was checked because the object may
-    still be broken.
-    """
+    """Return the "No fault found" line. It lists what was checked, as the object may still be broken."""
     lists = (("Checked", explanation.checked), ("Not checked", explanation.not_checked))
     parts = [f"{label}: {', '.join(items)}." for label, items in lists if items]
     return " ".join([f"{Ref.to(explanation.obj)}: No fault found.", *parts])

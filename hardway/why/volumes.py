@@ -18,7 +18,7 @@ from kubeclient.resources import DEPLOYMENTS, NODES, PERSISTENTVOLUMES, PODS, ST
 from kubeclient.resources import PERSISTENTVOLUMECLAIMS as CLAIMS
 
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
-WAIT_TIMEOUT = 30.0  # seconds that a provisioner may take
+WAIT_TIMEOUT = 30.0  # seconds allowed for a provisioner to create a volume
 MAX_VOLUMES = 5
 
 
@@ -68,7 +68,8 @@ def claim(cluster: ClusterState, obj: Object) -> Chain:
     storage_class = cluster.get(STORAGECLASSES, "", name)
     if storage_class is None or storage_class["provisioner"] == "kubernetes.io/no-provisioner":
         return _static(cluster, obj, name, storage_class)
-    # A provisioner that refuses a claim may take its node away again.
+    # A provisioner that rejects a claim may remove the claim's selected-node annotation, so check the events
+    # too.
     is_tried = _has_node(obj) or cluster.events(obj, "ProvisioningFailed")
     if storage_class.get("volumeBindingMode") == "WaitForFirstConsumer" and not is_tried:
         return _consumer(cluster, obj)
@@ -105,7 +106,7 @@ def class_of_volumes(cluster: ClusterState, obj: Object) -> Chain:
 
 
 def pinned(cluster: ClusterState, pod: Object) -> str:
-    """Describe the nodes to which node affinity restricts the pod's bound volumes, if it does."""
+    """Describe the nodes on which the pod's bound volumes can be used, if they have a node affinity."""
     sentences = []
     for name in claim_names(pod):
         bound = o.spec(cluster.get(CLAIMS, o.namespace(pod), name) or {}).get("volumeName", "")

@@ -14,7 +14,7 @@ from hardway.why.chain import Chain, Step, listed
 from hardway.why.clusterstate import ClusterState, said, seen_at
 from kubeclient import resources as r
 
-RECENT = 1200.0  # seconds; a controller retries a refused request within 1000
+RECENT = 1200.0  # seconds; a controller retries a rejected request within 1000 s
 # fmt: off
 ADVICE = (
     ("unknown authority", "Set its `caBundle` to the CA that signed the webhook's certificate."),
@@ -96,7 +96,7 @@ def _failures(cluster: ClusterState, name: str) -> Iterator[tuple[float, str]]:
     pattern = re.compile(rf'(?i)failed calling webhook(?: "|, failing \w+ ){re.escape(name)}"?: (.*)')
     for time, message in (*((seen_at(each), said([each])) for each in events), *cluster.api_server_log()):
         if match := pattern.search(message):
-            yield time, match[1].removesuffix("'")  # the log has the message in quotes
+            yield time, match[1].removesuffix("'")  # the log puts the message in quotes
 
 
 def _last_change(cluster: ClusterState, obj: Object, hook: Object) -> float:

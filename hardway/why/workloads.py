@@ -13,7 +13,7 @@ from hardway.why.chain import Chain, Step, count, listed, pairs
 from hardway.why.clusterstate import ClusterState
 from kubeclient.resources import NODES, PODS, REPLICASETS, SERVICES
 
-MAX_PODS = 10  # the most suspicious ones are examined
+MAX_PODS = 10  # the maximum number of pods examined, starting with those most likely to be broken
 REVISION = "deployment.kubernetes.io/revision"
 
 
@@ -42,9 +42,7 @@ def _unseen(cluster: ClusterState, obj: Object) -> Chain:
 
 
 def _scaled_to_zero(cluster: ClusterState, obj: Object) -> Chain:
-    """Diagnose a workload that is scaled to zero, which is a fault only for objects that
-    depend on its pods.
-    """
+    """Diagnose a workload that is scaled to zero. This is a fault only for objects that need its pods."""
     if cluster.is_subject(obj):
         cluster.note("It is scaled to 0 replicas.")
         return []
@@ -137,7 +135,7 @@ def _note_held_update(cluster: ClusterState, obj: Object, outdated: int) -> None
 def _pod_names(cluster: ClusterState, obj: Object) -> Chain:
     """Return the cause if a StatefulSet's pods have no DNS names.
 
-    Only adds a note if they seem not to need any.
+    If the pods do not appear to need DNS names, only a note is added.
     """
     name, namespace = o.spec(obj).get("serviceName"), o.namespace(obj)
     if not name:

@@ -74,9 +74,7 @@ def _addresses_in(text: str) -> Iterator[Target]:
 
 
 def _is_in_cluster(objects: Snapshot, name: str) -> bool:
-    """Return True for a Service or pod IP address, or a name whose first two labels include a
-    Service name.
-    """
+    """Return True for a Service or pod IP, or for a name whose first or second label is a Service name."""
     labels = name.split(".")[:2]
     is_service = any(o.name(each) in labels for each in objects.services)
     return is_service or bool(objects.services_at(name) or objects.pod_at(name))
@@ -112,7 +110,7 @@ def logged(objects: Snapshot, lines: Sequence[str]) -> Iterator[Target]:
         if NAME_ERROR.search(line):
             yield from (Target(name) for name in UNRESOLVED.findall(line))
         if NAME_ERROR.search(line) or CONNECTION_ERROR.search(line):
-            # The forms of libpq and of Python's urllib3.
+            # Rewrite the host and port formats of libpq and urllib3 as `host:port`.
             line = re.sub(r"""["']?(?: \([\w.:]+\))?, port[ =](?=\d)""", ":", line)
             found = (each for each in _addresses_in(line) if each.port != connections.DNS_PORT)
             yield from (each for each in found if each.name in LOOPBACK or _is_in_cluster(objects, each.name))
@@ -122,7 +120,8 @@ def _choose_targets(seen: Observation, pod: Pod, lines: Sequence[str]) -> list[T
     objects, zone = seen.objects, seen.topology.network.cluster_domain
 
     def is_inside(name: str) -> bool:
-        if name in LOOPBACK:  # this is usually where the program listens, unless its log says otherwise
+        # Usually the program's own listen address, unless its log shows a failed connection to it.
+        if name in LOOPBACK:
             return any(
                 CONNECTION_ERROR.search(line) and re.search("localhost|127.0.0.1", line) for line in lines
             )
@@ -180,9 +179,7 @@ def _refers_to(objects: Snapshot, pod: Pod, name: str, service: Service) -> bool
 
 
 def _is_guess(pod: Pod, name: str, service: Service) -> bool:
-    """Return True if a pod in another namespace uses the Service's short name, and so may mean another
-    Service.
-    """
+    """Return True if a pod in another namespace uses the Service's short name, which is ambiguous."""
     is_explicit = o.namespace(service) in name.split(".")[1:] or name == service["spec"].get("clusterIP")
     return o.namespace(pod) != o.namespace(service) and not is_explicit
 
@@ -306,7 +303,5 @@ def _last(pattern: re.Pattern[str], lines: Sequence[str]) -> str:
 
 
 def _name_error(lines: Sequence[str], name: str) -> str:
-    """Return the last DNS error in the log that is about this name, or that does not say which
-    name failed.
-    """
+    """Return the last DNS error in the log that mentions this name or does not mention any name."""
     return _last(NAME_ERROR, [line for line in lines if name in line or not UNRESOLVED.search(line)])

@@ -32,9 +32,7 @@ EXPRESSION = re.compile(r"[(*]|\$$|%5E|\^")
 
 
 def routes(cache: Cache, objects: Snapshot, obj: Object) -> list[Route]:
-    """Choose one test request for each host and path of an Ingress or route, using HTTPS if it has a
-    certificate.
-    """
+    """Choose a test request for each host and path of an Ingress or route, over HTTPS where possible."""
     plan, found = compute_plan(cache), dict[tuple[str, str], Route]()
     for place in ingress.listeners(plan, Ref.of(obj)):
         balancer, frontend, rule = place

@@ -80,7 +80,8 @@ class _Probe:
         sent = self._request(tcp) if "httpGet" in self.spec and not was_refused else tcp
         seen = extend(seen, [sent])
         if sent.outcome(seen) == REFUSED:
-            # After any other failure, the container may only have been restarted for it.
+            # If the probe failed differently, the port may be closed only because the kubelet has just
+            # restarted the container.
             return self._refused(seen, end) if was_refused or "httpGet" not in self.spec else None
         if sent.outcome(seen) != OK:
             return None
@@ -104,7 +105,7 @@ class _Probe:
         title = f"The {self.name} is refused: {finding.text}"
         if any(port == self.port for _, port in inside.listeners):
             return _Verdict(title, f"The kubelet connects to the pod's address. {finding.fix}")
-        # The open ports may be those of another container, or the program may open this one last.
+        # The open ports may belong to another container, or the program may not have opened this port yet.
         if inside.listeners and len(self.pod["spec"]["containers"]) == 1 and end.pod:
             advice = "Give the probe a port on which the program listens, or change the program's port."
             return _Verdict(title, advice, is_open=True)

@@ -17,14 +17,15 @@ from hardway.why.containers import Container
 from hardway.why.live.outcome import Outcome
 
 KERNEL = Component("the kernel")
-# The symptoms of a program that is slow or hangs. A limit does not explain others, such as a wrong port.
+# Matches the symptoms of a slow or hanging program. A resource limit cannot explain other symptoms, such as a
+# wrong port.
 SLOW = re.compile(
     "has not exited after|listens on no port|no response in|opens too late|the response takes|waits only"
     "|deadline exceeded|timed out after"
 )
-PERIOD = 0.1  # seconds; the kubelet's default period of a CPU limit
+PERIOD = 0.1  # seconds; the kubelet's default CFS quota period
 MIN_AGE = 10.0  # seconds; many programs use all their CPU while they start
-THROTTLED_SHARE = 0.5  # of a container's running time
+THROTTLED_SHARE = 0.5  # the fraction of a container's running time that counts as heavy throttling
 
 
 def check(

@@ -41,9 +41,7 @@ def step(obj: Object, finding: Finding, words: str = "", otherwise: Component | 
 
 @dataclass
 class Outcome:
-    """The result of a live check. Only the first of `causes` is used, and the other fields
-    match Explanation.
-    """
+    """The result of a live check. Only the first cause is used. The other fields are as in Explanation."""
 
     causes: Chain = field(default_factory=list)
     notes: list[str] = field(default_factory=list)

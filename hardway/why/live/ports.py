@@ -17,8 +17,8 @@ from hardway.why.live.outcome import Outcome
 from hardway.why.workloads import MAX_PODS
 from kubeproxy.family import of_address
 
-MAX_PORTS = 5  # of one Service
-MAX_CLIENTS = 200  # pods that are compared with the policies of a Service
+MAX_PORTS = 5  # the maximum number of ports tested per Service
+MAX_CLIENTS = 200  # the maximum number of client pods checked against a Service's NetworkPolicies
 
 
 def _node_of(pod: Pod) -> End:
@@ -26,8 +26,7 @@ def _node_of(pod: Pod) -> End:
 
 
 def to_endpoints(seen: Observation, service: Service) -> Iterator[Connection]:
-    """Yield a test connection to each pod of a Service from the pod's own node, which no NetworkPolicy
-    blocks.
+    """Yield a test connection to each pod of a Service from its own node, which policies never block.
 
     Only the Service's primary IP family is tested, because many servers listen on just one. Nothing is sent
     to a UDP port, but the pod's sockets are read.
@@ -76,9 +75,7 @@ def _neighbours(seen: Observation, service: Service) -> list[Pod]:
 
 
 def _by_policy(seen: Observation, service: Service) -> tuple[list[Connection], list[Connection]]:
-    """Return one connection per potential client of a Service, split into allowed and denied by
-    NetworkPolicy.
-    """
+    """Return the connections from a Service's potential clients, split into allowed and denied by policy."""
     family = of_address(service["spec"].get("clusterIP", ""))
     direct = list(to_endpoints(seen, service))
     admitted, blocked = [], []

@@ -18,7 +18,8 @@ def query(seen: Observation, pod: Pod) -> Connection | None:
     full = connections.dns_query(seen.topology, seen.objects, pod)
     if full is None or not seen.topology.network.has_proxy or throughapi.is_dns_pod(pod):
         return None
-    # With its own settings, a pod may have the right server and still lack the search domains.
+    # A pod with custom DNS settings may use the right server but lack the search domains, so test a short
+    # name.
     return connections.lookup(pod, "kubernetes.default") if names.own_resolver(pod) else full
 
 
