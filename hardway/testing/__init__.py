@@ -7,8 +7,8 @@
     namespace.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}})
     cluster.close()
 
-With pytest the fixtures of `hardway.testing.plugin` do this. Names are loaded when they are used, so that the
-plugin costs nothing in runs that do not need it.
+With pytest, the fixtures in `hardway.testing.plugin` do this for you. The public names are imported lazily,
+so that the plugin does not slow down test runs that do not use it.
 """
 
 from __future__ import annotations

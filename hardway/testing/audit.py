@@ -35,9 +35,7 @@ class AuditLog:
         self._start = self._end = log.stat().st_size if log.exists() else 0
 
     def records(self, containing: bytes = b"") -> Iterator[Record]:
-        """Return the audit events. Lines without the bytes `containing` are skipped before
-        they are parsed.
-        """
+        """Return the audit events. Only the lines that include the bytes `containing` are parsed."""
         try:
             with self._log.open("rb") as file:
                 rotated = file.seek(0, 2) < self._start
@@ -46,7 +44,7 @@ class AuditLog:
         except FileNotFoundError:
             return iter(())
         self._end += sum(map(len, lines))
-        # The first line is incomplete if the log was being written when it was measured.
+        # The first line is incomplete if an event was being written when the log's size was recorded.
         return (json.loads(line) for line in lines if containing in line and line.startswith(b'{"kind":"Ev'))
 
     def read_new(self) -> Iterator[Record]:
@@ -57,9 +55,7 @@ class AuditLog:
 
 
 def path_of(about: Record, name: str = "") -> str:
-    """Return the API path of the collection in an audit event's `objectRef`, or of the object
-    `name` in it.
-    """
+    """Return the API path of the collection in an event's `objectRef`, or of the object `name` in it."""
     root = f"/apis/{about['apiGroup']}" if about.get("apiGroup") else "/api"
     inside = about.get("namespace") and about["resource"] != "namespaces"
     place = f"/namespaces/{about['namespace']}" if inside else ""
@@ -104,8 +100,9 @@ class Trace:
         return [*reversed(found)]
 
     def latest(self) -> list[str]:
-        """Return one line for each recent distinct request, oldest first: status, verb, path, client and
-        count.
+        """Return a line for each recent distinct request, oldest first.
+
+        Each line shows the status, verb, path, client and number of repetitions.
         """
         times: dict[tuple[Any, ...], int] = {}
         for record in self._records():

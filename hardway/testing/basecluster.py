@@ -1,4 +1,4 @@
-"""The base class of a test cluster, with what namespaces need: address, credentials, fault proxy, clock."""
+"""The base class of a test cluster, which provides its address, credentials, fault proxy and clock."""
 
 from __future__ import annotations
 
@@ -41,9 +41,7 @@ class BaseCluster:
         self.key_file = pki / "admin-key.pem"
         self.api = Api(self.url, pki, check=access.explain)
         self.fixture_api = Api(self.url, pki, FIXTURE, access.explain)
-        """The client for the fixture's own requests, which are left out of reports and of
-        per-test cleanup.
-        """
+        """The client for the fixture's own requests, which reports and per-test cleanup ignore."""
         self._terminating: list[str] = []
         self._proxy: Proxy | None = None
         waiting.guards.append(access.check)
@@ -66,9 +64,7 @@ class BaseCluster:
             eventually(lambda: self.fixture_api.get(account), seconds)
 
     def delete_namespace(self, name: str) -> None:
-        """Start deleting a namespace and everything in it. Call `wait_gone` to wait until that
-        has finished.
-        """
+        """Start deleting a namespace and its contents. Call `wait_gone` to wait for the deletion."""
         try:
             self.fixture_api.delete(f"/api/v1/namespaces/{name}")
         except ApiError as error:
@@ -113,7 +109,8 @@ class BaseCluster:
             raise ValueError("the clock of an existing cluster cannot be moved")
         if not 0 <= seconds < math.inf:
             raise ValueError(f"the clock only moves forward, and not by {seconds} seconds")
-        # A list waits until the API server's cache is up to date. Its watchers then have the changes, too.
+        # A list request blocks until the API server's cache is up to date, so its watchers then have the
+        # changes too.
         RunDirectory(self.folder).put_forward(seconds, lambda: self.fixture_api.get(NODE_LEASES))
 
     def close(self) -> None:

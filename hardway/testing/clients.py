@@ -47,7 +47,7 @@ def lightkube(namespace: Namespace) -> Any:
 
 def kr8s(namespace: Namespace) -> Any:
     package = _package("kr8s")
-    with warnings.catch_warnings():  # the package warns about every version that is newer than itself
+    with warnings.catch_warnings():  # kr8s warns about any Kubernetes version newer than it knows
         warnings.filterwarnings("ignore", "Kubernetes version .* is not supported", UserWarning)
         return package.api(kubeconfig=str(namespace.kubeconfig), namespace=namespace.name)
 

@@ -16,9 +16,7 @@ from hardway.testing.waiting import eventually as eventually
 
 
 class Cluster(BaseCluster):
-    """A running test cluster. Any client can connect with `kubeconfig`, or `url` and the
-    certificate files.
-    """
+    """A running test cluster. Clients connect with `kubeconfig`, or with `url` and the certificate files."""
 
     def __init__(self, access: Access | Existing) -> None:
         super().__init__(access)

@@ -24,7 +24,7 @@ from hardway.testing.launch import start
 from hardway.testing.summaries import HELP
 
 POLL_INTERVAL = 0.2  # seconds between two checks of the parent process
-ACCOUNT_SECONDS = 120.0  # until the controllers have made the first ServiceAccount
+ACCOUNT_SECONDS = 120.0  # the timeout for the controllers to create the first ServiceAccount
 
 
 def _parser() -> argparse.ArgumentParser:

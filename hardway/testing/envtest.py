@@ -17,7 +17,7 @@ from hardway import importpath
 DAEMONS = {"etcd": "etcdlite", "kube-apiserver": "apiserver"}
 NO_KUBECTL = "echo 'kubectl is not installed on this machine' >&2; exit 127"
 ERROR_LOG_VARIABLE = "HARDWAY_ENVTEST_ERRORS"
-# Stands in for the program with which a kubebuilder Makefile downloads the real daemons.
+# A replacement for setup-envtest, which a kubebuilder Makefile runs to download the real daemons.
 SETUP_ENVTEST = """\
 case " $* " in
 *" use "*) ;;
@@ -31,17 +31,16 @@ YEAR = 365 * 24 * 3600
 
 
 def _places() -> Iterator[Path]:
-    """Yield the candidate locations for the assets directory: the user's cache, then the
-    temporary directory.
-    """
-    cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")  # noqa: PTH111 - no home is no error
+    """Yield possible locations for the assets directory: the user's cache, then the temp directory."""
+    cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")  # noqa: PTH111 - no error without a home
     yield Path(cache) / "hardway" / "envtest"
     yield Path(tempfile.gettempdir()) / f"hardway-envtest-{os.getuid()}"
 
 
 def prepare() -> Path:
-    """Write envtest's launcher scripts and return their directory. Raises OSError if no
-    location is writable.
+    """Write envtest's launcher scripts and return their directory.
+
+    Raises OSError if no location is writable.
     """
     refused = None
     for place in _places():
@@ -88,7 +87,8 @@ def _write_setup_envtest(place: Path) -> None:
     export = shlex.quote(f"export KUBEBUILDER_ASSETS={folder}")
     program = place / "setup-envtest"
     _write(program, SETUP_ENVTEST.format(folder=folder, export=export))
-    # The Makefile installs the real program over one that is older than the project's folder `bin`.
+    # Set a future modification time, because the Makefile reinstalls the real program if this file is older
+    # than the project's `bin` directory.
     future = time.time() + YEAR
     os.utime(program, (future, future))
 

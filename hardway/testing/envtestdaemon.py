@@ -1,4 +1,4 @@
-"""Runs a daemon for envtest, and tells the user why if it fails: `python -m ...envtestdaemon PACKAGE FLAGS`.
+"""Runs a daemon for envtest, and reports why it fails: `python -m ...envtestdaemon PACKAGE FLAGS`.
 
 envtest discards the output of its daemons, and reports only "timeout waiting for process to start".
 """
@@ -28,14 +28,12 @@ class _TailKeeper(io.TextIOWrapper):
 
 
 def _report(text: str) -> None:
-    """Show an error to the user, through the error log of `hardway envtest` or else the test
-    suite's stderr.
-    """
+    """Write an error to the error log of `hardway envtest`, or else to the test suite's stderr."""
     target = Path(os.environ.get(ERROR_LOG_VARIABLE) or f"/proc/{os.getppid()}/fd/2")
     with contextlib.suppress(OSError):
         is_shown_already = os.path.samestat(target.stat(), os.fstat(2))
         if not is_shown_already:
-            # Without O_NONBLOCK, a pipe that has lost its reader would hold this process for ever.
+            # Without O_NONBLOCK, opening a pipe that no longer has a reader would block this process forever.
             descriptor = os.open(target, os.O_WRONLY | os.O_APPEND | os.O_NONBLOCK)
             os.write(descriptor, text.encode(errors="replace"))
             os.close(descriptor)

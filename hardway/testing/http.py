@@ -15,13 +15,14 @@ from componentbase import tlsutil
 from kubeclient import blocking
 
 TIMEOUT = 30.0
-SERVER_NAME = "server-name"  # a file beside the certificates, with the tls-server-name of an existing cluster
+# The file next to the certificates that holds an existing cluster's tls-server-name.
+SERVER_NAME = "server-name"
 MERGE = "application/merge-patch+json"
 JSON_PATCH = "application/json-patch+json"
 
 
 class ApiError(Exception):
-    """The API returned an error. `status` is the HTTP status, `body` the Status object."""
+    """Raised when the API returns an error. `status` is the HTTP status, and `body` the Status object."""
 
     def __init__(self, status: int, body: Object) -> None:
         super().__init__(body.get("message") or f"HTTP status {status}")

@@ -1,7 +1,8 @@
 """Runs a kopf operator in a thread of the test process, with only that operator's handlers registered.
 
-kopf's decorators add handlers to one global registry, and Python imports a module only once. So each run gets
-a new registry, into which the handlers of the operator's already imported modules are copied.
+kopf's decorators add handlers to one global registry, and Python imports a module only once. Each run
+therefore gets a new registry, into which the handlers of the operator's already imported modules are
+copied.
 """
 
 from __future__ import annotations
@@ -44,9 +45,9 @@ class Known(NamedTuple):
 
 
 _imported: list[Known] = []
-"""The handlers of the modules that runs have imported."""
+"""The handlers that were registered by modules imported in earlier runs."""
 _modules: defaultdict[tuple[str, ...], set[str]] = defaultdict(set)
-"""For the arguments of a run, the modules that it has imported and that have handlers."""
+"""Maps the arguments of a run to the modules with handlers that the run imported."""
 
 
 class Runner(KopfRunner):
@@ -95,7 +96,7 @@ class Runner(KopfRunner):
     def _load(
         self, load: Callable[..., None], outside: Any, paths: Iterable[str], modules: Iterable[str]
     ) -> None:
-        """Load the operator as kopf does. Then add the handlers of its modules that were imported before."""
+        """Load the operator as kopf does, and then add the handlers from its previously imported modules."""
         parts = vars(self.registry)
         _imported[:] = [each for each in _imported if each.module in sys.modules]
         before = [*_imported, *_handlers_of(outside)]
@@ -131,16 +132,14 @@ class Runner(KopfRunner):
 def _handlers_of(registry: Any) -> Iterator[Known]:
     for name, part in vars(registry).items():
         for handler in part.get_all_handlers():
-            if not getattr(handler, "_fallback", False):  # every new registry has those
+            if not getattr(handler, "_fallback", False):  # every new registry already has the fallbacks
                 function = getattr(handler.fn, "func", handler.fn)
                 yield Known(name, handler, getattr(function, "__module__", ""))
 
 
 @contextlib.contextmanager
 def forgetting() -> Iterator[None]:
-    """On exit, unregister the kopf handlers that were defined inside functions, such as tests,
-    in this block.
-    """
+    """On exit, unregister the kopf handlers that functions, such as tests, defined during this block."""
     registry = kopf.get_default_registry()
     before = {id(each.handler) for each in _handlers_of(registry)}
     try:

@@ -17,7 +17,7 @@ from hardway.testing.waiting import eventually
 DISCOVERY = "application/json;v=v2;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 EVERYWHERE = {("ConfigMap", "kube-root-ca.crt"), ("ServiceAccount", "default")}
-"""Objects that each namespace has."""
+"""The objects that exist in every namespace."""
 NOT_SHOWN = {"Event", "Endpoints", "PodMetrics"}
 PLAIN_COLUMNS = {"Name", "Age", "Created At"}
 STATUS_CHARACTERS = 300
@@ -44,9 +44,7 @@ class Found:
 
     @property
     def held(self) -> str:
-        """Return a message that lists the finalizers blocking the object's deletion, or "" if
-        there are none.
-        """
+        """Return a message that lists the finalizers blocking the object's deletion, or "" if none are."""
         metadata = self.object["metadata"]
         finalizers = metadata.get("finalizers")
         if not finalizers or "deletionTimestamp" not in metadata:
@@ -116,8 +114,9 @@ def _status(found: Object) -> str:
 
 
 def release(api: Api, namespace: str) -> list[str]:
-    """Remove the finalizers from all terminating objects in a namespace. Return a message for
-    each leftover.
+    """Remove the finalizers from all terminating objects in a namespace.
+
+    Returns a message for each object that a test left behind.
     """
     return _release(api, [found for found in objects(api, namespace) if found.held])
 

@@ -82,8 +82,7 @@ class Applier:
         self._resources: dict[tuple[str, str], Object] = {}
 
     def apply(self, obj: Object) -> Object:
-        """Apply an object and return the stored result. An object with only `generateName` is created
-        instead.
+        """Apply an object and return the stored result. If it has only a `generateName`, create it instead.
 
         Raises ApiError if the API server rejects it, and ValueError if its kind is unknown or it has no name.
         """

@@ -46,8 +46,9 @@ class Namespace(BaseNamespace):
         self.trace = Trace(RunDirectory(cluster.folder).audit, name)
 
     def apply(self, source: Any) -> builtins.list[Object]:
-        """Apply objects, YAML text or a path, and return the stored objects. Raises ApiError
-        or ValueError.
+        """Apply objects, YAML text or a path, and return the stored objects.
+
+        Raises ApiError or ValueError.
         """
         return [self._applier.apply(obj) for obj in manifests.read(source)]
 
@@ -120,7 +121,7 @@ class Namespace(BaseNamespace):
         )
 
     def wait_gone(self, *which: Any, seconds: float = SECONDS) -> None:
-        """Wait until an object does not exist. Raises TimeoutError."""
+        """Wait until an object no longer exists. Raises TimeoutError if it remains after `seconds`."""
         path = self._path(which)
 
         def is_gone() -> bool:
@@ -198,7 +199,7 @@ class Namespace(BaseNamespace):
         for driver, described in (devices or {}).items():
             device_class = nodes.build_device_class(driver)
             if not self.api.find(self._applier.path(device_class)):
-                self.cluster.install(device_class)  # it outlives the test, because others may use it by then
+                self.cluster.install(device_class)  # keep it after the test, as other tests may be using it
             for node in created:
                 self.create(nodes.build_slice(node, driver, described))
         return [self.wait_for(node, nodes.has_started) for node in created]
@@ -227,9 +228,7 @@ class Namespace(BaseNamespace):
         return made
 
     def webhook(self, source: Any, port: int = 0) -> Webhook:
-        """Install the webhook configurations in the manifests for this test. Raises ApiError
-        or ValueError.
-        """
+        """Install the manifests' webhook configurations for this test. Raises ApiError or ValueError."""
         self.webhooks.append(made := Webhook(self, port))
         self.placeholders |= {"webhook_port": made.port, "webhook_certs": made.cert_dir}
         self._cleanups.callback(made.close)

@@ -12,7 +12,7 @@ from hardway.testing.waiting import holds
 ZONE = "topology.kubernetes.io/zone"
 NOT_READY = "node.kubernetes.io/not-ready"
 Devices = int | Sequence[Mapping[str, Any]]
-"""A number of plain devices, or the `attributes` and `capacity` of each."""
+"""Either a count of devices without attributes, or the `attributes` and `capacity` of each device."""
 
 _RESOURCE_API = "resource.k8s.io/v1"
 _ATTRIBUTE_TYPES = {bool: "bool", int: "int", str: "string"}
@@ -62,8 +62,9 @@ def build_device_class(driver: str) -> Object:
 
 
 def build_slice(node: Object, driver: str, devices: Devices) -> Object:
-    """Build the ResourceSlice that a driver on this node would publish. Raises ValueError for
-    unknown fields.
+    """Build the ResourceSlice that a driver on this node would publish.
+
+    Raises ValueError if a device has an unknown field.
     """
     name = node["metadata"]["name"]
     owner = {"apiVersion": "v1", "kind": "Node", "name": name, "uid": node["metadata"]["uid"]}

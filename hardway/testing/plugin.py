@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from hardway.testing.namespace import Namespace
 
 NAMESPACE: pytest.StashKey[Namespace] = pytest.StashKey()
-READ_AT_IMPORT = "KUBE_CONFIG_DEFAULT_LOCATION"  # of the packages kubernetes and kubernetes_asyncio
+READ_AT_IMPORT = "KUBE_CONFIG_DEFAULT_LOCATION"  # a global in the kubernetes and kubernetes_asyncio packages
 NEEDS = "hardway_needs"
 LEVELS = ("api", "controllers", "nodes")
 LEVEL_HELP = (
@@ -94,7 +94,7 @@ def _access(config: pytest.Config) -> Access | Existing:
 
 @pytest.fixture(scope="session")
 def hardway_cluster(pytestconfig: pytest.Config) -> Iterator[Cluster]:
-    """The running API that all tests of this run share, including those of other pytest-xdist workers."""
+    """Provide the test cluster that all tests in this run share, including other pytest-xdist workers."""
     from hardway.testing.cluster import Cluster
     from hardway.testing.controlplane.access import NotAvailable
 
@@ -115,9 +115,7 @@ def hardway_cluster(pytestconfig: pytest.Config) -> Iterator[Cluster]:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
-    """Fail a passing test if a daemon or operator exited during it, or one of its faults was
-    never injected.
-    """
+    """Fail a passing test if a daemon or operator exited during it, or if a fault was never injected."""
     result = yield
     if (namespace := item.stash.get(NAMESPACE, None)) is not None:
         namespace.verify()
@@ -166,14 +164,14 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
 def hardway(
     hardway_cluster: Cluster, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest
 ) -> Iterator[Namespace]:
-    """A namespace for this test only. It is deleted afterwards with everything in it.
+    """Provide a new namespace for the test, and delete it with all its contents afterwards.
 
-    During the test, KUBECONFIG is the path of its kubeconfig, so clients use this API by default.
+    During the test, KUBECONFIG points to the namespace's kubeconfig, so clients use the test API by default.
     """
-    # Some clients read KUBECONFIG only once, when they are imported. So its value is the same in all tests.
+    # Use the same path in every test, because some clients read KUBECONFIG only once, when they are imported.
     namespace = hardway_cluster.namespace(kubeconfig=hardway_cluster.folder / f"{os.getpid()}.kubeconfig")
     monkeypatch.setenv("KUBECONFIG", str(namespace.kubeconfig))
-    for name, module in [*sys.modules.items()]:  # they would use the user's own cluster
+    for name, module in [*sys.modules.items()]:  # otherwise these modules would use the user's own cluster
         if name.startswith("kubernetes") and READ_AT_IMPORT in getattr(module, "__dict__", ()):
             monkeypatch.setattr(module, READ_AT_IMPORT, str(namespace.kubeconfig))
     request.node.stash[NAMESPACE] = namespace
@@ -189,7 +187,7 @@ def hardway(
 
 @pytest.fixture
 def hardway_kubernetes(hardway: Namespace) -> Iterator[Any]:
-    """An `ApiClient` of the package kubernetes."""
+    """Provide an `ApiClient` from the `kubernetes` package, connected to the test API."""
     from hardway.testing import clients
 
     with clients.kubernetes(hardway) as client:
@@ -198,7 +196,7 @@ def hardway_kubernetes(hardway: Namespace) -> Iterator[Any]:
 
 @pytest.fixture
 def hardway_kubernetes_asyncio(hardway: Namespace) -> Any:
-    """A `Configuration` of the package kubernetes_asyncio, for its `ApiClient`."""
+    """Provide a `kubernetes_asyncio` `Configuration` with which an `ApiClient` connects to the test API."""
     from hardway.testing import clients
 
     return clients.kubernetes_asyncio(hardway)
@@ -206,7 +204,7 @@ def hardway_kubernetes_asyncio(hardway: Namespace) -> Any:
 
 @pytest.fixture
 def hardway_lightkube(hardway: Namespace) -> Any:
-    """A `Client` of the package lightkube."""
+    """Provide a lightkube `Client` for the test's namespace."""
     from hardway.testing import clients
 
     return clients.lightkube(hardway)
@@ -214,7 +212,7 @@ def hardway_lightkube(hardway: Namespace) -> Any:
 
 @pytest.fixture
 def hardway_kr8s(hardway: Namespace) -> Any:
-    """An `Api` of the package kr8s."""
+    """Provide a kr8s `Api` for the test's namespace."""
     from hardway.testing import clients
 
     return clients.kr8s(hardway)
@@ -222,7 +220,7 @@ def hardway_kr8s(hardway: Namespace) -> Any:
 
 @pytest.fixture
 def hardway_kopf(hardway: Namespace, request: pytest.FixtureRequest) -> Iterator[Any]:
-    """`hardway_kopf("operator.py")` runs an operator of the package kopf during a `with` block."""
+    """Provide a context manager that runs a kopf operator, as in `with hardway_kopf("operator.py"):`."""
     from hardway.testing import clients
 
     with clients.kopf(hardway, getattr(request.module, "__name__", "")) as run:
@@ -231,7 +229,7 @@ def hardway_kopf(hardway: Namespace, request: pytest.FixtureRequest) -> Iterator
 
 @pytest.fixture
 def hardway_explore(request: pytest.FixtureRequest) -> Any:
-    """`hardway_explore(command, scenario)` fails the test if exploring the operator finds a bug."""
+    """Provide `hardway_explore(command, scenario)`, which fails the test if it finds an operator bug."""
     import dataclasses
     import shlex
 

@@ -20,7 +20,7 @@ MAX_LINES = 30
 def text(namespace: Namespace) -> str:
     """Describe a namespace's objects, events, requests and clients, to help debug a failed test."""
     try:
-        requests = namespace.trace.latest()  # before those of this report
+        requests = namespace.trace.latest()  # read these first, to exclude this report's own requests
         parts = {
             "objects": [_described(each) for each in objects(namespace.cluster.fixture_api, namespace.name)],
             "events": events(namespace),

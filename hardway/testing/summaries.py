@@ -1,4 +1,4 @@
-"""The summaries of the commands in `commands.py`. `hardway --help` lists them without importing that file."""
+"""The help summaries for `commands.py`, kept separate so that `hardway --help` need not import it."""
 
 HELP = {
     "api": "run a Kubernetes API for tests, without a cluster and without root",

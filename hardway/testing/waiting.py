@@ -14,18 +14,16 @@ from apimachinery.objects import Object
 SECONDS = 30.0
 POLL_INTERVAL = 0.01
 LOG_LINES, LOG_BYTES = 20, 1 << 14
-SHOWN = 1500  # characters of a value in a message
+SHOWN = 1500  # the maximum length of a value in a message, in characters
 Found = TypeVar("Found")
 
 guards: list[Callable[[], None]] = []
-"""Functions that raise Died. Every wait calls them."""
+"""Callbacks that raise Died if a process has exited. Every wait calls them on each poll."""
 _seen = threading.local()
 
 
 class Died(Exception):
-    """Raised when a daemon or an operator has exited unexpectedly. The message includes the
-    end of its log.
-    """
+    """Raised when a daemon or operator exits unexpectedly. The message includes the end of its log."""
 
 
 def death(who: str, status: int, log: Path) -> str:
@@ -109,8 +107,9 @@ def shown(value: Any) -> str:
 
 
 def holds(obj: Object, wanted: str | Mapping[str, Any] | Callable[[Object], object]) -> bool:
-    """Return True if an object has a condition (`Ready`, `Ready=False`), given fields, or
-    passes a predicate.
+    """Return True if an object is in the wanted state.
+
+    `wanted` is a condition such as `Ready` or `Ready=False`, a mapping of fields, or a predicate.
     """
     if callable(wanted):
         return bool(wanted(obj))

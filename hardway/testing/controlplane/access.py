@@ -1,6 +1,4 @@
-"""Attaches a process to the test run's control plane. The first process starts it, and the
-others share it.
-"""
+"""Attaches a process to the test run's control plane, which the first process starts and the rest share."""
 
 from __future__ import annotations
 
@@ -24,11 +22,11 @@ from hardway.testing.waiting import Died
 
 PREFIX = "hardway-testing-"
 STOP_SECONDS = 10.0
-REPORT_SECONDS = 0.2  # from the exit of a daemon until the supervisor has reported it
+REPORT_SECONDS = 0.2  # the time allowed for the supervisor to report that a daemon has exited
 
 
 class NotAvailable(Exception):
-    """The control plane could not be started; the message says why."""
+    """Raised when the control plane cannot be started. The message gives the reason."""
 
 
 class Access:
@@ -64,7 +62,8 @@ class Access:
         if self._supervisor is not None:
             try:
                 self._supervisor.wait(STOP_SECONDS)
-            except subprocess.TimeoutExpired:  # other processes still use it, so it is reaped after the last
+            # Other processes are still using it, so reap it in the background.
+            except subprocess.TimeoutExpired:
                 threading.Thread(target=self._supervisor.wait, name="hardway-reaper", daemon=True).start()
 
 
@@ -97,7 +96,8 @@ def attach(
             if folder.stat().st_uid != os.getuid():
                 raise NotAvailable(f"{folder} belongs to another user")
             directory = RunDirectory(folder)
-            # A supervisor that exits at this moment deletes the directory with the lock. Then begin again.
+            # If a supervisor is exiting right now, it deletes the directory along with the lock file. In that
+            # case, retry.
             with contextlib.suppress(FileNotFoundError), contextlib.ExitStack() as stack:
                 if (start := lock(directory.start, fcntl.LOCK_EX)) is None:
                     continue

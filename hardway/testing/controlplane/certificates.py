@@ -23,7 +23,7 @@ PAIRS = {*USERS, "apiserver", "apiserver-etcd-client", f"{ETCD_HOST}/etcd-server
 LOOPBACK = Profile(
     common_name="localhost", dns=("localhost",), ips=("127.0.0.1",), usages=frozenset({Usage.SERVER})
 )
-"""The certificate for a server of the test, such as a webhook."""
+"""The certificate profile for a server that a test runs, such as a webhook."""
 
 
 def _names(server: str) -> ClusterNames:
@@ -52,7 +52,8 @@ def make(pki: Path, server: str) -> None:
     ensure_public_key(pki / "service-account.pem", tokens)
     for user in USERS:
         _write_kubeconfig(pki, user, server)
-    # The user's program may change the context of the administrator's file, so the daemons have a copy.
+    # The program under test may change the context in the admin kubeconfig, so the daemons use their own
+    # copy.
     _write_private(pki / "daemons.kubeconfig", (pki / "admin.kubeconfig").read_bytes())
 
 

@@ -1,12 +1,12 @@
 """The virtual clock of the test daemons, which runs at real speed and which `put_forward` can advance.
 
 To a daemon, a sudden jump looks as if all other components had been silent for a long time. Requests would
-time out, and healthy nodes would become NotReady. So `RunDirectory.put_forward` coordinates the jump in three
-steps, using numbers in shared files:
+time out, and healthy nodes would become NotReady. To prevent that, `RunDirectory.put_forward` coordinates the
+jump in three steps, using numbers in shared files:
 
 1. The test increases `ahead`. Each daemon pauses its clock and waits for its open requests to finish.
-2. The nodes jump. They renew their Leases, and confirm.
-3. The test sets `released`. The other daemons jump, and confirm. They have seen the new Leases by then.
+2. The simulated nodes advance their clocks, renew their Leases, and confirm the new time.
+3. The test sets `released`. The other daemons, which have seen the new Leases by now, advance and confirm.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class ForwardClock(VirtualClock):
 
     def wait(self, select: Select, timeout: float | None, longest_real_wait: float) -> Ready:
         if not self._has_handler:
-            asyncio.get_running_loop().add_signal_handler(MOVED, lambda: None)  # it only ends `select`
+            asyncio.get_running_loop().add_signal_handler(MOVED, lambda: None)  # only wakes up `select`
             self._has_handler = True
         if self._is_moving():
             timeout = POLL_SECONDS if timeout is None else min(timeout, POLL_SECONDS)
@@ -73,7 +73,8 @@ class ForwardClock(VirtualClock):
         elif self._stopped_at is None:
             self._stopped_at = now
             self._busy_until = now + BUSY_SECONDS
-        elif self._released.read() < wanted and now < self._stopped_at + JUMP_SECONDS:  # the test may be dead
+        # The wait is limited, because the test process may have died.
+        elif self._released.read() < wanted and now < self._stopped_at + JUMP_SECONDS:
             self._busy_until = now + BUSY_SECONDS
         elif may_go_on:
             self._ahead = wanted
@@ -86,7 +87,7 @@ def follow(directory: RunDirectory, package: str) -> None:
     if package not in API:
         virtualtime.install(ForwardClock(directory, package))
         return
-    # Only the times in objects move. The API's deadlines are those of requests, tokens and certificates,
-    # and the program under test measures these with the machine's clock.
+    # In the API server and etcd, only the timestamps in objects advance. Their deadlines apply to requests,
+    # tokens and certificates, which the program under test measures with the real clock.
     ahead = directory.ahead()
     RealClock.now = lambda _: real_time() + ahead.read()  # type: ignore[method-assign,assignment]

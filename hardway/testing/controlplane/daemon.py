@@ -24,15 +24,15 @@ SHARED = (
     "cryptography.x509",
     "etcdlite.client",
 )
-"""Modules that all daemons import, or most of them."""
+"""The modules that most or all of the daemons import."""
 
 
 def import_shared() -> None:
     """Import the modules that the daemons have in common, so that forked daemons inherit them."""
-    gc.disable()  # imports make no garbage, but the collector would look for it again and again
+    gc.disable()  # imports create no garbage, so collections during them would only waste time
     for module in SHARED:
         importlib.import_module(module)
-    gc.freeze()  # the daemons share this memory, and their collectors need not look at it
+    gc.freeze()  # the daemons share this memory, and their garbage collectors need not scan it
     gc.enable()
 
 
@@ -43,7 +43,7 @@ class Daemon:
         self.log = folder / f"{package}.log"
         self.status: int | None = None
         if package not in API:
-            RunDirectory(folder).confirmed(package).write(0.0)  # from now on, `put_forward` waits for it
+            RunDirectory(folder).confirmed(package).write(0.0)  # makes `put_forward` wait for this daemon
         gate, self._gate = os.pipe()
         supervisor = os.getpid()
         log = os.open(self.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
@@ -91,7 +91,7 @@ def _run(package: str, arguments: Sequence[str], folder: Path, log: int, gate: i
     gc.disable()
     module = importlib.import_module(f"{package}.app")
     gc.enable()
-    # The supervisor may have exited before this process asked for the signal.
+    # The supervisor may have exited before this process registered for the parent-death signal.
     if not os.read(gate, 1) or os.getppid() != supervisor:
         return 1
     os.close(gate)

@@ -23,7 +23,8 @@ AUDIT = {
     "omitStages": ["RequestReceived"],
     "omitManagedFields": True,
     "rules": [
-        # Only the response has a generated name. It is needed to delete what a test makes in shared places.
+        # A generated name appears only in the response. Cleanup needs it to delete the objects that a test
+        # creates at cluster scope or in shared namespaces.
         {
             "level": "RequestResponse",
             "verbs": ["create"],
@@ -41,14 +42,12 @@ STORAGE_CLASS = {
     "volumeBindingMode": "WaitForFirstConsumer",
     "allowVolumeExpansion": True,
 }
-"""The default StorageClass, as in a full cluster. In tests, `controllers.simulated` provisions
-its volumes.
-"""
+"""The same default StorageClass as in a full cluster. `controllers.simulated` provisions its volumes."""
 LOAD_BALANCER_CONTROLLER = {"service", "service-lb-controller"}
 
 
 class NotStarted(Exception):
-    """The control plane did not start; the message names the failed daemon and its last log line."""
+    """Raised when the control plane fails to start. The message has the daemon and its last log line."""
 
 
 def _last_error(log: Path) -> str:
@@ -60,13 +59,13 @@ def _last_error(log: Path) -> str:
 
 @dataclass
 class ControlPlane:
-    """The daemons of one control plane. Logs, certificates and etcd's data are below `folder`."""
+    """The daemons of one control plane. Their logs, certificates and etcd data are stored in `folder`."""
 
     folder: Path
     level: str = "api"
     port: int = 0
     without: Sequence[str] = ()
-    """The controllers that do not run."""
+    """The names of the controllers to disable."""
     nodes: int = NODES
     daemons: dict[str, daemon.Daemon] = field(default_factory=dict)
     _reserved: list[Reservation] = field(default_factory=list)
@@ -80,14 +79,14 @@ class ControlPlane:
         return self.folder / "pki"
 
     def start(self) -> None:
-        """Start the daemons. Returns when the API server is ready. Raises NotStarted."""
+        """Start the daemons, and wait until the API server is ready. Raises NotStarted on failure."""
         daemon.import_shared()
         RunDirectory(self.folder).policy.write_text(json.dumps(AUDIT))
         self.port = self.port or self._reserve()
         etcd, peer = self._reserve(), self._reserve()
         # The API server takes longest to import its package, so fork it first to give it its own core.
         self._prepare("apiserver", self._apiserver_flags(etcd))
-        from hardway.testing.controlplane import certificates  # takes long, too
+        from hardway.testing.controlplane import certificates  # this import is also slow
 
         certificates.make(self.pki, self.server)
         self._prepare("etcdlite", self._etcd_flags(etcd, peer))
@@ -110,7 +109,7 @@ class ControlPlane:
             each.wait()
 
     def report_exits(self) -> None:
-        """Record which daemons have exited in the run directory, where the test processes will see it."""
+        """Write the list of exited daemons to the run directory, where the test processes will see it."""
         exited = [(package, each) for package, each in self.daemons.items() if each.exited()]
         reported = [death(f"{name} of the test API", each.status or 0, each.log) for name, each in exited]
         if reported:
@@ -153,9 +152,7 @@ class ControlPlane:
             self.daemons[package].go()
 
     def _create_storage_class(self) -> None:
-        """Create the default StorageClass before the first test, so that its
-        PersistentVolumeClaims get it.
-        """
+        """Create the default StorageClass, so that it applies to the claims of even the first test."""
         from hardway.testing.http import Api, ApiError
 
         with contextlib.closing(Api(self.server, self.pki)) as api:
@@ -189,7 +186,7 @@ class ControlPlane:
                         return
                 except (OSError, http.client.HTTPException) as error:
                     last = str(error)
-                    connection.close()  # the next request opens it again
+                    connection.close()  # the next request reconnects
                 time.sleep(POLL_INTERVAL)
         raise NotStarted(f"the API server is not ready after {START_SECONDS:g} s: {last}")
 
@@ -224,7 +221,7 @@ class ControlPlane:
             # Without controllers, nothing creates the service accounts that this plugin requires.
             **({"disable-admission-plugins": "ServiceAccount"} if self.level == "api" else {}),
             "client-ca-file": str(pki / "ca.pem"),
-            "kubelet-client-certificate": str(pki / "admin.pem"),  # it needs no role binding
+            "kubelet-client-certificate": str(pki / "admin.pem"),  # admin needs no role binding
             "kubelet-client-key": str(pki / "admin-key.pem"),
             "kubelet-preferred-address-types": "InternalIP",
             "etcd-servers": f"https://127.0.0.1:{etcd}",
@@ -253,7 +250,7 @@ class ControlPlane:
             "tlsPrivateKeyFile": str(self.pki / "apiserver-key.pem"),
             "authentication": {"x509": {"clientCAFile": str(self.pki / "ca.pem")}},
             "podLogsDir": str(self.folder / "pods"),
-            "enableSystemLogHandler": False,  # these would be the machine's logs
+            "enableSystemLogHandler": False,  # it would expose this machine's logs
             "registryPullQPS": 0,
         }
 

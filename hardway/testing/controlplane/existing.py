@@ -11,16 +11,15 @@ from hardway.testing.http import SERVER_NAME, Api, ApiError
 
 
 class Existing:
-    """Access to an existing cluster through a kubeconfig, whose credentials are copied to a
-    temporary folder.
+    """Access to an existing cluster through a kubeconfig.
+
+    The kubeconfig's credentials are copied to a temporary folder.
     """
 
     shared = True
 
     def __init__(self, file: Path) -> None:
-        """Load the kubeconfig and check that the server responds. Raises NotAvailable if
-        either step fails.
-        """
+        """Load the kubeconfig and check that the server responds. Raises NotAvailable on failure."""
         from pki import kubeconfig
         from pki.ca import in_traditional_form
 

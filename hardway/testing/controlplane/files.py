@@ -17,13 +17,17 @@ from typing import IO
 from apimachinery import atomicfile
 
 READY = "ready"
-"""The supervisor prints this when the control plane responds."""
+"""The line that the supervisor prints once the control plane is responding."""
 
 API = ("apiserver", "etcdlite")
 """The daemons that serve the API. They start first, and their timers always use real time."""
 
 LEVELS = ("api", "controllers", "nodes")
-"""What runs: etcd and the API server; those plus controllers; those plus scheduler and simulated nodes."""
+"""The levels of a test control plane.
+
+`api` runs etcd and the API server, `controllers` adds the controllers, and `nodes` also adds the scheduler
+and simulated nodes.
+"""
 NODES = 3
 """The default number of simulated nodes at startup."""
 MAX_NODES = 1000
@@ -122,9 +126,7 @@ class RunDirectory:
         return SharedNumber(self.folder / "clock-ahead")
 
     def released(self) -> SharedNumber:
-        """Return the shared clock offset that the nodes have reached, and that other daemons
-        may now jump to.
-        """
+        """Return the shared clock offset that the nodes have reached and the other daemons may now adopt."""
         return SharedNumber(self.folder / "clock-released")
 
     def confirmed(self, package: str) -> SharedNumber:
@@ -132,13 +134,11 @@ class RunDirectory:
         return SharedNumber(self.folder / f"{package}.clock")
 
     def put_forward(self, seconds: float, wait_for_leases: Callable[[], object]) -> None:
-        """Advance the daemons' clocks in the order described in clock.py, and wait until all
-        have confirmed.
-        """
+        """Advance the daemons' clocks as described in clock.py, and wait until all of them have confirmed."""
         running = self.running()
         packages = {file.stem for file in self.folder.glob("*.clock")}
         with (self.folder / "clock-lock").open("w") as turn:
-            fcntl.flock(turn, fcntl.LOCK_EX)  # tests of several processes share the clock
+            fcntl.flock(turn, fcntl.LOCK_EX)  # tests in several processes share the clock
             wanted = self.ahead().read() + seconds
             self.ahead().write(wanted)
             try:
@@ -164,9 +164,7 @@ class RunDirectory:
         atomicfile.write(self._running, json.dumps(asdict(running)).encode(), durable=False)
 
     def running(self) -> Running | None:
-        """Return the description of the running control plane, or None if the supervisor has not published
-        it.
-        """
+        """Return the running control plane's description, or None if the supervisor has not published it."""
         try:
             return Running(**json.loads(self._running.read_text()))
         except FileNotFoundError:

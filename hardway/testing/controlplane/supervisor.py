@@ -1,6 +1,6 @@
 """The supervisor process of a test API. `access.py` starts it with `FOLDER LEVEL PORT NODES [WITHOUT...]`.
 
-It starts the daemons. It stops them when no process uses them any more, even if the last one was killed.
+It starts the daemons, and stops them once no process is using them, even if the last user was killed.
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ from hardway.testing.exploring.state import Finding, Snapshot, State, stuck
 from hardway.testing.exploring.unchanged import Change
 
 FIELD_FINDINGS = ("difference", "overwritten")
-"""The kinds of findings about fields, and not about whole objects."""
+"""The kinds of findings that concern individual fields rather than whole objects."""
 
 
 @dataclass(frozen=True, slots=True)

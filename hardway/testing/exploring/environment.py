@@ -1,4 +1,4 @@
-"""The test cluster in which an exploration runs, with tracking and undoing of each run's changes."""
+"""Manages the test cluster for an exploration, and tracks and undoes the changes that each run makes."""
 
 from __future__ import annotations
 
@@ -24,17 +24,17 @@ from hardway.testing.nodes import has_started
 
 NAMESPACE = "default"
 START_SECONDS = 120.0
-CALM_SECONDS = 0.1  # without a write, before the cluster counts as clean
-CLEAN_ROUNDS = 80  # about 10 s; a busy machine takes longer, and would be slower still to start a new API
+CALM_SECONDS = 0.1  # the time without a write after which the cluster counts as clean
+CLEAN_ROUNDS = 80  # about 10 s, or longer on a busy machine, where starting a new API would be slower still
 DERIVED = ("componentstatuses", "ipaddresses", "flowschemas", "prioritylevelconfigurations", "servicecidrs")
-"""The API server's own bookkeeping."""
+"""The resources that the API server maintains for its own bookkeeping."""
 MANAGED = {
     ("endpointslice.kubernetes.io/managed-by", "endpointslice-controller.k8s.io"),
     ("endpointslice.kubernetes.io/managed-by", "endpointslicemirroring-controller.k8s.io"),
     ("endpoints.kubernetes.io/managed-by", "endpoint-controller"),
 }
 Key = tuple[str, str]
-"""A group and a resource."""
+"""An API group and a resource name."""
 
 
 class Environment:
@@ -109,7 +109,7 @@ class Environment:
             try:
                 listed = self._api.get(path_of(about))
             except ApiError as error:
-                if error.status not in (404, 405):  # its CRD is gone, or it is only an action
+                if error.status not in (404, 405):  # its CRD was deleted, or it cannot be listed
                     raise
                 listed = {}
             self._now[key] = {}
@@ -152,7 +152,7 @@ class Environment:
                 obj, first = changes[path], self._first.get(path)
                 if obj is None or (first and first["metadata"]["uid"] != obj["metadata"]["uid"]):
                     return False
-                with contextlib.suppress(ApiError):  # the next round sees what is left
+                with contextlib.suppress(ApiError):  # the next round retries whatever is left
                     self._undo(path, obj, first)
         return False
 
@@ -171,16 +171,12 @@ def _is_followed(group: str, resource: str) -> bool:
 
 
 def _is_own(obj: Object) -> bool:
-    """Return False for Endpoints and EndpointSlices that the built-in controllers manage, and
-    True otherwise.
-    """
+    """Return True unless the object is an Endpoints or EndpointSlice managed by a built-in controller."""
     return MANAGED.isdisjoint((obj["metadata"].get("labels") or {}).items())
 
 
 def _content(obj: Object) -> Object:
-    """Return the object with its status removed if it is a Node, so that heartbeats do not
-    count as changes.
-    """
+    """Return the object, but drop a Node's status so that heartbeats do not count as changes."""
     return {**obj, "status": None} if obj["kind"] == "Node" else obj
 
 

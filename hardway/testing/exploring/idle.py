@@ -19,9 +19,7 @@ class IdleClock:
         self._looked = time.monotonic()
 
     def tick(self, processes: Iterable[int]) -> None:
-        """Add the time since the last call to the clock, if these processes and their descendants are all
-        idle.
-        """
+        """Advance the clock by the time since the last call, if these process trees are all idle."""
         looked, self._looked = self._looked, time.monotonic()
         if not any(map(portable.is_busy, processes)):
             self.now += min(self._looked - looked, LONGEST_TICK)

@@ -15,7 +15,7 @@ from hardway.testing.faults.rules import Request
 from hardway.testing.operators.process import Operator
 
 MAX_RESTARTS = 5
-MAX_WRITES = 200  # of one object in one step
+MAX_WRITES = 200  # the maximum number of writes to one object in one step
 
 
 def writes_in(requests: list[Request]) -> list[Request]:
@@ -31,14 +31,15 @@ class Monitor:
         self.watched: list[str] = []
         self.began = time.time()
         self._next = self._starts = 0
-        self._kinds: set[tuple[str, str]] = set()  # of the requests since the operator's last start
+        # The verbs and resources requested since the operator last started.
+        self._kinds: set[tuple[str, str]] = set()
         self._snapshot: Snapshot | None = None
         self._restarts_operator = False
 
-        # These times are by the idle clock.
+        # These times are measured with the idle clock.
         self.idle = IdleClock()
         self._last_activity = self._last_fault = 0.0
-        # These are by the monotonic clock.
+        # These times are measured with the monotonic clock.
         self.last_write = self._timeout_start = time.monotonic()
         self.first_fault: float | None = None
 
@@ -73,9 +74,7 @@ class Monitor:
         self._last_fault = self._last_activity = self.idle.now
 
     def note_start(self) -> None:
-        """If the operator was started since the last call, forget its earlier requests and
-        reset the timeout.
-        """
+        """Forget earlier requests and reset the timeout if the operator has started since the last call."""
         if self._starts != self._operator.starts:
             if self._starts:
                 self.note("the operator starts again")
@@ -116,7 +115,7 @@ class Monitor:
             self.note_fault()
         if not is_kept(request.group, request.resource):
             return
-        if (request.verb, request.target) not in self._kinds:  # it is still starting
+        if (request.verb, request.target) not in self._kinds:  # the operator is still starting up
             self._kinds.add((request.verb, request.target))
             self._last_activity = self.idle.now
         if request.wrote or request.fault or (request.status >= 400 and request.status != 404):

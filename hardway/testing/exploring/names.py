@@ -12,10 +12,13 @@ from collections.abc import Callable, Iterable, Sequence
 from hardway.testing.exploring.patterns import RANDOM, SHORTEST_RANDOM
 
 Name = tuple[str, str]
-"""A kind and a name."""
+"""An object's kind and name."""
 WORD = re.compile(r"<\w+>|[A-Za-z0-9]+")
 RANDOM_PART = re.compile(rf"(\b\d+[-.])*{RANDOM}([-.]?({RANDOM}|\*|\d+\b))*")
-"""Matches a random word with adjacent numbers: in `backup-18-31-05`, the minute is equal only by chance."""
+"""Matches a random word together with any adjacent numbers.
+
+In a name like `backup-18-31-05`, two runs share the minute only by chance.
+"""
 
 
 class RandomNames:
@@ -29,7 +32,8 @@ class RandomNames:
 
         varying = [each for run in runs for each in run - self._stable]
         templates = {(kind, RANDOM_PART.sub(RANDOM, WORD.sub(mask, name))) for kind, name in varying}
-        # The longest comes first, since `web-<random>` also matches the names of `web-data-<random>`.
+        # Try the longest template first, because `web-<random>` would also match names of the form
+        # `web-data-<random>`.
         self.templates = sorted(templates, key=lambda each: (-len(each[1]), each))
 
     def masker(self, names: Iterable[Name]) -> Callable[[str], str]:
@@ -48,6 +52,6 @@ class RandomNames:
             if match := re.fullmatch("([^/]+)".join(map(re.escape, template.split(RANDOM))), name):
                 words = set(WORD.findall(" ".join(match.groups()))) - self._stable_words
                 found = {word: RANDOM for word in words if len(word) >= SHORTEST_RANDOM}
-                # The namespace and the name also appear alone.
+                # The namespace and the name may also appear separately.
                 return found | dict(zip(name.split("/"), template.split("/"), strict=True))
         return {}

@@ -15,11 +15,11 @@ from typing import Any
 
 ABSENT: Any = object()
 RANDOM = "<random>"
-"""Stands for the random part of a name."""
-SHORTEST_RANDOM = 5  # a shorter word is masked only within its name: elsewhere it may mean something else
+"""The placeholder for the random part of a name."""
+SHORTEST_RANDOM = 5  # a shorter word is masked only within its name, as it may mean something else elsewhere
 MAX_FIELDS = 5
-SHOWN = 120  # characters of a value
-CONTEXT = 30  # of those, before the first that differs
+SHOWN = 120  # the maximum number of characters shown of a value
+CONTEXT = 30  # how many of them precede the first difference
 FieldPath = tuple[str, ...]
 
 
@@ -99,7 +99,7 @@ def arrange(patterns: Sequence[Any], values: Sequence[Any]) -> list[Any]:
         return list(values)
     pairs = []
     for place, pattern in enumerate(patterns):
-        # A strict pattern chooses first, since a loose one may also fit another value.
+        # Match strict patterns first, because a loose pattern may also fit another value.
         looseness = len(list(variables(pattern)))
         for index, value in enumerate(values):
             distance = len(list(differences(pattern, value)))

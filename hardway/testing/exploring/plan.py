@@ -27,17 +27,13 @@ IGNORED_RESOURCES = ("events", "leases")
 
 
 def is_kept(group: str, resource: str) -> bool:
-    """Return True if a resource holds lasting state, unlike Events, Leases and authentication or access
-    reviews.
-    """
+    """Return True if a resource holds lasting state, unlike Events, Leases and token or access reviews."""
     return bool(resource) and resource not in IGNORED_RESOURCES and group not in REVIEW_GROUPS
 
 
 @dataclass(frozen=True, slots=True)
 class AtWrite:
-    """A trial that injects a fault at the `nth` matching request in a step. Step 0 is the
-    operator's startup.
-    """
+    """A trial that injects a fault at the `nth` matching request of a step. Step 0 is operator startup."""
 
     kind: str
     step: int
@@ -104,9 +100,7 @@ Trial = AtWrite | AtStep | Given
 
 
 def named(text: str, given: Sequence[Given], steps: int) -> Trial:
-    """Parse a trial name such as `lose:1:create:configmaps:1`. Raises ValueError if it is not
-    a valid trial.
-    """
+    """Parse a trial name such as `lose:1:create:configmaps:1`. Raises ValueError if it is invalid."""
     match text.strip().split(":"):
         case [kind, step, verb, target, nth] if kind in AT_WRITES and verb in WRITES and target:
             if step.isdecimal() and int(step) <= steps and nth.isdecimal() and int(nth):
@@ -127,7 +121,7 @@ def trials(steps: Sequence[Sequence[Request]], kinds: Collection[str]) -> list[T
     found: list[AtWrite | AtStep] = []
     for step, requests in enumerate(steps):
         found += _write_trials(step, requests, watched)
-    if found:  # an operator that writes nothing would pass these, though the scenario has not reached it
+    if found:  # an operator that never writes would pass these trials without being exercised at all
         found += [AtStep(kind, step) for step in range(1, len(steps)) for kind in AT_STEPS]
     found.sort(key=lambda trial: trial.step)
     return [trial for trial in found if trial.kind in kinds]

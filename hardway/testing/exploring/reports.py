@@ -97,9 +97,7 @@ def _variables(found: Exploration) -> list[str]:
 
 
 def junit(suite_name: str, found: Exploration | str, repeat: Repeat) -> bytes:
-    """Return JUnit XML with a test case for each run. `found` is an error message if the
-    exploration failed.
-    """
+    """Return JUnit XML with a test case per run. If the exploration failed, `found` is the error message."""
     root = ElementTree.Element("testsuites")
     suite = ElementTree.SubElement(root, "testsuite", name=_clean(suite_name))
 

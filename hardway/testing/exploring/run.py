@@ -23,9 +23,10 @@ from hardway.testing.http import ApiError
 from hardway.testing.operators.process import Command, Operator
 
 POLL_INTERVAL = 0.03
-FIRST = 3.0  # of `quiet`: for the first run, which does not know what to wait for
-BRIEF = 0.2  # of `quiet`: enough for a step that has reached its known state
-LONG = 2.0  # of `quiet`: the least time after a fault, and the time for which a watch is held back
+# These are multiples of the scenario's `quiet` period.
+FIRST = 3.0  # for the first run, which does not yet know what state to wait for
+BRIEF = 0.2  # for a step that has reached its expected state
+LONG = 2.0  # the minimum wait after a fault, and how long a watch is delayed
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +46,7 @@ class Outcome:
     steps: list[StepRecord] = field(default_factory=list)
     requests: list[list[Request]] = field(default_factory=list)
     watched: list[str] = field(default_factory=list)
-    """The resources that the operator watches after its start."""
+    """The resources that the operator is watching once it has started."""
     findings: list[Finding] = field(default_factory=list)
     reached: bool = False
     """True if the fault was actually injected."""
@@ -54,9 +55,7 @@ class Outcome:
     missing_rules: list[str] = field(default_factory=list)
     seconds: float = 0.0
     recovered_after: float | None = None
-    """Seconds from the fault to the correct state, if the operator recovered only in the
-    confirmation wait.
-    """
+    """Seconds from the fault until recovery, if the operator recovered only during the confirmation wait."""
     waited: float = 0.0
     """The length of the wait that confirmed the findings, in seconds, or 0 if there was none."""
     noticed: list[Finding] = field(default_factory=list)
@@ -64,7 +63,7 @@ class Outcome:
     last_step_seconds: float = 0.0
     """The duration of the last step, without the confirmation wait."""
     timed_out: bool = False
-    """True if the last step has used up the scenario's `timeout`."""
+    """True if the last step exceeded the scenario's `timeout`."""
 
     @property
     def states(self) -> list[dict[str, list[Item]]]:
@@ -83,9 +82,9 @@ class Expected:
     first: Outcome
     baseline: Baseline
     confirmed: Collection[Sequence[Finding]] = ()
-    """The findings of trials that have not recovered in a long wait."""
+    """The findings of earlier trials that persisted through a long confirmation wait."""
     suspect: Outcome | None = None
-    """A trial whose findings may be caused by a timer. This run spends equally long in that step to check."""
+    """A trial whose findings may be caused by a timer. To check, this run stays in that step just as long."""
 
 
 def play(
@@ -109,7 +108,7 @@ def play(
         try:
             return _Run(environment, scenario, operator, trial, expected).play()
         except KeyboardInterrupt:
-            operator.stop()  # it has a session of its own, so the signal has not reached it
+            operator.stop()  # it runs in its own session, so it did not receive the signal
             raise
     finally:
         namespace.stop()
@@ -132,7 +131,7 @@ class _Run:
         self._outcome = Outcome(trial, requests=self._monitor.requests)
         self._steps = (Step("start the operator", lambda _: self._start_operator()), *scenario.steps)
 
-        # These are about the current step.
+        # The state of the current step.
         self._number = 0
         self._began = 0.0
         self._before = self._monitor.snapshot()
@@ -169,7 +168,8 @@ class _Run:
         if outcome.findings and outcome.reached:
             self._confirm()
         elif trial and outcome.findings and all(each.subject for each in outcome.findings):
-            outcome.trial, outcome.findings = None, []  # no fault is the cause, so the baseline must learn it
+            # No fault caused this difference, so the baseline must learn it as normal variation.
+            outcome.trial, outcome.findings = None, []
         outcome.steps.append(record if outcome.findings else self._record())
         if not self._number:
             outcome.watched = self._monitor.watched
@@ -195,8 +195,10 @@ class _Run:
             if self._expected is None:
                 raise ValueError(f"step {number} ({step.title}) fails: {error}") from error
             self._monitor.look()
-            self._outcome.timed_out = number == 0 and isinstance(error, TimeoutError)  # a webhook is late
-            # A step may need the operator, for example its webhook. Then it cannot happen meanwhile.
+            # In step 0, a timeout means that a webhook did not start listening in time.
+            self._outcome.timed_out = number == 0 and isinstance(error, TimeoutError)
+            # A step may depend on the operator, for example on its webhook, so it is allowed to fail while
+            # the operator is down.
             return [] if is_down else [Finding("failed step", f"{step.title}: {error}")]
         if is_down:
             self._environment.wait_for_calm(BRIEF * self._scenario.quiet, self._scenario.patience)
@@ -270,7 +272,8 @@ class _Run:
         findings = self._judge(self._expected)
         if self._outcome.trial is not None:
             return findings if is_over or not findings else None
-        # Without a fault, a difference is no finding. But it must last, before it counts as variable.
+        # Without a fault, a difference is not a finding, but it must persist before it counts as normal
+        # variation.
         if not findings and not self._must_linger(self._expected):
             return []
         if not is_over and self._monitor.calm < FIRST * self._scenario.quiet:
@@ -348,7 +351,8 @@ class _Run:
             return FIRST * quiet
         first = self._expected.first
         if len(writes_in(monitor.requests[-1])) < len(writes_in(first.requests[self._number])):
-            return FIRST * quiet  # the state may look right, while a write of a random value is still to come
+            # The state may look correct although a write of a random value is still pending.
+            return FIRST * quiet
         if trial is not None and trial.step == self._number:
             has_restarted = isinstance(trial, AtStep) and self._outcome.reached
             is_recent = monitor.first_fault is not None and monitor.since_fault < LONG * quiet

@@ -48,7 +48,7 @@ class Scenario:
     ignore: tuple[str, ...] = ()
     quiet: float = 1.0
     patience: float = 10.0
-    confirm: float = 75.0  # kopf tries again after 60 s
+    confirm: float = 75.0  # kopf retries after 60 s
     timeout: float = 60.0
 
 
@@ -100,7 +100,7 @@ def _scenario(given: Any, base: Path) -> Scenario:
 def _fields(given: Any, known: tuple[str, ...]) -> dict[str, Any]:
     """Check that `given` is a mapping with only known fields, and return the fields that are not null."""
     if not isinstance(given, Mapping):
-        raise ValueError(f"it must be a mapping with fields from {', '.join(known)}")  # noqa: TRY004 - a user's file
+        raise ValueError(f"it must be a mapping with fields from {', '.join(known)}")  # noqa: TRY004 - user input
     if unknown := [name for name in given if name not in known]:
         raise ValueError(f"unknown field {unknown[0]!r}; the valid fields are {', '.join(known)}")
     return {name: value for name, value in given.items() if value is not None}

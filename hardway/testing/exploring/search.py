@@ -21,7 +21,7 @@ from hardway.testing.operators import rbac
 from hardway.testing.operators.process import Command
 
 BUDGET = 100
-ATTEMPTS = 5  # of one trial, while each shows something new that varies
+ATTEMPTS = 5  # the maximum number of attempts per trial, when each attempt reveals new variation
 
 
 @dataclass(slots=True)
@@ -35,7 +35,7 @@ class Exploration:
     problem: str = ""
     """The reason why the runs are inconclusive, if they are."""
     variables: list[str] = field(default_factory=list)
-    """What differs between the runs without faults, and so is not compared between runs."""
+    """The values that differ between fault-free runs, and are therefore excluded from comparisons."""
 
     @property
     def failed(self) -> list[Outcome]:
@@ -57,9 +57,7 @@ class Exploration:
 
     @property
     def code(self) -> int:
-        """Return the exit code: 0 if nothing was found, 1 for findings, or 2 if the result is
-        inconclusive.
-        """
+        """Return the exit code: 0 for no findings, 1 for findings, or 2 for an inconclusive result."""
         return 2 if self.problem else 1 if self.failed else 0
 
 
@@ -125,8 +123,7 @@ class _Runner:
         )
 
     def _is_from_fault(self, outcome: Outcome) -> bool:
-        """Return True if the fault caused the findings, or False if another fault-free run explains some of
-        them.
+        """Return True if the fault caused the findings, or False if an extra fault-free run explains some.
 
         The extra run is made only for the first trial with findings, and for new findings that concern only
         field values.
@@ -179,7 +176,7 @@ def explore(
         if found.first.findings:
             return found
         try:
-            # A write that only one of the runs has made may not come again.
+            # Try only the writes that occurred in both runs, because the others may not occur again.
             common = set(plan.trials(runner.play().requests, faults))
             possible = [each for each in plan.trials(found.first.requests, faults) if each in common]
             found.possible = len(given) + len(possible)
@@ -200,13 +197,12 @@ def _check_options(faults: Collection[str], budget: int) -> None:
 
 
 def _unmatched(trials: list[Outcome], budget: int) -> str:
-    """Return why a passing exploration is inconclusive, such as a fault that never matched, or "" if it is
-    not.
-    """
-    # The trials of whole steps need no request, so they must not hide that all others have missed theirs.
+    """Return why a passing exploration is inconclusive, such as a fault that never matched, or else ""."""
+    # Whole-step trials do not depend on any request, so exclude them. Otherwise they would hide the fact that
+    # none of the other faults matched.
     trials = [each for each in trials if not isinstance(each.trial, AtStep)] or trials
     missed = [each.trial for each in trials if each.trial and not each.reached]
-    if len(missed) < len(trials):  # the order of an operator's writes may vary, so some trials miss theirs
+    if len(missed) < len(trials):  # the order of an operator's writes may vary, so some faults may not match
         missed = [each for each in missed if isinstance(each, Given)]
     if missed:
         return f"a fault never matched: {missed[0].title}"
@@ -226,7 +222,7 @@ def _try(
     for index, (trial, outcome) in enumerate(zip(chosen, found.trials, strict=True)):
         if outcome.findings:
             outcome.findings = _unexplained(outcome, runner.baseline)
-            if not outcome.findings:  # it has stopped at that step, so the later ones are untried
+            if not outcome.findings:  # the trial stopped at that step, so its later steps have not run yet
                 found.trials[index] = runner.try_fault(trial)
                 report(found.trials[index])
 

@@ -29,7 +29,7 @@ PLACEMENT_FIELDS = (
     "ResourceClaim.status.allocation.devices.results.*.pool",
     "ResourceClaim.status.allocation.devices.results.*.device",
 )
-"""Fields that depend on where the scheduler has put a pod."""
+"""Fields whose values depend on the node that the scheduler chose for a pod."""
 LOAD_BALANCER = re.compile(r"\b198\.18\.\d+\.\d+\b")
 TOKEN_VOLUME = re.compile(r"\bkube-api-access-\w{5}")
 UID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
@@ -37,7 +37,7 @@ TIMESTAMP = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:?\
 WORD = re.compile(r"[a-z0-9]{5,}")
 NUMBER = re.compile(r"\b\d{10,19}(\.\d+)?\b")
 NEAR = 24 * 3600.0
-GENERATED = 5  # characters at the end of a generated name
+GENERATED = 5  # the number of random characters at the end of a generated name
 LONGEST_PREFIX = 58
 
 
@@ -54,14 +54,12 @@ class Finding:
 
 @dataclass(frozen=True, slots=True)
 class Item:
-    """An API object prepared for comparison. Outside the `default` namespace, its name is
-    `namespace/name`.
-    """
+    """An API object prepared for comparison. Its name is `namespace/name` unless it is in `default`."""
 
     kind: str
     name: str
     owner: tuple[str, str] | None
-    """The kind and the name of its first owner."""
+    """The kind and name of the object's first owner."""
     content: Object
     """The fields that are compared, with their real values."""
 
@@ -116,13 +114,13 @@ class State:
         title = f"{item.kind} {name}"
         if item.owner and name != item.name:
             kind, owner = item.owner[0], self.mask(item.owner[1])
-            if not name.rpartition("/")[2].startswith(owner):  # else the name tells the owner
+            if not name.rpartition("/")[2].startswith(owner):  # otherwise the name shows the owner
                 title += f" of {kind} {owner}"
         return title.replace(RANDOM, "*")
 
     def _masked(self, value: Any) -> Any:
         if isinstance(value, dict):
-            by_key = defaultdict(list)  # keys that are random names become the same
+            by_key = defaultdict(list)  # keys that are random names collide after masking
             for key, each in value.items():
                 is_chosen = key in ALLOCATED and each not in ("", "None", ["None"])
                 by_key[self.mask(key)].append("<chosen>" if is_chosen else self._masked(each))
@@ -215,9 +213,7 @@ def _without_order(items: list[Any], path: str) -> Any:
 
 
 def stuck(title: str, items: Iterable[Item]) -> Finding | None:
-    """Return a finding if finalizers are blocking the deletion of any of these objects, and
-    otherwise None.
-    """
+    """Return a finding if finalizers are blocking the deletion of any of these objects, or else None."""
     held = {
         str(each) for item in items if item.is_terminating for each in item.metadata.get("finalizers", [])
     }

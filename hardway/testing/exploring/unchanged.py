@@ -1,7 +1,7 @@
 """Checks that objects and fields that stay unchanged in fault-free runs also do so after a fault.
 
-It compares unmasked values at two points in the same run. So it detects a new UID or a regenerated password,
-which comparing two runs cannot. Does no I/O.
+This module compares unmasked values at two points in the same run, so it can detect a new UID or a
+regenerated password, which a comparison of two runs would miss. Does no I/O.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class Change:
     survivors: int = 0
     deleted: int = 0
     kept: set[FieldPath] = field(default_factory=set)
-    """The fields, and the whole maps and lists, that are as before."""
+    """The paths of the fields, maps and lists that are unchanged."""
     differences: list[Difference] = field(default_factory=list)
 
 
@@ -47,7 +47,7 @@ def between(before: State, after: State) -> dict[str, Change]:
 
 def _compare(was: Any, now: Any, path: FieldPath, after: State, change: Change) -> None:
     if isinstance(was, list) and isinstance(now, list) and len(was) == len(now):
-        now = patterns.arrange(was, now)  # the comparison of two runs knows if the order matters
+        now = patterns.arrange(was, now)  # ignore the order here; the comparison between runs checks it
     known = len(change.differences)
     if children := patterns.children(was, now):
         for key, old, new in children:
@@ -71,7 +71,7 @@ def _is_later_time(path: FieldPath, was: str, now: str, time: float) -> bool:
 
 
 def judge(title: str, found: Change, usual: Sequence[Change], idle: Sequence[Change]) -> Finding | None:
-    """Return a finding if objects were recreated or overwritten that fault-free runs left alone in this step.
+    """Return a finding if a step recreated or overwrote objects that fault-free runs left unchanged.
 
     `idle` holds the changes seen between steps in those runs. Timers cause them, so they are allowed at any
     time.

@@ -19,7 +19,7 @@ def request_of(method: str, target: bytes, body: bytes) -> tuple[Request, str]:
     path, _, query = target.partition(b"?")
     try:
         requested = info.parse(method, path.decode("latin-1"), query)
-    except errors.StatusError:  # the API will refuse it
+    except errors.StatusError:  # the API server will reject this request
         return Request(method.lower(), path.decode("latin-1")), ""
     namespace = "" if requested.resource == "namespaces" else requested.namespace
     request = Request(

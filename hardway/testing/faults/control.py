@@ -18,7 +18,7 @@ from hardway.testing import waiting
 from hardway.testing.faults.rules import Fault
 from hardway.testing.http import TIMEOUT, ApiError
 
-REPORT_SECONDS = 0.2  # from a broken connection until the process has exited
+REPORT_SECONDS = 0.2  # how long to wait for the proxy process to exit after a connection breaks
 
 
 class Unmatched(AssertionError):
@@ -148,13 +148,14 @@ class Faults:
     def restart_api(
         self, seconds: float | None = None, verb: str = "", resource: str = "", **which: Any
     ) -> SetFault:
-        """Simulate an API server restart: drop all connections, refuse new ones for a while, and expire
-        watches.
+        """Simulate an API server restart.
+
+        The proxy drops all connections, refuses new ones for a while, and expires the watches.
         """
         return self.add(Fault("restart", verb, resource, seconds=seconds, **which))
 
     def crash(self, verb: str = "write", resource: str = "", **which: Any) -> SetFault:
-        """Let a request succeed, kill the operator before it has the response, and start it again."""
+        """Let a request succeed, kill the operator before it receives the response, and restart it."""
         return self.add(Fault("crash", verb, resource, **which))
 
     def add(self, fault: Fault) -> SetFault:

@@ -112,7 +112,7 @@ class Upgraded:
 
 
 async def first(*works: Coroutine[Any, Any, Any]) -> int:
-    """Run until one task finishes, and cancel the others. Returns its index, or raises its exception."""
+    """Run tasks until one finishes, and cancel the rest. Return its index, or raise its exception."""
     try:
         async with asyncio.TaskGroup() as group:
             running = [group.create_task(work) for work in works]

@@ -24,7 +24,8 @@ from pki.kubeconfig import Kubeconfig
 
 Work = Callable[[], Coroutine[None, None, None]]
 DIAL_SECONDS = 30.0
-# The body is sent whole, and the response must be readable.
+# These headers are not forwarded, because the proxy sends the body in one piece and must be able to read the
+# response.
 NOT_PASSED = {
     b"host",
     b"content-length",
@@ -82,7 +83,7 @@ class Relay:
     def __init__(self, session: Session, client: Peer, upstream: Upstream) -> None:
         self._session, self._client, self._upstream = session, client, upstream
         self._api: Peer | None = None
-        self._accepted_types = b""  # of the current request
+        self._accepted_types = b""  # the Accept header of the current request
 
     async def run(self) -> None:
         """Relay requests until either side or an injected fault closes the connection."""

@@ -135,8 +135,9 @@ class Fault:
         return request.verb in verbs and self.name in ("", request.name) and self.covers(request)
 
     def covers(self, request: Request) -> bool:
-        """Return True if the request is for this fault's resource. As in RBAC, subresources
-        must be explicit.
+        """Return True if the request is for this fault's resource.
+
+        As in RBAC, a resource does not include its subresources.
         """
         if not self.resource:
             return bool(request.resource)
@@ -162,7 +163,7 @@ class Armed:
     fault: Fault
     seen: int = 0
     matched: int = 0
-    """The number of times that it has affected the client."""
+    """The number of times that the fault has affected the client."""
     lifted: bool = False
 
     def takes(self, request: Request) -> bool:

@@ -1,7 +1,7 @@
-"""The fault proxy: `python -m hardway.testing.faults.server`. It prints its URL, and exits at EOF.
+"""The fault proxy: `python -m hardway.testing.faults.server`. It prints its URL, and exits when stdin closes.
 
-The URL contains a secret. Whoever knows it can add clients: each has a port, a kubeconfig and faults of its
-own. docs/testing-envtest.md lists the requests.
+The URL contains a secret, and anyone who knows it can add clients. Each client gets its own port, kubeconfig
+and faults. docs/testing-envtest.md lists the requests of the control API.
 """
 
 from __future__ import annotations
@@ -122,9 +122,7 @@ async def _connected(
     reader: asyncio.StreamReader,
     writer: asyncio.StreamWriter,
 ) -> None:
-    """Relay a new connection, using the kubeconfig's credentials only if it presented a client
-    certificate.
-    """
+    """Relay a new connection, using the kubeconfig's credentials only if the client sent a certificate."""
     known = bool(writer.get_extra_info("peercert"))
     await Relay(session, Peer(h11.SERVER, reader, writer), upstreams[known]).run()
 

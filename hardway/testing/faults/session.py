@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from hardway.testing.faults.rules import AFTER, Armed, Fault, Request, first_taker
 
-KEPT = 100_000  # requests
+KEPT = 100_000  # the maximum number of requests kept in the journal
 MAX_FAULTS = 1000
 RESTART_SECONDS = 1.0
 
@@ -22,7 +22,7 @@ RESTART_SECONDS = 1.0
 class Watch:
     request: Request
     ending: str = ""
-    """`end` or `expire`, once a fault has hit it."""
+    """Set to `end` or `expire` when a fault ends the watch."""
     held: bool = False
 
 
@@ -54,7 +54,7 @@ class Session:
         self.writing = 0
         """The number of write requests in flight."""
         self.epoch = 0
-        """Connections end when this changes."""
+        """A counter that is incremented to close all of the client's connections."""
         self.crashed = self.closed = False
         self._journal: deque[Request] = deque(maxlen=KEPT)
         self.recorded = 0
@@ -110,9 +110,7 @@ class Session:
         return bool(self.writing or self.crashed or away or any(watch.held for watch in self.watches))
 
     def admits(self) -> bool:
-        """Return True if new connections are accepted, which they are not during a simulated API server
-        restart.
-        """
+        """Return True if new connections are accepted, or False during a simulated API server restart."""
         if self._away is None or not self._away.lasts:
             return True
         self._away.armed.matched += 1
@@ -155,9 +153,7 @@ class Session:
         return False
 
     def opened(self, watch: Watch, version: str) -> None:
-        """Register a new watch that starts at resourceVersion `version`, and end it if a fault
-        requires that.
-        """
+        """Register a new watch that starts at resourceVersion `version`, and end it if a fault applies."""
         self.watches.add(watch)
         if watch.request.target in self._forgotten and version not in ("", "0"):
             watch.ending = "expire"

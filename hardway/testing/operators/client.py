@@ -67,9 +67,7 @@ class Client:
         return rbac_rules.missing(self.requests(), self.namespace.name)
 
     def least_role(self, name: str = "operator") -> str:
-        """Return YAML for the minimal Role, and ClusterRole if needed, that allow the client's requests so
-        far.
-        """
+        """Return YAML for the minimal Role, and ClusterRole if needed, that allow the client's requests."""
         return rbac_rules.roles(rbac_rules.needs(self.requests(), self.namespace.name), name)
 
     def verify(self) -> None:
@@ -81,7 +79,7 @@ class Client:
         try:
             self._proxy.call("DELETE", self._control)
         except ApiError as error:
-            if error.status != 409:  # `verify` reports it
+            if error.status != 409:  # 409 means an unmatched fault, which `verify` reports
                 raise
 
     def __enter__(self) -> Self:

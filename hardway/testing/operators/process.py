@@ -107,7 +107,7 @@ class Operator(Client):
         """Kill the operator and its child processes."""
         with self._lock:
             if self._process is not None:
-                with self._process as process:  # this ends its input, and waits
+                with self._process as process:  # leaving the block closes stdin and waits for the process
                     if process.poll() is None:
                         os.killpg(process.pid, signal.SIGKILL)
                 self._process = None

@@ -16,7 +16,7 @@ from hardway.testing.faults.rules import VERBS, Request
 
 KINDS = ("ServiceAccount", "Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding")
 PUBLIC = re.compile(r"/(api|apis|openapi|version|healthz|livez|readyz)(/|$)")
-"""The paths that every account may get."""
+"""Matches the non-resource paths that every account is allowed to read."""
 OWN_REVIEWS = ("selfsubjectreviews", "selfsubjectaccessreviews", "selfsubjectrulesreviews")
 REFUSED = re.compile(r'cannot (?P<verb>\w+) (resource|path) "')
 TOKEN_SECONDS = 24 * 3600
@@ -114,7 +114,8 @@ def needs(requests: Iterable[Request], namespace: str) -> set[Need]:
         if each.resource in OWN_REVIEWS or (not each.resource and PUBLIC.match(each.path)):
             continue
         found.add(_need(each, each.verb, namespace))
-        # An update or an apply that makes the object also needs `create`, and so does an upgrade.
+        # An update or apply that creates the object also needs the `create` verb, and so does a connection
+        # upgrade.
         if each.status == 201 or (
             each.status == 101 and each.subresource in ("exec", "attach", "portforward")
         ):
@@ -128,9 +129,7 @@ def _refused(requests: Iterable[Request], namespace: str) -> set[Need]:
 
 
 def missing(requests: Iterable[Request], namespace: str) -> list[str]:
-    """Return the RBAC rules that would have allowed the denied requests, prefixed with Role or
-    ClusterRole.
-    """
+    """Return the RBAC rules that would have allowed the denied requests, each prefixed with its role kind."""
     return [
         f"{kind}: {rule}" for kind, rules in _rules(_refused(requests, namespace)).items() for rule in rules
     ]

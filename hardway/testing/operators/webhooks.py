@@ -44,9 +44,7 @@ class Webhook:
         self.ca_file = Path(shutil.copy(pki / "ca.pem", self.cert_dir / "ca.crt"))
 
     def install(self, source: Any) -> None:
-        """Apply the webhook configurations and conversion-webhook CRDs in the manifests, pointed at this
-        server.
-        """
+        """Point the admission and CRD conversion webhooks in the manifests at this server, and apply them."""
         bundle = base64.b64encode(self.ca_file.read_bytes()).decode()
         found = [pointed(each, self.url, bundle, self._namespace.name) for each in manifests.read(source)]
         if not any(found):
@@ -55,8 +53,9 @@ class Webhook:
             self._namespace.apply_for_test(obj)
 
     def wait(self, seconds: float = waiting.SECONDS) -> None:
-        """Wait until the webhook server accepts connections. Raises TimeoutError, or Died if a
-        process exits.
+        """Wait until the webhook server accepts connections.
+
+        Raises TimeoutError, or Died if a process exits.
         """
 
         def listens() -> bool:
