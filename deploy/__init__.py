@@ -11,8 +11,8 @@ ROOT = Path(__file__).resolve().parent.parent
 UMASK = 0o022
 """The umask that hosts and their daemons inherit.
 
-With a caller's umask of 077, only root could read their files in a container. Keys and the folders that
-contain keys get their modes explicitly.
+If they inherited a umask of 077 from the caller, only root could read their files in a container. Keys and
+the folders that contain keys have their modes set explicitly.
 """
 
 

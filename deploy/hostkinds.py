@@ -58,7 +58,7 @@ def named_host(topology: Topology, name: str) -> Host:
 
 
 def all_nodes(topology: Topology, admin: Path) -> list[Host]:
-    """List the nodes, including machines that have joined by themselves. Raises Unreachable, APIError."""
+    """List all nodes, including machines that joined on their own. Raises Unreachable or APIError."""
     return roster.workers(topology, admin) if topology.on_machines else list(topology.nodes)
 
 
@@ -68,7 +68,7 @@ def lock(topology: Topology, state: State) -> AbstractContextManager[object]:
 
 
 def addon_folders(topology: Topology, state: State, *, for_change: bool) -> AbstractContextManager[Folders]:
-    """Open the add-on folders of the controller hosts. Raises MachineError, ValueError."""
+    """Open the add-on folders of the controller hosts. Raises MachineError or ValueError."""
     if topology.on_machines:
         return addonfolders.fetched(topology, state)
     if for_change and not any(state.host(host.name).exists() for host in topology.by_role("controller")):
@@ -77,15 +77,15 @@ def addon_folders(topology: Topology, state: State, *, for_change: bool) -> Abst
 
 
 def service_url(topology: Topology, state: State, admin: Path, service: str) -> str:
-    """Find the URL at which this machine reaches a Service (namespace/name). Raises NotReachable."""
+    """Return the URL at which a Service (namespace/name) is reachable from here. Raises NotReachable."""
     if topology.on_machines:
         return nodeports.find(Api.from_kubeconfig(admin), service)
-    admin.stat()  # without a cluster, no Service will ever open
+    admin.stat()  # without a cluster, the Service can never become reachable
     return str(urls.find(state, service, lambda: urls.why_not_open(admin, service))["url"])
 
 
 class ImageReceivers(NamedTuple):
-    """The nodes to which `hardway load` can copy images now."""
+    """The nodes to which `hardway load` can currently copy images."""
 
     reached: Sequence[HostAccess]
     absent: Sequence[str]  # the first half of a message for each problem; the command appends its advice
@@ -106,7 +106,7 @@ def image_receivers(topology: Topology, state: State) -> ImageReceivers:
         machines = [Machine(host) for host, problem in zip(hosts, problems, strict=True) if not problem]
         state.make()
         return ImageReceivers(machines, [f"{problem};" for problem in problems if problem])
-    if not running_from(state.root):  # without root, `load` runs outside of the cluster's namespaces
+    if not running_from(state.root):  # without root, `load` runs outside the cluster's namespaces
         state.make()
     if topology.runtime == "embedded" or rootless.wanted():
         return ImageReceivers([], [], embedded=True)

@@ -1,4 +1,4 @@
-"""A small blocking client for the Kubernetes API, as the administrator, from outside the cluster.
+"""A small blocking Kubernetes API client that connects from outside the cluster as the administrator.
 
 It blocks because `up` has a single thread and must not start an event loop before it has forked the hosts.
 """
@@ -84,7 +84,7 @@ def collection_path(kind: str, namespace: str | None) -> str:
 
 @dataclass
 class Api:
-    """A connection to one API server. It is kept between requests and opened again after a failure."""
+    """A connection to one API server, which is reused between requests and reopened after a failure."""
 
     address: str
     port: int
@@ -93,7 +93,7 @@ class Api:
     date: float = 0.0  # the server's time at its last response, in seconds since the epoch
     timeout: float = TIMEOUT
     token: str | None = field(default=None, repr=False)
-    dial: Callable[[], socket.socket] | None = None  # for a server that only its own host reaches
+    dial: Callable[[], socket.socket] | None = None  # for a server that is reachable only from its own host
 
     @classmethod
     def from_kubeconfig(cls, path: Path) -> Api:
@@ -103,13 +103,13 @@ class Api:
         return cls(url.hostname or "", url.port or 443, tls_context(config))
 
     def another(self) -> Api:
-        """Make a client with a connection of its own, for another thread."""
+        """Return a copy of this client with its own connection, for use in another thread."""
         return replace(self, _connection=None)
 
     def request(
         self, method: str, path: str, body: object = None, content_type: str = "application/json"
     ) -> Any:
-        """Send one request. Returns the JSON (or text) of a 2xx response. Raises Unreachable, APIError."""
+        """Send one request. Returns the JSON (or text) of a 2xx response. Raises Unreachable or APIError."""
         return self._exchange(method, path, body, content_type).decode()
 
     def _exchange(self, method: str, path: str, body: object, content_type: str) -> blocking.Response:

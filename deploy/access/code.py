@@ -1,4 +1,4 @@
-"""Asks a host how the code of its daemons differs from the sources on disk."""
+"""Queries a host for differences between the code its daemons are running and the sources on disk."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ class HostCode:
 
 
 def ask(control: Control) -> HostCode | None:
-    """Ask a host which source files have changed. Returns None if the host is too old. Raises HostDown."""
+    """Ask a host which source files have changed.
+
+    Returns None if the host was started by a version that cannot report this. Raises HostDown.
+    """
     try:
         response = control.call("code")
     except Refused:
@@ -34,7 +37,7 @@ def ask(control: Control) -> HostCode | None:
 
 
 def check_before_restart(control: Control, unit: str) -> None:
-    """Check that a unit's edited code imports, before the unit is restarted.
+    """Check that a unit's edited code can be imported before the unit is restarted.
 
     Raises BrokenCode or HostDown.
     """
@@ -49,7 +52,7 @@ def check_before_restart(control: Control, unit: str) -> None:
 def start_from_disk(control: Control, unit: str, *, fresh: bool = False) -> None:
     """Start a unit with the code that is now on disk. Raises HostDown or Refused.
 
-    A host started by an older version does not detect edits, so it is told to use a new interpreter instead
-    of a fork.
+    A host started by an older version does not detect edits, so it is instructed to start a new interpreter
+    instead of forking.
     """
     control.call("start", unit=unit, fresh=fresh or ask(control) is None)

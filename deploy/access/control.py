@@ -64,9 +64,10 @@ class Control:
         return connection
 
     def _connect_when_accepting(self, connection: socket.socket) -> None:
-        """Connect, and wait while the socket's queue is full.
+        """Connect to the supervisor's socket, retrying while its listen queue is full.
 
-        A full queue refuses a socket with a timeout at once (connect(2), EAGAIN) instead of waiting.
+        If the queue is full, connect(2) on a socket with a timeout fails immediately with EAGAIN instead of
+        blocking.
         """
         try:
             polling.retry(
@@ -100,7 +101,7 @@ class Control:
         return True
 
     def is_shutting_down(self) -> bool:
-        """True if the host was told to stop, and has not exited yet."""
+        """Return True if the host has been asked to stop but has not exited yet."""
         try:
             return bool(self.call("status").get("shutting_down"))
         except HostDown:
@@ -111,7 +112,7 @@ class Control:
         return {name: from_supervisor(name, entry) for name, entry in self.call("status")["units"].items()}
 
     def start(self, command: Sequence[str], stdin: int = subprocess.DEVNULL) -> subprocess.Popen[str]:
-        """Start a program on the host. The calling process must have one thread. Raises HostDown."""
+        """Start a program on the host. The calling process must be single-threaded. Raises HostDown."""
         pid = self.pid()
         return subprocess.Popen(
             command,
@@ -124,7 +125,7 @@ class Control:
         )
 
     def dial(self, port: int, timeout: float, address: str = "127.0.0.1") -> socket.socket:
-        """Connect to a port from inside the host. Raises HostDown, OSError."""
+        """Connect to a port from inside the host. Raises HostDown or OSError."""
         if os.geteuid() == 0:
             return namespaces.dial(f"/proc/{self.pid()}/ns/net", address, port, timeout)
         return namespaces.connected(self._socket(), address, port, timeout)
@@ -140,7 +141,10 @@ class Control:
         return socket.socket(fileno=descriptors[0])
 
     def inspect(self, argument: str, timeout: float) -> str:
-        """Run `deploy.hosts.inspection` on the host; return its output. Raises HostDown, Refused, OSError."""
+        """Run `deploy.hosts.inspection` on the host; return its output.
+
+        Raises HostDown, Refused or OSError.
+        """
         with self._send(_request("inspect", {"argument": argument})) as connection:
             connection.settimeout(timeout)
             with connection.makefile(errors="replace") as stream:
@@ -152,19 +156,22 @@ class Control:
         return output
 
     def stop(self, unit: str, number: int = signal.SIGTERM) -> None:
-        """Stop a unit and wait until it has exited. Raises HostDown, Refused."""
+        """Stop a unit and wait until it has exited. Raises HostDown or Refused."""
         self.call("stop", unit=unit, signal=number)
         if not polling.wait(lambda: self.units()[unit].is_stopped, STOP_TIMEOUT, STOP_POLL):
             raise Refused(f"{self.host}: {unit} did not stop in {STOP_TIMEOUT:.0f} s")
 
     def call(self, command: str, **arguments: Any) -> dict[str, Any]:
-        """Send one command and return the response. Raises HostDown, Refused."""
+        """Send one command and return the response. Raises HostDown or Refused."""
         with self._send(_request(command, arguments)) as connection:
             return self._receive(connection, command)
 
     @contextlib.contextmanager
     def reserve(self, name: str, undo: Sequence[str] = ()) -> Iterator[None]:
-        """Reserve a name during the block (`deploy.hosts.reservations`). Raises HostDown, Refused."""
+        """Reserve a name on the host while the block runs.
+
+        See `deploy.hosts.reservations`. Raises HostDown or Refused.
+        """
         with self._send(_request("reserve", {"unit": name, "undo": undo})) as connection:
             self._receive(connection, "reserve")
             yield

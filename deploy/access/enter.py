@@ -1,4 +1,4 @@
-"""Runs a command inside a host of a local cluster, as a child of this process. It imports little."""
+"""Runs a command inside a local cluster's host, as a child of this process. Imports are kept minimal."""
 
 from __future__ import annotations
 
@@ -24,11 +24,12 @@ def on_host(state: State, host: str, command: Sequence[str], *, is_shell: bool =
     pid = control.pid()
 
     def join_the_host() -> None:
-        if namespaces.has_own_cgroups(pid):  # from outside its root, a runtime could start no container
+        if namespaces.has_own_cgroups(pid):  # a runtime cannot start containers from outside its cgroup root
             cgroups.join(cgroups.find(), state.host_cgroup(host))
         namespaces.enter(pid)
         os.chdir("/")
-        # The caller's kubeconfig is for the machine, and may point to any cluster. So may ~/.kube/config.
+        # The caller's kubeconfig is meant for the machine and may point to any cluster, as may
+        # ~/.kube/config.
         if not os.environ.get("KUBECONFIG", "").startswith(ADMIN.rpartition("/")[0]):
             os.environ["KUBECONFIG"] = ADMIN
 
@@ -37,16 +38,20 @@ def on_host(state: State, host: str, command: Sequence[str], *, is_shell: bool =
             join_the_host()
             return in_a_child(forwarder, command[0], partial(_execute, command))
 
-    # This process keeps the machine's files: after sudo, it has some to give back to the user.
+    # This process stays in the machine's file system, because under sudo it must restore the user's ownership
+    # of some files.
     with Forwarder(is_shell=is_shell) as forwarder:
         return in_a_child(forwarder, host, on_the_host)
 
 
 def on_router(state: State, command: Sequence[str], *, is_shell: bool = False) -> int:
-    """Run the command in the outer network namespace, which this process joins; return its exit code."""
+    """Run a command in the router's network namespace and return its exit code.
+
+    The calling process itself joins that namespace.
+    """
     with Forwarder(is_shell=is_shell) as forwarder:
         namespaces.enter_network(state.router_netns)
-        os.environ["KUBECONFIG"] = os.devnull  # it has the machine's files, and no kubeconfig of its own
+        os.environ["KUBECONFIG"] = os.devnull  # the router shares the machine's files and has no kubeconfig
         return in_a_child(forwarder, command[0], partial(_execute, command))
 
 
@@ -60,7 +65,7 @@ def in_a_child(forwarder: Forwarder, name: str, work: Callable[[], int]) -> int:
 
     def be_the_child() -> int:
         try:
-            linux.control(linux.PR_SET_PDEATHSIG, signal.SIGTERM)  # nobody can forward SIGKILL
+            linux.control(linux.PR_SET_PDEATHSIG, signal.SIGTERM)  # SIGKILL cannot be forwarded
             return work()
         except OSError as error:
             print(f"{name}: {error.strerror}", file=sys.stderr)

@@ -31,7 +31,7 @@ class MemberStatus:
 
     @classmethod
     def from_json(cls, status: Mapping[str, Any]) -> MemberStatus:
-        """Convert the gateway's JSON, or that of `etcdctl endpoint status`. Both omit fields that are 0."""
+        """Parse the JSON from etcd's gateway or `etcdctl endpoint status`. Both omit fields that are 0."""
         header = status.get("header", {})
         return cls(
             id=int(header.get("member_id", 0)),
@@ -70,7 +70,7 @@ class Member(NamedTuple):
 
 
 def client_context(pki: Path) -> ssl.SSLContext:
-    """Load the credentials for etcd from a cluster's folder of certificates. Raises OSError."""
+    """Load the etcd client credentials from a cluster's certificate folder. Raises OSError."""
     return tlsutil.client_context(*(pki / f"etcd-{name}.pem" for name in ("ca", "client", "client-key")))
 
 

@@ -1,4 +1,4 @@
-"""Waits for many goals at once, with a deadline, and reports those that were missed."""
+"""Waits for many goals (named conditions) at once, and reports those not reached by the deadline."""
 
 from __future__ import annotations
 
@@ -22,10 +22,11 @@ class Goal:
     """A condition to wait for, such as a daemon becoming ready.
 
     - `probe` returns None when the goal is reached, and otherwise a message about what is missing.
-    - `acts` is set if the probe also does work towards the goal.
+    - `acts` is set if the probe also takes action to reach the goal.
     - `logs` are shown if the goal is missed.
     - `early` goals do not need the API server.
-    - `after` is a goal that must be reached first, so that no CPU is spent on a probe that must fail.
+    - `after` is a goal that must be reached first, so that no CPU is spent on a probe that is certain to
+      fail.
     - `prefers` are goals that should be reached first. They delay this goal by at most WAIT_TIMEOUT seconds.
     - `stage` is the line that a brief report prints when all goals of that stage are reached.
     """
@@ -150,7 +151,8 @@ def pursue(
     """Probe all goals in turn until each is reached or `timeout` seconds have passed.
 
     Returns the missed goals. `checks` are called between the probes, and raise to abort the wait.
-    `on_waiting` gets the pending goals after each round. While `goes_on` is true, the timeout is ignored.
+    `on_waiting` is called with the pending goals after each round. While `goes_on` is true, the timeout is
+    ignored.
     """
     deadline = clock() + timeout
     pending = _PendingGoals(goals, clock)

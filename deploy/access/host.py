@@ -43,8 +43,8 @@ class HostAccess(Protocol):
 class ClusterHost(abc.ABC):
     """One host of a cluster. `host` is its name.
 
-    All methods raise HOST_ERRORS: HostDown if the host was seen not to run, HostUnreachable if it could not
-    be asked, and Refused if it responded with an error. Units have the names that `units` lists.
+    All methods raise HOST_ERRORS: HostDown if the host is known to be stopped, HostUnreachable if it could
+    not be contacted, and Refused if it responded with an error. Unit names are those returned by `units`.
     """
 
     host: str
@@ -52,7 +52,7 @@ class ClusterHost(abc.ABC):
 
     @property
     def state_folder(self) -> Path | None:
-        """The local folder that holds the host's files even while it is down. A machine has none."""
+        """The local folder that holds the host's files even while it is down. None for a separate machine."""
         return None
 
     @abc.abstractmethod
@@ -61,11 +61,11 @@ class ClusterHost(abc.ABC):
 
     @abc.abstractmethod
     def unit_name(self, name: str) -> str:
-        """Translate our name or the upstream name of a daemon into the name that it has on this host."""
+        """Translate a daemon's Hardway or upstream name into its unit name on this host."""
 
     @abc.abstractmethod
     def signal(self, unit: str, number: int) -> None:
-        """Send a signal to a unit's main process. It is refused if the unit has no process."""
+        """Send a signal to a unit's main process. Raises Refused if the unit has no process."""
 
     @abc.abstractmethod
     def stop_unit(self, unit: str, number: int = signals.SIGTERM) -> None:
@@ -76,16 +76,16 @@ class ClusterHost(abc.ABC):
         """Start a unit unless it is running. With `fresh`, use a new interpreter instead of a fork."""
 
     def restart_unit(self, unit: str, number: int = signals.SIGTERM) -> None:
-        """Stop a unit with a signal if it runs, and then start it."""
+        """Stop a unit with a signal if it is running, and then start it."""
         self.stop_unit(unit, number)
         self.start_unit(unit)
 
     def check_code(self, unit: str) -> None:  # noqa: B027 - only local sources can have been edited
-        """Make sure that edits have not broken the imports of a unit. Raises BrokenCode."""
+        """Check that a unit's code can still be imported after edits. Raises BrokenCode."""
 
     @abc.abstractmethod
     def read_config(self, path: str) -> str | None:
-        """Read a file that the cluster's setup has written below /etc. Returns None if it is missing."""
+        """Read a cluster configuration file under the host's /etc. Returns None if it is missing."""
 
     @abc.abstractmethod
     def log_names(self) -> list[str]:
@@ -101,7 +101,7 @@ class ClusterHost(abc.ABC):
 
     @abc.abstractmethod
     def command(self, command: Sequence[str]) -> list[str]:
-        """Make the local command line that runs a program on the host, as root."""
+        """Build the local command line that runs a program as root on the host."""
 
     def run(
         self, command: Sequence[str], stdin: str = "", timeout: float = RUN_TIMEOUT
@@ -124,7 +124,10 @@ class ClusterHost(abc.ABC):
 
     @abc.abstractmethod
     def execute(self, command: Sequence[str]) -> int:
-        """Run a user's command with our input, output and signals. The command may replace this process."""
+        """Run a user's command on the host, passing through standard I/O and signals.
+
+        The command may replace this process.
+        """
 
     @abc.abstractmethod
     def shell(self) -> int:
@@ -132,20 +135,23 @@ class ClusterHost(abc.ABC):
 
     @abc.abstractmethod
     def inspect(self, argument: str, timeout: float) -> str:
-        """Run `deploy.hosts.inspection`. Returns its output, or else its errors. Raises TimeoutExpired."""
+        """Run `deploy.hosts.inspection` on the host and return its output, or its errors if it has none.
+
+        Raises TimeoutExpired.
+        """
 
     @abc.abstractmethod
     def dial(
         self, port: int, timeout: float, address: str = "127.0.0.1"
     ) -> AbstractContextManager[socket.socket]:
-        """Connect to a port from inside the host. Also raises OSError."""
+        """Connect to a port from inside the host. Raises OSError as well as HOST_ERRORS."""
 
 
 class LocalHost(ClusterHost):
     """A host whose processes run on this machine, so that its files can be used directly."""
 
     kubelet_config: str  # the path of the kubelet's configuration file
-    kubeadm_paths: Sequence[str] = ()  # the settings that kubeadm keeps outside of /etc
+    kubeadm_paths: Sequence[str] = ()  # the settings that kubeadm keeps outside /etc
 
     @abc.abstractmethod
     def is_up(self) -> bool:

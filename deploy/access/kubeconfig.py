@@ -1,8 +1,8 @@
 """Adds the cluster's context to the user's kubeconfig (`kubeconfig --merge`), and removes it (`clean`).
 
-The credentials always come from the commands' own kubeconfig, never from a file that the user edits.
-With several files in $KUBECONFIG, the rules are those of client-go's `ModifyConfig`: the first file that has
-an entry or a current context wins, and an entry is changed in the file where it is.
+The credentials always come from the kubeconfig that Hardway's commands use, never from a file that the user
+edits. If $KUBECONFIG lists several files, the rules of client-go's `ModifyConfig` apply: the first file that
+defines an entry or a current context wins, and an entry is updated in the file that contains it.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from pki import exported, kubeconfig
 from pki.exported import Document, entries
 from pki.kubeconfig import Kubeconfig
 
-RESCUED = "yours.kubeconfig"  # in the state folder: what `clean` keeps of the exported file
+RESCUED = "yours.kubeconfig"  # in the state folder: the entries that `clean` saves from the exported file
 
 
 def _named_files() -> list[Path]:
@@ -143,19 +143,19 @@ def _without_context(document: Document, name: str) -> Document:
 def rescue(state: State) -> None:
     """Save other clusters' entries from the exported kubeconfig before `clean` deletes it. Raises OSError."""
     file = state.exported_kubeconfig
-    for broken in sorted(file.parent.glob(f"{file.name}.broken*")):  # `up` has moved them aside
+    for broken in sorted(file.parent.glob(f"{file.name}.broken*")):  # moved aside by `up`
         broken.rename(exported.unused_path(state.root / broken.name))
     if not file.is_file() or file.is_symlink():
         return
     kept = exported.unused_path(state.root / RESCUED)
     try:
         found = exported.read(file)
-    except ValueError:  # nobody can tell what it has
+    except ValueError:  # the content cannot be parsed, so keep all of it
         file.rename(kept)
         return
     try:
         rest = exported.without_cluster(found, state.name, kubeconfig.load(state.kubeconfig))
-    except OSError:  # without our keys, only the name tells which cluster is ours
+    except OSError:  # without our keys, our cluster can only be identified by name
         rest = exported.without_entries(found, "cluster", [state.name])
     # A context may refer to a cluster in another file of $KUBECONFIG.
     in_contexts = [context.get("cluster") for context in entries(rest, "context").values()]

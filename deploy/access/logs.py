@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 BLOCK = 1 << 16
-# The container runtime puts this before each line of a pod's log.
+# The container runtime adds this prefix to each line of a pod's log.
 CONTAINER_PREFIX = re.compile(r"^\S+ std(?:out|err) [FP] ")
 
 
@@ -38,7 +38,8 @@ class Journal(LogFiles):
     """The log of one service in the systemd journal. `paths` holds the service name instead of a file."""
 
     def tail(self, lines: int | None, *, follow: bool) -> list[str]:
-        # With `--unit`, what systemd says about each restart would hide the last words of the daemon.
+        # With `--unit`, systemd's messages about each restart would push the daemon's last output out of
+        # view.
         script = 'echo "==> $0 <=="; exec journalctl --quiet --all -o cat "$@" _SYSTEMD_UNIT="$0.service"'
         options = [f"--lines={lines or 'all'}", *(["--follow"] if follow else [])]
         return self.command(["sh", "-c", script, *self.paths.values(), *options])

@@ -1,4 +1,4 @@
-"""Checks of single daemons: small blocking HTTP and DNS requests from inside a host's network namespace."""
+"""Probes individual daemons with blocking HTTP and DNS requests from a host's network namespace."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from deploy.access.host import HOST_ERRORS, ClusterHost
 from deploy.system import namespaces
 
 TIMEOUT = 1.0
-SHOWN = 160  # characters of a response or an error
+SHOWN = 160  # how many characters of a response or an error are displayed
 Place = ClusterHost | Path | str  # a host, or the file of a network namespace
 Connect = Callable[[], contextlib.AbstractContextManager[socket.socket]]
 
@@ -60,9 +60,9 @@ def get(
     context: ssl.SSLContext | None = None,
     body: bytes | None = None,
 ) -> tuple[int, bytes]:
-    """Send GET, or with `body` POST, over an open socket, and close it. Returns status code and body.
+    """Send a GET request, or a POST if `body` is given, over an open socket, and close the socket.
 
-    Raises OSError, http.client.HTTPException.
+    Returns the status code and the body. Raises OSError or http.client.HTTPException.
     """
     if context is not None:
         sock = context.wrap_socket(sock, server_hostname=address)
@@ -82,7 +82,7 @@ def ask(
     context: ssl.SSLContext | None = None,
     body: bytes | None = None,
 ) -> Reply:
-    """Send one request over a new connection. A failure is part of the result, and is not raised."""
+    """Send one HTTP request over a new connection. Failures are returned in the reply, not raised."""
     try:
         with connect() as sock:
             code, response = get(sock, address, path, context, body)
@@ -99,7 +99,7 @@ def ask_in(
     context: ssl.SSLContext | None = None,
     timeout: float = TIMEOUT,
 ) -> Reply:
-    """Send GET from a host, or from inside a network namespace."""
+    """Send a GET request from a host or from inside a network namespace."""
     if isinstance(place, ClusterHost):
         return ask(partial(place.dial, port, timeout, address), address, path, context)
     return ask(partial(namespaces.dial, place, address, port, timeout), address, path, context)

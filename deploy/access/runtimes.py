@@ -1,4 +1,4 @@
-"""Chooses the container runtime: containerd with root and its packages, else the embedded runtime."""
+"""Chooses the container runtime: containerd if root and its packages are available, else the embedded one."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def choose(asked: str, *, root: bool, absent: tuple[str, ...]) -> Choice:
     """Choose the container runtime for the topology's setting `asked`.
 
     `absent` lists the packages that containerd needs and that are missing. Raises TopologyError if the
-    topology asks for containerd without root.
+    topology specifies containerd without root.
     """
     if asked == "embedded":
         return Choice("embedded")

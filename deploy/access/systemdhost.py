@@ -13,8 +13,9 @@ from deploy.access.host import RUN_TIMEOUT, ClusterHost, HostUnreachable
 from deploy.access.unitstatus import UnitStatus
 
 JOB_TIMEOUT = 200.0  # by default, systemd waits 90 s after SIGTERM, and as long again after SIGKILL
-# `systemctl stop` and `restart` have no option for the signal. So the process first gets the signal, and
-# 5 s to exit. The script runs on the host, so a broken connection cannot separate its steps.
+# `systemctl stop` and `restart` have no option for the signal. This script therefore signals the process
+# first and gives it 5 s to exit. The script runs on the host, so a broken connection cannot interrupt it
+# between the steps.
 SIGNAL_AND_WAIT = """\
 pid=$(systemctl show --property=MainPID --value "$1") || exit
 if [ "$pid" != 0 ] && systemctl kill --kill-who=main "$2" "$1"; then
@@ -30,7 +31,7 @@ class SystemdHost(ClusterHost):
 
     @abc.abstractmethod
     def _output_and_time(self, command: Sequence[str]) -> tuple[str, float]:
-        """Run a command that must succeed. Returns its output, and the host's monotonic time."""
+        """Run a command that must succeed, and return its output and the host's monotonic time."""
 
     def _ask(self, command: Sequence[str], timeout: float = RUN_TIMEOUT) -> subprocess.CompletedProcess[str]:
         """Run a short command on the host. Raises HostUnreachable if it times out."""

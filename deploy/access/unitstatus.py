@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-STABLE = 10.0  # seconds after which a unit that still runs counts as healthy
-CRASH_LOOP = 2  # exits in a row. After a single exit, the daemon may only have lost its Lease
+STABLE = 10.0  # seconds after which a unit that is still running counts as healthy
+CRASH_LOOP = 2  # consecutive exits; after a single exit, the daemon may only have lost its Lease
 
 SYSTEMD_PROPERTIES = (
     *("LoadState", "SubState", "Result", "MainPID", "NRestarts", "ExecMainStatus"),
@@ -17,9 +17,9 @@ SYSTEMD_PROPERTIES = (
 
 
 class Phase(enum.Enum):
-    """The state of a unit. A STOPPING unit was asked to stop. A STOPPED unit starts only on request.
+    """The state of a unit. A STOPPING unit has been asked to stop. A STOPPED unit starts only on request.
 
-    A WAITING unit has exited and will be restarted, or has not had its first start yet.
+    A WAITING unit has exited and will be restarted, or has not been started yet.
     """
 
     RUNNING = "running"
@@ -32,8 +32,9 @@ class Phase(enum.Enum):
 class UnitStatus:
     """A snapshot of one unit's status.
 
-    Code decides by `phase`. `state` and `last_exit` are for display: they are in the words of the host's
-    service manager, such as "waiting" and "exit code 1", or systemd's "auto-restart" and "exit-code 1".
+    Logic should depend on `phase`. `state` and `last_exit` are for display only and use the terms of the
+    host's service manager, such as "waiting" and "exit code 1", or systemd's "auto-restart" and "exit-code
+    1".
     """
 
     name: str
@@ -42,7 +43,7 @@ class UnitStatus:
     pid: int | None = None  # of the main process, in the host's PID namespace
     seconds: float | None = None  # since the main process started; None if there is none, or if unknown
     restarts: int | None = 0  # automatic restarts; None if nothing counts them
-    failures: int = 0  # exits in a row, without a stable run or a requested stop between them
+    failures: int = 0  # consecutive exits, without a stable run or a requested stop between them
     failed: bool = False  # it has failed, and will not be restarted
     last_exit: str = ""
     reserved: bool = False  # `hardway debug` has taken it over
@@ -84,12 +85,12 @@ def show_command(names: Sequence[str], properties: Sequence[str] = SYSTEMD_PROPE
 
 
 def parse_properties(paragraph: str) -> dict[str, str]:
-    """Parse what `systemctl show` prints for one unit."""
+    """Parse one unit's `systemctl show` output into a dict of properties."""
     return dict(line.partition("=")[::2] for line in paragraph.splitlines())
 
 
 def from_systemd(names: Sequence[str], output: str, now: float) -> dict[str, UnitStatus]:
-    """Parse the output of `show_command`, and leave out the units that do not exist.
+    """Parse the output of `show_command`, skipping units that do not exist.
 
     `now` is the time on the host's monotonic clock. Raises ValueError.
     """
@@ -112,8 +113,8 @@ def _from_properties(name: str, properties: Mapping[str, str], now: float) -> Un
     started = int(properties["ExecMainStartTimestampMonotonic"]) / 1e6
     exited = int(properties["ExecMainExitTimestampMonotonic"]) / 1e6
     restarts = int(properties["NRestarts"] or 0)
-    # systemd counts all restarts since the last requested start, and remembers only the latest run.
-    # So its restarts count as failures in a row unless that run was stable.
+    # systemd counts all restarts since the last requested start and remembers only the latest run, so its
+    # restarts count as consecutive failures unless that run was stable.
     is_stable = (now if pid else exited) - started >= STABLE
     failures = 0 if is_stable or phase in (Phase.STOPPING, Phase.STOPPED) else restarts
     return UnitStatus(

@@ -40,7 +40,7 @@ subjects:
     kind: User
     name: system:cloud-controller-manager
 ---
-# It asks the API server to authenticate and authorize the readers of its metrics.
+# It delegates authentication and authorization for its metrics endpoint to the API server.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:

@@ -1,5 +1,5 @@
-# Our proxy also enforces NetworkPolicies on its node, which Kubernetes leaves to a network plugin. So its user must read
-# pods, namespaces and policies. The built-in role of kube-proxy does not permit this.
+# Our proxy also enforces NetworkPolicies on its node, which Kubernetes leaves to a network plugin. Its user
+# therefore needs to read pods, namespaces and policies. The built-in kube-proxy role does not permit this.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

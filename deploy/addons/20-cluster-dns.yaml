@@ -35,7 +35,7 @@ subjects:
     name: clusterdns
     namespace: kube-system
 ---
-# A refused Corefile is an event of its ConfigMap.
+# An invalid Corefile is reported as an event on its ConfigMap.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -68,7 +68,7 @@ subjects:
     name: clusterdns
     namespace: kube-system
 ---
-# The name and the plugins are those of kubeadm. The mode EnsureExists keeps a user's edits.
+# The name and the plugins match kubeadm's. The EnsureExists mode preserves a user's edits.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -113,7 +113,7 @@ metadata:
     addonmanager.kubernetes.io/mode: Reconcile
     k8s-app: kube-dns
     kubernetes.io/cluster-service: "true"
-  annotations:  # as with kubeadm, for Prometheus' job for annotated Services
+  annotations:  # as with kubeadm, for the Prometheus job that scrapes annotated Services
     prometheus.io/port: "9153"
     prometheus.io/scrape: "true"
 spec:
@@ -161,7 +161,7 @@ spec:
                 labelSelector: {matchLabels: {k8s-app: kube-dns}}
       volumes:
         - {name: config-volume, configMap: {name: coredns}}
-        # It outlives the pod. With an emptyDir, `kubectl drain` would also need one more flag.
+        # This volume outlives the pod. With an emptyDir, `kubectl drain` would also need an extra flag.
         - {name: last-good, hostPath: {path: /var/lib/kubelet/clusterdns, type: DirectoryOrCreate}}
       containers:
         - name: clusterdns

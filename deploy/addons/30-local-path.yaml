@@ -1,7 +1,8 @@
-# The StorageClasses and their provisioner. The volumes are directories of the nodes (controllers/localpath).
+# The StorageClasses and their provisioner. The volumes are directories on the nodes (controllers/localpath).
 #
-# Rancher's local-path-provisioner has a class `local-path` too. The API refuses that one before any policy sees it, so this policy
-# names the remedy at its ConfigMap. Helm stops before it writes, and prints the annotation `release-name`.
+# Rancher's local-path-provisioner also has a class named `local-path`. The API server rejects that class
+# before any policy sees it, so this policy matches Rancher's ConfigMap and explains the fix there. Helm stops
+# before it writes anything, and prints the `release-name` annotation.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

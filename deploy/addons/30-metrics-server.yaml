@@ -1,8 +1,9 @@
-# The API metrics.k8s.io. The leader of the metrics-servers on the controllers serves it. The Service has no selector,
-# because the leader writes its EndpointSlice.
+# The metrics.k8s.io API, which is served by the leader among the metrics-servers on the controller hosts. The
+# Service has no selector, because the leader writes its EndpointSlice.
 #
-# The real metrics-server has the same names, and a mixture of both serves nothing. So this policy refuses its Deployment, its
-# selector and its subjects, and names the remedy. Helm stops before it writes, and prints the annotation `release-name`.
+# The real metrics-server uses the same names, and a mixture of the two does not work. This policy therefore
+# rejects its Deployment, its selector and its subjects, and explains the fix. Helm stops before it writes
+# anything, and prints the `release-name` annotation.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

@@ -1,5 +1,6 @@
-# The page that shows and changes the cluster's objects (webui). The pod only serves its files: it has no credentials and
-# no permissions. The page itself asks the API, as the user who has opened it through the API's service proxy.
+# The web UI for viewing and editing the cluster's objects (webui). The pod only serves static files, and has
+# no credentials or permissions. The page calls the API itself, as the user who opened it through the API
+# server's service proxy.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

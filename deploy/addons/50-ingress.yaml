@@ -1,5 +1,6 @@
-# Ingress and the Gateway API (controllers/ingress). Nothing runs at first: the add-on manager makes a Deployment from
-# the PodTemplate while there is an Ingress or a Gateway. It also makes the class the default, unless another one is.
+# Ingress and the Gateway API (controllers/ingress). Nothing runs at first: the add-on manager creates a
+# Deployment from the PodTemplate while an Ingress or a Gateway exists. It also makes the IngressClass the
+# default, unless there already is one.
 apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata:
@@ -135,7 +136,7 @@ template:
           failureThreshold: 10
         lifecycle:
           preStop:
-            sleep: {seconds: 2}  # until nobody sends here any more
+            sleep: {seconds: 2}  # wait until traffic is no longer routed to this pod
         volumeMounts:
           - {name: shared, mountPath: /run/ingress}
       - name: controller
@@ -148,4 +149,4 @@ template:
           - {name: shared, mountPath: /run/ingress}
     volumes:
       - name: shared
-        emptyDir: {medium: Memory}  # it has the keys of certificates
+        emptyDir: {medium: Memory}  # holds the certificates' private keys

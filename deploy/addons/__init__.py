@@ -1,4 +1,4 @@
-"""The add-ons of every cluster: plain manifests with a few `${NAMES}` to fill in."""
+"""The standard add-ons: plain manifests with a few `${NAMES}` placeholders to substitute."""
 
 from __future__ import annotations
 

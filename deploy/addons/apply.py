@@ -1,6 +1,7 @@
 """Applies the cluster's add-ons during `up`, as the add-on manager does.
 
-`up` does not wait for the manager: after a crash, the lease of the last one blocks the next for 15 s.
+`up` does not wait for the add-on manager, because after a crash the previous manager's Lease blocks the next
+one for 15 s.
 """
 
 from __future__ import annotations
@@ -20,19 +21,21 @@ NOT_FOUND, CONFLICT = 404, 409
 AS_MANAGER = f"fieldManager={FIELD_MANAGER}"
 APPLY = "application/apply-patch+yaml"
 CLUSTER_DOMAIN = "hardway.dev/cluster-domain"  # an annotation: the domain that a Corefile was written for
-LEGACY_MANAGER = ("hardway", "Update")  # the field manager of objects that were not applied by the server
+# The field manager of objects that were created without server-side apply.
+LEGACY_MANAGER = ("hardway", "Update")
 
 
 def settle(api: Api, objects: Iterable[Object]) -> None:
-    """Apply each object, or with the mode EnsureExists only create it. Raises Unreachable, APIError."""
+    """Apply each object, or only create it if its mode is EnsureExists. Raises Unreachable or APIError."""
     for obj in objects:
         _settle(api, obj)
 
 
 def settle_services(api: Api, objects: Iterable[Object]) -> None:
-    """Apply only the Services, well before their pods. Raises Unreachable, APIError.
+    """Apply only the Services, well before their pods. Raises Unreachable or APIError.
 
-    kube-proxy pauses after a change of its rules. That pause is then over when the pods become ready.
+    kube-proxy waits for a while after each change to its rules. Applying the Services early means that this
+    delay is over by the time the pods become ready.
     """
     settle(api, (obj for obj in objects if obj["kind"] == "Service"))
 
@@ -40,8 +43,8 @@ def settle_services(api: Api, objects: Iterable[Object]) -> None:
 def withdraw(api: Api, objects: Iterable[Object]) -> None:
     """Delete the add-on objects that Hardway created. Raises Unreachable or APIError.
 
-    The add-on manager would delete them later, when the user may have installed others with the same names.
-    It would also keep EnsureExists objects, so a StorageClass would outlive its provisioner.
+    The add-on manager would delete them later, when the user may have installed other objects with the same
+    names. It would also keep EnsureExists objects, so a StorageClass would outlive its provisioner.
     """
     for obj in objects:
         metadata = obj["metadata"]

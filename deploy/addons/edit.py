@@ -125,7 +125,7 @@ def refuse_taken(folders: Folders, name: str, objects: Sequence[Object]) -> None
 
 
 def remove(folders: Folders, name: str) -> str:
-    """Remove an add-on from every controller. Returns a sentence for the user. Raises ValueError."""
+    """Remove an add-on from every controller. Returns a message for the user. Raises ValueError."""
     found = [file for file in folders.copies() if addon_name(file) == name]
     if name in ADDONS:
         if not ADDONS[name].field:

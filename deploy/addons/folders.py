@@ -38,7 +38,7 @@ def changes_folder(state: State) -> Path:
 
 
 def changes(state: State) -> dict[str, bytes]:
-    """Read the files in `changes_folder`, by their relative paths."""
+    """Return the contents of the files in `changes_folder`, keyed by relative path."""
     folder = changes_folder(state)
     return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
@@ -72,7 +72,7 @@ class Folders:
 
     def _root(self, host: str) -> Path:
         """Return the host's root directory: the live one if it is up, or else the one stored on disk."""
-        if os.geteuid() != 0:  # the user of the cluster, who only reads
+        if os.geteuid() != 0:  # the cluster's non-root user, who only reads
             return self.state.host(host)
         try:
             return Path(f"/proc/{Control(host, self.state.socket(host)).pid()}/root")
@@ -106,7 +106,7 @@ class Folders:
                 write_files(folders[host], {file: (content, PRIVATE)})
 
     def user_files(self) -> dict[str, bytes]:
-        """Read the add-ons that the user has added, and the markers of those that the user has removed."""
+        """Read the add-ons that the user has added, and the markers for built-in ones that were removed."""
         found = {name: next(iter(paths.values())).read_bytes() for name, paths in self.copies().items()}
         shipped = {path.name for path in addons.DIRECTORY.glob("*.yaml")}
         return {name: data for name, data in found.items() if data == REMOVED or name not in shipped}

@@ -1,7 +1,7 @@
 """Finds the built-in components that are disabled in a cluster, and whether the user has replaced them.
 
-A component is disabled either by the topology or by `hardway addons remove`. Other code asks this module, so
-that it need not handle both cases.
+A component is disabled either by the topology or by `hardway addons remove`. This module handles both cases,
+so that other code does not have to.
 """
 
 from __future__ import annotations
@@ -63,9 +63,7 @@ class Replacements:
         return any(o.condition_status(node, "Ready") == "True" for node in self._all("/api/v1/nodes"))
 
     def proxy(self) -> bool:
-        """Return True if a node can connect to the `kubernetes` Service, which shows that some
-        proxy works.
-        """
+        """Return True if a node can connect to the `kubernetes` Service, which shows that a proxy works."""
         for host in self.topology.nodes:
             control = Control(host.name, self.state.socket(host.name))
             with contextlib.suppress(HostDown, OSError):

@@ -14,9 +14,9 @@ class AddOn:
 
     name: str
     step: Step
-    has_pods: bool = False  # they run the image of cluster DNS, which the nodes must have first
+    has_pods: bool = False  # its pods use the cluster DNS image, which must be on the nodes first
     field: str = ""  # its key under `addons` in the topology; empty if the add-on is required
-    local_only: bool = False  # machines do not get it
+    local_only: bool = False  # not installed in clusters on machines
 
 
 DNS = AddOn("20-cluster-dns", CLUSTER_DNS, has_pods=True, field="dns")

@@ -1,21 +1,21 @@
 """Reads and writes the backup file: a tar archive whose last member lists the checksums of all others.
 
-    about.json           the format, the cluster's addresses, its images, and the parts that were left out
-    *.pem, encryption-*  the keys that sign tokens and certificates, and encrypt Secrets
+    about.json           the format, the cluster's addresses, its images, and the parts that were omitted
+    *.pem, encryption-*  the keys that sign tokens and certificates, and that encrypt Secrets
     pki.json             the other keys and authorities of the state's `pki`: path -> content in base64
     topology.yaml        the applied topology
     snapshot.db          etcd
     addons.json          the user's add-ons: file name -> content in base64
     volumes/HOST.tar     the volumes of the default class on one host
-    hostpaths/HOST.tar   its other volumes, with the paths that they have in the host's folder
-    files/HOST.tar       all other files that were written on it, with such paths
+    hostpaths/HOST.tar   the host's other volumes, with paths relative to the host's folder
+    files/HOST.tar       all other files that were written on the host, with the same kind of paths
     images/NAME.tar      loaded images, the oldest first
     registry.tar         the storage of the local registry
-    SHA256SUMS           as `sha256sum` writes it
+    SHA256SUMS           checksums in the format of `sha256sum`
 
 Format 3 lacks pki.json, topology.yaml and files/. It has keys.json, with the signing keys that the
-controllers' flags refer to. Format 2 lacks that and hostpaths/ too. Format 1 has only about.json, the keys
-and the snapshot, which has a checksum of its own.
+controllers' flags refer to. Format 2 also lacks keys.json and hostpaths/. Format 1 has only about.json, the
+keys and the snapshot, which has its own checksum.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ ABOUT, SNAPSHOT, ADDONS, REGISTRY, SUMS = (
     "SHA256SUMS",
 )
 OTHER_KEYS, PKI, TOPOLOGY = "keys.json", "pki.json", "topology.yaml"
-KUBECONFIG = "kubeconfig"  # pki.json has no file with this in its name
+KUBECONFIG = "kubeconfig"  # pki.json never contains a file with this word in its name
 VOLUMES, HOST_PATHS, FILES, IMAGES = "volumes", "hostpaths", "files", "images"
 SIGNING = ("ca.pem", "ca-key.pem", "service-account.pem", "service-account-key.pem")
 KEYS = (*SIGNING, ENCRYPTION)
@@ -56,15 +56,15 @@ SEVERAL = re.compile(r"(volumes|hostpaths|files)/[a-z0-9][a-z0-9.-]*\.tar|images
 
 
 class BackupError(ValueError):
-    """A backup cannot be made or restored."""
+    """A backup cannot be created or restored."""
 
 
 @dataclass(frozen=True)
 class About:
     """The metadata of a backup, stored in about.json.
 
-    `loaded` and `pushed` list the cluster's images, even if they were left out. `lacks` has a line for each
-    volume or object whose data is missing from the backup.
+    `loaded` and `pushed` list the cluster's images, even if they were excluded from the backup. `lacks` has a
+    line for each volume or object whose data is missing from the backup.
     """
 
     format: int
@@ -105,7 +105,7 @@ class Writer:
         file, info = self._file, tarfile.TarInfo(name)
         info.mode, info.mtime = 0o600, int(time.time())
         head = file.seek(0, os.SEEK_END)
-        file.write(info.tobuf(tarfile.GNU_FORMAT))  # the size does not change its length
+        file.write(info.tobuf(tarfile.GNU_FORMAT))  # the header's length does not depend on the size
         file.flush()
         start = file.tell()
         try:
@@ -184,7 +184,7 @@ class Content:
     folder: Path
     names: tuple[str, ...]
     addons: Mapping[str, bytes]
-    other_keys: Mapping[str, bytes]  # by their path on a controller, without the first slash
+    other_keys: Mapping[str, bytes]  # keyed by their path on a controller, without the leading slash
     pki: Mapping[str, bytes]
 
     @property
@@ -207,7 +207,7 @@ class Content:
 
 
 def read(path: Path, folder: Path) -> Content:
-    """Unpack a backup, which may be compressed, into a folder, and check it. Raises BackupError, OSError."""
+    """Unpack and verify a backup, which may be compressed, in a folder. Raises BackupError or OSError."""
     try:
         with path.open("rb") as file, streams.uncompressed(file, "it") as content:
             sums = _unpack(content, folder)

@@ -25,7 +25,10 @@ USUAL_ENCRYPTION = f"{ETC}/{keys.ENCRYPTION}"
 
 
 def build(made: Restoration, new: State) -> None:
-    """Fill the host folders and `pki`, adding losses to `made.gone`. Raises BackupError, OSError."""
+    """Populate the host folders and `pki` from a backup, and record any lost data in `made.gone`.
+
+    Raises BackupError or OSError.
+    """
     content, topology = made.content, made.topology
     for host in topology.hosts:
         _fill(made, new, host.name, made.predecessor(host))
@@ -83,7 +86,7 @@ def _settle_edits(made: Restoration, new: State, host: Host) -> None:
     # `up` writes the encryption configuration that `backup` verified against the snapshot.
     keycopies.keep(edits.place(USUAL_ENCRYPTION), (made.content.folder / keys.ENCRYPTION).read_bytes())
     edits.place(USUAL_ENCRYPTION).unlink(missing_ok=True)
-    if not edits.services():  # the backup has the edit record only for a host with edits
+    if not edits.services():  # the backup has an edit record only for hosts with edits
         return
     edited = edits.edited()
     if (
@@ -96,7 +99,7 @@ def _settle_edits(made: Restoration, new: State, host: Host) -> None:
             f"your edits of {', '.join(edited)} on {host.name}: they were made for other hosts. "
             f"They are in its {SET_ASIDE}"
         )
-    # A drop-in may move etcd's folder or the keys. It can be read only with its service.
+    # A drop-in may move etcd's folder or the keys, and it can only be read together with its service file.
     files.prepare(edits.root, {}, units_for(made.topology, host, cgroup_root="/"))
 
 
@@ -130,7 +133,8 @@ def write_keys(content: Content, pki: Path) -> None:
     """Write the backup's keys to `pki`, where `up` uses them to issue the new cluster's certificates."""
     pki.mkdir(mode=0o700, parents=True, exist_ok=True)
     for name, data in content.pki.items():
-        if archive.KUBECONFIG not in name:  # `backup` saves no kubeconfig, and one could run a program
+        # `backup` never saves a kubeconfig, and a forged one could run a program.
+        if archive.KUBECONFIG not in name:
             atomicfile.write(pki / name, data, PRIVATE)
     for name in archive.KEYS:
         atomicfile.write(pki / name, (content.folder / name).read_bytes(), PRIVATE)

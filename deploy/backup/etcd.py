@@ -26,13 +26,16 @@ folder=$(mktemp -d) && trap 'rm -rf "$folder"' EXIT
 """
 ROUNDS = 2  # the first round may coincide with a leader election
 REVISIONS = 1_000_000_000
-"""The revision bump on restore. It exceeds what a cluster writes after a backup, so no revision is reused."""
+"""How much a restore adds to the etcd revision.
+
+This exceeds the number of writes that a cluster makes after a backup, so no revision is reused.
+"""
 
 
 def save(topology: Topology, access: Access, file: IO[bytes], say: Callable[[str], None]) -> Host:
     """Write a snapshot from the first etcd member that is known to be up to date, and return its host.
 
-    Raises BackupError, OSError.
+    Raises BackupError or OSError.
     """
     problems: dict[str, str] = {}
     for host in list(topology.by_role("controller")) * ROUNDS:
@@ -86,7 +89,8 @@ def make_member(
 ) -> None:
     """Restore the data directory of the etcd member on `host` from a snapshot. Raises BackupError.
 
-    Without `bump`, it continues from the snapshot's revision, as after a plain `etcdutl snapshot restore`.
+    Without `bump`, the member continues from the snapshot's revision, as after a plain `etcdutl snapshot
+    restore`.
     """
     unit = next(unit for unit in units_for(topology, host, cgroup_root="/") if unit.name == "etcdlite")
     from etcdlite.consensus.errors import ConfigurationError

@@ -24,10 +24,13 @@ from deploy.topology import Host, Topology
 
 
 def save(host: Host, access: ClusterHost, inventory: Inventory, writer: Writer) -> list[str]:
-    """Add a host's files to the backup, and describe any that are missing. Raises BackupError, OSError."""
+    """Add a host's files to the backup, and return a message for any that could not be included.
+
+    Raises BackupError or OSError.
+    """
     if access.state_folder is None:
         return _save_named_files(host, inventory, access, writer)
-    for attempts_left in reversed(range(volumes.ATTEMPTS)):  # a file may vanish between list and copy
+    for attempts_left in reversed(range(volumes.ATTEMPTS)):  # a file may vanish between listing and copying
         try:
             _save_once(host, inventory, writer)
             break
@@ -73,10 +76,11 @@ def _is_passing(path: str) -> bool:
 
 
 def _save_named_files(host: Host, inventory: Inventory, machine: ClusterHost, writer: Writer) -> list[str]:
-    """Back up a machine's files that flags refer to, and its signing keys if they differ from the state's.
+    """Back up the files on a machine that its flags refer to, and any customized signing keys.
 
-    On a machine, the cluster's other files cannot be told apart from the machine's own. Returns a message if
-    the files that flags refer to cannot be read. Raises OSError.
+    A signing key is saved if it differs from the copy in the state folder. On a machine, the cluster's other
+    files cannot be told apart from the machine's own. Returns a message if the files that flags refer to
+    cannot be read. Raises OSError.
     """
     signing = SIGNING if host.role == "controller" else ()
     usual = {f"{PKI}/{name}": (inventory.state.root / "pki" / name).read_bytes() for name in signing}

@@ -27,11 +27,11 @@ class Restoration:
 
     content: Content
     topology: Topology
-    original: Topology | None  # that of the backup
+    original: Topology | None  # the topology stored in the backup
     stored: Mapping[str, Object]
-    renamed: Mapping[str, str]  # the new name of each old worker that has one
+    renamed: Mapping[str, str]  # maps each renamed worker's old name to its new name
     placement: plan.Placement
-    saved: Mapping[Path, set[str]]  # the volumes of the default class, by their tar
+    saved: Mapping[Path, set[str]]  # the default class's volumes, keyed by their tar file
     gone: list[str]
     former_registries: list[str]
 
@@ -42,14 +42,17 @@ class Restoration:
         ]
 
     def predecessor(self, host: Host) -> str:
-        """Return the old host whose files `host` receives. A new controller copies the first old one's."""
+        """Return the name of the backed-up host whose files `host` receives.
+
+        A new controller receives the files of the backup's first controller.
+        """
         if host.role == "worker" or self.original is None:
             return next((old for old, new in self.renamed.items() if new == host.name), host.name)
         names = [each.name for each in self.original.by_role(host.role)]
         return host.name if host.name in names else names[0]
 
     def former_workers(self) -> list[str]:
-        """Return the backup's workers that are in the new cluster under neither their old nor a new name."""
+        """Return the backup's workers that the new cluster does not have, even under a new name."""
         tars = (*self.saved, *self.content.below(archive.HOST_PATHS))
         waiting = (old for old, new in self.placement.hosts.items() if old == new)
         old = {*_old_workers(self.original, self.stored), *(tar.stem for tar in tars), *waiting}
@@ -64,7 +67,10 @@ class Restoration:
 
 
 def fitted(content: Content, topology: Topology) -> Restoration:
-    """Plan the restore, and pin the snapshot's volumes to their new workers. Raises BackupError, OSError."""
+    """Plan the restore, and pin the snapshot's volumes to their new workers.
+
+    Raises BackupError or OSError.
+    """
     _check_network(content.about, topology)
     original = topologies.load(content.topology) if content.topology else None
     values, keyring = etcd.values(content.snapshot), Keyring((content.folder / keys.ENCRYPTION).read_bytes())
@@ -129,7 +135,8 @@ def _takes_pods(stored: Mapping[str, Object]) -> Callable[[str, str], bool]:
         for volume in tied:
             present = [pod for pod in pods if volume.claim in volumes.claims_of(pod)]
             users |= {o.key(pod): pod for pod in present or volumes.future_users(stored, volume)}
-        if not users or not HOST_NAME.fullmatch(host):  # such a name must not become that of a folder
+        # An invalid host name must not be used as a folder name.
+        if not users or not HOST_NAME.fullmatch(host):
             return True
         moving = [volume.persistent for volume in tied if volume.persistent]
         placement.take_back(list(users.values()), moving)

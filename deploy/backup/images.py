@@ -16,7 +16,8 @@ from deploy.plan.state import State
 from deploy.topology import ROUTER, Topology
 from ociimage import streams
 
-# A tag is written after its blobs. So in this order, a push that is under way leaves no tag without them.
+# A tag is written after its blobs, so copying in this order never saves a tag without its blobs, even during
+# a push.
 PARTS = ("docker/registry/v2/repositories", "docker/registry/v2/blobs")
 
 
@@ -38,7 +39,7 @@ def pushed(topology: Topology, state: State) -> list[str]:
 
 
 def save(state: State, writer: Writer) -> None:
-    """Add all images to the backup. The caller must block concurrent loads. Raises BackupError, OSError."""
+    """Add all images to the backup. The caller must block concurrent loads. Raises BackupError or OSError."""
     for archive in stored.current(state.images):
         with writer.member(f"{IMAGES}/{archive.path.name}") as file:
             for part in stored.parts(archive):  # in a backup, each archive is complete
@@ -64,7 +65,7 @@ def share(directory: Path, copy: Path) -> None:
 def _link(source: str, target: str) -> None:
     try:
         os.link(source, target)
-    except OSError:  # they lie on two file systems, or the file is another user's
+    except OSError:  # different file systems, or the file belongs to another user
         shutil.copy2(source, target)
 
 
@@ -73,5 +74,5 @@ def bring_back(archives: Sequence[Path], directory: Path) -> None:
     with stored.alone(directory, lambda: None):
         for archive in archives:
             stored.take_in(archive, directory, stored.time_after_all_archives(directory))
-            archive.unlink()  # so the disk needs room for only one more image
+            archive.unlink()  # so that only one extra image needs disk space at a time
         stored.forget_replaced(directory)

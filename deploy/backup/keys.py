@@ -43,9 +43,10 @@ def _configurations(
 def choose(
     topology: Topology, state: State, access: Access, first: Host, values: Mapping[str, bytes]
 ) -> Choice:
-    """Return the first encryption configuration that decrypts all etcd values, or else the most values.
+    """Return the first encryption configuration that decrypts all etcd values, or else the best one.
 
-    `first` is the controller that provided the snapshot. Raises BackupError, OSError.
+    The best one decrypts the most values. `first` is the controller that provided the snapshot. Raises
+    BackupError, OSError.
     """
     # Only the KMS plugin can decrypt the values that it has encrypted.
     ours = {key: value for key, value in values.items() if not value.startswith(keys.BY_A_PLUGIN)}

@@ -1,4 +1,4 @@
-"""Pauses the containers that use volumes on all hosts together. `pauser.py` does the work on each host."""
+"""Pauses the containers that use volumes, on all hosts at once. `pauser.py` does the work on each host."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from deploy.plan.state import State
 from pki.errors import PKIError
 
 RECORD = "/run/hardway-paused"
-# Seconds without progress, after which a host ends its pause. A silent node is NotReady after 50.
+# A host ends its pause after this many seconds without progress. A silent node becomes NotReady after 50 s.
 DEADLINE = 25.0
 START_TIMEOUT, END_TIMEOUT = 60.0, 20.0
 RENEWAL = 8.0  # seconds between two renewals of a node's Lease
@@ -47,7 +47,7 @@ class _Pauser:
 
     def __init__(self, host: str, command: Sequence[str], errors: IO[bytes]) -> None:
         self._host, self._errors = host, errors
-        # In a session of its own, it gets no signal that is meant for this command's process group.
+        # A separate session keeps the pauser from receiving signals meant for this command's process group.
         self._process = subprocess.Popen(
             command, 0, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, start_new_session=True
         )
@@ -98,7 +98,10 @@ class _Pauser:
 
 
 class Pause:
-    """Pauses containers on several hosts. `since` maps each host to its pause time, by its own clock."""
+    """Pauses containers on several hosts.
+
+    `since` maps each host to the time its pause began, according to that host's clock.
+    """
 
     def __init__(self, pausers: Mapping[str, _Pauser], leases: Sequence[_Lease]) -> None:
         self._pausers, self._leases = pausers, leases
@@ -111,7 +114,8 @@ class Pause:
         for lease in self._leases:
             if time.monotonic() >= lease.due:
                 lease.renew()
-                self._extend_on_hosts()  # with a slow API, all renewals together take longer than DEADLINE
+                # With a slow API, the renewals could take longer than DEADLINE in total.
+                self._extend_on_hosts()
 
     def _extend_on_hosts(self) -> None:
         for each in self._pausers.values():
@@ -119,7 +123,10 @@ class Pause:
 
     @contextlib.contextmanager
     def active(self) -> Iterator[None]:
-        """Pause the hosts during the block. No host is paused until all are ready. Raises Failed."""
+        """Keep the hosts paused while the block runs.
+
+        No host is paused until all are ready. Raises Failed.
+        """
         began = time.monotonic()
         try:
             for each in self._pausers.values():
@@ -153,11 +160,11 @@ def running(commands: Mapping[str, Sequence[str]], leases: Sequence[_Lease] = ()
 
 @contextlib.contextmanager
 def paused(hosts: Sequence[tuple[ClusterHost, Sequence[str]]], state: State) -> Iterator[Pause]:
-    """Pause the containers that use these folders of these hosts during the block. Raises Failed."""
+    """Pause the containers that use the given folders on each host while the block runs. Raises Failed."""
     commands = {}
     with contextlib.ExitStack() as stack:
         for host, folders in hosts:
-            # Nothing runs on a simulated host that is down, and a machine has no supervisor of ours.
+            # Nothing runs on a simulated host that is down, and a machine does not have a Hardway supervisor.
             with contextlib.suppress(HostDown, Refused):
                 commands[host.host] = programs.on_host(host, script(folders))
                 control = Control(host.host, state.socket(host.host))
@@ -177,7 +184,7 @@ class _Lease:
     def renew(self) -> None:
         change = {"spec": {"renewTime": format_micro_time(time.time())}}
         with (
-            contextlib.suppress(Unreachable, APIError, PKIError, OSError),  # the next one may succeed
+            contextlib.suppress(Unreachable, APIError, PKIError, OSError),  # the next renewal may succeed
             contextlib.closing(Api.from_kubeconfig(self._kubeconfig)) as api,
         ):
             api.request("PATCH", f"{LEASES}/{self._node}", change, MERGE)

@@ -2,17 +2,19 @@
 
     python3 -c "<this text>" RECORD SECONDS FOLDER...
 
-It prints `ready`, and waits for a byte on its input, so that all hosts can pause at the same time. It then
+The script prints `ready` and waits for a byte on stdin, so that all hosts can pause at the same time. It then
 pauses the containers, and prints `paused` and the host's time. Each further byte extends the pause by
-SECONDS. It resumes the containers when its input ends or that time has passed, so neither a killed
-`hardway backup` nor a lost connection leaves a container stopped. Its exit code is 0 if the pause has lasted
-to the end of the input.
+SECONDS. It resumes the containers when stdin is closed or that time has passed, so neither a killed `hardway
+backup` nor a lost connection leaves a container stopped. Its exit code is 0 if the pause lasted until stdin
+was closed.
 
-The kubelet stops first and resumes last. Otherwise a liveness probe would fail, and the kubelet would start a
-new container, which writes. RECORD lists the stopped processes, and its lock allows only one pause at a time.
-The program runs as two processes, and each resumes the listed processes if the other is killed.
+The kubelet is stopped first and resumed last. Otherwise a liveness probe would fail, and the kubelet would
+start a new container, which could write to the volume. RECORD lists the stopped processes, and its lock
+allows only one pause at a time. The program runs as two processes, and each resumes the listed processes if
+the other is killed.
 
-The script is sent as text, since a machine may run another Hardway version, so it imports nothing of ours.
+The script is sent as text, because a machine may run a different Hardway version. It therefore imports
+nothing from Hardway.
 """
 
 from __future__ import annotations
@@ -33,12 +35,12 @@ READY, PAUSED = "ready", "paused"
 STOP_SIGNALS = {signal.SIGHUP, signal.SIGINT, signal.SIGTERM}
 ROUNDS, ROUND_SECONDS = 250, 0.02  # a process stops only once its system call has ended
 READY_SECONDS = 50.0  # for the other hosts to become ready; the next backup waits 60 s for the lock
-SETTLE_SECONDS = 0.1  # for containers to respond to the probes that were under way
+SETTLE_SECONDS = 0.1  # for containers to respond to probes that were in flight
 
 
 class Mount(NamedTuple):
     device: str
-    root: PurePosixPath  # the folder of its file system that it shows
+    root: PurePosixPath  # the folder within the file system that is mounted
     place: PurePosixPath
     is_writable: bool
 
@@ -51,7 +53,7 @@ def mounts_of(process: Path) -> Iterator[Mount]:
 
 
 def identify(folder: str) -> tuple[str, PurePosixPath]:
-    """Return a folder's device and its path on the device, which also identify a mount of it."""
+    """Return a folder's device and its path on that device, which also identify mounts of the folder."""
     path = PurePosixPath(os.path.realpath(folder))
     above = [mount for mount in mounts_of(Path("/proc/self")) if path.is_relative_to(mount.place)]
     mount = max(reversed(above), key=lambda each: len(each.place.parts))
@@ -84,7 +86,10 @@ def runs(process: Path) -> bool:
 
 
 def stop(record: IO[str], folders: Sequence[tuple[str, PurePosixPath]] | None) -> None:
-    """Send SIGSTOP to the writers of `folders`, or to the kubelet if None. Repeats to catch new forks."""
+    """Send SIGSTOP to every process that can write to `folders`, or to the kubelet if `folders` is None.
+
+    The scan is repeated to catch newly forked processes.
+    """
     for _ in range(ROUNDS):
         running = []
         for process in Path("/proc").glob("[0-9]*"):
@@ -113,7 +118,10 @@ def send(pids: Sequence[int], number: int) -> None:
 
 
 def pause(record: IO[str], seconds: float, folders: Sequence[str]) -> int:
-    """Pause the containers at the first byte on stdin, and wait until stdin closes. Returns the exit code."""
+    """Pause the containers when the first byte arrives on stdin, and wait until stdin closes.
+
+    Returns the exit code.
+    """
     identified = [identify(folder) for folder in folders]
     print(READY, flush=True)
     # Nothing is paused yet, but after a lost connection the lock would keep the next backup waiting.
@@ -133,7 +141,7 @@ def pause(record: IO[str], seconds: float, folders: Sequence[str]) -> int:
 def main(path: str, seconds: str, *folders: str) -> int:
     with Path(path).open("a+") as record:
         fcntl.flock(record, fcntl.LOCK_EX)
-        signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)  # they end only the child
+        signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)  # these signals terminate only the child
         try:
             if child := os.fork():
                 return 1 if os.waitpid(child, 0)[1] else 0

@@ -1,4 +1,4 @@
-"""Decides which workers receive a backup's volumes, and lists the data that a restore loses. Pure."""
+"""Decides which workers receive a backup's volumes, and lists the data that a restore loses. Does no I/O."""
 
 from __future__ import annotations
 
@@ -132,7 +132,7 @@ def losses(about: About, stored: Mapping[str, Object], registry: str) -> Iterato
 
 
 def _other_volumes(stored: Mapping[str, Object]) -> Iterator[str]:
-    """Describe the volumes lost with a backup that contains no hostPath data and does not list its gaps."""
+    """Describe the volumes whose data is lost when a backup has no hostPath data or list of omissions."""
     found = volumes.find(stored)
     for volume in found:
         if volume.persistent is None or volume.is_provisioned:

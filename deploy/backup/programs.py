@@ -15,9 +15,9 @@ from typing import IO
 from deploy.access.host import ClusterHost, HostUnreachable
 from deploy.topology import Host
 
-SILENCE = 120.0  # seconds without a new byte, after which a program is given up
+SILENCE = 120.0  # seconds without output after which a program is aborted
 LOOK = 1.0
-NO_FILE = 3  # an exit code that neither cat, sudo nor ssh has
+NO_FILE = 3  # an exit code that cat, sudo and ssh do not use
 
 Access = Callable[[Host], ClusterHost]
 
@@ -37,9 +37,10 @@ def append(
     exit_codes: Sequence[int] = (0,),
     on_progress: Callable[[], None] = lambda: None,
 ) -> int:
-    """Append the output of a program to a file, and return its exit code. Raises Failed, OSError."""
+    """Append the output of a program to a file, and return its exit code. Raises Failed or OSError."""
     with tempfile.TemporaryFile() as errors:
-        # It writes to a pipe. Given the file itself, a child that outlives it would go on writing there.
+        # The program writes to a pipe. If it had the file itself, a child process that outlived it could keep
+        # writing to the file.
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors)
         assert process.stdout is not None
         try:
@@ -61,7 +62,7 @@ def append(
 
 
 def on_host(host: ClusterHost, script: str) -> list[str]:
-    """Return the command line that runs a shell script on a host. Raises HostDown, Failed."""
+    """Return the command line that runs a shell script on a host. Raises HostDown or Failed."""
     try:
         return host.command(["sh", "-c", script])
     except HostUnreachable as error:
@@ -69,7 +70,7 @@ def on_host(host: ClusterHost, script: str) -> list[str]:
 
 
 def read(host: ClusterHost, path: str) -> bytes | None:
-    """Return the content of a file on a host, or None if it does not exist. Raises HostDown, Failed."""
+    """Return the content of a file on a host, or None if it does not exist. Raises HostDown or Failed."""
     script = f"[ -f {shlex.quote(path)} ] || exit {NO_FILE}; cat {shlex.quote(path)}"
     with tempfile.TemporaryFile() as file:
         if append(on_host(host, script), file, exit_codes=(0, NO_FILE)) == NO_FILE:

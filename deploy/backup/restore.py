@@ -25,7 +25,10 @@ class ClusterExists(BackupError):
 
 @contextlib.contextmanager
 def unpacked(file: Path, state: State) -> Iterator[Content]:
-    """Unpack and verify a backup in a temporary part of the state folder. Raises BackupError, OSError."""
+    """Unpack and verify a backup in a scratch folder inside the state folder.
+
+    Raises BackupError or OSError.
+    """
     state.make()
     replacement.finish(state)
     scratch = state.root / losses.RESTORING
@@ -46,7 +49,7 @@ def unpacked(file: Path, state: State) -> Iterator[Content]:
         if not (scratch / losses.READY).exists():  # otherwise the next command finishes the restore
             folder.remove(scratch)
             if not finished and (was_interrupted or (folder.has_cluster(state.root) and not had_cluster)):
-                scratch.mkdir()  # a part may be in place, so `up` must see that the rest is not
+                scratch.mkdir()  # the restore may be partial, so leave a marker for `up`
 
 
 def into_local_cluster(
@@ -58,12 +61,12 @@ def into_local_cluster(
     choose: Callable[[Content], Topology] | None = None,
     record: Callable[[Path], None] = lambda root: None,
 ) -> list[str]:
-    """Restore a local cluster, and return the summary lines for the user. Raises BackupError, OSError.
+    """Restore a local cluster, and return the summary lines for the user. Raises BackupError or OSError.
 
     The cluster is built in a staging folder and moved into place at the end, so a failure leaves no partial
-    cluster. An existing cluster is replaced only if `stop_old` is given, which keeps it down during its
-    block. `choose` can select another topology than `topology`, and `record` writes that topology's files to
-    a folder.
+    cluster. An existing cluster is replaced only if `stop_old` is given, a context manager that keeps the old
+    cluster stopped. `choose` can select a topology other than `topology`, and `record` writes that topology's
+    files to a folder.
     """
     with unpacked(file, state) as content:
         exists = folder.has_cluster(state.root)

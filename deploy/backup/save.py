@@ -22,8 +22,8 @@ from deploy.plan import folder, losses
 from deploy.plan.state import State
 from deploy.topology import Host, Topology
 
-PARTS = (archive.VOLUMES, archive.IMAGES)  # that the user can leave out
-UNREADABLE = "unreadable"  # the user can also leave out objects that no key decrypts
+PARTS = (archive.VOLUMES, archive.IMAGES)  # the parts that the user can exclude
+UNREADABLE = "unreadable"  # the user can also exclude objects that no key can decrypt
 
 
 @dataclass(frozen=True)
@@ -59,7 +59,7 @@ def addresses(topology: Topology) -> dict[str, str]:
 
 
 def save(source: Source, file: Path, without: Collection[str], say: Callable[[str], None]) -> About:
-    """Write a backup of the cluster. The caller holds the cluster's lock. Raises BackupError, OSError."""
+    """Write a backup of the cluster. The caller holds the cluster's lock. Raises BackupError or OSError."""
     topology, state = source.topology, source.state
     if formerworkers.is_unfinished(state) or (state.root / losses.RESTORING / losses.READY).exists():
         raise BackupError("a command was interrupted while it moved data: `hardway up` finishes that")
@@ -105,7 +105,7 @@ def _save_objects(
     """Add an etcd snapshot and its keys. Returns the volume inventory, and messages about missing keys."""
     topology, state, access = source.topology, source.state, source.access
     scratch = state.root / folder.SAVING
-    folder.remove(scratch)  # of a backup that was killed
+    folder.remove(scratch)  # left over from a backup that was killed
     scratch.mkdir(mode=0o700)
     try:
         with (scratch / archive.SNAPSHOT).open("w+b") as snapshot:

@@ -19,7 +19,10 @@ PORTS_OF_COPIES = range(16000, 19000)
 
 
 def encoded(file: Path) -> bytes:
-    """Serialize a topology file with its shared folders as absolute paths. Raises TopologyError, OSError."""
+    """Serialize a topology file with its shared folders as absolute paths.
+
+    Raises TopologyError or OSError.
+    """
     document = clusters.read(file)
     if entries := document.get("shares"):
         for entry, share in zip(entries, topology.load(file).shares, strict=True):
@@ -28,7 +31,7 @@ def encoded(file: Path) -> bytes:
 
 
 def with_addresses(document: Document, addresses: Mapping[str, str]) -> Document:
-    """Return the topology with a backup's network settings, which are all that formats before 4 store."""
+    """Return the topology with a backup's network settings. Formats before 4 store no other settings."""
     network = dict(document["network"])
     for name in ("pods", "services", "clusterDNS", "clusterDomain"):
         network[name] = addresses.get(name, network[name])
@@ -39,14 +42,14 @@ def with_addresses(document: Document, addresses: Mapping[str, str]) -> Document
 
 
 def renamed(document: Document, name: str) -> Document:
-    """Return the topology for a copy with another name, whose ports do not conflict with the original's."""
+    """Return the topology for a renamed copy of a cluster, with ports that differ from the original's."""
     if name == document["name"]:
         return document
     original, copy = topology.parse(document), sizes.named(document, name)
     if name == DEFAULT_NAME:
         copy["outside"] = f"127.0.0.1:{API_PORT}"
     if any("tls-cert-file" in original.change_of(host, "apiserver").flags for host in original.hosts):
-        # The user's own certificate has only the original's address, so the port must differ.
+        # The user's own certificate covers only the original's address, so the port must differ.
         port = PORTS_OF_COPIES[zlib.crc32(name.encode()) % len(PORTS_OF_COPIES)]
         copy["outside"] = f"{original.outside[0]}:{port}"
     if original.local_registry:

@@ -1,7 +1,7 @@
 """Unpacks the tar files of an untrusted backup, without writing outside the target folder.
 
-GNU tar is safe only in an empty folder, because it would follow a symlink left by an earlier tar. So each tar
-is unpacked into a new folder, and its content is then renamed into place without following symlinks.
+GNU tar is safe only in an empty folder, because it would follow a symlink left by an earlier tar. Each tar is
+therefore unpacked into a new folder, and its content is then renamed into place without following symlinks.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from deploy.plan import folder
 def into_host(tar: Path, base: Path, below: PurePosixPath | str = "", *, owners: bool = True) -> list[str]:
     """Unpack a tar into a host's folder, or its subfolder `below`. Returns the unsafe paths it skipped.
 
-    Raises BackupError, OSError.
+    Raises BackupError or OSError.
     """
     fresh = tar.with_suffix(".unpacked")
     fresh.mkdir()
@@ -69,7 +69,7 @@ def _merge(source: Path, target: Path) -> None:
         if is_real_folder(entry) and is_real_folder(target / entry.name):
             _merge(entry, target / entry.name)
         else:
-            entry.rename(target / entry.name)  # it fails between a folder and anything else
+            entry.rename(target / entry.name)  # fails if only one of the two is a folder
     source.rmdir()
 
 
@@ -79,7 +79,7 @@ def _has_users() -> bool:
 
 
 def run(script: str, given: Path = Path(os.devnull)) -> None:
-    """Run a shell command with a file as its input. Raises BackupError, OSError."""
+    """Run a shell command with a file as its input. Raises BackupError or OSError."""
     with given.open("rb") as stdin:
         done = subprocess.run(["sh", "-c", script], stdin=stdin, capture_output=True, check=False)
     if done.returncode != 0:

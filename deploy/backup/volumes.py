@@ -1,8 +1,8 @@
 """Backs up volumes as one tar per host, using GNU tar.
 
 The containers that use the volumes are paused on all hosts during the copy. The copy is therefore
-crash-consistent, so a database can recover from it, even a replicated database. Because files that change
-would break this, a copy is accepted only if no file has changed since its host was paused.
+crash-consistent, so a database can recover from it, even a replicated database. To guarantee this, a copy is
+accepted only if no file has changed since its host was paused.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ DIRECTORY = places.PROVISIONED
 REPLACED = f"{DIRECTORY}-replaced"
 OPTIONS = "--numeric-owner --xattrs --xattrs-include='*' --acls"
 ATTEMPTS = 3
-CHANGED = 1  # the exit code of tar for files that changed while it read them
-# Copies the files "$@", and fails if one has changed after the time $since.
-# The times of files have steps of some milliseconds, hence the sleep.
+CHANGED = 1  # tar's exit code if files changed while it was reading them
+# Copies the files "$@", and fails if any of them changed after the time $since. File timestamps have a
+# granularity of a few milliseconds, hence the sleep.
 COPY = f"""
 sleep 0.02
 tar -c -b 128 --format=posix --sparse {OPTIONS} -f - -- "$@" || exit
@@ -38,7 +38,7 @@ changed=$(find "$@" \\( -type f -o -type d \\) -newerct "@$since" ! -newerct now
 
 
 def _local_directory(worker: ClusterHost) -> Path | None:
-    """Return the folder with a host's volumes of the default class, if it is on this machine."""
+    """Return the folder with a host's default StorageClass volumes, or None if it is on another machine."""
     return worker.state_folder and worker.state_folder / places.folder_of(DIRECTORY)
 
 
@@ -63,7 +63,7 @@ since={shlex.quote(since)}
 def save(
     workers: Sequence[ClusterHost], inventory: Inventory, writer: Writer, say: Callable[[str], None]
 ) -> None:
-    """Add a consistent copy of all workers' volumes to the backup. Raises BackupError, OSError."""
+    """Add a consistent copy of all workers' volumes to the backup. Raises BackupError or OSError."""
     for attempts_left in reversed(range(ATTEMPTS)):
         try:
             with writer.all_or_none():
@@ -101,14 +101,14 @@ def _save_once(
 
 
 def _copies(worker: ClusterHost, inventory: Inventory, since: str) -> dict[str, Sequence[str]]:
-    """Return the commands that copy a worker's volumes, by the part of the backup that they write."""
+    """Return the commands that copy a worker's volumes, keyed by the backup part that each one writes."""
     copies: dict[str, Sequence[str]] = {}
     if (directory := _local_directory(worker)) is None:
         copies[VOLUMES] = programs.on_host(worker, copy_script(DIRECTORY, since))
     elif _may_have_provisioned(worker):
         copies[VOLUMES] = ["sh", "-c", copy_script(str(directory), since)]
     if folders := inventory.host_paths(worker.host):
-        # From the host's folder, since the host itself also sees the machine's files at these paths.
+        # Copy from the host's folder, because the host itself also sees the machine's files at these paths.
         place = shlex.quote(str(inventory.state.host(worker.host)))
         script = f"cd {place} || exit 2\nsince={shlex.quote(since)}\n{COPY}"
         copies[HOST_PATHS] = ["sh", "-c", script, "sh", *map(str, folders)]

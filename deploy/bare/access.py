@@ -26,7 +26,7 @@ from deploy.plan.state import State
 from deploy.topology import Host
 
 ENVIRONMENT = (f"PATH={layout.PATH}", "HOME=/root", "USER=root", "SHELL=/bin/bash", "LANG=C.UTF-8")
-NAME_LENGTH = 15  # the kernel cuts the name of a process
+NAME_LENGTH = 15  # the kernel truncates process names to this length
 STARTED = ("start-pre", "start", "running")
 
 
@@ -104,7 +104,7 @@ class BareHost(SystemdHost, LocalHost):
             log = installed.pod_log(self.state, self._entry, name)
             phase = Phase.RUNNING if name in running else Phase.STOPPED
             restarts = int(log.stem) if log and log.stem.isdecimal() else None
-            if name not in units or not units[name].is_running:  # an etcd may be outside of the cluster
+            if name not in units or not units[name].is_running:  # etcd may run outside the cluster
                 units[name] = UnitStatus(name, phase, phase.value, restarts=restarts, supervised=False)
         return units
 
@@ -144,9 +144,7 @@ class BareHost(SystemdHost, LocalHost):
         return True
 
     def command(self, command: Sequence[str]) -> list[str]:
-        """Return a command line that runs `command` on the host as root, in /root, with a
-        clean environment.
-        """
+        """Return a command line that runs `command` as root in the host's /root, in a clean environment."""
         place = (str(self._systemd()), layout.cgroup(self.state, self.host))
         variables = (*ENVIRONMENT, f"TERM={os.environ.get('TERM', 'dumb')}")
         return [*python("deploy.bare.enter"), *place, "/usr/bin/env", "-i", *variables, *command]

@@ -35,9 +35,7 @@ def _objects(addon: str) -> Iterator[Object]:
 
 
 def _metrics() -> Iterator[Object]:
-    """Yield the metrics server's objects, adapted for one pod with a service account and a
-    self-signed cert.
-    """
+    """Yield the metrics server's objects, adapted for a pod with a service account and self-signed TLS."""
     for obj in _objects("30-metrics-server"):
         if obj["metadata"]["name"] == "system:metrics-server-leader":
             continue

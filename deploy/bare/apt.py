@@ -96,7 +96,7 @@ class Repositories:
     def find(self, path: str) -> Path | bytes | None:
         """Return the file or generated content for a URL path, or None if there is none.
 
-        Blocks. Raises OSError.
+        This call blocks. Raises OSError.
         """
         wanted = PATH.fullmatch(path)
         if wanted is None:
@@ -117,7 +117,10 @@ class Repositories:
                 return next((each for each in packages if each.name == name), None)
 
     def _release(self, packages: Sequence[Path]) -> bytes:
-        """Generate the Release file. Its signature is fetched separately, so its date must stay stable."""
+        """Generate the Release file.
+
+        Its date must be stable, because apt fetches the signature separately.
+        """
         date = email.utils.formatdate(self.folder.stat().st_mtime, usegmt=True)
         index = _index(packages)
         digest = hashlib.sha256(index).hexdigest()

@@ -1,7 +1,7 @@
 """Runs systemd on a bare host: `python -m deploy.bare.boot CGROUP`. It is the supervisor's only unit.
 
-systemd is pid 1 of namespaces inside the host's. After a reboot this process exits, and the supervisor starts
-it again. After a poweroff it shuts the host down.
+systemd runs as pid 1 in namespaces nested inside the host's. After a reboot, this process exits and the
+supervisor restarts it. After a poweroff, this process shuts the host down.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from deploy.system import cgroups
 
 SYSTEMD = "/usr/lib/systemd/systemd"
 POWER_OFF = 4  # the number of systemd's real-time signal (systemd(1))
-# With `container`, systemd leaves the kernel and the file systems alone, at its start and at its end.
+# If `container` is set, systemd does not touch the kernel or the file systems at startup and shutdown.
 ENVIRONMENT = {"container": "hardway", "PATH": layout.PATH, "TERM": "dumb", "LANG": "C.UTF-8"}
 
 
 def _systemd_version() -> int:
-    """Return the number in the first line of `--version`, such as `systemd 257 (257.8-1)`."""
+    """Return systemd's major version, parsed from output such as `systemd 257 (257.8-1)`."""
     return int(subprocess.check_output([SYSTEMD, "--version"], env=ENVIRONMENT, timeout=60).split()[1])
 
 
@@ -52,17 +52,17 @@ def _start(cgroup: str, console: int) -> subprocess.Popen[bytes]:
             print(f"cannot boot: {error}", file=sys.stderr, flush=True)
             raise
 
-    cgroups.remove(cgroups.find(), cgroup)  # the groups of the last boot
+    cgroups.remove(cgroups.find(), cgroup)  # the cgroups from the previous boot
     linux.unshare(linux.CLONE_NEWPID)
     return subprocess.Popen([SYSTEMD], env=ENVIRONMENT, preexec_fn=prepare, start_new_session=True)
 
 
 def _copy_console(screen: int, pid: int) -> None:
-    """Write the console to the log until systemd exits."""
+    """Copy the host's console output to the log until systemd exits."""
     exited = linux.open_process(pid)
     while screen in select.select([screen, exited], [], [])[0]:
         text = os.read(screen, 1 << 16)
-        with contextlib.suppress(OSError):  # a full disk must not end the host
+        with contextlib.suppress(OSError):  # a full disk must not stop the host
             os.write(1, text.replace(b"\r", b""))
 
 

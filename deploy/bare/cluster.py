@@ -1,6 +1,6 @@
-"""Builds a cluster on the bare hosts with the real kubeadm, by the steps of docs/kubeadm.md.
+"""Builds a cluster on the bare hosts with the real kubeadm, following the steps in docs/kubeadm.md.
 
-`reset` gives the nodes new disks and builds it again. No manual change survives a reset.
+`reset` erases the nodes' disks and rebuilds the cluster, so no manual change survives it.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ SHOWN_LINES = 12
 # These preflight checks test the machine's kernel and size, which a host cannot change.
 IGNORED = "--ignore-preflight-errors=SystemVerification,NumCPU,Mem"
 FULL_DISK_FLAGS = "--eviction-hard=memory.available<100Mi --image-gc-high-threshold=100"
-# A host with one of these has a cluster of its user, from kubeadm or from the tutorial.
+# If one of these files exists, the user has built a cluster on the host, with kubeadm or the tutorial.
 SIGNS_OF_USE = (
     "/etc/kubernetes/pki/ca.crt",
     "/etc/systemd/system/etcd.service",
@@ -86,7 +86,10 @@ def _remember(state: State, cluster: Cluster) -> None:
 
 
 def erase_nodes(state: State, cluster: Cluster) -> None:
-    """Power the nodes off and remove their files, to build `cluster` next. Raises HostError, OSError."""
+    """Power off the nodes and delete their files, in preparation for building `cluster`.
+
+    Raises HostError or OSError.
+    """
     _remember(state, replace(cluster, is_built=False))
     hosts.stop_hosts(state, [node.name for node in layout.NODES])
     for node in layout.NODES:
@@ -122,7 +125,7 @@ class Builder:
     def _run(self, host: Host, script: str, step: str, stdin: str = "") -> str:
         """Run a script on a host and return its output.
 
-        Errors name the `step`, as scripts may contain tokens.
+        Errors name the `step` instead of the script, which may contain tokens.
         """
         try:
             done = BareHost(self.state, host.name).run(["bash", "-ec", script], stdin, STEP_TIMEOUT)
@@ -177,7 +180,7 @@ class Builder:
     def _join(self, certificate_key: str) -> None:
         printed = self._run(layout.SERVER, "kubeadm token create --print-join-command", "kubeadm token")
         join = f"{printed.strip()} {IGNORED}"
-        for node in layout.NODES[1 : self.cluster.control_planes]:  # etcd takes one new member at a time
+        for node in layout.NODES[1 : self.cluster.control_planes]:  # etcd can add only one member at a time
             self.say(f"kubeadm join --control-plane on {node.name}")
             self._run(node, f"{join} --control-plane --certificate-key={certificate_key}", "kubeadm join")
         if workers := layout.NODES[self.cluster.control_planes :]:

@@ -31,17 +31,17 @@ PLACES = {name: f"{folder}/{name}" for folder, names in FOLDERS.items() for name
 OURS = {real: package for package, real in systemd.REAL_NAMES.items() if real in PLACES}
 OURS |= {"kubelet": "kubelet", "crictl": "kubelet.crictl", "etcdutl": "etcdlite.etcdutl"}
 PLUGINS = "cni-plugins"
-# An upgrade needs these in several versions. Each prints its own with these arguments.
+# An upgrade needs several versions of these programs. The arguments make each one print its version.
 VERSIONED = {
     "kubeadm": ("version", "--output=short"),
     "kubectl": ("version", "--client", "--output=json"),
     "kubelet": ("--version",),
 }
-VERSIONS = "versions"  # the folder that has them, as `kubeadm_1.36.2`
-PACKAGES = "packages"  # the same programs for apt
+VERSIONS = "versions"  # the folder for those versions, with names such as `kubeadm_1.36.2`
+PACKAGES = "packages"  # the same programs as apt packages
 VERSION_TIMEOUT = 60.0
 CHOSEN = ".chosen.json"  # the programs that came from the user's folders
-# The tutorial installs it and never runs it.
+# The tutorial installs containerd-stress but never runs it.
 NO_STRESS = '#!/bin/sh\necho "this machine\'s package of containerd has no containerd-stress" >&2\nexit 127\n'
 REAL_RUNC = ".runc"
 LIMITED_RUNC = f"""\
@@ -83,10 +83,13 @@ def find(folders: Sequence[Path]) -> dict[str, Path]:
 
 
 def _version_of(name: str, program: Path) -> str | None:
-    """Run a program to get its Kubernetes version. Returns None if it reports none, so it gets no package."""
+    """Run a program to get its Kubernetes version.
+
+    Returns None if it reports none; it is then not packaged.
+    """
     try:
         with tempfile.TemporaryDirectory() as scratch:
-            if not os.access(program, os.X_OK):  # as after a download
+            if not os.access(program, os.X_OK):  # a fresh download is often not executable
                 program = Path(shutil.copy(program, scratch))
                 program.chmod(0o700)
             command = [str(program.absolute()), *VERSIONED[name]]
@@ -100,9 +103,7 @@ def _version_of(name: str, program: Path) -> str | None:
 
 
 def _our_kubelets(chosen: Collection[str]) -> dict[str, str]:
-    """Return kubelet launchers for each supported minor version and for the versions of the
-    user's programs.
-    """
+    """Return kubelet launchers for each supported minor version and each version the user supplied."""
     if PLACES["kubelet"] in chosen:
         return {}
     numbers = [f"1.{minor}.0" for minor in version.MINORS]

@@ -18,12 +18,15 @@ from deploy.topology import Topology
 
 
 def prepare(state: State, topology: Topology, keys: Path) -> list[HostPlan]:
-    """Open or close egress. Returns the router's plan if it must start. Raises NetworkError, ValueError."""
+    """Enable or disable egress, and return the router's plan if the router needs to be started.
+
+    Raises NetworkError or ValueError.
+    """
     atomicfile.write_if_changed(keys / layout.TRUSTED, (keys / "ca.pem").read_bytes() + _public_authorities())
     drop_in = proxy_drop_in(plan.proxy_environment(topology, os.environ))
     atomicfile.write_if_changed(
         keys / layout.PROXY_DROP_IN, drop_in.encode(), 0o600
-    )  # a URL may have a password
+    )  # a URL may contain a password
     router.stop_if_changed(state, topology)
     if not topology.network.is_open or router.control(state).is_up():
         return []

@@ -1,6 +1,7 @@
 """Runs a command on a bare host: `python -m deploy.bare.enter PROCESS CGROUP COMMAND...`.
 
-PROCESS is the folder of its systemd in /proc. The command gets the limits of systemd's own children.
+PROCESS is the /proc directory of the host's systemd. The command runs under the same restrictions as
+systemd's own children.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ def _start(process: str, cgroup: str, command: Sequence[str]) -> subprocess.Pope
     """
     kinds = ("cgroup", "uts", "ipc", "net", "pid", "mnt")
     of_cgroups, *others = (os.open(f"{process}/ns/{kind}", os.O_RDONLY) for kind in kinds)
-    # Version 2 allows processes in leaves only, and systemd's own group is one.
+    # cgroup v2 allows processes only in leaf groups, and systemd's own group is a leaf.
     tops = (root / cgroup.lstrip("/") for root in cgroups.find().everywhere)
     leaves = (top / "init.scope" if (top / "init.scope").is_dir() else top for top in tops)
     groups = [os.open(leaf / "cgroup.procs", os.O_WRONLY) for leaf in leaves]

@@ -19,7 +19,7 @@ BUILDERS: Mapping[str, Callable[[Path], Path]] = {
     "pause": _pause,
     **dict.fromkeys(kubeadm.REPOSITORIES, kubeadm.build),
 }
-"""The builders for the repositories of Kubernetes' own registry. All tags get the same files."""
+"""The image builders for the repositories of registry.k8s.io. All tags get the same files."""
 
 
 def has(repository: str, tag: str) -> bool:
@@ -28,7 +28,7 @@ def has(repository: str, tag: str) -> bool:
 
 
 def environment(repository: str, tag: str) -> dict[str, str]:
-    """Return the environment that makes a kube-* image emulate the release in its tag (default: 1.36)."""
+    """Return the variables that make a kube-* image emulate the release in its tag (default: 1.36)."""
     if not repository.startswith("kube-"):
         return {}
     try:

@@ -1,6 +1,7 @@
-"""Discovers the cluster that the user installed on the bare hosts. It reads files, so hosts may be down.
+"""Discovers the cluster that the user installed on the bare hosts. It works even while they are down.
 
-This gives commands such as `status` a topology and a kubeconfig, as for any other cluster.
+It only reads the hosts' files. This gives commands such as `status` a topology and a kubeconfig, as for any
+other cluster.
 """
 
 from __future__ import annotations
@@ -21,14 +22,15 @@ from pki.layout import INSIDE_KUBECONFIG, export
 
 CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 DAEMONS = (*CONTROL_PLANE, "containerd", "kubelet", "kube-proxy")
-ADMIN_FILES = (layout.ADMIN_CONF, "/root/admin.kubeconfig")  # of kubeadm, and of the tutorial
-SERVER_NAME = "kubernetes"  # every guide puts it into the API's certificate, but not the machine's address
+ADMIN_FILES = (layout.ADMIN_CONF, "/root/admin.kubeconfig")  # kubeadm's and the tutorial's
+# Every guide puts this name in the API server's certificate, but none adds the machine's address.
+SERVER_NAME = "kubernetes"
 
 
 def file_of(state: State, host: Host, path: str) -> Path | None:
-    """Return the local path of a host's file, or None.
+    """Return the local path of a file on a host, or None if it does not exist.
 
-    Links are ignored, as they may point to the machine.
+    Symbolic links are ignored, because they may point to the machine's files.
     """
     file = state.host(host.name) / "own" / path.lstrip("/")
     return file if file.is_file() and file.resolve() == file else None
@@ -41,7 +43,7 @@ def services(state: State, host: Host) -> list[str]:
 
 
 def pod_log(state: State, host: Host, container: str) -> Path | None:
-    """Return the newest log file of a kube-system container. The file name is its restart count."""
+    """Return the newest log file of a kube-system container. Log files are named by restart count."""
     logs = state.host(host.name).glob(f"var-log/pods/kube-system_*/{container}/*.log")
     return max(logs, key=lambda path: path.lstat().st_mtime, default=None)
 
@@ -104,7 +106,8 @@ def export_kubeconfig(state: State) -> str:
             admin = _admin_of(file)
         except OSError:
             continue
-        is_embedded = not admin.ca_file and not admin.user_files  # a host's paths mean other files here
+        # A host's paths would refer to other files here.
+        is_embedded = not admin.ca_file and not admin.user_files
         if is_embedded and admin.ca_pem and admin.cert_pem and admin.key_pem:
             pki = state.kubeconfig.parent
             pki.mkdir(mode=0o700, exist_ok=True)

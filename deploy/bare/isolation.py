@@ -20,12 +20,13 @@ from deploy.system import cgroups
 
 QUIET = linux.MS_NOSUID | linux.MS_NODEV
 READ_ONLY = ("sys", "sysrq-trigger", "irq", "bus", "fs", "acpi", "scsi", "mtrr")  # below /proc
-# A host has copies of these settings, beside the kubelet's. They have no effect. The real kube-proxy exits
-# unless it can write its own, and guides raise the others.
+# A host gets private copies of these settings, in addition to the kubelet's. The copies have no effect. The
+# real kube-proxy exits unless it can write its settings, and installation guides modify the others.
 COPIED = (
     "/proc/sys/vm/swappiness",
     *("/proc/sys/net/netfilter/nf_conntrack_max", "/sys/module/nf_conntrack/parameters/hashsize"),
-    "/proc/sys/net/netfilter/nf_hooks_lwtunnel",  # each network namespace shows the machine's switch
+    # Every network namespace exposes the machine's global setting.
+    "/proc/sys/net/netfilter/nf_hooks_lwtunnel",
 )
 NO_SWAP = "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n"
 # The real kubelet must open /dev/kmsg. Here it is another /dev/null.
@@ -45,7 +46,7 @@ LINKS = {
     "fd": "/proc/self/fd",
     **{name: f"/proc/self/fd/{number}" for number, name in enumerate(("stdin", "stdout", "stderr"))},
 }
-# The numbers of <linux/capability.h>.
+# Capability numbers from <linux/capability.h>.
 DROPPED = {
     "SYS_MODULE": 16,
     "SYS_RAWIO": 17,
@@ -58,9 +59,10 @@ DROPPED = {
 LAST_SYSTEMD_WITH_CGROUP_V1 = 257
 PROCESSORS = ("x86_64", "aarch64")
 ARCHITECTURES = (0xC000003E, 0xC00000B7, 0x40000003, 0x40000028)  # <linux/audit.h>: these, i386 and arm
-X32 = 0x40000000  # this bit in a call's number asks x86_64 for short pointers
-# These calls need only capabilities that a host must keep. It has SYS_TIME because lessons add that to a
-# container, which could not start without it. Each call has its number in each of ARCHITECTURES.
+X32 = 0x40000000  # this bit in a system call number selects the x32 ABI on x86_64
+# These system calls need only capabilities that a host must keep. A host keeps SYS_TIME because lessons add
+# it to a container, which could not start otherwise. Each entry lists the call's number for each of
+# ARCHITECTURES.
 DENIED = {
     "swapon": (167, 224, 87, 87),
     "swapoff": (168, 225, 115, 115),
@@ -94,9 +96,7 @@ def _filter() -> list[tuple[int, int, int, int]]:
 
 
 def drop_privileges() -> None:
-    """Drop the capabilities and block the system calls that would let children change the
-    machine's kernel.
-    """
+    """Drop capabilities and block system calls so that children cannot change the machine's kernel."""
     for capability in DROPPED.values():
         linux.control(linux.PR_CAPBSET_DROP, capability)
     steps = _filter()
@@ -106,10 +106,10 @@ def drop_privileges() -> None:
 
 
 def cgroups_for(systemd_version: int, machine: sysfs.CgroupLayout) -> sysfs.CgroupLayout:
-    """Return the cgroup hierarchies that a host gets from the machine. Pure.
+    """Return which of the machine's cgroup hierarchies to mount on a host with this systemd version.
 
-    A newer systemd refuses to boot on cgroup v1. It gets only the v2 hierarchy that most such machines have
-    too, although that hierarchy lacks the controllers.
+    A newer systemd refuses to boot on cgroup v1. It is given only the v2 hierarchy that most cgroup v1
+    machines also have, although that hierarchy lacks the controllers.
     """
     unified = [mount for mount in machine.hierarchies.values() if mount[0] == "cgroup2"]
     if systemd_version <= LAST_SYSTEMD_WITH_CGROUP_V1 or not unified:
@@ -118,7 +118,10 @@ def cgroups_for(systemd_version: int, machine: sysfs.CgroupLayout) -> sysfs.Cgro
 
 
 def mount_kernel(console: str, systemd_version: int) -> None:
-    """Mount a new /run, /dev, /proc and /sys. The caller is pid 1 of new PID, mount and cgroup namespaces."""
+    """Mount a fresh /run, /dev, /proc and /sys.
+
+    The caller must be pid 1 of new PID, mount and cgroup namespaces.
+    """
     cgroup_layout = cgroups_for(systemd_version, sysfs.read_cgroup_layout())
     _replace("/run", "tmpfs", "mode=755")
     _mount_devices(console)

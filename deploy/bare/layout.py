@@ -15,31 +15,31 @@ JUMPBOX = Host("jumpbox", ROLE, "10.240.0.5")
 SERVER = Host("server", ROLE, "10.240.0.10")
 NODES = (SERVER, Host("node-0", ROLE, "10.240.0.20"), Host("node-1", ROLE, "10.240.0.21"))
 HOSTS = (JUMPBOX, *NODES)
-API_NAME = "cluster-endpoint"  # it has the addresses of all nodes, and a client tries one after another
+API_NAME = "cluster-endpoint"  # resolves to all nodes' addresses, which a client tries in turn
 ADMIN_CONF = "/etc/kubernetes/admin.conf"
 KUBELET_CONFIG = "/var/lib/kubelet/config.yaml"
-REGISTRY = Host("registry", ROLE, "10.240.0.2")  # it has no systemd, and nobody logs in
+REGISTRY = Host("registry", ROLE, "10.240.0.2")  # it has no systemd and no logins
 REGISTRY_NAMES = ("registry-1.docker.io", "registry.k8s.io")
 APT_NAME = "pkgs.k8s.io"
-IMAGE_NAMES = (*REGISTRY_NAMES, ownimages.REGISTRY)  # all registries that the host `registry` serves
+IMAGE_NAMES = (*REGISTRY_NAMES, ownimages.REGISTRY)  # all registries that the `registry` host serves
 SERVED_NAMES = (*IMAGE_NAMES, APT_NAME)
 DOWNLOADS = "/srv/downloads"
 UNITS = Path("/usr/lib/systemd/system")
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-# Only the supervisor and its unit see these paths. systemd gets a /run of its own.
+# Only the supervisor and its unit see these paths. systemd gets its own /run.
 OWN = Path("/run/hardway/own")  # the folders that replace the machine's, at their paths
 KEYS = Path("/run/hardway/keys")
 TRUSTED, PROXY_DROP_IN = "trusted.pem", "proxy.conf"  # in KEYS
 PACKAGES = Path("/run/hardway/packages")
 PID_FILE = Path("/run/hardway/systemd.pid")
 
-SHARED = "bare"  # in the state folder: what all hosts get. Only bare hosts have it
+SHARED = "bare"  # in the state folder: files shared by all hosts. It exists only for bare hosts
 FORMAT = "1"
 
 
 def has_bare_hosts(root: Path) -> bool:
-    """True if this is the state folder of bare hosts."""
+    """Return True if `root` is the state folder of a set of bare hosts."""
     return (root / SHARED / "format").is_file()
 
 

@@ -1,4 +1,4 @@
-"""Imports the images from `hardway load` on the bare nodes that do not have them yet."""
+"""Imports images added with `hardway load` on the bare nodes that do not have them yet."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ TIMEOUT = 600.0
 
 
 def catch_up(state: State, say: Callable[[str], None]) -> None:
-    """Import the images that a node is missing because it is new or was down, and free replaced versions."""
+    """Import the images that new or previously stopped nodes are missing, and delete replaced versions."""
     if not stored.current(state.images) and not retired.read(state.images):
         return
     running = with_containerd(state)

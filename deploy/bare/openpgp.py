@@ -1,6 +1,6 @@
 """A minimal OpenPGP (RFC 9580) signer for apt repositories. It exports a key and signs files.
 
-It writes version 4 packets with Ed25519. It exists because many machines have no gpg that could sign.
+It writes version 4 packets with Ed25519. It exists because many machines do not have a gpg that can sign.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Sets up a bare host's files like a fresh installation. It runs on the host, so links cannot escape.
+"""Sets up a bare host's files like a fresh installation. It runs on the host, so symlinks cannot escape.
 
 Only the settings and units listed here are copied from the machine, so the host sees none of the machine's
 services, disks and accounts.
@@ -19,20 +19,21 @@ from deploy.bare.layout import UNITS
 from deploy.hosts import tree
 
 FILES = Path(__file__).parent / "files"
-# A host has folders of its own in the place of these.
+# A host has its own folders in place of these.
 REPLACED = (
     *("/etc", "/root", "/opt/cni", "/usr/local/lib/systemd", "/usr/lib/sysctl.d", "/usr/local/lib/sysctl.d"),
     *(f"{UNITS}{end}" for end in ("", "-generators", "-environment-generators", "-shutdown", ".conf.d")),
     *("/usr/lib/systemd/journald.conf.d", "/usr/share/dbus-1/system-services", "/usr/share/dbus-1/system.d"),
 )
-# The machine's programs need these entries of its /etc.
+# The machine's programs need these entries from the machine's /etc.
 SETTINGS = (
     *("alternatives", "ld.so.conf*", "*-release", "debian_version", "localtime", "terminfo", "python3*"),
     *("protocols", "services", "ethertypes", "iproute2", "mime.types", "ssl/openssl.cnf", "login.defs"),
     *("bash.bashrc", "inputrc", "vim", "nanorc", "shells", "crypto-policies", "pki/tls/openssl.cnf"),
     "ca-certificates.conf",
 )
-# These follow the machine's programs, so each boot copies them. Targets come without what they want.
+# These files must match the machine's programs, so they are copied at every boot. Targets are copied without
+# their `.wants` folders.
 RENEWED = (
     "etc/ld.so.cache",
     *(f"usr/lib/systemd/system/{name}" for name in ("*.target", "systemd-journald-dev-log.socket")),
@@ -43,7 +44,7 @@ RENEWED = (
 )
 AUTHORITIES = "/etc/ssl/certs/ca-certificates.crt"
 LINKS = {
-    "/etc/pki/tls/certs/ca-bundle.crt": AUTHORITIES,  # for the programs of Fedora
+    "/etc/pki/tls/certs/ca-bundle.crt": AUTHORITIES,  # for Fedora's programs
     "/etc/mtab": "../proc/self/mounts",
     "/etc/sysctl.d/99-sysctl.conf": "../sysctl.conf",
     "/etc/systemd/system/default.target": f"{UNITS}/multi-user.target",
@@ -67,18 +68,21 @@ def _private_path(path: str | Path) -> Path:
 
 
 def install(name: str) -> None:
-    """Write the host's files, and mount its own folders. /etc and /root are written once. Raises OSError."""
+    """Write the host's files and mount its private folders. Raises OSError.
+
+    /etc and /root are written only at the first boot.
+    """
     for package in sorted(layout.PACKAGES.glob("*")):
         _add_absent(package, Path("/"))
     _add_programs()
-    # `update-ca-certificates` keeps only those authorities that it finds again.
+    # `update-ca-certificates` keeps only the CAs that it finds in its source folders.
     _copy(layout.KEYS / "ca.pem", Path("/usr/local/share/ca-certificates/hardway.crt"))
     _copy_from_machine(RENEWED)
     _copy_ours("units", _private_path(UNITS))
     if not (layout.OWN / "installed").exists():
         _first_boot(name)
         (layout.OWN / "installed").touch()
-    if (layout.KEYS / layout.TRUSTED).exists():  # not at a reboot of hosts that a release has started
+    if (layout.KEYS / layout.TRUSTED).exists():  # missing when a host started by an earlier release reboots
         _prepare_egress()
     for path in ("/var/log/journal", "/lib/modules"):
         Path(path).mkdir(exist_ok=True)
@@ -101,11 +105,12 @@ def _replace(folder: Path) -> None:
     """Mount the host's private copy over a folder, keeping Python and Hardway's sources in it visible."""
     for each in (folder, _private_path(folder)):
         each.mkdir(parents=True, exist_ok=True)
-    for needed in sorted({*tree.python_paths(), Path(sys.base_prefix)}):  # uv has a link there
+    for needed in sorted({*tree.python_paths(), Path(sys.base_prefix)}):  # uv has a symlink there
         if folder in needed.parents and needed.is_dir():
             _private_path(needed).mkdir(parents=True, exist_ok=True)
             linux.bind(needed, _private_path(needed))
-    if folder == Path("/etc"):  # the supervisor's mounts there would stay in the table, and confuse systemd
+    # Otherwise the supervisor's mounts stay in the mount table and confuse systemd.
+    if folder == Path("/etc"):
         linux.unmount(folder, linux.MNT_DETACH)
     linux.bind(_private_path(folder), folder)
 
@@ -121,9 +126,7 @@ def _copy(source: Path, target: Path) -> None:
 
 
 def _copy_ours(name: str, target: Path) -> None:
-    """Copy a folder of bundled files with mode 644, because modes in a checkout depend on the
-    owner's umask.
-    """
+    """Copy a folder of bundled files with mode 644, since modes in a checkout depend on the umask."""
     for file in filter(Path.is_file, (FILES / name).rglob("*")):
         _copy(file, copy := target / file.relative_to(FILES / name))
         copy.chmod(0o644)

@@ -48,7 +48,8 @@ class Names:
             return error.reply
         result = Result(Status.NO_SUCH_NAME)
         name = query.name.rstrip(".").lower()
-        # A host that is missing from /etc/hosts must be unknown, whatever the machine's network calls so.
+        # A host that is missing from /etc/hosts must not resolve, even if the machine's network has a host
+        # with that name.
         is_local = "." not in name or name.endswith(".kubernetes.local")
         if hosts := HOSTS_BY_NAME.get(name):
             records = tuple(Record(query.name, "A", host.address) for host in hosts)
@@ -118,7 +119,7 @@ def main() -> int:
     """Serve until SIGTERM, and return the exit code."""
     log.setup("registry", 0)
     context = tlsutil.server_context(layout.KEYS / "registry.pem", layout.KEYS / "registry-key.pem")
-    signer = Signer((layout.KEYS / "ca-key.pem").read_bytes())  # so the key of apt lasts as long as the CA
+    signer = Signer((layout.KEYS / "ca-key.pem").read_bytes())  # so that the apt key lasts as long as the CA
     packages = apt.Repositories(Path(layout.DOWNLOADS, downloads.PACKAGES), signer)
     return tasks.run(lambda: _serve(context, packages))
 

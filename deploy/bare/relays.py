@@ -21,14 +21,14 @@ from deploy.gateway.pulls import Refusal
 from deploy.gateway.resolver import Resolver
 from deploy.topology import API_PORT
 
-CONNECT_TIMEOUT = 1.0  # a node that is powered off does not refuse
+CONNECT_TIMEOUT = 1.0  # a node that is powered off does not refuse the connection
 
 
 class RealRegistries:
     """A proxy to the upstream registries whose names the `registry` host serves.
 
-    Without `names`, there is no egress. Clients follow redirects and fetch tokens themselves, because those
-    servers have other names.
+    If `names` is None, there is no egress. Clients follow redirects and fetch tokens themselves, because
+    those servers have other names.
     """
 
     def __init__(self, names: Resolver | None) -> None:
@@ -41,11 +41,10 @@ class RealRegistries:
         return await online.reaches_any([f"https://{name}"], os.environ, self._names.addresses)
 
     async def may_have(self, request: Request) -> bool:
-        """Return True if a pull that cannot be served locally should be forwarded to the
-        upstream registry.
-        """
+        """Return True if a pull that cannot be served locally should go to the upstream registry."""
         name = request.url.hostname or ""
-        is_ours = request.scope["path"].startswith(f"/v2/{OWN_REPOSITORIES}/")  # a stranger may own it there
+        # Someone else may own this name upstream.
+        is_ours = request.scope["path"].startswith(f"/v2/{OWN_REPOSITORIES}/")
         return name in layout.REGISTRY_NAMES and not is_ours and await self.reaches(name)
 
     async def pull(self, request: Request) -> ASGIApp:
@@ -87,9 +86,7 @@ async def _relay_to_api(reader: asyncio.StreamReader, writer: asyncio.StreamWrit
 
 
 def serving_api(descriptor: str) -> contextlib.AbstractAsyncContextManager[None]:
-    """Relay connections on the inherited socket `descriptor`, if any, to the first node with
-    an API server.
-    """
+    """Relay connections from the inherited socket `descriptor`, if any, to the first reachable API server."""
     if not descriptor:
         return contextlib.nullcontext()
     return relay.serving(socket.socket(fileno=int(descriptor)), _relay_to_api)

@@ -1,7 +1,7 @@
-"""Checks that the services and programs that a bare host took from the machine work.
+"""Checks that the services and programs that a bare host borrows from the machine actually work.
 
-Outside Debian, some may not. Failures are only warnings, because the user must be able to log in and may have
-broken a unit on purpose.
+Some may not work on distributions other than Debian. Failures are only warnings, because the user must be
+able to log in and may have broken a unit on purpose.
 """
 
 from __future__ import annotations

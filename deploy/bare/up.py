@@ -36,9 +36,9 @@ from pki.clock import utc_now
 from pki.profile import Profile, Usage
 
 BOOT_TIMEOUT = 120.0
-FAILURES = 3  # in a row; then a host will not boot
+FAILURES = 3  # after this many consecutive failures, a host is considered unable to boot
 COPY_TIMEOUT = 600.0
-FREE_PERCENT = 16  # the kubelet's default for imagefs.available, and room for what the hosts will write
+FREE_PERCENT = 16  # the kubelet's default for imagefs.available, plus room for what the hosts will write
 
 
 def run(
@@ -70,7 +70,7 @@ def run(
         shared / "downloads", given, restrict_oom=doctor.machine().restrict_oom, needs_kubeadm=needs_kubeadm
     )
     say(f"programs in {layout.DOWNLOADS}: " + (f"your {', '.join(chosen)}; else ours" if chosen else "ours"))
-    before_boot()  # the machine is fit, and all programs are there
+    before_boot()  # the machine has passed its checks, and all programs are available
     _boot(state, described, trees, say)
 
 
@@ -150,7 +150,7 @@ def _plan(state: State, host: Host, trees: Mapping[str, Path]) -> HostPlan:
     unit = Unit(name="boot", program=program, arguments=(*arguments, layout.cgroup(state, host.name)))
     (own := state.host(host.name) / "own").mkdir(parents=True, exist_ok=True)
     shows = {**_shared_mounts(state), str(layout.OWN): own, **trees}
-    # Each boot makes a new cgroup namespace for systemd.
+    # Each boot creates a new cgroup namespace for systemd.
     return HostPlan(host=host, units=(unit,), files={}, shows=shows, own_cgroups=False)
 
 
@@ -209,7 +209,10 @@ def _wait(host: BareHost, deadline: float) -> None:
 
 
 def copy_in(host: BareHost, source: Path) -> None:
-    """Copy a file or folder of the machine into /root. Files that are there already stay. Raises UpError."""
+    """Copy a file or folder from the machine into the host's /root, keeping existing files.
+
+    Raises UpError.
+    """
     pack = ["tar", "--create", f"--directory={source.parent}", "--no-unquote", f"./{source.name}"]
     unpack = host.command(["tar", "--extract", "--no-same-owner", "--skip-old-files"])
     with subprocess.Popen(pack, stdout=subprocess.PIPE) as packing:

@@ -1,1 +1,1 @@
-"""Starts a cluster, changes it while it runs, and stops it."""
+"""Starts a cluster, changes it while it is running, and stops it."""

@@ -36,7 +36,7 @@ ROLES = {"etcd-peer.pem": "controller", "kubelet.pem": "worker"}
 
 @dataclass(frozen=True)
 class Snapshot:
-    """The text of a topology file when a command started, since the user may edit the file meanwhile."""
+    """The text of a topology file at the start of a command, which later edits do not affect."""
 
     file: Path
     text: str | None  # None for a pipe, which can be read only once
@@ -69,7 +69,7 @@ def forget(root: Path) -> None:
 
 
 def remove_host(root: Path, name: str) -> None:
-    """Record that a host has left the cluster. Raises TopologyError, OSError."""
+    """Record that a host has left the cluster. Raises TopologyError or OSError."""
     if load(root) is not None:
         document = clusters.read(root / APPLIED)
         document["hosts"] = [host for host in document["hosts"] if host["name"] != name]
@@ -147,8 +147,9 @@ def _api_address(state: State) -> str:
 
 
 def _certified_address(file: Path) -> str:
-    """Return the first IP address in a certificate. Raises LookupError, OSError, PKIError."""
-    from cryptography import x509  # it loads slowly, and most commands do not need it
+    """Return the first IP address in a certificate. Raises LookupError, OSError or PKIError."""
+    # Imported here because it is slow to load, and most commands do not need it.
+    from cryptography import x509
 
     from pki.ca import load_certificate
 
@@ -167,6 +168,6 @@ def _hosts(root: Path) -> Iterator[dict[str, str]]:
             continue
         address = _certified_address(root / "pki" / name / certificate)
         yield {"name": name, "role": ROLES[certificate], "address": address}
-    # The balancer has no certificate, but the daemons' kubeconfigs have its address.
+    # The balancer has no certificate, but the daemons' kubeconfigs contain its address.
     server = kubeconfig.load(root / "pki" / layout.INSIDE_KUBECONFIG).server
     yield {"name": others[0], "role": "balancer", "address": urlsplit(server).hostname or ""}

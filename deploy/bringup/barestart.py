@@ -9,7 +9,7 @@ from deploy.hosts.start import HostPlan
 from deploy.plan import configs
 from deploy.topology import Host
 
-# Files that every new machine has. The reader makes or copies the others.
+# Files that every new machine has. The reader creates or copies the others.
 PRESENT = ("/etc/hostname", "/etc/machine-id", "/etc/resolv.conf")
 
 

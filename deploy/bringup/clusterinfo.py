@@ -27,7 +27,7 @@ def goal(api: Api, server: str, ca_pem: bytes, after: str) -> Goal:
 
 
 def objects(server: str, ca_pem: bytes) -> list[Object]:
-    """Return the cluster-info ConfigMap, and the RBAC objects that let anonymous clients read it. Pure."""
+    """Return the cluster-info ConfigMap, and the RBAC objects that let anonymous clients read it."""
     cluster = {"certificate-authority-data": base64.b64encode(ca_pem).decode(), "server": server}
     kubeconfig = {"apiVersion": "v1", "kind": "Config", "clusters": [{"name": "", "cluster": cluster}]}
     rbac = {"apiVersion": f"{RBAC}/v1", "metadata": {"name": ROLE, "namespace": NAMESPACE}}
@@ -50,7 +50,7 @@ def objects(server: str, ca_pem: bytes) -> list[Object]:
 
 
 def publish(api: Api, wanted: list[Object]) -> None:
-    """Apply the objects in order. Raises Unreachable, APIError.
+    """Apply the objects in order. Raises Unreachable or APIError.
 
     Stops at the first conflict with an object that the user wrote, so the user's own ConfigMap is neither
     changed nor made public.

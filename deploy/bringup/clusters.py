@@ -28,7 +28,7 @@ HEAD = folder.KEPT_TOPOLOGY + b" in format 2. `hardway up` applies your changes.
 
 
 def read(path: Path) -> sizes.Document:
-    """Read and check a topology file. Raises TopologyError, OSError."""
+    """Read and check a topology file. Raises TopologyError or OSError."""
     loaded, root = topology.opened(path)
     document: sizes.Document = _plain(root)
     # `sizes` needs these values, however the file spells them.
@@ -40,7 +40,7 @@ def read(path: Path) -> sizes.Document:
 
 
 def _plain(node: Node, *, in_flags: bool = False) -> Any:
-    """Convert a YAML node to plain values. Numbers in flags stay text, so version 1.30 is not 1.3."""
+    """Convert a YAML node to plain values. Numbers in flags stay strings, so 1.30 does not become 1.3."""
     if isinstance(node.value, dict):
         return {key: _plain(each, in_flags=in_flags or key == "flags") for key, each in node.value.items()}
     if isinstance(node.value, list):
@@ -54,7 +54,7 @@ def encoded(document: sizes.Document) -> bytes:
 
 
 def write(root: Path, document: sizes.Document) -> Path:
-    """Save a topology in the state directory; return the file. Raises TopologyError, OSError."""
+    """Save a topology in the state directory and return its path. Raises TopologyError or OSError."""
     topology.parse(document)
     folder.claim(root)
     path = root / KEPT
@@ -64,7 +64,7 @@ def write(root: Path, document: sizes.Document) -> Path:
 
 @dataclass(frozen=True)
 class Draft:
-    """A topology as changed by command-line flags, which is saved only after the command has validated it.
+    """A topology modified by command-line flags, which is not saved until the command has validated it.
 
     If it were saved earlier, every later `up` would fail in the same way, or apply a change that was
     rejected.
@@ -82,7 +82,7 @@ class Draft:
     def save(self) -> Path:
         """Save the draft as the cluster's topology. The caller holds the cluster's lock.
 
-        Raises TopologyError, OSError.
+        Raises TopologyError or OSError.
         """
         if read(find(None, None, self.root)) not in (self.before, self.wanted):
             raise TopologyError(f"{self.root / KEPT} was changed by another process; run the command again")
@@ -114,9 +114,9 @@ def settle_up(
     tracing: bool | None = None,
     ip_family: str | None = None,
 ) -> Path | Draft:
-    """Find the topology file for `up`, or make a draft if its flags change the topology.
+    """Return the topology file for `up`, or a Draft if the command's flags change the topology.
 
-    It writes nothing. Raises TopologyError.
+    Nothing is written to disk. Raises TopologyError.
     """
     if named is not None:
         if controllers is not None or workers is not None:
@@ -131,7 +131,7 @@ def settle_up(
     kept = root / KEPT
     before = read(kept if kept.exists() else DEFAULT)
     if (root / "hosts").exists():
-        folder.examine(root)  # a user's own folder may have such an entry, and is no cluster at all
+        folder.examine(root)  # a user's own folder may contain `hosts` without being a cluster
         refuse_foreign(before["name"], name, root)
     wanted = sizes.sized(sizes.named(before, name or before["name"]), controllers, workers)
     if tracing is not None:
@@ -147,7 +147,7 @@ def settle_up(
 
 def _with_ip_family(document: sizes.Document, ip_family: str, root: Path) -> sizes.Document:
     present = topology.parse(document)
-    with contextlib.suppress(OSError, ValueError):  # the file may ask for more than the cluster has got
+    with contextlib.suppress(OSError, ValueError):  # the file may specify settings that were never applied
         present = topology.load(root / APPLIED)
     if ip_family == "dual" and not kernel.has_ipv6():
         raise TopologyError(f"--ip-family: {kernel.NO_IPV6}")
@@ -159,7 +159,7 @@ def _with_ip_family(document: sizes.Document, ip_family: str, root: Path) -> siz
 
 
 def refuse_foreign(found: str, name: str | None, root: Path) -> None:
-    """Raise TopologyError if the state directory belongs to another cluster than `--name` selects."""
+    """Raise TopologyError if the state directory belongs to a cluster other than the one in `--name`."""
     if name not in (None, found):
         raise TopologyError(f"--name: {root} has the state of cluster {found!r}, not {name!r}")
 

@@ -1,6 +1,6 @@
 """Detects a daemon in a crash loop, so that `up` can report it immediately.
 
-A daemon whose dependency is missing waits for it and does not exit. So a daemon that keeps exiting is itself
+A daemon whose dependency is missing waits for it instead of exiting, so a daemon that keeps exiting is itself
 the cause of the problem.
 """
 
@@ -20,8 +20,8 @@ from deploy.topology import ROUTER
 
 INTERVAL = 1.0  # each check wakes all supervisors
 FAILURES = 4
-SPAN = 3.0  # a lock or port of a process that was just killed is free by then
-SETTLED = 2.0  # a daemon that has run this long after a failure has started
+SPAN = 3.0  # by then, a process that was just killed has released its locks and ports
+SETTLED = 2.0  # a daemon that has run this long after a failure counts as started
 WAIT_TIMEOUT = 15.0
 
 
@@ -31,7 +31,7 @@ class CannotStart(ExpectedError):
 
 @dataclass
 class Streak:
-    """The number of consecutive failures of one unit, and when the first was observed. Pure."""
+    """The number of consecutive failures of one unit, and when the first was observed."""
 
     failures: int = 0
     since: float = 0.0
@@ -48,7 +48,7 @@ class Streak:
 
 
 def is_doubtful(unit: UnitStatus) -> bool:
-    """Return True if the unit has failed and has not yet run long enough to count as started. Pure."""
+    """Return True if the unit has failed and has not yet run long enough to count as started."""
     return unit.failures > 0 and (unit.seconds or 0) < SETTLED
 
 

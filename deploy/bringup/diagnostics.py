@@ -1,4 +1,4 @@
-"""Detects problems that stall a cluster silently: a full disk, crashing units, a shadowed CNI config.
+"""Detects problems that silently stall a cluster: a full disk, crashing units, a shadowed CNI config.
 
 `status`, `doctor` and a failed `up` report them.
 """
@@ -48,7 +48,7 @@ def free_space(path: Path) -> FreeSpace:
 
 
 def disk(path: Path, left: FreeSpace) -> Finding:
-    """Check that the disk with the cluster's state has enough free space and inodes. Pure."""
+    """Check that the disk with the cluster's state has enough free space and inodes."""
     fix = "free some space there, or choose another disk with --state"
     if left.files is not None and left.files < FULL_FILES:
         return Finding(Topic.DISK, "", f"the disk of {path} is full: only {left.files} inodes are free", fix)
@@ -59,7 +59,7 @@ def disk(path: Path, left: FreeSpace) -> Finding:
 
 
 def crash(host: str, unit: UnitStatus, log: Sequence[str]) -> Finding:
-    """Describe a unit that keeps crashing, with the last line of its log. Pure."""
+    """Describe a unit that keeps crashing, with the last line of its log."""
     said = "".join(f": {line[:200]}" for line in log[-1:])
     detail = f"{host}: {unit.name} has exited {unit.failures} times in a row"
     detail += f" ({unit.last_exit}){said}" if unit.last_exit else said

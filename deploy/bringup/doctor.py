@@ -45,11 +45,11 @@ CAP_SYS_RESOURCE = 24
 # The inotify instances of one worker's containerd, kubelet and shims, with a margin.
 INOTIFY_PER_WORKER = 16
 INOTIFY_FILE = Path("/proc/sys/fs/inotify/max_user_instances")
-ROUTES = ("ip", "-4", "-json", "route", "show", "table", "all")  # a VPN often has a table of its own
+ROUTES = ("ip", "-4", "-json", "route", "show", "table", "all")  # a VPN often has its own routing table
 WIDEST_NETWORK = 8  # bits; wider routes are default routes, which a VPN may write as two halves
 MEMORY_NEEDED = 2 << 30
 OLDEST_CONTAINERD = (1, 6)
-PROFILED = ("x86_64", "aarch64")  # machines for which the embedded runtime has a seccomp profile
+PROFILED = ("x86_64", "aarch64")  # CPU types for which the embedded runtime has a seccomp profile
 
 
 def has_capability(number: int) -> bool:
@@ -147,7 +147,7 @@ def _packages(absent: Iterable[packages.Package], name: str, *, fatal: bool) -> 
 
 
 def _programs() -> Finding:
-    """Check that busybox, haproxy and runc run. They may miss a library, or be built for another CPU."""
+    """Check that busybox, haproxy and runc can run. A library may be missing, or the CPU type wrong."""
     commands = [(str(installed.busybox()), "true"), ("haproxy", "-v"), ("runc", "--version")]
     try:
         for command in commands:
@@ -158,7 +158,7 @@ def _programs() -> Finding:
 
 
 def containerd(said: str) -> Finding:
-    """Check that containerd is recent enough, given its `--version` output in `said`. Pure."""
+    """Check that containerd is recent enough, given its `--version` output in `said`."""
     version = packages.version_in(said)
     name = ".".join(map(str, version))
     advice = (
@@ -284,7 +284,7 @@ def load_balancers(topology: Topology) -> Finding:
 
 
 def overlaps(topology: Topology, routes: Iterable[Mapping[str, Any]]) -> list[str]:
-    """Describe each overlap between the cluster's address ranges and the `ip -json route` output. Pure."""
+    """Describe each overlap between the cluster's address ranges and the routes from `ip -json route`."""
     plan = topology.network
     ours = {"router": plan.router.network, "pods": plan.pods, "services": plan.services}
     found = []
@@ -324,7 +324,7 @@ def addresses(topology: Topology) -> Finding:
 
 
 def egress(topology: Topology, closed: str) -> Finding:
-    """Report whether pods have egress. `closed` is the reason if requested egress is unavailable."""
+    """Report whether pods have egress. If it was requested but is unavailable, `closed` is the reason."""
     if closed:
         fix = "modprobe tun, as root" if packages.SLIRP.present() else "hardway install-packages"
         advice = f"{fix}, or `network: {{outside: none}}` if you want no egress"
@@ -357,7 +357,7 @@ def capability_note() -> Finding:
 
 
 def examine(topology: Topology, state: Path, *, cluster_up: bool) -> Iterator[Finding]:
-    """Run all checks, basic ones first. The port is checked only while no cluster uses it."""
+    """Run all machine checks, basic ones first. The API port is checked only if the cluster is down."""
     yield _python()
     if stale := generated.problem(ROOT):
         yield check("generated code", False, stale, generated.remedy(ROOT))
@@ -365,7 +365,7 @@ def examine(topology: Topology, state: Path, *, cluster_up: bool) -> Iterator[Fi
     yield root
     absent = packages.missing(runtime=topology.runtime, proxy_mode=topology.network.proxy_mode)
     yield (present := _packages((each for each in absent if not each.optional), "packages", fatal=True))
-    separate = (packages.SLIRP, packages.IPVSADM, packages.NFS)  # these have checks of their own
+    separate = (packages.SLIRP, packages.IPVSADM, packages.NFS)  # these have their own checks
     tools = (each for each in absent if each.optional and each not in separate)
     yield _packages(tools, "tools", fatal=False)
     if present.ok:

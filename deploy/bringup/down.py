@@ -52,10 +52,10 @@ def finish_shutdowns(state: State, topology: Topology, say: Callable[[str], None
 
 
 def release_leases(state: State, topology: Topology) -> None:
-    """Stop the daemons with leader election while an apiserver can still release their leases.
+    """Stop the daemons that use leader election while an API server is still up to release their Leases.
 
-    Otherwise the next `up` would wait until the leases expire. A host that does not respond is skipped: its
-    daemons exit with it.
+    Otherwise the next `up` would wait until the leases expire. A host that does not respond is skipped, and
+    its daemons exit when the host does.
     """
     waiting: list[Callable[[], bool]] = []
     for host in topology.by_role("controller"):
@@ -108,7 +108,7 @@ def stop_pods(
             "when its host stops"
         )
     if seconds := configs.shutdown_seconds(topology):
-        # The kubelets do it themselves, and can still report to the API how their pods terminated.
+        # The kubelets stop the pods themselves, and can still report to the API how they terminated.
         seconds = min(seconds, limit or seconds)
         say(f"waiting up to {seconds:g} s for the kubelets to stop their pods")
         hosts.stop_hosts(state, [host.name for host in running], grace=seconds + hosts.STOP_GRACE)
@@ -128,7 +128,7 @@ def stop(
 ) -> Stopped:
     """Stop all pods and hosts, then remove the outer namespace, the cgroups and the sockets.
 
-    Each host exits with its pid 1. Processes that are still in the cluster's cgroups are killed as well.
+    A host stops when its pid 1 exits. Processes that are still in the cluster's cgroups are killed as well.
     """
     names = known_hosts(state, topology)
     were_up = [name for name in names if Control(name, state.socket(name)).is_up()]
@@ -152,7 +152,7 @@ def stop(
 def clean(state: State) -> str:
     """Delete the cluster's files from its state directory, and return a message about what was removed.
 
-    The cluster must be down. Raises ValueError if the directory is not the cluster's, OSError.
+    The cluster must be down. Raises OSError, or ValueError if the directory does not belong to the cluster.
     """
     state.refuse_running()
     warning = ""
@@ -174,7 +174,7 @@ def _remove_files(state: State) -> str:
 
 
 def refuse_foreign(state: State) -> None:
-    """Raise ValueError if `clean` must not remove the state directory, as it is not a local cluster's."""
+    """Raise ValueError if the state directory is not a local cluster's, so `clean` must not remove it."""
     if folder.examine(state.root).machines:
         raise ValueError(
             f"{state.root} has the keys of a cluster on machines: pass that cluster's --topology, so that "

@@ -20,7 +20,7 @@ from deploy.plan.state import State
 from deploy.system import cgroups
 
 POLL = 0.25
-ROUNDS = 3  # pods that still come back then stop with their host
+ROUNDS = 3  # pods that still come back after this many rounds are stopped with their host
 CONFLICTS = 10
 NODES = "/api/v1/nodes"
 
@@ -39,7 +39,7 @@ class Drain:
         self._say = say
 
     def run(self) -> None:
-        """Cordon the node and evict its pods. Raises DrainError, Unreachable, APIError."""
+        """Cordon the node and evict its pods. Raises DrainError, Unreachable or APIError."""
         self.cordon()
         try:
             for pod in self.pods():
@@ -143,7 +143,7 @@ def wait(is_done: Callable[[], bool], timeout: float) -> bool:
     """Poll `is_done` until it returns True or `timeout` seconds have passed. Returns its last result."""
     deadline = time.monotonic() + timeout
     while time.monotonic() < deadline:
-        with contextlib.suppress(Unreachable):  # one slow response must not end a drain halfway
+        with contextlib.suppress(Unreachable):  # one slow response must not abort a drain halfway
             if is_done():
                 return True
         time.sleep(POLL)
@@ -155,7 +155,7 @@ def _path(pod: Object) -> str:
 
 
 def uncordon(api: Api, name: str) -> None:
-    """Mark the node as schedulable, if it exists. Raises Unreachable, APIError."""
+    """Mark the node as schedulable, if it exists. Raises Unreachable or APIError."""
     with unless_gone():
         api.request("PATCH", f"{NODES}/{name}", {"spec": {"unschedulable": None}}, MERGE)
 
@@ -163,7 +163,7 @@ def uncordon(api: Api, name: str) -> None:
 def patch_node(api: Api, name: str, patch_for: Callable[[Object], Object]) -> None:
     """Apply the merge patch that `patch_for` computes from the Node, retrying on conflicts.
 
-    Raises Unreachable, APIError.
+    Raises Unreachable or APIError.
     """
     for attempts_left in reversed(range(CONFLICTS)):
         node = api.get(f"{NODES}/{name}")
@@ -179,7 +179,7 @@ def patch_node(api: Api, name: str, patch_for: Callable[[Object], Object]) -> No
 
 
 def forget(api: Api, name: str) -> None:
-    """Delete the Node object if it exists. Raises Unreachable, APIError."""
+    """Delete the Node object if it exists. Raises Unreachable or APIError."""
     with unless_gone():
         api.request("DELETE", f"/api/v1/nodes/{name}")
 
@@ -194,7 +194,7 @@ def forget_with_pods(api: Api, name: str) -> None:
 
 
 def stop_host(state: State, name: str) -> None:
-    """Stop the host of a drained node. Its folder stays. Raises HostError."""
+    """Stop the host of a drained node, but keep its folder. Raises HostError."""
     hosts.stop_hosts(state, [name])
     cgroups.remove(cgroups.find(), state.host_cgroup(name))
     storage.log_out(state.host(name))

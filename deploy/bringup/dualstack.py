@@ -1,4 +1,4 @@
-"""Gives the nodes of an existing cluster an IPv6 pod CIDR when it switches to dual stack.
+"""Assigns an IPv6 pod CIDR to the nodes of an existing cluster when it switches to dual stack.
 
 The pod CIDRs of a Node are immutable, so the Node is deleted and registered again, as the Kubernetes guide
 describes. The new Node keeps the labels, annotations and taints of the old Node, and its pods stay bound to
@@ -17,7 +17,7 @@ from deploy.access.api import MERGE, Api, ignoring
 from deploy.access.control import Control
 from deploy.bringup.drain import NODES
 
-OLD_NODE = "old-node.json"  # in the host's folder, while its Node is replaced
+OLD_NODE = "old-node.json"  # in the host's folder, while its Node is being replaced
 
 
 def without_ranges(node: Object) -> Object:
@@ -33,7 +33,7 @@ def pod_ranges(api: Api, control: Control, host_folder: Path) -> list[str]:
     """Return the node's two pod CIDRs, or an empty list while they are not assigned yet.
 
     A Node with only one CIDR is recreated. After an error or a kill, the next call resumes from the saved
-    copy of the old Node. Raises Unreachable, APIError, HostDown, OSError.
+    copy of the old Node. Raises Unreachable, APIError, HostDown or OSError.
     """
     path, copy = f"{NODES}/{control.host}", host_folder / OLD_NODE
     if not copy.exists():
@@ -43,7 +43,7 @@ def pod_ranges(api: Api, control: Control, host_folder: Path) -> list[str]:
             return ranges
         atomicfile.write(copy, json.dumps(node).encode())
     _replace(api, path, json.loads(copy.read_bytes()))
-    # The kubelet makes its CSINode and its mirror pods at its start. They were deleted with the old Node.
+    # The kubelet creates its CSINode and its mirror pods at startup, and they were deleted with the old Node.
     control.stop("kubelet")
     control.call("start", unit="kubelet", fresh=False)
     copy.unlink()
@@ -57,5 +57,5 @@ def _replace(api: Api, path: str, old: Object) -> None:
     with ignoring(HTTPStatus.CONFLICT):
         api.request("POST", NODES, without_ranges(old))
         return
-    # The kubelet has registered the node first.
+    # The kubelet registered the node before we could.
     api.request("PATCH", path, without_ranges(old), MERGE)

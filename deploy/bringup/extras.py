@@ -20,7 +20,7 @@ def ipvs(scheduler: str) -> Finding:
         return check("IPVS", False, "only the machine's root user can configure IPVS", f"use sudo, {other}")
     if not packages.IPVSADM.present():
         return check("IPVS", False, "absent: ipvsadm", INSTALL)
-    kernel.modprobe("dummy", "numdummies=0")  # else the module may give the machine an interface
+    kernel.modprobe("dummy", "numdummies=0")  # otherwise the module may add an interface to the machine
     if error := preflight.virtual_server(scheduler) or preflight.links(preflight.DUMMY):
         advice = f"sudo modprobe --all ip_vs ip_vs_{scheduler} dummy, {other}"
         return check("IPVS", False, f"the kernel refuses it: {error}", advice)
@@ -41,7 +41,10 @@ def runtimes(topology: Topology) -> Iterator[Finding]:
 
 
 def _lacks_module(name: str, proof: bool) -> str:
-    """Return an error message if the kernel module is unavailable, or "". `proof` means it is loaded."""
+    """Return an error message if a kernel module is unavailable, or "".
+
+    If `proof` is true, the module is already known to be loaded.
+    """
     why = "" if proof else kernel.modprobe("--dry-run", name)
     return why and f"the kernel has no module {name} ({why})"
 

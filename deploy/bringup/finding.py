@@ -1,4 +1,4 @@
-"""The result of any check of the machine, a host or the cluster: a problem with its suggested fix. Pure."""
+"""Defines `Finding`, the result of checking the machine, a host or the cluster, with a suggested fix."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 
 class Topic(enum.StrEnum):
-    """The part of a cluster that a finding is about. A problem in an earlier part can cause a later one."""
+    """The part of a cluster that a finding is about, ordered so that causes come before their effects."""
 
     DISK = "disk"
     CERTIFICATES = "certificates"
@@ -38,7 +38,7 @@ class Finding:
 
     `topic` is a `Topic`, or the name of another check. `host` and `unit` are empty unless the problem belongs
     to one host or daemon. A problem that is not `fatal` is a warning. Only `doctor` also lists the checks
-    that have passed, and those are `ok`.
+    that passed, which have `ok` set.
     """
 
     topic: str

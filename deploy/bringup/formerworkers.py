@@ -23,7 +23,7 @@ from deploy.inventory.folders import Inventory, former_workers
 from deploy.plan.state import State
 from deploy.topology import Topology
 
-SUCCESSOR = "successor"  # in a former worker's folder: the worker that has a part of its volumes already
+SUCCESSOR = "successor"  # in a former worker's folder: names the worker that already has some of its volumes
 MOVE_ADVICE = "`hardway up` or `hardway worker add` will move it once a suitable worker exists"
 
 
@@ -80,14 +80,14 @@ class FormerWorkers:
         return name if any(host.name == name for host in self.topology.by_role("worker")) else ""
 
     def _move_host_paths(self, source: str, target: str) -> None:
-        """Move the hostPath folders that no PersistentVolume pins to `source`. Both workers are down."""
+        """Move the hostPath folders that no PersistentVolume pins to `source`. Both hosts must be down."""
         inventory = Inventory.of(self.topology, self.state, objects.current(self.topology, self.state))
         found = list(inventory.on(source))
         tied = [folder for volume, folder in found if volume.host]
         has_choice = len(self.topology.by_role("worker")) > 1
         for volume, folder in found:
             if volume.claim and has_choice:
-                continue  # its pod could start on another worker, so the handover ties it first
+                continue  # its pod could start on another worker, so the handover pins it first
             old, new = self.state.host(source) / folder, self.state.host(target) / folder
             overlaps = any(each.is_relative_to(folder) or folder.is_relative_to(each) for each in tied)
             place = places.find(self.topology, self.state, target, str(places.path_of(folder)))
@@ -103,7 +103,7 @@ class FormerWorkers:
         renaming.rename_objects(self.topology, self.handover, api)
 
     def plan(self, stored: Mapping[str, Object], source: str) -> list[Group]:
-        """Plan where the pods and volumes of the worker `source` go. It may still be in the topology."""
+        """Plan where to move the pods and volumes of worker `source`, which may still be in the topology."""
         workers = [host.name for host in self.topology.by_role("worker") if host.name != source]
         # A Node looks Ready for a while after its host has gone down.
         running = [name for name in workers if self._is_up(name)]
@@ -132,7 +132,7 @@ class FormerWorkers:
         self.tie_volumes(api)
         for name in self._stopped_workers():
             groups = self.plan(objects.from_api(api, objects.FOR_PLACEMENT), name)
-            # The pods go first. Otherwise they could start without their data, if the worker comes back.
+            # Delete the pods first. Otherwise they could start without their data if the worker comes back.
             drain.forget_with_pods(api, name)
             for group in groups:
                 if group.moves:

@@ -246,7 +246,7 @@ class Goals:
         ready = partial(deployment_problem, self.api, "kube-system", "clusterdns")
         yield Goal(DNS_READY, ready, logs, after=applied(table.DNS))
         for host in topology.nodes:
-            # Ask through this host's kube-proxy: the Deployment's status may be older than a crash.
+            # Query through this host's kube-proxy, because the Deployment's status may predate a crash.
             name = f"kubernetes.default.svc.{network.cluster_domain}"
             responds = partial(probes.dns_problem, self._network_of(host), network.cluster_dns, name)
             kubeproxy = (self.plan.state.log(host.name, "kubeproxy"),)
@@ -255,7 +255,7 @@ class Goals:
     def _addon_goal(self, addon: AddOn) -> Goal:
         nodes = self.plan.topology.nodes if addon.has_pods else ()
         action = partial(self._apply, addon, [self._image(host, self.images.dns) for host in nodes])
-        # Otherwise all its pods would go to the node that is ready first.
+        # Otherwise all the add-on's pods would be scheduled on the node that is ready first.
         usable = tuple(self._node_works(host) for host in nodes if len(nodes) > 1)
         after = (
             DNS_SERVICE

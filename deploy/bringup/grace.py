@@ -1,6 +1,6 @@
-"""Gives the pods of workers their stop signal and a bounded grace period, before their hosts stop.
+"""Stops the workers' pods gracefully, with a bounded grace period, before the hosts are stopped.
 
-The kubelet stops first, since it would start the containers again. `kubelet.stopcontainers` does the rest.
+The kubelet is stopped first, because it would restart the containers. `kubelet.stopcontainers` does the rest.
 """
 
 from __future__ import annotations
@@ -25,17 +25,17 @@ from deploy.system import cgroups, namespaces
 from deploy.topology import Host, Topology
 
 PROGRAM = "kubelet.stopcontainers"
-# The longest grace periods in seconds. A container such as `sleep` ignores SIGTERM and uses all of it.
+# The longest grace periods in seconds. A container such as `sleep` ignores SIGTERM and uses the whole period.
 WITH_A_VOLUME, WITHOUT_A_VOLUME = 30.0, 5.0
 USUAL_GRACE = 30.0  # the API's default
-SLACK = 20.0  # seconds for the program's start, and for the runtime to kill what is left
+SLACK = 20.0  # seconds for the program to start, and for the runtime to kill the remaining containers
 EXIT = 5.0  # seconds for the program to exit after its last report
 QUIET = 1.0  # seconds to wait before printing a progress message
 Program = subprocess.Popen[bytes]
 
 
 def seconds_for(pod: Object, limit: float | None) -> float:
-    """Return the pod's grace period in seconds, capped by a limit. 0 means it just stops with its host."""
+    """Return the pod's grace period in seconds, capped by a limit. 0 means the pod stops with its host."""
     has_claims = bool(volumes.claims_of(pod))
     if o.status(pod).get("phase") in ("Succeeded", "Failed"):
         return 0
@@ -59,7 +59,7 @@ def stop_pods(
 ) -> None:
     """Gracefully stop the pods in `stored` that run on these workers. Unresponsive workers are skipped.
 
-    `start` starts PROGRAM on a host. If it does not stop the kubelet too, `stop_kubelet` must.
+    `start` starts PROGRAM on a host. If it does not also stop the kubelet, `stop_kubelet` must do so.
     """
     pods = [each for key, each in stored.items() if key.startswith(volumes.STORED_PODS)]
     started: list[tuple[Host, Program, list[Object]]] = []
@@ -86,7 +86,7 @@ def start_on_local_host(topology: Topology, state: State, host: Host) -> Program
     lines = keys.command_lines(topology, state, host, "kubelet")
     endpoints = (each for line in lines for each in keys.flag_values(line, "container-runtime-endpoint"))
     command = [sys.executable, "-m", PROGRAM, next(endpoints, CONTAINERD_SOCKET)]
-    # From outside the host's cgroup, the embedded runtime could run no hook.
+    # The embedded runtime cannot run hooks from outside the host's cgroup.
     join = partial(cgroups.join, cgroups.find(), state.host_cgroup(host.name))
     with (
         contextlib.suppress(HostDown, Refused, OSError, subprocess.SubprocessError),
@@ -104,10 +104,11 @@ def start_on_local_host(topology: Topology, state: State, host: Host) -> Program
 
 
 def _wait(programs: Sequence[Program], waiting: dict[str, float], say: Callable[[str], None]) -> None:
-    """Wait until the programs have reported on all pods and exited. `waiting` has each pod's grace period.
+    """Wait until the container-stopping programs have reported on all pods and have exited.
 
-    A program that is killed together with its nsenter becomes a zombie child of the machine's pid 1. If that
-    process does not reap orphans, as in many containers, the program's host can never exit.
+    `waiting` maps each pod to its grace period. A program that is killed together with its nsenter becomes a
+    zombie child of the machine's pid 1. If that process does not reap orphans, as in many containers, the
+    program's host can never exit.
     """
     began = time.monotonic()
     deadline = began + max(waiting.values(), default=0) + SLACK

@@ -1,12 +1,12 @@
 """Moves volumes from one worker to another, so that a failure at any step loses nothing.
 
-The node affinity of a PersistentVolume cannot be changed. So the object is deleted and created again, and its
-claim binds to it once more. No pod can start with the volume in between, so that is when its folder moves:
+A PersistentVolume's node affinity cannot be changed, so the object is deleted and recreated, and its claim
+binds to it again. No pod can start with the volume in between, so the folder is moved at that point:
 
-1. The journal gets both objects, and the old one is deleted.
-2. The last pod that uses the folder must be gone.
-3. A folder on an overlay is copied to a hidden place on the target. Then the journal is committed.
-4. The copy, or any other folder, is renamed to its place, and the new object is created.
+1. The old and new objects are written to the journal, and the old one is deleted.
+2. The move waits until the last pod that uses the folder is gone.
+3. A folder on an overlay is copied to a hidden path on the target. The journal is then committed.
+4. The copy, or the original if it is not on an overlay, is renamed into place. The new object is created.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ class Handover:
             replace(move, is_committed=False) if self._has_lost_its_copy(move) else move
             for move in journal.read(self.state)
         ]
-        for move in moves:  # all folders first, since one may have the data of several volumes
+        for move in moves:  # all folders first, since one may hold the data of several volumes
             if move.is_committed and move.folder:
                 self._put_in_place(move)
         for move in moves:
@@ -145,7 +145,10 @@ def _copy(old: Path, new: Path) -> None:
 
 
 def _exit_with_parent() -> None:
-    """Have the kernel kill this child with its parent, so that it cannot corrupt the next command's copy."""
+    """Make the kernel kill this child process when its parent exits.
+
+    Otherwise an orphaned copy process could corrupt the next command's copy.
+    """
     linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)
 
 

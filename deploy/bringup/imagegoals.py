@@ -43,7 +43,10 @@ class Images:
 
 
 def build_daemons_image(plan: Plan) -> None:
-    """Build the image archive for our daemons that run in pods, if missing. Raises PackingError, OSError."""
+    """Build the image archive for our daemons that run in pods, if missing.
+
+    Raises PackingError or OSError.
+    """
     build = standard.build_daemons if plan.topology.has_static_pods else standard.build_dns
     build(plan.daemons_image, ROOT)
 
@@ -69,7 +72,7 @@ def building(plan: Plan) -> Iterator[Images]:
 
 @dataclass
 class ImageGoal(abc.ABC):
-    """A goal's probe that makes an image archive available on one node. Poll it until it returns None."""
+    """A callable that makes an image archive available on one node. Poll it until it returns None."""
 
     plan: Plan
     host: Host
@@ -88,12 +91,12 @@ class ImageGoal(abc.ABC):
 
     @abc.abstractmethod
     def _advance(self) -> str | None:
-        """Do the next possible step. Return what is still pending, or None when done."""
+        """Perform the next possible step, and return a description of what is pending, or None when done."""
 
 
 @dataclass
 class ImageArchive(ImageGoal):
-    """Waits until an image archive is built. The embedded runtime reads archives directly, without import."""
+    """Waits until an image archive is built. The embedded runtime reads it directly, with no import step."""
 
     def _advance(self) -> str | None:
         return self.building.work.lacking()

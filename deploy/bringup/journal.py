@@ -72,14 +72,14 @@ def exists(state: State) -> bool:
 
 
 def write(state: State, moves: Sequence[Move]) -> None:
-    """Replace the journal, durably. Raises OSError."""
+    """Durably write the given volume moves to the journal, replacing its content. Raises OSError."""
     journal = {"format": FORMAT, "moves": [asdict(move) for move in moves]}
     atomicfile.remove_leftovers(state.root / HANDOVER)
     atomicfile.write(state.root / HANDOVER, json.dumps(journal).encode(), atomicfile.PRIVATE)
 
 
 def read(state: State) -> list[Move]:
-    """Return the volume moves that are in progress. Raises ValueError, OSError."""
+    """Return the volume moves that are in progress. Raises ValueError or OSError."""
     if not exists(state):
         return []
     journal = json.loads((state.root / HANDOVER).read_bytes())

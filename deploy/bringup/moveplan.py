@@ -1,6 +1,7 @@
-"""Plans where the pods and volumes of a worker go. It changes nothing.
+"""Plans where to move a worker's pods and volumes, without changing anything.
 
-Pods that share a volume, and volumes that share a pod or a folder, form a group. A group moves as one.
+Pods that share a volume, and volumes that share a pod or a folder, form a group. A group always moves as a
+whole.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ class Group:
 
 
 class Planner:
-    """Plans where the pods and volumes of the worker `source` go. The worker may be down.
+    """Plans where to move the pods and volumes of the worker `source`, which may be down.
 
     `stored` must contain the collections in `objects.FOR_PLACEMENT`.
     """
@@ -62,11 +63,14 @@ class Planner:
         self._counts = Counter(volume.host for volume in inventory.volumes)
 
     def plan(self, workers: Sequence[str], preferred: str = "") -> list[Group]:
-        """Return the groups in the order of their moves, with those that fit nowhere last. Raises OSError."""
+        """Return the groups in the order they should move, with those that fit nowhere last.
+
+        Raises OSError.
+        """
         # Groups with volumes go first, since we choose their node. Start with the most constrained group.
         waiting = sorted(self._groups(), key=lambda each: (not each.volumes, self._choices(each, workers)))
         placed: list[Group] = []
-        while True:  # a pod may fit only after another, to which it has an affinity
+        while True:  # a pod may fit only after a pod to which it has an affinity is placed
             for group in waiting:
                 self._place(group, workers if group.volumes else self._placement.nodes, preferred)
             if not any(group.target for group in waiting):
@@ -138,7 +142,7 @@ class Planner:
                 reasons[node] = str(error)
             if not reasons[node]:
                 group.target, group.moves, group.problem = node, moves, ""
-                # Volumes without a known pod stay together, since a later one may use several.
+                # Volumes without a known pod stay together, since a future pod may use several.
                 self._counts[node] += len(group.pods)
                 return
         listed = "; ".join(f"{node}: {reason}" for node, reason in sorted(reasons.items()))
@@ -175,7 +179,10 @@ class Planner:
         return f"the copy needs {(needed + RESERVE) / 1e6:.0f} MB of disk, and {free / 1e6:.0f} MB are free"
 
     def _moves(self, group: Group, target: str) -> Iterator[Move]:
-        """Yield the moves of a group's volumes to `target`. Raises FileExistsError if a path is in use."""
+        """Yield the moves that take a group's volumes to `target`.
+
+        Raises FileExistsError if a destination path is in use.
+        """
         tops = {top: self._destination(group, top, target) for top in self._top_level_folders(group)}
         unmoved = dict(tops)
         for volume, persistent in zip(group.volumes, group.persistent, strict=True):
@@ -192,7 +199,10 @@ class Planner:
             yield Move.of(persistent, self._source, target, *folders, path=path)
 
     def _destination(self, group: Group, folder: PurePosixPath, target: str) -> PurePosixPath:
-        """Choose a volume's folder on the target: the same path, or a sibling if a claim's path is in use."""
+        """Choose a volume's folder on the target: the same path or, if that is in use, a sibling of it.
+
+        A sibling is allowed only for a claim's volume. Raises FileExistsError if no folder is available.
+        """
         path = places.path_of(folder)
         if self._is_free(target, folder, group.volumes):
             return folder

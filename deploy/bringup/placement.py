@@ -1,7 +1,7 @@
-"""Asks the scheduler's own filters where the pods of a node could run once that node is gone. Pure.
+"""Uses the scheduler's own filters to find where a node's pods could run once the node is gone.
 
-It uses the default profile. The scheduler's code takes time to import, so only a command that has something
-to move imports this file.
+It uses the default profile and does no I/O. The scheduler's code is slow to import, so commands import this
+module only when they have something to move.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class Placement:
         for volume in objects.below(self._stored, volumes.STORED_VOLUMES):
             storage.set_volume(volume)
         for claim in objects.below(self._stored, objects.CLAIMS):
-            is_lost = o.status(claim).get("phase") == "Lost"  # as after an interrupted move, for a moment
+            is_lost = o.status(claim).get("phase") == "Lost"  # briefly the case after an interrupted move
             storage.claims[o.key(claim)] = o.with_status(claim, {"phase": "Bound"}) if is_lost else claim
         for storage_class in objects.below(self._stored, objects.STORAGE_CLASSES):
             storage.classes[o.name(storage_class)] = storage_class
@@ -95,7 +95,7 @@ class Placement:
         return ""
 
     def take_back(self, pods: Sequence[Object], moving: Sequence[Object]) -> None:
-        """Undo `place`."""
+        """Undo `place`: remove the pods from the simulation and restore the volumes' original nodes."""
         for pod in pods:
             self._columns.remove_pod(o.key(pod))
         for volume in moving:
@@ -106,7 +106,7 @@ class Placement:
         workload = workloads.of(pod)
         owner = self._stored.get(f"/registry/{workload.kind.lower()}s/{workload.namespace}/{workload.name}")
         spec = o.spec(pod) | {"nodeName": o.dig(owner, "spec", "template", "spec", "nodeName") or ""}
-        # It gets new ephemeral volumes, wherever it runs.
+        # The replacement gets new ephemeral volumes, wherever it runs.
         spec["volumes"] = [each for each in spec.get("volumes") or () if not each.get("ephemeral")]
         return compile_pod(cast(Pod, pod | {"spec": spec}))
 

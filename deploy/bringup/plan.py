@@ -1,4 +1,4 @@
-"""The desired state of a cluster after given set-up steps: certificates, files, units, pods and add-ons.
+"""The desired state of a cluster after the given setup steps: certificates, files, units, pods and add-ons.
 
 `up` applies the plan, `hardway lab check` compares a reader's work with it, and clusters on machines use a
 part of it.
@@ -37,7 +37,7 @@ from pki import layout
 from pki.layout import Inventory
 
 Files = dict[str, tuple[bytes, int]]
-"""Files of a host: path -> (content, mode)."""
+"""A host's files, as path -> (content, mode)."""
 METRICS_POD = staticpods.manifest_path(leftout.METRICS_UNIT)
 
 
@@ -132,7 +132,7 @@ class Plan:
 
     @cached_property
     def left_out(self) -> dict[str, str]:
-        """The components that are left out of the cluster, each with the reason."""
+        """The components that are disabled in the cluster, each with the reason."""
         return leftout.causes(self.topology, self.state)
 
     def includes(self, *parts: str) -> bool:
@@ -140,13 +140,13 @@ class Plan:
         return self.left_out.keys().isdisjoint(parts)
 
     def withdraw(self, api: Api, addon: AddOn) -> None:
-        """Remove the objects and daemons of an add-on. Raises Unreachable, APIError, OSError."""
+        """Remove the objects and daemons of an add-on. Raises Unreachable, APIError or OSError."""
         if addon.field == leftout.METRICS and not self.topology.on_machines:
             self.stop_metrics()
         apply.withdraw(api, self.addon(addon.name))
 
     def stop_metrics(self) -> None:
-        """Stop our metrics servers. Their units stay, so that `up` can start them again."""
+        """Stop our metrics servers. Their units are kept, so that `up` can start them again."""
         for host in self.topology.by_role("controller"):
             with contextlib.suppress(HostDown, Refused):
                 if self.topology.has_static_pods:

@@ -1,7 +1,7 @@
-"""Switching a cluster between plain routes and the overlay (`network.podNetwork`).
+"""Switches a cluster between plain routes and the overlay network (`network.podNetwork`).
 
-The cluster's state does not depend on it, so `hardway down` and `hardway up` suffice. All pods get new
-interfaces then.
+The cluster's state does not depend on this setting, so `hardway down` and `hardway up` are enough to switch.
+All pods then get new interfaces.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from deploy.topology import Network
 
 
 def mismatch(network: Network, units: Container[str]) -> str | None:
-    """Return an error message if a running host's units show another pod network than requested, or None."""
+    """Return an error message if a running host's units show a different pod network, or else None."""
     present = "overlay" if "overlay" in units else "routes"
     if "kubeproxy" not in units or present == network.pod_network:
         return None

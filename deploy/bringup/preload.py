@@ -1,4 +1,4 @@
-"""Imports daemons, so that all processes forked from here share their memory."""
+"""Imports the daemons before forking, so that all forked processes share their memory."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from collections.abc import Iterable
 
 from deploy.system import sources
 
-# Modules that a daemon imports when it runs. They are imported before the fork too: after
-# a change of the sources, a daemon that runs must not mix old and new code.
+# Modules that a daemon imports lazily at run time. They are also imported before the fork, so that a running
+# daemon does not mix old and new code after the sources change.
 LATER = {
     "apiserver": (
         "apiserver.auth.pb.externaljwt_pb2",
@@ -23,7 +23,8 @@ LATER = {
     ),
     "controllers": ("pki.selfsigned",),
     "controllers.addons": ("pki.selfsigned",),
-    "metricsserver": ("httpcore", "anyio._backends._asyncio"),  # of httpx, which apiservers use too
+    # Dependencies of httpx, which API servers also use.
+    "metricsserver": ("httpcore", "anyio._backends._asyncio"),
     "kubelet": (
         "kubelet.simulated.nodes",
         "kubelet.embedded.registry",
@@ -32,19 +33,19 @@ LATER = {
         "anyio._backends._asyncio",
     ),
 }
-LATER_WITH_TRACING = ("componentbase.tracing.sdk",)  # it is large, so other clusters do without
-# Numeric libraries start one thread per core when they are imported; a parent that forks must have one
-# thread.
+LATER_WITH_TRACING = ("componentbase.tracing.sdk",)  # it is large, so clusters without tracing skip it
+# Numeric libraries start one thread per core when they are imported, but a parent that forks must be
+# single-threaded.
 SINGLE_THREAD = dict.fromkeys(("OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS", "MKL_NUM_THREADS"), "1")
 
 
 def import_daemons(packages: Iterable[str], *, tracing: bool) -> list[str]:
     """Import the daemons and their lazy imports. Returns an error message for each daemon that fails."""
     os.environ.update({name: value for name, value in SINGLE_THREAD.items() if name not in os.environ})
-    sources.at_import()  # first, so that an edit during the imports counts as one
+    sources.at_import()  # first, so that an edit made during the imports is detected
     problems = []
     common = LATER_WITH_TRACING if tracing else ()
-    gc.disable()  # imports make many objects and little garbage
+    gc.disable()  # imports create many objects and little garbage
     for package in packages:
         try:
             for module in (f"{package}.app", *LATER.get(package, ()), *common):
@@ -64,5 +65,5 @@ def _prepare_libraries() -> None:
         codecs.lookup(codec)
     importlib.import_module("uvicorn.lifespan.off")
     if (table := sys.modules.get("apimachinery.schema.table")) is not None:
-        with contextlib.suppress(FileNotFoundError):  # the daemon that needs it says so
+        with contextlib.suppress(FileNotFoundError):  # the daemon that needs the file reports the error
             table.load()

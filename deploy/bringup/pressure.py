@@ -18,7 +18,7 @@ from deploy.system import cgroups, cpulimits
 PROC = Path("/proc")
 SAMPLE = 0.5  # seconds between two readings of a quota's counters
 LOW_MEMORY = 200 << 20
-# For each file of /proc/pressure: the line, the percentage from which it counts, the text, the fix.
+# For each file in /proc/pressure: the line to read, the threshold in percent, the message and the fix.
 STALLS = {
     "cpu": ("some", 80, "the machine is busy: programs waited for a CPU", "stop other programs"),
     "memory": (

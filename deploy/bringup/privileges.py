@@ -1,7 +1,7 @@
 """Lets a command run with the privileges that its cluster needs, whichever user runs it.
 
-    the cluster runs as   typed by   what happens
-    root                  its user   a command that only reads runs as the user; any other asks sudo
+    the cluster runs as   run by     what happens
+    root                  its user   a command that only reads runs as the user; any other uses sudo
     a user                root       the command runs as that user
 
 The cluster runs as the owner of `<state>/hosts`. The cluster's user is whoever ran `sudo hardway up`. That
@@ -22,7 +22,7 @@ from deploy.plan.state import State
 from deploy.plan.units import ADDONS
 from deploy.system import debs, invoker, rootless
 
-# The user of a cluster gets these paths below its state folder.
+# The cluster's user is given ownership of these paths below the state folder.
 SHARED = ("pki", "pki/**/*", "chaos", "chaos/**/*", "hosts/*/var-log/*.log*", f"hosts/*{ADDONS}/**/*")
 PASSED_ON = ("HARDWAY_", "KUBECONFIG", "XDG_STATE_HOME", "XDG_CACHE_HOME", "CNI_PATH", "DOCKER_", "SSL_CERT_")
 
@@ -68,7 +68,7 @@ def ask_sudo(why: str) -> NoReturn:
 
 
 def _user(root: Path, *, may_take: bool) -> invoker.Account | None:
-    """Return the account that owns the cluster's keys, or the sudo user if `may_take` lets it take them.
+    """Return the account that owns the cluster's keys, or else the sudo user if `may_take` is true.
 
     Owning only the state folder does not entitle an account to the keys.
     """
@@ -79,7 +79,7 @@ def _user(root: Path, *, may_take: bool) -> invoker.Account | None:
 
 
 def share(state: State, *, starts: bool) -> None:
-    """After a command ran as root, give the cluster's files to the user who first started it with sudo."""
+    """After a command ran as root, give the cluster's files to the user who first started the cluster."""
     root, hosts = state.root, state.root / "hosts"
     if os.geteuid() != 0 or rootless.inside() or not folder.is_state(root):
         return
@@ -87,7 +87,7 @@ def share(state: State, *, starts: bool) -> None:
     if user is None:
         return
     if starts and hosts.is_dir() and state.run.is_dir():
-        os.lchown(hosts, 0, 0)  # it may have run without root before
+        os.lchown(hosts, 0, 0)  # the cluster may have run without root before
     below = [path for pattern in SHARED for path in root.glob(pattern) if path.resolve() == path]
     files = [root / folder.MARK, *(root / name for name in folder.OWN if (root / name).is_file())]
     sockets = [state.run, *state.run.glob("*.sock")] if state.run.is_dir() else []

@@ -9,11 +9,11 @@ from deploy.access.goals import WAITS_FOR, Goal, Missed, Reporter
 from deploy.bringup.finding import Finding
 
 QUIET = 15.0  # seconds without output, after which the pending goal is printed
-SLOW_FACTOR = 4  # a slow machine gets this many timeouts to reach the next goal
+SLOW_FACTOR = 4  # on a slow machine, the timeout for the next goal is multiplied by this
 
 
 class Progress:
-    """The progress of one `up`. `causes` returns the reasons why the machine is slow."""
+    """Tracks the progress of one `up`. `causes` returns the reasons why the machine is slow."""
 
     def __init__(
         self,
@@ -38,7 +38,10 @@ class Progress:
             self._report.step(goal.stage)
 
     def waiting(self, pending: Sequence[Missed]) -> None:
-        """Show the first pending goal that is not blocked, and after a long silence also the reason."""
+        """Show the first pending goal that is not blocked.
+
+        After a long silence, also print why it is pending.
+        """
         first = next((each for each in pending if not each.lacking.startswith(WAITS_FOR)), pending[0])
         if self._report.brief:
             done = self._total - len(self._stage_of_pending)

@@ -1,4 +1,4 @@
-"""Observes whether the workloads that were ready before a command are ready again."""
+"""Checks whether the workloads that were ready before a command have become ready again."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from deploy.plan.state import State
 FORMAT = 1
 POLL = 1.0
 STEADY_POLLS = 3  # a container without a probe is ready for a moment, even if it then fails at once
-SCALED = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet")  # of the group apps
+SCALED = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet")  # kinds in the `apps` API group
 
 
 class Shortfall(NamedTuple):
@@ -40,7 +40,10 @@ class Expected:
     dead: frozenset[str] = frozenset()
 
     def shortfalls(self, api: Api) -> list[Shortfall]:
-        """Return the workloads that now have fewer ready pods than expected. Raises Unreachable, APIError."""
+        """Return the workloads that now have fewer ready pods than expected.
+
+        Raises Unreachable or APIError.
+        """
         pods = api.get("/api/v1/pods")["items"]
         ready = workloads.ready_counts(pods, self.dead)
         completed = {workloads.of(pod) for pod in pods if o.status(pod).get("phase") == "Succeeded"}
@@ -101,7 +104,10 @@ def expect_after_restore(state: State, pods: Sequence[Object]) -> None:
 
 
 def after_restore(state: State) -> Expected | None:
-    """Return the workloads expected after a restore, or None once checked. Raises ValueError, OSError."""
+    """Return the workloads expected after a restore, or None if no check is pending.
+
+    Raises ValueError or OSError.
+    """
     if not _record(state).exists():
         return None
     record = json.loads(_record(state).read_bytes())

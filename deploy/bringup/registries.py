@@ -19,12 +19,12 @@ from deploy.topology import Registry, Topology, TopologyError
 
 CERTS_D = "/etc/containerd/certs.d"
 OURS = hostfiles.REGISTRY_HEAD
-DEFAULT = "_default"  # the folder for all registries that have none
+DEFAULT = "_default"  # the folder for registries that do not have their own
 WITH_SUBSTITUTES = (plan.PUBLIC_REGISTRY.name, *OTHER_REGISTRIES)
 
 
 def hosts_toml(registry: Registry, last_resort: str = "") -> str:
-    """Render a registry's hosts.toml, which tries the mirrors, the registry, and then `last_resort`. Pure.
+    """Render a registry's hosts.toml, which tries the mirrors, then the registry, then `last_resort`.
 
     The `host` table is always written, because containerd 1.6 rejects a file without it.
     """
@@ -71,7 +71,7 @@ def _authority(registry: Registry) -> bytes:
 
 
 def gateway_configs(topology: Topology) -> dict[str, str]:
-    """Return the hosts.toml contents that route pulls to the gateway, keyed by registry name. Pure."""
+    """Return the hosts.toml contents that route pulls to the gateway, keyed by registry name."""
     router = topology.network.router.ip
     substitutes, public = f"http://{router}:{plan.SUBSTITUTES_PORT}", plan.public_registry(topology)
     own = f'server = "{substitutes}/v2/{plan.OWN_REPOSITORIES}"\noverride_path = true'
@@ -114,9 +114,9 @@ def configure(root: Path, topology: Topology, machine: Path = Path("/")) -> None
 
 
 def settle(root: Path, wanted: Mapping[str, tuple[bytes, int]]) -> None:
-    """Write these files below `root`, the file tree of a host, and remove those that are no longer wanted.
+    """Write the wanted registry files below a host's root directory, and remove obsolete ones.
 
-    Files that were written by hand stay.
+    Files that the user wrote by hand are kept.
     """
     for path in (root / CERTS_D.lstrip("/")).glob("*/hosts.toml"):
         if f"/{path.relative_to(root)}" not in wanted and _is_ours(path):

@@ -24,12 +24,13 @@ from deploy.plan.state import State
 from deploy.topology import Topology
 
 CORDONED = "cordoned"  # in the worker's folder: the Node was cordoned by a removal, not by the user
-# These rules count the node and its pods as long as they exist. So such a pod fits only afterwards.
+# These scheduling rules count the node and its pods for as long as they exist, so a pod that they reject fits
+# only after the removal.
 FITS_LATER = re.compile("topology spread|match pod affinity")
 
 
 def reopen(topology: Topology, state: State, api: Api, say: Callable[[str], None]) -> None:
-    """Uncordon the workers whose removal did not finish. Raises Unreachable, APIError, OSError."""
+    """Uncordon the workers whose removal did not finish. Raises Unreachable, APIError or OSError."""
     for host in topology.by_role("worker"):
         if (mark := state.host(host.name) / CORDONED).exists():
             drain.uncordon(api, host.name)
@@ -120,7 +121,8 @@ class Removal:
                 covered = [o.key(pod) for pod in (*down, *ready) if drain.covers(budget, pod)]
                 status = o.status(budget)
                 allowed = status.get("expectedPods", 0) - status.get("desiredHealthy", 0)
-                # One pod is worth a try: an operator may react to the cordon, and change the budget.
+                # If only one pod is affected, try anyway: an operator may react to the cordon and change the
+                # budget.
                 if status.get("observedGeneration") and len(covered) > max(allowed, 1):
                     yield (
                         f"{', '.join(covered)} would be down at the same time, which violates the "
@@ -143,7 +145,7 @@ class Removal:
         node = self._stored.get(objects.NODES + self._name, {})
         mark = self._cluster.state.host(self._name) / CORDONED
         is_our_cordon = mark.exists() or not o.spec(node).get("unschedulable")
-        if is_our_cordon and mark.parent.is_dir():  # a machine has no folder here
+        if is_our_cordon and mark.parent.is_dir():  # a separate machine has no local folder
             mark.touch()
         try:
             self._drain.cordon()
@@ -183,7 +185,7 @@ class Removal:
             return False
         for pod in users:
             self._drain.evict(pod)
-        # A pod without a grace period is gone from the API while its containers still run.
+        # A pod without a grace period disappears from the API while its containers are still running.
         paths = [places.path_of(PurePosixPath(move.folder)) for move in group.moves if move.folder]
         state = self._cluster.state
         if not drain.wait(lambda: not mounted.is_in_use(state, self._name, paths), self._timeout):
@@ -191,7 +193,7 @@ class Removal:
         return not any(volumes.uses(pod, v) for pod in self._drain.pods() for v in group.volumes)
 
     def _await_replacement(self, pod: Object) -> bool:
-        """Wait until the pod's workload has as many ready pods as before. Returns False if it did not."""
+        """Wait until the pod's workload has as many ready pods as before. Returns False if it never does."""
         workload = workloads.of(pod)
         count = self._ready[workload] - self._lost[workload]
         if not workloads.is_ready(pod) or count <= 0 or self._delayed[workload]:

@@ -26,7 +26,7 @@ from deploy.topology import Host, Topology
 
 FORMAT = 1
 RECORD = "renamed.json"
-# Kubernetes sets taints and annotations of these domains itself, for each Node anew.
+# Kubernetes sets taints and annotations with these prefixes itself on every new Node.
 AUTOMATIC = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/", "csi.volume.kubernetes.io/")
 
 
@@ -48,7 +48,7 @@ def is_unfinished(state: State) -> bool:
 
 
 def remember(base: Path, name: str, stored: Mapping[str, Object]) -> None:
-    """Record that the host with the folder `base` was called `name`. Raises OSError."""
+    """Record the previous name, `name`, of the host whose folder is `base`. Raises OSError."""
     nodes = {name: stored.get(objects.NODES + name, {})} | _old_nodes(base)
     atomicfile.write(base / RECORD, json.dumps({"format": FORMAT, "nodes": nodes}).encode())
 
@@ -64,7 +64,7 @@ def _old_nodes(base: Path) -> dict[str, Object]:
 
 
 def rename_folders(topology: Topology, applied: Topology, state: State, say: Callable[[str], None]) -> None:
-    """Rename the folder of each former worker for the new worker that replaces it. Raises OSError."""
+    """Rename each former worker's folder after the new worker that replaces it. Raises OSError."""
     addresses = {host.name: host.address for host in applied.by_role("worker")}
     # The journal refers to folders by worker name, so those workers' volumes move by a handover instead.
     busy = {name for move in journal.read(state) for name in (move.source, move.target)}
@@ -77,7 +77,7 @@ def rename_folders(topology: Topology, applied: Topology, state: State, say: Cal
     for name, new_name in pairs(old, new).items():
         base, keys = state.host(name), state.root / "pki" / name
         remember(base, name, objects.current(topology, state, objects.FOR_PLACEMENT))
-        podnetwork.drop_ours(base)  # the new Node gets another range
+        podnetwork.drop_ours(base)  # the new Node gets a different pod CIDR
         folder.remove(base / "var-lib/kubelet/pki")  # certificates for the old name
         edits = Edits(base)
         if naming := [path for path in edits.edited() if name.encode() in edits.place(path).read_bytes()]:
@@ -94,7 +94,7 @@ def rename_folders(topology: Topology, applied: Topology, state: State, say: Cal
 
 
 def rename_objects(topology: Topology, handover: Handover, api: Api) -> None:
-    """Transfer volumes and Node settings to renamed workers. Raises Unreachable, APIError, OSError."""
+    """Transfer volumes and Node settings to renamed workers. Raises Unreachable, APIError or OSError."""
     present = {host.name for host in topology.hosts}
     for record in sorted(handover.state.root.glob(f"hosts/*/{RECORD}")):
         new_name = record.parent.name

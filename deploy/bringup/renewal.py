@@ -1,7 +1,7 @@
 """Installs renewed certificates on running hosts.
 
-Daemons read their certificates only when they start. So `up` replaces the files on one host at a time, and
-restarts the units that use them.
+Daemons read their certificates only at startup, so `up` replaces the files on one host at a time and restarts
+the units that use them.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from deploy.plan.units import Unit
 
 
 def outdated(root: Path, files: Mapping[str, Path]) -> dict[str, tuple[bytes, int]]:
-    """List the files of the PKI that differ from those in a host's tree, as path -> (content, mode).
+    """Return the PKI files that differ from a host's copies, as path -> (content, mode).
 
-    Files that the host does not have are left out: on a host of the labs, the reader makes them.
+    Files that the host does not have are skipped, because in the labs the reader creates them.
     """
     found = {}
     for name, source in files.items():
@@ -49,9 +49,9 @@ def renew(
     files: Mapping[str, Path],
     static: Iterable[Unit] = (),
 ) -> list[str]:
-    """Replace a host's outdated files; return the units that were restarted for it, static pods last.
+    """Replace a host's outdated certificates, and return the units that were restarted, static pods last.
 
-    Raises HostDown, Refused, OSError.
+    Raises HostDown, Refused or OSError.
     """
     edits = Edits(root, runs=True)
     fresh = edits.without_edited(outdated(root, files))
@@ -65,7 +65,7 @@ def renew(
 
 
 def restart(control: Control, names: Iterable[str]) -> None:
-    """Restart units, one after another. Raises HostDown, Refused."""
+    """Restart units, one after another. Raises HostDown or Refused."""
     for name in names:
         control.stop(name)
         control.call("start", unit=name)

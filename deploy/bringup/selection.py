@@ -29,7 +29,7 @@ NAME_LINE = re.compile(r"""^["']?name["']?\s*:\s*["']?([a-z0-9-]+)["']?\s*(#.*)?
 
 @dataclass
 class Selection:
-    """Resolves a command's options to a state folder and topology. Methods raise TopologyError, OSError."""
+    """Resolves a command's options to a state folder and topology. Methods raise TopologyError or OSError."""
 
     name: str | None
     state: Path | None
@@ -47,7 +47,10 @@ class Selection:
     # -- the state folder ---------------------------------------------------------------------------------
 
     def folder(self, *, creates: bool = False, deletes: bool = False) -> Path:
-        """Return the selected state folder. The lookup is stricter if the command `creates` or `deletes`."""
+        """Return the selected state folder.
+
+        The lookup is stricter if the command creates or deletes a cluster.
+        """
         if self.file is not None and self.name is not None:
             raise TopologyError(
                 f"--name cannot be used, because the topology {self.file} sets the cluster's name"
@@ -67,7 +70,7 @@ class Selection:
         found = [root for root in _state_folders() if applied.name_of(root) == self.name]
         if not found and not creates:
             found = [cluster.root for cluster in started.clusters() if cluster.name == self.name]
-            if found and deletes:  # it may be that of another checkout or user
+            if found and deletes:  # it may belong to another checkout or user
                 raise TopologyError(f"cluster {self.name!r} runs from {found[0]}: to delete it, pass --state")
         return _at_most_one(found, f"are called {self.name!r}") or usual
 
@@ -104,7 +107,7 @@ class Selection:
         return root / APPLIED
 
     def _refuse_lost_file(self, root: Path) -> None:
-        """Raise TopologyError if the cluster's topology file is unknown, rather than use the default."""
+        """Raise TopologyError if the cluster's topology file is unknown, instead of using the default."""
         name = applied.certified_name(root)
         if name not in (None, DEFAULT_NAME) and not (root / clusters.KEPT).exists():
             raise TopologyError(
@@ -147,12 +150,12 @@ class Selection:
                 return applied.write_recovered(root, recovered)
             return file
         if (recovered := applied.recover(root)) and not _is_default(topology.parse(recovered)):
-            if recovered["name"] != DEFAULT_NAME:  # the labs build theirs without any `up`
+            if recovered["name"] != DEFAULT_NAME:  # the labs build their cluster without `up`
                 self.warn("this cluster's settings are not known without --topology, until its next `up`")
             return applied.write_recovered(root, recovered)
         if self.name not in (None, DEFAULT_NAME) and folder.is_state(root):
             self._refuse_lost_file(root)
-            if applied.name_of(root) == self.name:  # it has no keys yet, as after `load` alone
+            if applied.name_of(root) == self.name:  # no keys yet, e.g. only `load` has run
                 return applied.write_recovered(root, sizes.named(clusters.read(clusters.DEFAULT), self.name))
         return clusters.find(None, self.name, root)
 
@@ -199,14 +202,14 @@ def provide_kubeconfig(found: Topology, state: State) -> None:
     with contextlib.suppress(OSError, folder.NotOurs):
         if not (pki / layout.INSIDE_KUBECONFIG).exists() or not folder.is_state(state.root):
             return
-        if address := started.api_address(state.run):  # running hosts know it best
+        if address := started.api_address(state.run):  # running hosts are authoritative
             layout.write_commands_kubeconfig(pki, found.name, f"https://{address}")
         elif not state.kubeconfig.exists() and _may_describe(found, state.root):
             layout.write_commands_kubeconfig(pki, found.name, found.outside_server)
 
 
 def _may_describe(found: Topology, root: Path) -> bool:
-    """Return False if `found` is only the default in place of a lost topology, so its address is wrong."""
+    """Return False if `found` is just the default that replaces a lost topology, and has a wrong address."""
     is_the_same_kind = found.on_machines or not folder.examine(root).machines
     return is_the_same_kind and (not _is_default(found) or applied.certified_name(root) == found.name)
 
@@ -220,7 +223,7 @@ def refuse_taken_address(found: Topology, state: State) -> None:
         return
     address = ":".join(map(str, found.outside))
     others = [each.root for each in started.clusters() if started.api_address(each.run) == address]
-    for root in _state_folders():  # a cluster without root has a /run of its own
+    for root in _state_folders():  # a rootless cluster has its own /run
         other = applied.load(root)
         if other and other.outside == found.outside and rootless.Handle(root).holder():
             others.append(root.resolve())

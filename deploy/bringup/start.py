@@ -1,4 +1,4 @@
-"""Starts those hosts of a plan that are not running.
+"""Starts the hosts in a plan that are not running.
 
 Forking dictates the order. A host's daemons are imported before the host is forked, and this process may open
 connections only after the last fork.
@@ -31,7 +31,7 @@ from deploy.plan.units import OUTSIDE_FD_VARIABLE, Unit, packages_of
 from deploy.system import cgroups, namespaces
 from deploy.topology import Host, changes
 
-CONTAINERD = "var-lib/containerd"  # its images, below a host's state
+CONTAINERD = "var-lib/containerd"  # containerd's images, relative to a host's state folder
 
 
 class UpError(ExpectedError):
@@ -72,10 +72,10 @@ class Start:
             self.report.step("warning: no controller has etcd's data any more, so the cluster starts empty")
 
     def run(self, down: Sequence[Host]) -> None:
-        """Start controllers and balancer, then workers. The router starts with the first of them.
+        """Start the controllers and the balancer, then the workers. The router starts with the first group.
 
-        etcd finds its leader while the daemons of the workers are imported.
-        Raises HostError, NetworkError, UpError.
+        etcd elects its leader while the workers' daemons are being imported. Raises HostError, NetworkError,
+        UpError.
         """
         workers = [host for host in down if host.role == "worker"]
         self._group([host for host in down if host not in workers])
@@ -146,7 +146,7 @@ class Start:
             outside = self._listen_outside()
             sockets[OUTSIDE_FD_VARIABLE] = outside
             if addresses := self.plan.topology.network.load_balancers:
-                with contextlib.suppress(OSError):  # `preflight` has warned
+                with contextlib.suppress(OSError):  # `preflight` has already warned about this
                     sockets[claim.VARIABLE] = claim.claim(addresses)
             descriptor = outside.fileno()
             number = {OUTSIDE_FD_VARIABLE: str(descriptor)}
@@ -161,7 +161,7 @@ class Start:
         return HostPlan(host=host, units=units, files=files, sockets=sockets, initiator=initiator)
 
     def _listen_outside(self) -> socket.socket:
-        """Open the API's listening socket, which is the cluster's only one in the machine's own network."""
+        """Open the API's listening socket, the cluster's only socket in the machine's network namespace."""
         address, port = self.plan.topology.outside
         try:
             sock = namespaces.bound(socket.socket(), address, port, reuse=True)

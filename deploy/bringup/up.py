@@ -42,7 +42,7 @@ RENEWAL_TIMEOUT = 30.0
 def default_timeout(topology: Topology) -> float:
     """Return the default number of seconds that `up` waits for the cluster.
 
-    Static pods get longer, because they need a larger image and an interpreter for each daemon.
+    Static pods get more time, because they need a larger image and an interpreter for each daemon.
     """
     return STATIC_PODS_TIMEOUT if topology.has_static_pods else DEFAULT_TIMEOUT
 
@@ -93,16 +93,16 @@ class BringUp:
             return self._finish(goals, former)
 
     def _finish(self, goals: Goals, former: FormerWorkers) -> Sequence[Missed]:
-        """Wait for the hosts that have been started, and then do what needs the API."""
+        """Wait for the started hosts to become ready, and then do the work that needs the API."""
         topology, state = self.plan.topology, self.plan.state
         controls = [*map(self.plan.control, topology.hosts), router.control(state)]
         watch = Watch(state, controls, self.report.step)
         checks, wanted = (watch.check, goals.images.check), goals.all()
         last = []
         if former.has_work():
-            # The pods of cluster DNS may be bound to a worker that is gone. They move with its deletion.
+            # The cluster DNS pods may be bound to a worker that is gone. They move when its Node is deleted.
             last = [goal for goal in wanted if DNS_READY in (goal.name, goal.after)]
-            # The other goals may take so long, or fail, that the controllers replace that worker's pods.
+            # The other goals may fail or take so long that the controllers replace that worker's pods.
             tie = partial(refused, partial(former.tie_volumes, goals.api))
             wanted.append(Goal("volumes of former workers checked", tie, acts=True, after=goals.api_responds))
         if missed := self.pursue([goal for goal in wanted if goal not in last], checks):
@@ -115,8 +115,8 @@ class BringUp:
     def pursue(self, goals: Sequence[Goal], checks: Sequence[Callable[[], None]] = ()) -> Sequence[Missed]:
         """Work towards all goals until the timeout, and return the goals that were missed.
 
-        Static pods start late. Until then each API request takes seconds to fail, which would delay importing
-        their images. So the goals that do not need the API come first.
+        The goals that do not need the API come first, because static pods start late. Until they do, each API
+        request takes seconds to fail, which would delay importing their images.
         """
         deadline = time.monotonic() + self.timeout
         progress = Progress(self.report, goals, lambda: pressure.found(self.plan.state.cgroup), self.timeout)
@@ -149,7 +149,7 @@ class BringUp:
                 f"warning: an older version of Hardway started {', '.join(host.name for host in unknown)}, "
                 "so `up` cannot detect topology changes; run `hardway down` and `hardway up` to apply them"
             )
-        for host in unknown:  # their units show two changes that would do harm
+        for host in unknown:  # two harmful changes can still be detected from their units
             has = self.plan.control(host).units()
             if has and host.role == "controller" and ("kubelet" in has) is not topology.has_static_pods:
                 runs = "pods" if "kubelet" in has else "units"
@@ -181,14 +181,14 @@ class BringUp:
                 )
 
     def _before_the_start(self, up: Sequence[Host], *, new_admin: bool) -> None:
-        """Update what remains from earlier runs: egress, registries and add-ons."""
+        """Update the settings left over from earlier runs: egress, registries and add-ons."""
         topology, state = self.plan.topology, self.plan.state
         if router.stop_if_changed(state, topology):
             updates.update_egress(topology, state, up)
         updates.update_registries(topology, state, up)
         Folders(topology, state).spread()
         if new_admin and router.control(state).is_up():
-            renewal.restart(router.control(state), ["gateway"])  # it has the administrator's certificate
+            renewal.restart(router.control(state), ["gateway"])  # it holds the administrator's certificate
 
     def _start_stopped_units(self, up: Iterable[Host]) -> None:
         for host in up:

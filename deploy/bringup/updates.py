@@ -1,4 +1,4 @@
-"""Applies the topology changes that running hosts can take without a restart."""
+"""Applies the topology changes that do not require restarting a running host."""
 
 from __future__ import annotations
 

@@ -43,8 +43,8 @@ def options(etcd: argparse.ArgumentParser) -> None:
 
 
 def run(given: argparse.Namespace) -> int:
-    """Run the chosen tool; return the exit status."""
-    from deploy.etcdtools import files  # only here: etcd's modules take longer than most commands
+    """Run the selected etcd tool and return the exit status."""
+    from deploy.etcdtools import files  # imported late, because etcd's modules are slow to load
 
     return files.run(given)
 

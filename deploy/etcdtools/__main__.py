@@ -1,4 +1,4 @@
-"""`python -m deploy.etcdtools etcd snapshot restore ...`."""
+"""The entry point for commands such as `python -m deploy.etcdtools etcd snapshot restore ...`."""
 
 import sys
 

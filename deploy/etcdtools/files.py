@@ -44,7 +44,7 @@ TOOLS = {
 
 
 def run(given: argparse.Namespace) -> int:
-    """Run the chosen tool; return the exit status."""
+    """Run the selected etcd tool and return the exit status."""
     try:
         TOOLS[given.tool](given)
     except BrokenPipeError:  # for example `| head`

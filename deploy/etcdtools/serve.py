@@ -1,7 +1,8 @@
-"""`hardway etcd snapshot serve`: shows the objects of a snapshot to kubectl.
+"""`hardway etcd snapshot serve`: lets kubectl browse the objects in an etcd snapshot.
 
-It runs one member on a private copy, and a read-only API server. Both listen on loopback and demand
-certificates, because a snapshot has Secrets and the machine may have other users. It needs no root.
+It runs one etcd member on a private copy of the snapshot, and a read-only API server. Both listen on loopback
+and require client certificates, because a snapshot contains Secrets and the machine may have other users. It
+does not need root.
 """
 
 from __future__ import annotations
@@ -78,9 +79,7 @@ def _restore_copy(snapshot: Path, data_dir: Path, skip_hash_check: bool) -> int:
 
 @contextlib.contextmanager
 def _reserved_port() -> Iterator[int]:
-    """Reserve a free loopback port during the block, so that only a server that binds it
-    explicitly gets it.
-    """
+    """Reserve a free loopback port while the block runs. Only an explicit bind can take the port."""
     with socket.socket() as holder:
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         holder.bind((LOOPBACK, 0))
@@ -123,7 +122,7 @@ def serving_flags(pki: layout.Inventory, port: int) -> dict[str, str]:
         "bind-address": LOOPBACK,
         "advertise-address": LOOPBACK,
         "secure-port": str(port),
-        "anonymous-auth": "false",  # the snapshot's own roles may grant them anything
+        "anonymous-auth": "false",  # the snapshot's roles may grant anonymous users anything
         "authorization-mode": "Node,RBAC",
         "client-ca-file": str(pki.path("ca.pem")),
         "tls-cert-file": str(pki.path("apiserver.pem")),
@@ -138,7 +137,7 @@ def _storage_flags(etcd_url: str, encryption: Path | None) -> dict[str, str]:
     return {
         "etcd-servers": etcd_url,
         "etcd-cafile": "pki/etcd-ca.pem",
-        "etcd-certfile": "pki/etcd-client.pem",  # it names the user root, in case that etcd had users
+        "etcd-certfile": "pki/etcd-client.pem",  # its user is root, in case etcd had authentication enabled
         "etcd-keyfile": "pki/etcd-client-key.pem",
         "encryption-provider-config": str(encryption.absolute()) if encryption else "",
     }
@@ -150,7 +149,7 @@ def _running(package: str, flags: Mapping[str, str], folder: Path) -> Iterator[D
     environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
     with log.open("wb") as output:
         process = subprocess.Popen(
-            # -P: the folder `pki` there must not hide the package of that name.
+            # -P keeps the `pki` folder in the working directory from shadowing the package of that name.
             [sys.executable, "-P", "-m", package, *(f"--{name}={value}" for name, value in flags.items())],
             cwd=folder,
             env={**environment, "PYTHONPATH": str(ROOT)},
@@ -189,9 +188,7 @@ def _wait_until_ready(daemons: Sequence[Daemon], port: int, pki: layout.Inventor
 
 
 def _report_other_prefix(connection: http.client.HTTPSConnection) -> None:
-    """Warn if the `default` namespace is missing, which means the snapshot is empty or uses
-    another prefix.
-    """
+    """Warn if the `default` namespace is missing, as in an empty snapshot or one with a different prefix."""
     connection.request("GET", "/api/v1/namespaces/default")
     if connection.getresponse().status == 404:
         print(

@@ -93,7 +93,10 @@ def former_workers(topology: Topology, state: State) -> list[str]:
 
 
 def _is_controller(state: State, name: str) -> bool:
-    """Return True if the host was a controller. Keys decide first, as a worker may hold etcd data too."""
+    """Return True if the host was a controller.
+
+    Its keys are checked first, because a worker may also hold etcd data.
+    """
     pki = state.root / "pki" / name
     is_worker = (pki / "kubelet-key.pem").exists() and not (pki / "etcd-peer-key.pem").exists()
     return not is_worker and any(state.host(name).glob("var-lib/*/member"))

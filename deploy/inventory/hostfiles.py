@@ -1,7 +1,7 @@
 """Finds the files that users and pods have written on a simulated host.
 
-These are all files in the host's folder, less those that `up` and the node's daemons can make again. So a
-file that this module does not know is kept. All paths are relative to the host's folder.
+These are all the files in the host's folder except those that `up` and the node's daemons can regenerate, so
+a file that this module does not recognize is kept. All paths are relative to the host's folder.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from pki import layout
 PARTS = (*places.PARTS.values(), "systemd", "copies")  # the rest of a host's folder is scratch space
 REGISTRY_HEAD = "# From the topology's `registries`, by `hardway up`.\n"
 LOGS = "var-log/*.log*"
-# The node's daemons keep these files. In a pattern, a star stands for a part of one name.
+# The node's daemons own these files. In a pattern, `*` matches within a single path component.
 DAEMON_OWNED_PATHS = (
     *("var-lib/containerd", "var-lib/embedded", "var-lib/cni", "var-lib/hardway", "var-lib/kubelet/*"),
     *("var-log/pods", "var-log/containers", LOGS),
@@ -35,7 +35,7 @@ DAEMON_OWNED_PATHS = (
 )
 USER_KUBELET_PATHS = ("var-lib/kubelet/seccomp", "var-lib/kubelet/config.json")  # the user puts these there
 CACHES = ("/__pycache__", "/.kube/cache")  # at any depth
-# The folders that each host gets anyway. Our commands write to them from the machine.
+# The folders that every host is created with. Our commands write to them from the machine.
 FOLDERS = (
     *PARTS,
     *("etc/kubernetes", "etc/kubernetes/pki", "etc/kubernetes/pki/etcd", "etc/kubernetes/manifests"),
@@ -57,7 +57,7 @@ FOLDERS = (
 
 @functools.lru_cache(maxsize=2)
 def _expression(patterns: tuple[str, ...]) -> re.Pattern[str]:
-    """Join patterns into one regular expression, since each file of a host is tried against all."""
+    """Compile glob patterns into one regular expression, since every file is matched against all of them."""
     return re.compile("|".join(re.escape(each).replace(r"\*", "[^/]*") for each in patterns))
 
 
@@ -100,7 +100,7 @@ class HostFiles:
             if not stat.S_ISDIR(mode):
                 return [] if stat.S_ISSOCK(mode) else [path]
             names = sorted(entry.name for entry in place.iterdir())
-        except FileNotFoundError:  # the host runs, and may delete files at any time
+        except FileNotFoundError:  # a running host may delete files at any time
             return []
         content = [each for name in names for each in self._written(path / name, without)]
         return [path, *content] if content or not _exists_on_new_host(path) else []
@@ -157,4 +157,5 @@ def _exists_on_new_host(folder: PurePosixPath) -> bool:
     """Return True if a new host has this folder too, because we create it or the machine has it."""
     if _matches(folder, FOLDERS):
         return True
-    return places.is_on_overlay(folder) and os.path.isdir(places.path_of(folder))  # noqa: PTH112 - may be closed
+    # Unlike `Path.is_dir`, this does not raise if a parent folder is unreadable.
+    return places.is_on_overlay(folder) and os.path.isdir(places.path_of(folder))  # noqa: PTH112

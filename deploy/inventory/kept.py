@@ -1,6 +1,6 @@
 """Preserves the data of removed hosts in `<state>/kept/`. Only `clean` and the user delete it.
 
-It removes the files known to belong to the node itself, and keeps everything else. Keeping only the known
+Files known to belong to the node itself are removed, and everything else is kept. Keeping only the known
 volumes would miss the hostPath of a deleted pod.
 """
 
@@ -17,10 +17,10 @@ from deploy.plan.state import State
 from pki.exported import unused_path
 
 KEPT = "kept"
-# The runtimes' copies of images take most of a host's space, and can be made anew.
+# The runtimes' image copies take up most of a host's space, and can be recreated.
 _IMAGES = ("var-lib/containerd", "var-lib/embedded")
 _TOPS = {PurePosixPath(part) for part in places.PARTS.values()}
-# A host has these beside its file tree: the work folders of overlays, and the notes of our commands.
+# A host has these in addition to its file tree: overlay work folders, and our commands' marker files.
 _SCRATCH = ("etc-work", "root-work", "successor", "cordoned", "old-node.json")
 
 
@@ -33,7 +33,7 @@ def new_place(state: State, name: str) -> Path:
 def trim_worker(inventory: Inventory, name: str) -> Path:
     """Delete the files that can be regenerated from a stopped worker's folder, and return the folder.
 
-    Raises NotOurs, OSError.
+    Raises NotOurs or OSError.
     """
     base = inventory.state.host(name)
     paths = (volume.path for volume in inventory.volumes if volume.path and not volume.is_dispensable)
@@ -41,7 +41,7 @@ def trim_worker(inventory: Inventory, name: str) -> Path:
     whole |= set(inventory.host_paths(name))
     whole |= {PurePosixPath(each.name) for each in base.iterdir() if each.name not in (*PARTS, *_SCRATCH)}
     written = set(HostFiles(inventory.topology, inventory.state, name).written(whole))
-    # Without the record, the next attempt would take the files that `up` wrote for the user's.
+    # Without the record, the next attempt would mistake the files that `up` wrote for the user's.
     record = places.folder_of(RECORD)
     for last in ({record}, set()):
         ways = {parent for each in whole | last for parent in each.parents}
@@ -66,7 +66,7 @@ def _remove_others(
 def keep_worker(inventory: Inventory, name: str) -> Path | None:
     """Move a stopped worker's data to `kept/`, and delete the rest. Returns the new folder, if it had data.
 
-    Raises NotOurs, OSError.
+    Raises NotOurs or OSError.
     """
     base = trim_worker(inventory, name)
     if not _has_files(base):
@@ -81,7 +81,10 @@ def _has_files(top: Path) -> bool:
 
 
 def drop_images(hosts: Path) -> None:
-    """Remove the runtimes' images from the folders of a replaced cluster's hosts. Raises NotOurs, OSError."""
+    """Remove the runtimes' images from the folders of a replaced cluster's hosts.
+
+    Raises NotOurs or OSError.
+    """
     for part in _IMAGES:
         for path in hosts.glob(f"*/{part}"):
             folder.remove(path)

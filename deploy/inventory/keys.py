@@ -42,11 +42,11 @@ def flag_values(arguments: Sequence[str], flag: str) -> list[str]:
 
 
 def command_lines(topology: Topology, state: State, host: Host, unit: str) -> Iterator[Sequence[str]]:
-    """Yield a daemon's command line as it is running, as configured on the host, and as in the topology.
+    """Yield a daemon's command lines: the running one, the one on the host's disk, and the planned one.
 
     These differ after an edit on the host, or between an edit and the restart.
     """
-    with contextlib.suppress(HostDown, Refused, OSError):  # a machine has neither a socket nor files here
+    with contextlib.suppress(HostDown, Refused, OSError):  # a separate machine has no local socket or files
         described = Control(host.name, state.socket(host.name)).call("describe", unit=unit)
         yield Unit.from_json(described["unit"]).argv
     with contextlib.suppress(OSError, ValueError, LookupError, TypeError, yaml.YAMLError):
@@ -122,7 +122,7 @@ class Keyring:
 
     @cached_property
     def _transformers(self) -> Transformers:
-        from apiserver import encryptionconfig  # it takes a second, which most commands need not spend
+        from apiserver import encryptionconfig  # imported late, because it takes a second to load
         from apiserver.storage.transform import Transformers
 
         with tempfile.NamedTemporaryFile() as file:

@@ -1,4 +1,4 @@
-"""Checks the kernel's mount tables for containers of a simulated host that still mount a folder."""
+"""Checks the kernel's mount tables for containers on a simulated host that still have a folder mounted."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from deploy.plan.state import State
 
 
 def is_in_use(state: State, host: str, paths: Sequence[PurePosixPath]) -> bool:
-    """Return True if a container mounts one of these host paths, or anything below. Raises OSError."""
+    """Return True if a container mounts one of these host paths or anything below them. Raises OSError."""
     try:
         first = Path(f"/proc/{Control(host, state.socket(host)).pid()}")
     except HostDown as error:
-        return isinstance(error, NotResponding)  # its containers may still run
+        return isinstance(error, NotResponding)  # its containers may still be running
     of_the_host = mountinfo.read(first / "mountinfo")
     for process in (first / "root/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):  # it has exited
@@ -29,7 +29,7 @@ def is_in_use(state: State, host: str, paths: Sequence[PurePosixPath]) -> bool:
 
 
 def shows(mount: Mount, path: PurePosixPath, of_the_host: Sequence[Mount]) -> bool:
-    """Return True if a container's mount exposes the host path, or something below it. Pure."""
+    """Return True if a container's mount exposes the host path, or something below it."""
     if f"{wellknown.KUBELET_ROOT}/" in str(mount.place):
         return False  # a storage driver sees the kubelet's mounts for all pods, and uses none of them
     above = [each for each in of_the_host if path.is_relative_to(each.place)]

@@ -45,10 +45,13 @@ def below(stored: Mapping[str, Object], prefix: str) -> list[Any]:
 
 
 def from_api(api: Api, collections: Mapping[str, str] = COLLECTIONS) -> dict[str, Object]:
-    """List the collections from the API, and return the objects by etcd key. Raises Unreachable, APIError."""
+    """List the collections from the API, and return the objects by etcd key.
+
+    Raises Unreachable or APIError.
+    """
     found: dict[str, Object] = {}
     for prefix, path in collections.items():
-        with unless_gone():  # an older version, or a flag, leaves some groups out
+        with unless_gone():  # an older version, or a flag, may disable some API groups
             found |= {prefix + o.key(each): each for each in api.get(path)["items"]}
     return found
 

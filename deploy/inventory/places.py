@@ -13,7 +13,7 @@ from deploy.hosts.layers import is_below
 from deploy.plan.state import State
 from deploy.topology import Topology
 
-PROVISIONED = Settings().directory  # it has the volumes of the default class, each in a folder `pvc-<uid>`
+PROVISIONED = Settings().directory  # holds the default class's volumes, each in a folder `pvc-<uid>`
 # The parts of a host's folder in the state. A path is stored under the first prefix that matches.
 PARTS = {"/var/lib": "var-lib", "/var/log": "var-log", "/etc": "etc", "/": "root"}
 IN_MEMORY = ("/tmp", "/run", "/dev", "/proc", "/sys")
@@ -28,7 +28,10 @@ MAXIMUM_LINKS = 40  # as in the kernel
 
 @dataclass(frozen=True)
 class Place:
-    """Where a host path is stored: in `folder`, relative to the host's state folder, or as `reason` says."""
+    """Where a host path is stored on the machine.
+
+    `folder` is relative to the host's state folder. If it is None, `reason` explains why.
+    """
 
     folder: PurePosixPath | None = None
     reason: str = ""
@@ -36,10 +39,10 @@ class Place:
     is_shared: bool = False
 
 
-@lru_cache(maxsize=1024)  # each host is asked for the same hundred paths
+@lru_cache(maxsize=1024)  # the same hundred paths are looked up for every host
 def folder_of(path: str | PurePosixPath) -> PurePosixPath:
     """Map a host path without symlinks to where it is stored, relative to the host's state folder."""
-    plain = PurePosixPath(os.path.normpath("/" + str(path).lstrip("/")))  # `..` ends at the host's root
+    plain = PurePosixPath(os.path.normpath("/" + str(path).lstrip("/")))  # `..` stops at the host's root
     top = next(top for top in PARTS if plain.is_relative_to(top))
     return PARTS[top] / plain.relative_to(top)
 
@@ -61,7 +64,7 @@ def provisioned(state: State, host: str) -> Path:
 
 
 def find(topology: Topology, state: State, host: str, given: str) -> Place:
-    """Return where a host path is stored on the machine. The host may be down, and the path missing."""
+    """Return where a host path is stored on the machine, even if the host is down or the path is missing."""
     if topology.on_machines:
         return Place(reason="which is a folder of the machine")
     path = _resolved(state.host(host), PurePosixPath("/", given))
@@ -80,7 +83,7 @@ def find(topology: Topology, state: State, host: str, given: str) -> Place:
 
 
 def _resolved(base: Path, path: PurePosixPath) -> PurePosixPath:
-    """Resolve symlinks as the host would, since from outside an absolute link would point to the machine."""
+    """Resolve a path's symlinks as the host would. From outside, absolute links point to the machine."""
     done, ahead, links = PurePosixPath("/"), list(path.parts[1:]), 0
     while ahead:
         name = ahead.pop(0)
@@ -101,4 +104,5 @@ def _link_at(base: Path, path: PurePosixPath) -> PurePosixPath | None:
     seen = base / folder
     if not os.path.lexists(seen) and folder.parts[0] == "root" and not is_below(Path(path), IN_MEMORY):
         seen = Path(path)  # the machine's file shows through
-    return PurePosixPath(seen.readlink()) if os.path.islink(seen) else None  # noqa: PTH114 - may be closed
+    # Unlike `Path.is_symlink`, this does not raise if a parent folder is unreadable.
+    return PurePosixPath(seen.readlink()) if os.path.islink(seen) else None  # noqa: PTH114

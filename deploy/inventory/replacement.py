@@ -26,7 +26,7 @@ OLD = "old"  # in the scratch folder
 def commit(state: State, built: Path) -> Path | None:
     """Replace the stopped cluster with the one in `built`. Returns where the old data is kept, if any."""
     exported = state.exported_kubeconfig
-    if os.path.lexists(exported):  # it may have the user's other clusters; `up` renews our entry
+    if os.path.lexists(exported):  # it may list the user's other clusters; `up` renews our entry
         shutil.copy2(exported, built / exported.relative_to(state.root), follow_symlinks=False)
     for name in TOPOLOGIES:  # commands must find a topology at any moment, so the old one is only copied
         if (state.root / name).is_file():
@@ -39,7 +39,7 @@ def commit(state: State, built: Path) -> Path | None:
 def finish(state: State) -> Path | None:
     """Move a fully restored cluster into place. Returns where the old cluster is kept, if there was one.
 
-    Raises NotOurs, OSError.
+    Raises NotOurs or OSError.
     """
     scratch = state.root / RESTORING
     ready, old = scratch / READY, scratch / OLD
@@ -76,5 +76,5 @@ def settle(state: State) -> str:
 def _move_aside(path: Path, old: Path) -> None:
     if os.path.lexists(path):
         old.mkdir(exist_ok=True)
-        # After a kill, another command may have made a folder of this name again.
+        # After a kill, another command may have recreated a folder with this name.
         path.rename(unused_path(old / path.name))

@@ -1,4 +1,4 @@
-"""Finds the volumes of a cluster in its objects. Pure."""
+"""Finds a cluster's volumes by inspecting its API objects. It does no I/O."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ COLLECTIONS = {
 }
 SETTINGS = localpath.Settings()
 SYSTEM = "kube-system"
-WITHOUT_DATA = ("Socket", "CharDevice", "BlockDevice")  # types of a hostPath
-SHOWN = 8  # names in one line
+WITHOUT_DATA = ("Socket", "CharDevice", "BlockDevice")  # hostPath types that hold no data
+SHOWN = 8  # the maximum number of names listed in one message
 _PROVISIONED_NAME = re.compile(r"pvc-[a-z0-9-]+")
 
 
@@ -65,7 +65,7 @@ def is_provisioned(volume: Object) -> bool:
 
 
 def host_of(volume: Object) -> str:
-    """Return the host that a PersistentVolume's node affinity selects, or "" unless it is one host name."""
+    """Return the host that a PersistentVolume is pinned to, or "" unless it is pinned to exactly one."""
     required = (o.spec(volume).get("nodeAffinity") or {}).get("required") or {}
     match required.get("nodeSelectorTerms"):
         case [{"matchExpressions": [{"key": localpath.HOSTNAME, "operator": "In", "values": [name]}]}]:
@@ -147,7 +147,7 @@ def claims_of(pod: Object) -> set[str]:
 
 
 def is_about_to_go(volume: Object, pods: Iterable[Object]) -> bool:
-    """Return True if a PersistentVolume is being deleted, or is ephemeral and will go with its pod."""
+    """Return True if a PersistentVolume is being deleted, or will be deleted with its pod (ephemeral)."""
     is_released = o.status(volume).get("phase") == "Released"
     is_reclaimed = is_released and o.spec(volume).get("persistentVolumeReclaimPolicy") == "Delete"
     ephemeral = (
@@ -166,7 +166,10 @@ def overlap(one: str, other: str) -> bool:
 
 
 def mounts(pod: Object, path: str) -> bool:
-    """Return True if a hostPath of the pod overlaps `path`. A node agent's parent mount does not count."""
+    """Return True if one of the pod's hostPaths overlaps `path`.
+
+    A node agent's mount of a parent folder does not count.
+    """
     for each in _host_paths(STORED_PODS, pod):
         is_inside = PurePosixPath("/", each.path).is_relative_to(path)
         is_above = overlap(each.path, path) and not overlap(each.path, SETTINGS.directory)

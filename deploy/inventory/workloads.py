@@ -1,4 +1,4 @@
-"""Counts the ready pods of each workload, and decides which pods a drain evicts. Pure."""
+"""Counts the ready pods of each workload, and decides which pods a drain evicts. It does no I/O."""
 
 from __future__ import annotations
 

@@ -30,8 +30,8 @@ def addresses(nodes: Iterable[Object]) -> dict[str, set[str]]:
 
 
 def is_own(request: Object, nodes: Mapping[str, Collection[str]], reserved: Collection[str]) -> bool:
-    """Return True if the CSR asks for a serving certificate for only the requesting node's name and IPs."""
-    from cryptography import x509  # it loads slowly, and most commands approve nothing
+    """Return True if a CSR requests a serving certificate for only the requesting node's name and IPs."""
+    from cryptography import x509  # slow to import, and most commands approve nothing
 
     spec = request["spec"]
     try:
@@ -58,7 +58,7 @@ def is_own(request: Object, nodes: Mapping[str, Collection[str]], reserved: Coll
 def approve(api: Api, reserved: Collection[str]) -> list[str]:
     """Approve the pending CSRs in which a node asks for its own serving certificate. Returns the node names.
 
-    Raises Unreachable, APIError.
+    Raises Unreachable or APIError.
     """
     found = api.get(f"{REQUESTS}?fieldSelector=spec.signerName%3D{SIGNER.replace('/', '%2F')}")["items"]
     waiting = [request for request in found if not (request.get("status") or {}).get("conditions")]

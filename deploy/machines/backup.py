@@ -34,7 +34,7 @@ RECEIVE = f"umask 077; mkdir -p {DATA} && tar -x --no-same-owner -C {DATA}"
 def restore_on_machines(run: Up, file: Path) -> list[str]:
     """Send each machine its part of a backup, before the first `up`. Returns the summary for the user.
 
-    Raises BackupError, MachineError, OSError.
+    Raises BackupError, MachineError or OSError.
     """
     topology, state = run.topology, run.state
     with restore.unpacked(file, state) as content:
@@ -76,7 +76,7 @@ def _refuse_used(run: Up) -> None:
 
 
 def _send_key(host: Host, path: str, data: bytes) -> None:
-    # `install` keeps a file that is there under a numbered name.
+    # `install` keeps an existing file as a numbered backup.
     Remote(host).run(f"install -D -m 600 --backup=numbered /dev/stdin {shlex.quote(path)}", give=data)
 
 
@@ -100,7 +100,7 @@ def _send_files(made: Restoration, state: State, host: Host) -> None:
 
 
 def _keep_host_paths(made: Restoration, state: State) -> Iterator[str]:
-    """Unpack hostPath volumes and other files into `kept/`, rather than overwrite a machine's own folders."""
+    """Unpack hostPath volumes and other files into `kept/`, to avoid overwriting a machine's folders."""
     for part, title in ((archive.HOST_PATHS, "hostPath volumes"), (archive.FILES, "other files")):
         for tar in made.content.below(part):
             place = kept.new_place(state, tar.stem)

@@ -14,7 +14,7 @@ from apimachinery import atomicfile
 from deploy.images import oci, python
 from deploy.images.oci import Entry
 
-# Everything that a host runs, and what that imports.
+# Every package that a host runs, and the packages that those import.
 PACKAGES = (
     *("apimachinery", "apiserver", "clusterdns", "componentbase", "controllers", "deploy", "etcdlite"),
     *("kubeclient", "kubelet", "kubeproxy", "metricsserver", "ociimage", "pki", "scheduler"),
@@ -29,7 +29,7 @@ exec "$home/bin/python3" "$@"
 
 
 def fingerprint(root: Path) -> str:
-    """Return a 16-digit hash that changes with our packages below `root` or with the Python environment."""
+    """Return a 16-digit hash of our packages below `root` and of the Python environment."""
     digest = hashlib.sha256(python.fingerprint((), root).encode())
     for package in PACKAGES:
         for path in sorted((root / package).rglob("*")):
@@ -68,7 +68,7 @@ def _entries(root: Path) -> list[Entry]:
 def build(directory: Path, root: Path) -> Path:
     """Build the Python environment's archive in `directory` unless it exists, and return its path.
 
-    The archive is named after its fingerprint. Raises PackingError, OSError.
+    The archive is named after its fingerprint. Raises PackingError or OSError.
     """
     archive = directory / fingerprint(root)
     if archive.exists():

@@ -1,4 +1,4 @@
-"""Checks a machine's facts against what its host needs, for `doctor` and `up`. Pure."""
+"""Checks the facts collected from a machine against its host's requirements, for `doctor` and `up`."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from deploy.topology import Host
 # Certificates and leases need clocks that agree.
 CLOCK_DIFFERENCE = 5.0
 SPACE = 1 << 30
-# The programs of each role, with their Debian packages.
+# The programs that each role needs, with their Debian packages.
 PROGRAMS: Mapping[str, Mapping[str, str]] = {
     "controller": {"ip": "iproute2", "nft": "nftables", "etcdctl": "etcd-client"},
     "worker": {
@@ -34,7 +34,7 @@ IN_ANOTHER_CLUSTER = (
     "the machine belongs to another cluster; to free it, run that cluster's `hardway clean`, or run "
     "`python3 /var/lib/hardway/install.py remove` on the machine"
 )
-# Programs of others that can replace a daemon (`units.NAME.exec`), with their Debian packages.
+# Third-party programs that can replace a daemon (`units.NAME.exec`), with their Debian packages.
 REPLACEMENT_PACKAGES = {"etcd": "etcd-server"}
 
 
@@ -55,7 +55,7 @@ def problems(
 ) -> Iterator[str]:
     """Yield a message for each problem that would keep a host's units from working on its machine.
 
-    `found` is the output of `install.py facts` on that machine. `here` has this machine's `machine` and
+    `found` is the output of `install.py facts` on that machine. `here` holds this machine's `machine` and
     `libc`, the cluster's `ca` if it has one yet, and the interval [`before`, `after`] in which the facts were
     collected.
     """
@@ -88,7 +88,7 @@ def problems(
 
 
 def is_of_another_cluster(found: Mapping[str, Any], ca: str) -> bool:
-    """Return True if the machine belongs to a cluster with another CA key. A renewed CA keeps its key."""
+    """Return True if the machine belongs to a cluster with a different CA key. Renewal keeps a CA's key."""
     return bool(found.get("ca")) and _key(found["ca"]) != _key(ca)
 
 

@@ -20,7 +20,7 @@ from deploy.plan.units import METRICS_PORT
 from deploy.topology import API_PORT, Host, Topology
 
 SOURCE = Path(sockets.__file__).read_text()
-# The TCP ports that the daemons of one role need on the machines of another one.
+# The TCP ports that the daemons of one role need on the machines of another role.
 NEEDED = (
     ("controller", "controller", (wellknown.ETCD_PORT, wellknown.ETCD_PEER_PORT, METRICS_PORT)),
     ("controller", "worker", (wellknown.KUBELET_PORT,)),
@@ -39,7 +39,7 @@ class Need(NamedTuple):
 
 
 def needs(topology: Topology, only: str = "") -> list[Need]:
-    """Return the connections that the cluster needs, optionally `only` those of one host. Pure."""
+    """Return the connections that the cluster needs, or only those to and from the host named `only`."""
     return [
         Need(source, target, port)
         for role, other, ports in NEEDED

@@ -1,4 +1,4 @@
-"""Gives the pods on machines their grace period before `down`. `deploy.bringup.grace` has the rules."""
+"""Stops the pods on machines gracefully before `down`, following the rules in `deploy.bringup.grace`."""
 
 from __future__ import annotations
 
@@ -21,10 +21,13 @@ PROGRAM = shlex.join([f"{plan.PYTHON}/python", "-m", grace.PROGRAM, CONTAINERD_S
 
 
 def stop_pods(state: State, workers: Sequence[Host], limit: float | None, say: Callable[[str], None]) -> None:
-    """Gracefully stop the pods on these workers. Does nothing if the API is down, so `down` kills them."""
+    """Gracefully stop the pods on these workers.
+
+    Does nothing if the API is down, in which case `down` kills the pods.
+    """
 
     def start(host: Host) -> grace.Program | None:
-        with contextlib.suppress(MachineError):  # the stop of its units reports it
+        with contextlib.suppress(MachineError):  # the error is reported when the host's units are stopped
             if not facts.is_of_another_cluster(up.facts_of(host), up.authority(state)):
                 command = command_line(host, f"systemctl stop kubelet && exec {PROGRAM}")
                 return subprocess.Popen(

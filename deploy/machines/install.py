@@ -57,7 +57,7 @@ EDITED_KEY_WARNING = (
 
 
 def unpack(archive: Path, digest: str) -> None:
-    """Install a Python environment beside the current one."""
+    """Install a Python environment alongside the current one."""
     place, fresh = HOME / digest, HOME / f".{digest}.new"
     if not place.exists():
         shutil.rmtree(fresh, ignore_errors=True)
@@ -118,7 +118,8 @@ def keep(before: Mapping[str, Any]) -> None:
 def write_files(folder: Path, manifest: Mapping[str, Any], before: Mapping[str, Any]) -> None:
     """Write the files of the package in `folder`, except a user-edited encryption configuration."""
     staying = edited(folder, before)
-    # First the union of both, so that an interrupted installation can still be removed as a whole.
+    # Record the union of the old and new files first, so that an interrupted installation can still be
+    # removed completely.
     union = {**manifest, "works": False, "files": {**before["files"], **manifest["files"]}}
     union["key"] = before.get("key", "") if staying else key_digest(Path(ENCRYPTION))
     write(INSTALLED, json.dumps(union).encode())
@@ -133,7 +134,7 @@ def write_files(folder: Path, manifest: Mapping[str, Any], before: Mapping[str, 
 def install(folder: Path, timeout: float) -> bool:
     """Install the host package in `folder`. Returns True if all its units become healthy."""
     manifest = json.loads((folder / "manifest.json").read_bytes())
-    manifest.setdefault("key", key_digest(packed(folder, ENCRYPTION)))  # that of BEFORE has its own
+    manifest.setdefault("key", key_digest(packed(folder, ENCRYPTION)))  # the manifest in BEFORE has its own
     before = read(INSTALLED, {"host": manifest["host"], "files": {}, "units": []})
     if before["host"] != manifest["host"]:
         sys.exit(f"this machine is already installed as {before['host']}; run `install.py remove` first")
@@ -143,7 +144,7 @@ def install(folder: Path, timeout: float) -> bool:
     units = [unit["name"] for unit in manifest["units"]]
     files = [*manifest["files"], *([CNI_CONF, str(RESOLVER)] if "kubelet" in units else [])]
     take((content(packed(folder, CA)) or b"").decode(), units, files, manifest["environment"])
-    if installer := content(folder / "install.py"):  # so that the machine can be freed without the cluster
+    if installer := content(folder / "install.py"):  # so that it can be uninstalled without the cluster
         write(KEPT / "install.py", installer, 0o700)
     if before["units"] and before.get("works", True) and differs(folder, manifest, before):
         keep(before)
@@ -164,7 +165,7 @@ def install(folder: Path, timeout: float) -> bool:
 def undo(timeout: float) -> bool:
     """Roll back to the installation before the last change. Returns True if all units become healthy."""
     folder = BEFORE.with_name("undoing")
-    if not folder.exists():  # else an earlier `undo` was interrupted
+    if not folder.exists():  # if it exists, an earlier `undo` was interrupted
         if not BEFORE.exists():
             sys.exit("nothing has changed here since the installation")
         BEFORE.rename(folder)

@@ -1,4 +1,4 @@
-"""Builds the file template for workers that join with a bootstrap token. Pure.
+"""Builds the file template for workers that join with a bootstrap token. It does no I/O.
 
 `up` renders the files once for all such workers, with placeholders for the name, the address and the token.
 Controllers keep this template and fill it in (`joining`). It contains no key: the worker generates its own,
@@ -43,7 +43,7 @@ def reserved(topology: Topology) -> list[str]:
 
 
 def template(topology: Topology, ca: str, libc: str) -> str:
-    """Return the worker template as JSON. `ca` is the CA certificate, `libc` the required libc version."""
+    """Return the worker template as JSON, given the CA certificate and the required libc version."""
     kubelet = topology.units.get("kubelet", UnitOverride())
     asks = replace(kubelet, flags={**kubelet.flags, "bootstrap-kubeconfig": BOOTSTRAP})
     changed = replace(
@@ -62,7 +62,8 @@ def template(topology: Topology, ca: str, libc: str) -> str:
         "units": [unit.to_json() for unit in plan.units(changed, host)],
         "files": files,
     }
-    # There is one key for all. The permissions of nodes are enough for kube-proxy (`tokens`).
+    # The kube-proxy key is shared by all nodes, so use the kubelet's. Node permissions are enough for
+    # kube-proxy (`tokens`).
     return json.dumps(document, indent=1).replace(f"{ETC}/kube-proxy.kubeconfig", f"{ETC}/kubelet.kubeconfig")
 
 

@@ -37,8 +37,8 @@ logger = logging.getLogger(__name__)
 GROUP = "system:bootstrappers:hardway"
 REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
 INTERVAL = 2.0
-MAX_REQUEST_BYTES = 1 << 20  # bytes of a request
-DELAY = 60.0  # the most seconds that a machine's facts may take to arrive
+MAX_REQUEST_BYTES = 1 << 20  # the largest accepted request body
+DELAY = 60.0  # the maximum number of seconds that a machine's facts may take to arrive
 
 
 class Refused(Exception):
@@ -77,7 +77,7 @@ class JoinServer:
     def package(self, name: str, address: str, token: str, found: dict[str, Any]) -> Package:
         """Validate a join request and build the worker's package. `found` is from `install.py facts`.
 
-        Raises Refused, Unreachable, APIError, OSError.
+        Raises Refused, Unreachable, APIError or OSError.
         """
         host = Host(name, "worker", address)
         self._check_token(token)
@@ -173,7 +173,7 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(b"0\r\n\r\n")
 
     def facts(self) -> dict[str, Any]:
-        """Parse the joining machine's facts from the request body. Raises Refused, ValueError."""
+        """Parse the joining machine's facts from the request body. Raises Refused or ValueError."""
         size = int(self.headers.get("Content-Length", "0"))
         if not 0 < size < MAX_REQUEST_BYTES:
             raise Refused("the request does not describe the machine")
@@ -195,7 +195,10 @@ class Handler(BaseHTTPRequestHandler):
 def serve(
     address: tuple[str, int], pair: tuple[Path, Path], made: Callable[..., BaseHTTPRequestHandler]
 ) -> ThreadingHTTPServer:
-    """Start the HTTPS server for joining workers. TLS handshakes run in threads, so none blocks others."""
+    """Start the HTTPS server for joining workers.
+
+    Each TLS handshake runs in its own thread, so a slow client does not block the others.
+    """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(*pair)
     server = ThreadingHTTPServer(address, made)

@@ -11,7 +11,7 @@ from deploy.plan.state import Busy, State
 
 @contextlib.contextmanager
 def lock(state: State) -> Iterator[None]:
-    """Hold the cluster's lock during the block. Raises Busy if another command holds it."""
+    """Hold the cluster's lock while the block runs. Raises Busy if another command holds it."""
     state.make()
     with (state.root / "lock").open("w") as file:
         try:

@@ -39,7 +39,7 @@ def _replace(host: Host, other: Host) -> bool:
         (each for each in members if each.get("name") == host.name or each["peerURLs"] == [peer]), None
     )
     if own is not None:
-        if not own.get("clientURLs"):  # a founder has a name, a member that was added has none before it runs
+        if not own.get("clientURLs"):  # an added member has no name until it runs, unlike a founder
             return not own.get("name")
         _etcdctl(other, "member", "remove", f"{int(own['ID']):x}")
     _etcdctl(other, "member", "add", host.name, f"--peer-urls={peer}")

@@ -18,7 +18,7 @@ Object = Mapping[str, Any]
 
 
 def find(api: Api, service: str) -> str:
-    """Return the URL of a Service (namespace/name), waiting for its pods. Raises NotReachable, APIError."""
+    """Return the URL of a Service (namespace/name), waiting for its pods. Raises NotReachable or APIError."""
     namespace, _, name = service.partition("/")
     found = api.get(f"/api/v1/namespaces/{namespace}/services/{name}")
     if found["spec"].get("type") not in KINDS:
@@ -42,14 +42,14 @@ def find(api: Api, service: str) -> str:
 
 
 def nodes(slices: Iterable[Object]) -> list[str]:
-    """Return the names of the nodes that have a ready endpoint in these EndpointSlices. Pure."""
+    """Return the names of the nodes that have a ready endpoint in these EndpointSlices."""
     endpoints = [endpoint for each in slices for endpoint in each.get("endpoints") or ()]
     ready = [each for each in endpoints if (each.get("conditions") or {}).get("ready", True) is not False]
     return sorted({each["nodeName"] for each in ready if each.get("nodeName")})
 
 
 def front(service: Object, address: str) -> tuple[Front, str]:
-    """Return a Service's node port at `address`, and the port's name. Prefers ports 80 and 443. Pure."""
+    """Return a Service's node port at `address` and the port's name, preferring ports 80 and 443."""
     port = min(service["spec"]["ports"], key=lambda port: FIRST.get(port["port"], 2))
     name = "https" if port["port"] == 443 else port.get("name") or ""
     return Front(port.get("protocol", "TCP"), address, port["nodePort"]), name

@@ -1,4 +1,4 @@
-"""The installation package for one host, with everything that it needs and nothing for other hosts."""
+"""The installation package for one host, with everything it needs and nothing meant for other hosts."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Package:
 
     `files` maps a path on the host to (content, mode). `images` maps an archive to the images in it.
     `environment` is the archive of the Python environment, or None if the host needs none. `joins` is true if
-    the host's etcd joins members that exist already.
+    the host's etcd member joins an existing etcd cluster.
     """
 
     host: Host
@@ -57,9 +57,9 @@ class Package:
         return (*self.images, *((self.environment,) if self.environment is not None else ()))
 
     def write(self, target: IO[bytes], folder: str = "", present: Collection[str] = ()) -> None:
-        """Write the package as a tar, below `folder`.
+        """Write the package to `target` as a tar archive, with all paths under `folder`.
 
-        Large files that are `present` on the host are left out.
+        Large files whose names are in `present` are skipped, because the host already has them.
         """
         entries = [
             Entry(f"{folder}manifest.json", 0o600, content=json.dumps(self.manifest, indent=1).encode()),

@@ -71,7 +71,7 @@ class Packing:
         return joined.template(self.topology, ca, libc)
 
     def package(self, host: Host) -> Package:
-        """Build the installation package for a host. Raises PKIError, PackingError, ImageError, OSError."""
+        """Build the installation package for a host. Raises PKIError, PackingError, ImageError or OSError."""
         credentials = plan.credentials(self.inventory, host)
         files = plan.files(self.topology, host, self.common.addon_values(), self.common.taken)
         for path, source in credentials.items():

@@ -1,7 +1,7 @@
-"""Plans the files and systemd units of each machine, based on the plan for a local cluster. Pure.
+"""Plans the files and systemd units of each machine, based on the plan for a local cluster.
 
 The command lines, configurations and certificates are the same as in a local cluster (`units`, `configs`,
-`pki`). Only the parts specific to a local cluster are left out, and the pod network gets its own daemon
+`pki`). Only the parts specific to a local cluster are omitted, and the pod network gets its own daemon
 (`podnetwork`).
 """
 
@@ -36,8 +36,8 @@ LOCAL_FLAGS = frozenset({"cloud-provider"})
 FLAGS: Mapping[str, Mapping[str, str]] = {"apiserver": {"enable-bootstrap-token-auth": "true"}}
 JOIN_PORT = 6444
 WORKER_TEMPLATE = f"{ETC}/worker-template.json"
-# Some virtual machines forbid OOM scores below that of the runtime. Where they are allowed, the runtime has
-# the lowest one (SETTINGS), so this restricts nothing.
+# Some virtual machines forbid OOM scores below that of the runtime. On other machines this restriction has no
+# effect, because the runtime has the lowest score (SETTINGS).
 MACHINE = configs.Machine(restrict_oom=True, python=PYTHON, shared=False, own_cni=False)
 SETTINGS = {"containerd": "OOMScoreAdjust=-999\n"}
 LOG_ROTATION = """\
@@ -49,7 +49,7 @@ LOG_ROTATION = """\
     copytruncate
 }
 """
-# How each unit shows that it works: a URL on its host, or nothing if it only has to run.
+# Each unit's health check URL on its host. A unit without one only has to be running.
 HEALTH: Mapping[str, str] = {
     "etcdlite": f"http://127.0.0.1:{wellknown.ETCD_METRICS_PORT}/health",
     "apiserver": f"https://127.0.0.1:{API_PORT}/readyz",
@@ -116,7 +116,7 @@ def _flags(unit: Unit, topology: Topology) -> dict[str, str]:
     kept = {flag: value for flag, value in unit.flags.items() if flag not in LOCAL_FLAGS}
     if unit.name == "overlay":
         kept["tunnel-ends"] = ",".join(host.address for host in topology.hosts)
-    if unit.package == "etcdlite":  # a machine may be paused within a lease; the real etcd has no such flag
+    if unit.package == "etcdlite":  # a machine may be paused during a lease; real etcd has no such flag
         kept.setdefault("lease-reads", "false")
     return {**FLAGS.get(unit.name, {}), **kept}
 
@@ -134,7 +134,7 @@ def units(topology: Topology, host: Host) -> tuple[Unit, ...]:
     own = [_podnetwork(topology, host)]
     if host.role == "controller":
         own.append(_joining(host))
-        if topology.network.is_overlay:  # workers have it already; API servers reach pods, too
+        if topology.network.is_overlay:  # workers already have it; API servers must reach pods too
             agent = overlay(_lists_nodes(host), host.address)
             own.append(replace(agent, flags=_flags(agent, topology)))
     return (*planned, *own)
@@ -145,7 +145,7 @@ def service(unit: Unit) -> str:
     lines = [f"Environment={render.quoted(f'{name}={value}')}\n" for name, value in unit.environment.items()]
     settings = SETTINGS.get(unit.name, "") + "".join(lines)
     text = render.service(unit.name, map(render.quoted, command_line(unit)), settings, OWN.get(unit.name, ""))
-    # A daemon that waits for others may fail often. It must be started again each time.
+    # A daemon that is waiting for other daemons may fail repeatedly, and must be restarted every time.
     return text.replace("[Unit]\n", "[Unit]\nStartLimitIntervalSec=0\n", 1)
 
 

@@ -29,7 +29,7 @@ from deploy.system import external, kernel
 logger = logging.getLogger(__name__)
 INTERVAL = 2.0
 TIMEOUT = 60.0
-# Marks our routes, so that those of others stay (see /etc/iproute2/rt_protos).
+# Marks our routes, so that other programs' routes are left alone (see /etc/iproute2/rt_protos).
 PROTOCOL = "136"
 MODULES = ("br_netfilter", "overlay", "vxlan")
 _run = partial(external.run, timeout=TIMEOUT)
@@ -118,7 +118,7 @@ def main(argv: Sequence[str]) -> int:
     )
     values = parser.parse_args(argv)
     log.setup("podnetwork", 0)
-    kernel.modprobe("--all", "--quiet", *MODULES)  # they may be built in, so a failure is no error
+    kernel.modprobe("--all", "--quiet", *MODULES)  # they may be built in, so ignore a failure
     prepare(values.cluster_cidr)
     api, problem = Api.from_kubeconfig(values.kubeconfig), ""
     while True:

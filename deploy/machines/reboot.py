@@ -36,7 +36,7 @@ class Reboot:
     def run(self) -> Sequence[Missed]:
         """Reboot the host and wait for it to recover. Returns the goals that were missed.
 
-        Raises MachineError, DrainError, Unreachable, APIError.
+        Raises MachineError, DrainError, Unreachable or APIError.
         """
         if self.host.role != "worker":
             return self._restart()

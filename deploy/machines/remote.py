@@ -22,18 +22,21 @@ from deploy.hosts import inspection
 from deploy.machines.ssh import command_line, explain, forward_line, user_of
 from deploy.topology import Host
 
-# An exit code does not tell whether ssh, sudo or the program has failed. This line shows that sh has run.
+# An exit code does not show whether ssh, sudo or the program failed. This line proves that sh has run.
 FINISHED = "hardway: the command has finished"
 REPORT_END = f'"$@"; code=$?; echo "{FINISHED}" >&2; exit $code'
 RUN_AND_PRINT_TIME = '"$@" && python3 -ISc "import time; print(time.monotonic())"'
-GRACE = 5.0  # seconds in which `ssh` exits after its input
+GRACE = 5.0  # seconds for `ssh` to exit after its input is closed
 
 
 @dataclass
 class Machine(SystemdHost):
-    """A machine reached over ssh, with its `planned` units. It can be unreachable, but never known down."""
+    """A machine reached over ssh, with its `planned` units.
 
-    entry: Host  # in the topology
+    A machine can be unreachable, but it is never known to be down.
+    """
+
+    entry: Host  # the host's entry in the topology
     planned: Sequence[str] = ()
 
     def __post_init__(self) -> None:
@@ -87,14 +90,21 @@ class Machine(SystemdHost):
         os.execvp("ssh", command_line(self.entry, "exec ${SHELL:-/bin/sh}", terminal=True))
 
     def inspect(self, argument: str, timeout: float) -> str:
-        """Send `inspection.py` over ssh and run it. It verifies that ssh reached the right address."""
+        """Send `inspection.py` over ssh and run it.
+
+        The script verifies that ssh reached the right address.
+        """
         argument = json.dumps({**json.loads(argument), "address": self.entry.address})
         done = self.run(["python3", "-", argument], Path(inspection.__file__).read_text(), timeout)
         return done.stdout or explain(user_of(self.entry), done.stderr)
 
     @contextlib.contextmanager
     def dial(self, port: int, timeout: float, address: str = "127.0.0.1") -> Iterator[socket.socket]:
-        """Connect to a port as seen from the machine. An OSError in the block reports ssh's error."""
+        """Connect to a port as seen from the machine.
+
+        If the block raises OSError and ssh printed an error, a ConnectionError with that cause is raised
+        instead.
+        """
         near, far = socket.socketpair()
         with tempfile.TemporaryFile() as errors, near:
             with far:

@@ -13,7 +13,10 @@ from deploy.topology import Host, Topology
 
 
 def workers(topology: Topology, admin: Path) -> list[Host]:
-    """Return all workers, using the `admin` kubeconfig to find joined ones. Raises Unreachable, APIError."""
+    """Return all workers, using the `admin` kubeconfig to find joined ones.
+
+    Raises Unreachable or APIError.
+    """
     hosts = list(topology.nodes)
     if not admin.exists():  # before the first `up`
         return hosts

@@ -7,7 +7,7 @@ from pathlib import Path
 
 INSTALL, JOIN, PARTS = (Path(__file__).with_name(name) for name in ("install.py", "join.py", "installer"))
 IMPORT = re.compile(r"^from deploy\.machines\.installer\.(\w+) import (?:\([^)]*\)|.*)\n", re.MULTILINE)
-FUTURE = "from __future__ import annotations\n"  # only the beginning of a file may have it
+FUTURE = "from __future__ import annotations\n"  # allowed only at the beginning of a file
 
 
 def inlined(program: Path) -> bytes:

@@ -1,6 +1,6 @@
-"""Opens ports on a machine, or tries to reach those of others. Needs only Python's standard library.
+"""Opens ports on a machine, or tries to reach other machines' ports. Uses only the standard library.
 
-`hold ADDRESS PORT...` opens ports until the input ends; those that are in use stay as they are.
+`hold ADDRESS PORT...` listens on the ports until stdin is closed, skipping those that are already in use.
 `reach ADDRESS:PORT...` prints the failures, as JSON.
 """
 

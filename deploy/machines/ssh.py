@@ -15,7 +15,8 @@ from deploy import ExpectedError
 from deploy.topology import Host
 from deploy.topology.fields import MACHINE
 
-# A dead connection is noticed after 15 s. Nothing may ask for a password: many hosts are asked at once.
+# A dead connection is detected after 15 s. Password prompts are disabled, because many hosts are contacted at
+# once.
 OPTIONS = ("BatchMode=yes", "ConnectTimeout=10", "ServerAliveInterval=5", "ServerAliveCountMax=3")
 # Common error messages of ssh, sudo and tar, with an explanation for the user. The first match wins.
 CAUSES = (
@@ -68,7 +69,7 @@ def _login(host: Host, *options: str) -> list[str]:
 
 
 def user_of(host: Host) -> str:
-    """Return the ssh user for a host, or "" if the ssh configuration decides."""
+    """Return the ssh user for a host, or "" to use the one from the ssh configuration."""
     way = MACHINE.fullmatch(host.machine)
     return (way[1] or "") if way else ""
 
@@ -113,7 +114,7 @@ class Remote:
         on_line: Callable[[str], None] = lambda line: None,
         may_fail: Sequence[int] = (),
     ) -> tuple[int, str]:
-        """Run a shell command as root, with the input `give`. Returns the exit code and the output.
+        """Run a shell command as root, with `give` as its input. Returns the exit code and the output.
 
         Raises MachineError if it fails with a code that is not in `may_fail`.
         """
@@ -141,9 +142,10 @@ class Remote:
 
     @contextlib.contextmanager
     def hold(self, program: Sequence[str], ready: str) -> Iterator[subprocess.Popen[str]]:
-        """Run a program that exits when its input ends. The block begins once it prints the line `ready`.
+        """Run a remote program that exits when its stdin closes, and keep it running during the block.
 
-        Raises MachineError if it exits before that.
+        The block begins once the program prints the line `ready`. Raises MachineError if it exits before
+        that.
         """
         command, pipe = command_line(self.host, shlex.join(program)), subprocess.PIPE
         # It gets its own session, because Ctrl-C must not close the connection before the program cleans up.

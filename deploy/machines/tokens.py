@@ -26,15 +26,15 @@ BINDINGS = f"/apis/{RBAC}/v1/clusterrolebindings"
 SECRETS = "/api/v1/namespaces/kube-system/secrets"
 APPROVED = "system:certificates.k8s.io:certificatesigningrequests"
 NODES = "system:nodes"
-# Roles and the groups that get them. With a token, a new node gets its certificate. Nodes renew theirs and
-# run kube-proxy.
+# Roles and the groups that are granted them. A token lets a new node request its certificate. Nodes renew
+# their certificates and run kube-proxy.
 PERMISSIONS = (
     ("system:node-bootstrapper", GROUP),
     (f"{APPROVED}:nodeclient", GROUP),
     (f"{APPROVED}:selfnodeclient", NODES),
     ("system:node-proxier", NODES),
 )
-# Gets the CA's certificate, compares its hash, and runs `join.py`, which comes from a host of that CA.
+# Downloads the CA certificate, verifies its hash, and runs `join.py` from a host certified by that CA.
 START = (
     "import hashlib, ssl, sys, urllib.request as r; at, token, ca, *name = sys.argv[1:]; "
     'pem = r.urlopen(at + "/ca.pem", context=ssl._create_unverified_context()).read(); '
@@ -72,9 +72,9 @@ def binding(role: str, group: str) -> dict[str, object]:
 
 
 def create(api: Api, seconds: float) -> str:
-    """Create a bootstrap token valid for `seconds`, and its RBAC bindings. Raises Unreachable, APIError."""
+    """Create a bootstrap token valid for `seconds`, and its RBAC bindings. Raises Unreachable or APIError."""
     for role, group in PERMISSIONS:
-        with ignoring(HTTPStatus.CONFLICT):  # it exists
+        with ignoring(HTTPStatus.CONFLICT):  # the binding already exists
             api.request("POST", BINDINGS, binding(role, group))
     token = ".".join("".join(secrets.choice(ALPHABET) for _ in range(length)) for length in (6, 16))
     api.request("POST", SECRETS, token_secret(token, time.time() + seconds))

@@ -34,7 +34,8 @@ from deploy.topology import Host, Topology
 
 INCOMING = "/var/lib/hardway/incoming"
 RECEIVE = f"umask 077; rm -rf {INCOMING}; mkdir -p {INCOMING} && tar -x -C {INCOMING}"
-# A kubelet must not be newer than an API server, and the balancer must know how the new ones end.
+# A kubelet must not be newer than an API server, and the balancer must know how the new API servers shut
+# down.
 ROLES = ("balancer", "controller", "worker")
 
 
@@ -49,7 +50,10 @@ class Up:
     found: dict[str, dict[str, Any]] = field(default_factory=dict)
 
     def run(self, on_accepted: Callable[[], None] = lambda: None) -> Sequence[Missed]:
-        """Install all hosts, as `BringUp.run` does. Returns the missed goals. Raises MachineError."""
+        """Install and start all hosts, and return the goals that were missed. Raises MachineError.
+
+        This is the counterpart of `BringUp.run` for machines.
+        """
         self.examine()
         folder.claim(self.state.root, machines=True)
         on_accepted()
@@ -142,7 +146,10 @@ def authority(state: State) -> str:
 
 
 def take_down(host: Host, state: State, word: str) -> bool:
-    """Run `stop` or `remove` on a host. Returns False if it is another cluster's. Raises MachineError."""
+    """Run `install.py stop` or `install.py remove` on a host.
+
+    Returns False if the machine belongs to another cluster. Raises MachineError.
+    """
     if facts.is_of_another_cluster(facts_of(host), authority(state)):
         return False
     ask(host, word)

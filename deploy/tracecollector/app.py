@@ -1,8 +1,8 @@
-"""Receives OTLP on the host's loopback, and writes each span to its own log.
+"""Receives OTLP spans on the host's loopback interface, and writes each span to the collector's log.
 
-Each host has a collector, at the address that Kubernetes and etcd use by default. So no span crosses the
-network that a user may be breaking, and a real daemon in the place of ours is traced too. The log's rotation
-limits the size, and `hardway story` and the console read it like any other log.
+Each host has a collector at the address that Kubernetes and etcd use by default. No span crosses the network,
+which a user may be breaking on purpose, and a real daemon that replaces ours is traced too. Log rotation
+limits the size, and `hardway story` and the console read the log like any other.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ async def export(message: bytes, caller: Caller) -> bytes:
         raise RpcError(Code.INVALID_ARGUMENT, str(error)) from None
     lines = [span.to_line() + "\n" for span in spans_in(request, socket.gethostname())]
     print("".join(lines), end="", flush=True)
-    return b""  # the response without fields means that all were accepted
+    return b""  # an empty response means that all spans were accepted
 
 
 async def run(values: Values) -> None:

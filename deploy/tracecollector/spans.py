@@ -6,7 +6,7 @@ import json
 from dataclasses import dataclass
 
 FORMAT = 1
-ROOT = '"parent":""'  # the text that only the line of a trace's first span has
+ROOT = '"parent":""'  # this text appears only in the line for a trace's root span
 
 
 @dataclass(frozen=True, kw_only=True)

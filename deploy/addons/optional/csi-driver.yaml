@@ -1,5 +1,5 @@
-# The CSI driver `csi.hardway.dev` (controllers/csidriver) and its storage class. The driver itself runs on each worker;
-# docs/labs shows how. It is no part of `hardway up`.
+# The CSI driver `csi.hardway.dev` (controllers/csidriver) and its storage class. The driver itself runs on
+# each worker; docs/labs shows how. `hardway up` does not install it.
 apiVersion: storage.k8s.io/v1
 kind: CSIDriver
 metadata:

@@ -1,8 +1,9 @@
-# Substitutes for four CRDs of the Gateway API, for the labs, the drills and work offline. They are no part of `hardway up`,
-# and the standard CRDs can be applied over them.
+# Substitutes for four CRDs of the Gateway API, for the labs, the drills and offline work. `hardway up` does
+# not install them, and the standard CRDs can be applied over them.
 #
-# Each `spec` has all fields of the standard channel, with their types, enums and ranges of numbers. The schemas set no
-# defaults, and do not check the format of strings, the length of lists, rules that span several fields, or the status.
+# Each `spec` has all fields of the standard channel, with their types, enums and numeric ranges. The schemas
+# set no defaults, and do not check the format of strings, the length of lists, rules that span several
+# fields, or the status.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -1,5 +1,5 @@
-# A substitute for Traefik's CRD of Middlewares, which k3s has from the start. It checks nothing. Traefik's own can be
-# applied over it. It is no part of `hardway up`.
+# A substitute for Traefik's Middleware CRD, which k3s installs by default. It does no validation, and
+# Traefik's own CRD can be applied over it. `hardway up` does not install it.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 
 def plain_members(tar: tarfile.TarFile) -> Iterator[tarfile.TarInfo]:
-    """Yield a tar's members, and exit at any that is not a plain file or folder inside the archive."""
+    """Yield a tar's members. Exits the program if one is not a plain file or folder inside the archive."""
     for member in tar:
         path = Path(member.name)
         if not (member.isfile() or member.isdir()) or path.is_absolute() or ".." in path.parts:

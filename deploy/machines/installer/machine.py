@@ -21,11 +21,11 @@ IMAGES = KEPT / "images"
 BEFORE = KEPT / "before"  # the installation before the last change, as a folder that can be installed again
 ETCD_DATA = Path("/var/lib/etcd")
 JOIN = Path("/run/systemd/system/etcdlite.service.d/join.conf")  # in /run, since a member joins only once
-MADE = "made.json"  # in KEPT, beside the replaced `files`
+MADE = "made.json"  # in KEPT, next to the `files` folder of replaced originals
 KUBELET, CONTAINERD = Path("/var/lib/kubelet"), Path("/var/lib/containerd")
 RUNTIME, TASKS = Path("/run/containerd"), Path("/run/containerd/io.containerd.runtime.v2.task")
 CA = "/etc/kubernetes/pki/ca.pem"
-CNI_CONF = "/etc/cni/net.d/10-bridge.conflist"  # a daemon writes it
+CNI_CONF = "/etc/cni/net.d/10-bridge.conflist"  # written by a daemon
 # The kubelet reads this link. Pods cannot reach the loopback address that systemd-resolved puts into /etc.
 RESOLVER, RESOLVED = Path("/etc/hardway/resolv.conf"), Path("/run/systemd/resolve/resolv.conf")
 TIMEOUT = 120.0
@@ -139,7 +139,7 @@ def shims() -> dict[int, str]:
 
 
 def link(path: Path, target: str | Path) -> None:
-    """Make or replace a symbolic link atomically."""
+    """Create or replace a symbolic link atomically."""
     fresh = path.with_name(f".{path.name}.new")
     fresh.unlink(missing_ok=True)
     fresh.symlink_to(target)

@@ -38,16 +38,19 @@ from deploy.machines.installer.machine import (
 
 
 def record() -> dict[str, Any]:
-    """Return the record of our changes on this machine, derived from the manifest for early releases."""
+    """Return the record of the installer's changes on this machine.
+
+    For an installation by an early release, the record is derived from the manifest.
+    """
     installed = read(INSTALLED, {"files": {}, "units": []})
     environments = [each.get("environment") for each in (installed, read(BEFORE / "manifest.json", {}))]
     made: dict[str, Any] = {
         "format": 1,
         "ca": (content(Path(CA)) or b"").decode() if CA in installed["files"] else "",
-        "units": {unit["name"]: [] for unit in installed["units"]},  # each with what it was before
-        "files": dict.fromkeys(installed["files"], False),  # true if it has replaced one
+        "units": {unit["name"]: [] for unit in installed["units"]},  # each with its previous state
+        "files": dict.fromkeys(installed["files"], False),  # true if it replaced an existing file
         "folders": [],
-        "images": [] if installed["units"] else None,  # those that containerd had
+        "images": [] if installed["units"] else None,  # the images that containerd already had
         "environments": [name for name in environments if name],
     }
     return {**made, **read(KEPT / MADE, {})}
@@ -90,7 +93,7 @@ def facts(programs: Sequence[str]) -> dict[str, Any]:
 
 
 def take(ca: str, units: Sequence[str], files: Sequence[str] = (), environment: str = "") -> None:
-    """Record the units and files about to be changed, and back up the originals. Exits on a conflict."""
+    """Record the units and files that are about to change, and back up the originals. Exits on a conflict."""
     if wrong := [sentence for unit, sentence in obstacles().items() if unit in ("", *units)]:
         sys.exit("; ".join(wrong))
     made = {**record(), "ca": ca}

@@ -1,4 +1,4 @@
-"""Starts the units of a machine, and waits until they are healthy."""
+"""Starts a machine's units, and waits until they are healthy."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from deploy.machines.installer.machine import (
 )
 from deploy.machines.installer.records import record
 
-RESPONSE_TIMEOUT = 15.0  # seconds for one response; without etcd, an API server needs 5 to say so
+RESPONSE_TIMEOUT = 15.0  # seconds per response; without etcd, an API server takes 5 s to report it
 POLL = 0.2
 LOG_LINES = 8
 
@@ -71,7 +71,7 @@ def start(manifest: Mapping[str, Any]) -> None:
     run("systemctl", "enable", "--quiet", *names)
     started = read(STARTED, {})
     wanted = {unit["name"]: fingerprint(unit, manifest) for unit in manifest["units"]}
-    # Each one stops before those that it needs, so that it can complete its requests.
+    # Stop each unit before the units it depends on, so that it can complete its requests.
     for name in reversed(names):
         if started.get(name) != wanted[name] and active(name):
             print(f"stops {name}", flush=True)
@@ -84,7 +84,8 @@ def start(manifest: Mapping[str, Any]) -> None:
             write(STARTED, json.dumps(started).encode())
         if name == "containerd":
             load_images(manifest["images"])
-            for arguments in manifest.get("pinning", ()):  # a package of version 0.8.0 has none
+            # Packages from version 0.8.0 do not have this field.
+            for arguments in manifest.get("pinning", ()):
                 run("ctr", "-n", "k8s.io", *arguments)
 
 
@@ -109,7 +110,7 @@ def problem(unit: Mapping[str, Any]) -> str:
         return "does not run"
     if not unit["health"]:
         return ""
-    # These are connections of a machine to itself, and they carry no secret.
+    # These are loopback connections, and they carry no secrets.
     context = ssl._create_unverified_context()
     try:
         with urllib.request.urlopen(unit["health"], timeout=RESPONSE_TIMEOUT, context=context) as response:

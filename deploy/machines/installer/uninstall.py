@@ -1,4 +1,4 @@
-"""Stops the units of a machine, and removes everything that the installer recorded as its own."""
+"""Stops a machine's units, and removes everything that the installer recorded as its own."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
 ---
-# This pod makes the proxy's Deployment from the PodTemplate, while there is an Ingress or a Gateway.
+# This pod creates the proxy's Deployment from the PodTemplate while an Ingress or a Gateway exists.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: ingress-starter, namespace: kube-system}

@@ -1,4 +1,4 @@
-# A pod network for a cluster of kubeadm: VXLAN between the nodes. It needs `kubeadm init --pod-network-cidr`.
+# A pod network for a kubeadm cluster: VXLAN between the nodes. It needs `kubeadm init --pod-network-cidr`.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: pod-network, namespace: kube-system}
@@ -16,7 +16,8 @@ metadata: {name: "hardway:pod-network"}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "hardway:pod-network"}
 subjects:
   - {kind: ServiceAccount, name: pod-network, namespace: kube-system}
-  - {kind: ServiceAccount, name: kube-proxy, namespace: kube-system}  # ours enforces NetworkPolicies
+  # Our kube-proxy enforces NetworkPolicies.
+  - {kind: ServiceAccount, name: kube-proxy, namespace: kube-system}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -39,7 +40,7 @@ data:
         {"type": "portmap", "capabilities": {"portMappings": true}}
       ]
     }
-  # Only the nodes have routes to pods. So what leaves the pod network gets the address of its node.
+  # Only the nodes have routes to pods, so traffic that leaves the pod network is masqueraded as its node.
   masquerade.nft: |
     table ip pod-network
     delete table ip pod-network
