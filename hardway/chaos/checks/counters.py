@@ -94,7 +94,7 @@ def stale_reads(history: Counters) -> list[Violation]:
             known[seen.key] = max(known.get(seen.key, -1), seen.number)
             position += 1
         if read.number < known.get(read.key, -1):
-            found.append(Violation(read.key, f"read {read.number} after {known[read.key]} was there"))
+            found.append(Violation(read.key, f"read {read.number} after {known[read.key]} had been stored"))
     return found
 
 
@@ -106,9 +106,9 @@ def lost_writes(history: Counters, stored: Mapping[str, int]) -> list[Violation]
         last = done.acknowledged[-1] if done.acknowledged else None
         if number is None:
             if last is not None:
-                found.append(Violation(key, f"acknowledged {last}, gone"))
+                found.append(Violation(key, f"acknowledged {last}, but the object is gone"))
         elif last is not None and number < last:
-            found.append(Violation(key, f"acknowledged {last}, holds {number}"))
+            found.append(Violation(key, f"acknowledged {last}, but holds {number}"))
         elif number != last and number not in done.unknown:
             found.append(Violation(key, f"holds {number}, which nobody wrote"))
     found += [Violation(key, "holds a key nobody wrote") for key in stored if key not in history.keys]
@@ -128,5 +128,5 @@ def watch_violations(history: Counters, watched: Sequence[tuple[str, int]]) -> l
         excused = history.skipped.get(key, set())
         missing = sorted(set(done.acknowledged) - set(seen.get(key, ())) - excused)
         if missing:
-            found.append(Violation(key, f"watch never showed {missing[:5]} ({len(missing)} in all)"))
+            found.append(Violation(key, f"watch never showed {missing[:5]} ({len(missing)} in total)"))
     return found

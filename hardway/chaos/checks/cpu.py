@@ -18,7 +18,7 @@ def shortage(run: Run, during: Interval) -> str:
     seconds = sum(each.end - each.start for each in samples)
     ran, waited = sum(each.ran for each in samples), sum(each.waited for each in samples)
     percent = 100 * ran / (ran + waited)
-    return f"for {seconds:.0f} s, the cluster got only {percent:.1f} % of the CPU time that it asked for"
+    return f"for {seconds:.0f} s, the cluster got only {percent:.1f} % of the CPU time that it needed"
 
 
 def starvation(run: Run) -> list[CpuSample]:

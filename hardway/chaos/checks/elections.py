@@ -71,7 +71,7 @@ class Election:
         if self.is_won:
             return f"{self.candidate} wins the election for term {self.term}"
         times = "once" if self.attempts == 1 else f"{self.attempts} times"
-        return f"{self.candidate} campaigns for term {self.term}, and fails {times}; {self.ending}"
+        return f"{self.candidate} campaigns for term {self.term} and fails {times}; {self.ending}"
 
 
 def _log(member: Member) -> str:
@@ -123,8 +123,8 @@ def draw(elections: Sequence[Election], hosts: Sequence[str], start: float) -> s
     parts = [
         '<h3>Raft, step by step</h3><p class="dim">Each row shows all members after one step, and marks what '
         "has changed. The boxes are the last entries of a member's log, as index<sub>term</sub>. "
-        "Those up to its commit index are filled. Heartbeats that change nothing are left out, "
-        f"and so are lost messages. Of a candidate that keeps failing, you see {SHOWN_ATTEMPTS} attempts.</p>"
+        "Those up to its commit index are filled. Heartbeats that change nothing are omitted, "
+        f"as are lost messages. A candidate that keeps failing is shown for {SHOWN_ATTEMPTS} attempts.</p>"
     ]
     for number, election in enumerate(elections):
         title = f"{election.at - start:.1f} s: {election}"

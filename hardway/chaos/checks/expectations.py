@@ -113,7 +113,10 @@ def _acknowledged(run: Run, wrong: list[Violation]) -> list[str]:
             continue
         keys = [getattr(op, "key", "") for op in call.request.success]
         missing = [key for key in keys if (call.response.revision, key) not in logged]
-        found += [f"etcd {key}: acknowledged at revision {call.response.revision}, gone" for key in missing]
+        found += [
+            f"etcd {key}: acknowledged at revision {call.response.revision}, but is missing"
+            for key in missing
+        ]
     return found
 
 
@@ -149,7 +152,7 @@ def _recovered(run: Run) -> Outcome:
             late[f"{strike} at {strike.asked - run.start:.1f} s: {strike.error}"] = _attempt(strike)
     recovery = Interval(run.healed, run.end)
     if run.lacking:
-        late[f"not back: {run.lacking}"] = recovery
+        late[f"not recovered: {run.lacking}"] = recovery
     if missing := [name for name, time in back(run, run.healed).parts.items() if time is None]:
         late[f"after the last fault: not seen: {', '.join(missing)}"] = recovery
     return Outcome.from_deadlines(late, 1)

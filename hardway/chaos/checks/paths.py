@@ -34,9 +34,9 @@ def why_testbed_failed(run: Run) -> str:
     longest = max(unexplained, key=lambda gap: len(gap.lost))
     seconds = longest.lost[-1] - longest.lost[0] + PROBE_INTERVAL
     text = (
-        f"a pod on {longest.source} did not reach one on {longest.destination} over {longest.family} "
+        f"a pod on {longest.source} could not reach a pod on {longest.destination} over {longest.family} "
         f"for {seconds:.1f} s, from second {longest.lost[0] - run.start:.1f}, "
-        "though no fault of the scenario touched that path"
+        "although no fault in the scenario affected that path"
     )
     pairs = {frozenset((gap.source, gap.destination)) for gap in unexplained}
     return f"{text} ({len(pairs)} pairs of workers had such a gap)" if len(pairs) > 1 else text

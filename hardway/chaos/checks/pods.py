@@ -24,7 +24,7 @@ LEASE = 15.0  # seconds without etcd after which a new controller manager takes 
 MOVE = 65.0  # seconds after the grace period for tainting the nodes one by one and starting new pods
 ROLLOUT = 60.0  # seconds
 MOST_LOST_NODES = 2  # with more, a small cluster may stop all evictions
-DISTURBED = "each pod was on a node that was switched off, drained, or silent for too long"
+DISTURBED = "each pod was on a node that was powered off, drained, or unreachable for too long"
 NEVER_WHOLE = Outcome(["the Deployment never had all its pods ready"], 1)
 
 
@@ -74,7 +74,7 @@ def pods_stay(run: Run, timeline: Timeline) -> Outcome:
         # A pod that is not Ready is also missing, so only a fully ready Deployment proves a replacement.
         without_it = (look.at for look in whole if look.at < moment and uid not in (look.nodes or ()))
         if (at := next(without_it, None)) is not None:
-            late[f"pod {uid} was replaced, by {at - run.start:.1f} s"] = Interval(run.start, at)
+            late[f"pod {uid} had been replaced as of {at - run.start:.1f} s"] = Interval(run.start, at)
     return Outcome.from_deadlines(late, sum(moment == math.inf for moment in until.values()), DISTURBED)
 
 
@@ -112,8 +112,8 @@ def no_restart(run: Run, timeline: Timeline) -> Outcome:
         judged += until == math.inf
         if looks := [look for look in run.service.looks if look.at < until and look.restarts.get(node)]:
             restarts = max(look.restarts[node] for look in looks)
-            late[f"restarts of containers on {node}: {restarts}"] = Interval(run.start, looks[0].at)
-    return Outcome.from_deadlines(late, judged, "each node with one of the pods was switched off")
+            late[f"container restarts on {node}: {restarts}"] = Interval(run.start, looks[0].at)
+    return Outcome.from_deadlines(late, judged, "every node that ran one of the pods was powered off")
 
 
 # -- new pods ----------------------------------------------------------------------------------------------
@@ -184,5 +184,5 @@ def rolls_out(run: Run, timeline: Timeline) -> Outcome:
         lost = period.possible
         has_nodes = all(lost.is_ready(hosts, each) and not lost.lacks(each, PODS) for each in hosts.workers)
         if period.seconds >= ROLLOUT and has_nodes and lost.spares_control_plane(hosts):
-            violations.append(f"{strike}: the rollout was not done in {period.seconds:.0f} s")
+            violations.append(f"{strike}: the rollout did not finish within {period.seconds:.0f} s")
     return Outcome.from_deadlines(dict.fromkeys(violations, Interval(rollout.began, run.end)), 1)

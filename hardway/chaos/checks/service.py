@@ -44,7 +44,7 @@ def service_continues(run: Run, timeline: Timeline) -> Outcome:
             text = (
                 f"{period.circumstances}: no response from the Service on {worker} "
                 f"to {failed} of {len(series)} requests in {period.seconds:.1f} s, "
-                f"from {period.start - run.start:.1f} s on; "
+                f"starting at {period.start - run.start:.1f} s; "
                 f"the faults explain {f'about {explained}' if explained else 'none'}"
             )
             late[text] = Interval(period.start, period.end)

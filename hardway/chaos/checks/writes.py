@@ -32,7 +32,7 @@ def writes_continue(run: Run, timeline: Timeline) -> Outcome:
                 members = ", ".join(sorted(window.possible.quorum(timeline.hosts)))
                 text = (
                     f"{window.circumstances}: no write was acknowledged in {window.seconds:.1f} s, from "
-                    f"{window.start - run.start:.1f} s on, though the faults left {members} a quorum"
+                    f"{window.start - run.start:.1f} s on, although {members} still had a quorum"
                 )
                 late[text] = Interval(window.start, window.end)
     if longest and not late:
@@ -42,7 +42,7 @@ def writes_continue(run: Run, timeline: Timeline) -> Outcome:
     ]
     judged = len(late) + sum(_has_any(period, acknowledged) for period in with_quorum)
     return Outcome.from_deadlines(
-        late, judged, f"no fault left the clients a healthy quorum for {PATIENCE:g} s"
+        late, judged, f"the clients never had a healthy quorum for {PATIENCE:g} s during a fault"
     )
 
 
@@ -111,8 +111,8 @@ def no_quorum_no_write(run: Run, timeline: Timeline) -> Outcome:
         meanwhile = timeline.during(call.invoked, call.returned)
         if not meanwhile.certain.can_commit(hosts):
             violations.append(
-                f"{meanwhile.circumstances}: {call.client} was acknowledged a write "
-                f"made at {call.invoked - run.start:.2f} s, while no member reached a majority"
+                f"{meanwhile.circumstances}: etcd acknowledged a write that {call.client} "
+                f"sent at {call.invoked - run.start:.2f} s, although no member could reach a majority"
             )
     attempts = run.etcd_attempts()
     judged = sum(_has_any(outage, attempts) for outage in outages)
@@ -139,7 +139,11 @@ def backups_complete(run: Run, timeline: Timeline) -> Outcome:
         if backup.refused:
             late[violations[-1]] = Interval(backup.began, backup.ended)
         violations += _missing_writes(run, backup)
-    reason = "etcd may have had no leader at each backup" if run.backups else "no fault had a `for`"
+    reason = (
+        "etcd may have been leaderless during every backup"
+        if run.backups
+        else "no fault had a `for` duration"
+    )
     return Outcome(violations, judged, reason, late)
 
 
@@ -159,7 +163,7 @@ def _missing_writes(run: Run, backup: Backup) -> list[str]:
     since = max(restores, default=0.0)
     before = {seen.key: seen.number for seen in run.counters.writes if since <= seen.at < backup.began}
     return [
-        f"{backup.during}: {key} had {number}, the backup has {backup.numbers.get(key)}"
+        f"{backup.during}: {key} had {number}, but the backup has {backup.numbers.get(key)}"
         for key, number in before.items()
         if backup.numbers.get(key, -1) < number
     ]

@@ -65,7 +65,7 @@ def _plan(scenario: Scenario | None, seed: int | None, arguments: argparse.Names
 def _shipped_names() -> Iterator[str]:
     for scenario in schema.for_the_cluster():
         if problem := faults.why_not_simulated(scenario):
-            print(f"{scenario.name} is left out: {problem}")
+            print(f"{scenario.name} was skipped: {problem}")
         else:
             yield scenario.name
 
@@ -167,7 +167,7 @@ def _search(arguments: argparse.Namespace) -> int:
     if arguments.report is not None:
         report_file(arguments.report)  # reject a bad path now, not after the search
     limit = "" if seconds == math.inf else f", for at most {seconds:g} s"
-    print(f"Searching from seed {arguments.seed} on, {jobs} at a time{limit}. Press Ctrl-C to stop.")
+    print(f"Searching from seed {arguments.seed}, {jobs} at a time{limit}. Press Ctrl-C to stop.")
     with tempfile.TemporaryDirectory(prefix="hardway-search-") as folder:
         search = Search(_run_unattended, Path(folder), jobs)
         exit_code = 0

@@ -362,7 +362,7 @@ def why_not_simulated(scenario: Scenario, workers: int = Settings.workers) -> st
         if step.fault not in SIMULATED and step.fault not in MAINTENANCE:
             return f"the fault {step.fault} cannot be simulated; it needs a real cluster"
         if step.fault == "disk-full" and step.values["leave"]:
-            return "`leave` of the fault disk-full cannot be simulated; it needs a real cluster"
+            return "the `leave` parameter of the disk-full fault cannot be simulated; it needs a real cluster"
         _, unit = selectors.split(step.target)
         if unit is not None and not any(unit in units for units in UNITS.values()):
             return f"the unit {unit} cannot be simulated; it needs a real cluster"

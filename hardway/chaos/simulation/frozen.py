@@ -93,7 +93,7 @@ def run_command(store: FrozenStore, command: Sequence[str], folder: Path, *, is_
     render.CLOCK = _StoppedClock(store.time_of_day)
     readonly.REASON = (
         f"the simulation has stopped at {store.seconds:g} s, so this cluster is read-only, "
-        "and has no nodes or pods to reach"
+        "and its nodes and pods are not reachable"
     )
     with listen(snapshots.LOOPBACK, 0) as listener:
         port = listener.getsockname()[1]

@@ -76,14 +76,14 @@ def generate_plan(seed: int, length: float, only: Collection[int] | None = None)
     if only is not None:
         if not numbered.keys() >= set(only):
             raise ValueError(
-                f"--only: seed {seed} has {len(numbered)} events in {length:g} s, not {max(only)}"
+                f"--only: seed {seed} has no event {max(only)}, only {len(numbered)} events in {length:g} s"
             )
         events = [numbered[number] for number in sorted(only)]
         options += ["--only", format_numbers(only)]
     scenario = Scenario(
         name=GENERATED,
-        title="Generated faults, while a generated user works",
-        why="The seed has chosen a few kinds of faults, of workloads, and of changes to them.",
+        title="Random faults during random user activity",
+        why="The seed selects a few kinds of faults, workloads and changes to those workloads.",
         length=max((event.at for event in events), default=0.0),
         steps=tuple(event for event in events if isinstance(event, Step)),
         work=LIGHT_WORK,

@@ -79,13 +79,13 @@ class RaftTrace:
                 )
         elif method in ("tick", "campaign") and after.role in _CAMPAIGNING and not node.raft.election_elapsed:
             self._note_attempt(host, after)
-            self._add(host, INPUTS[method], "it hears no leader, and asks the others")
+            self._add(host, INPUTS[method], "it has not heard from a leader, so it requests votes")
         elif before is None:
             self._add(host, "Running", "with the term and the log from its disk")
         elif after is not before:
             has_stepped_down = method == "tick" and before.role == Role.LEADER.value != after.role
             self._add(
-                host, INPUTS[method], "it hears no majority, and steps down" if has_stepped_down else ""
+                host, INPUTS[method], "it lost the majority, so it steps down" if has_stepped_down else ""
             )
         if before is not None and before.role != after.role == Role.LEADER.value:
             self._note_win(host, after.term)
@@ -153,7 +153,7 @@ def _reaction(node: RawNode, message: m.Message) -> str:
     """Return a note that explains why a vote request is ignored, or an empty string for any other message."""
     is_request = isinstance(message, m.PreVoteRequest | m.VoteRequest) and message.term > node.raft.term
     if is_request and election.heard_leader_recently(node.raft):
-        return "; ignored, since the receiver leads or still hears its leader"
+        return "; ignored, because the receiver is the leader or has recently heard from it"
     return ""
 
 

@@ -28,7 +28,7 @@ class Recorder:
         self._cluster = cluster
         cluster.on_commit(self._note_change)
         cluster.on_exit(self._note_exit)
-        cluster.on_restore(lambda restored: self.note(f"etcd is restored, at revision {restored.revision}"))
+        cluster.on_restore(lambda restored: self.note(f"etcd was restored at revision {restored.revision}"))
 
     def note(self, text: str) -> None:
         self.journal.notes.append((time.monotonic(), text))

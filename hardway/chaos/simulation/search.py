@@ -114,7 +114,7 @@ class Search:
         lines += [f"{runs:4}   {situation}" for situation, runs in self.situations.most_common()]
         for title, names in (
             ("Not reached", [each for each in Situation if not self.situations[each]]),
-            ("These rules judged nothing", [rule for rule in RULES if not cases.judged[rule]]),
+            ("These rules had no cases to check", [rule for rule in RULES if not cases.judged[rule]]),
         ):
             if names:
                 lines += ["", textwrap.fill(f"{title}: {'; '.join(names)}.", WIDTH)]
@@ -155,7 +155,7 @@ class Search:
         )
 
         def first_failing(candidates: Sequence[Numbers]) -> Numbers | None:
-            self.progress.show(f"{len(shrinker.kept)} events are left")
+            self.progress.show(f"{len(shrinker.kept)} events remaining")
             with self._closing_workers():
                 started = [self._start(generate_plan(seed, length, only)) for only in candidates]
                 for only, worker in zip(candidates, started, strict=True):

@@ -54,16 +54,14 @@ class _Limit:
 
 _LIMITS = {
     "events in a watch cache": _Limit(cacher, "ResourceCache", (4, 16), "capacity"),
-    "keys in a page of etcd": _Limit(cacher, "PAGE", (25, 100)),
-    "objects in a page of an informer": _Limit(reflector, "PAGE_SIZE", (5, 12)),
-    "changes in a step of a watch that catches up": _Limit(mvcc_watch, "CATCH_UP", (2, 10)),
-    "keys in a step of a compaction": _Limit(statemachine, "COMPACT_KEYS", (30,)),
-    "bytes in a segment of the WAL": _Limit(
-        etcd_app, "ConsensusConfig", (32768, 262144), "wal_segment_bytes"
-    ),
-    "bytes in an append of Raft": _Limit(consensus_config, "RaftConfig", (1, 4096), "max_append_bytes"),
+    "keys per etcd page": _Limit(cacher, "PAGE", (25, 100)),
+    "objects per informer page": _Limit(reflector, "PAGE_SIZE", (5, 12)),
+    "changes per watch catch-up step": _Limit(mvcc_watch, "CATCH_UP", (2, 10)),
+    "keys per compaction step": _Limit(statemachine, "COMPACT_KEYS", (30,)),
+    "bytes per WAL segment": _Limit(etcd_app, "ConsensusConfig", (32768, 262144), "wal_segment_bytes"),
+    "bytes per Raft append": _Limit(consensus_config, "RaftConfig", (1, 4096), "max_append_bytes"),
     "appends in flight": _Limit(consensus_config, "RaftConfig", (2, 8), "max_inflight"),
-    "keys in a step of a request to etcd": _Limit(etcd_steps, "KEYS_PER_STEP", (2, 20)),
+    "keys per step of an etcd request": _Limit(etcd_steps, "KEYS_PER_STEP", (2, 20)),
 }
 
 

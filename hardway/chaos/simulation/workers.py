@@ -79,7 +79,7 @@ class Worker:
 def _describe_exit(code: int) -> str:
     if code < 0:
         return f"was killed by {signal.Signals(-code).name}"
-    return f"exited with {code}"
+    return f"exited with status {code}"
 
 
 def finished(workers: Iterable[Worker], timeout: float) -> list[Worker]:

@@ -243,7 +243,7 @@ def test_the_report_has_the_failed_elections_of_the_scenario(tmp_path: Path) -> 
     page = Path(value(output, "Report")).read_text()
     cut, alone, *later = re.findall(r"<summary>[\d.]+ s: ([^<]*)", page)
     assert re.fullmatch(rf"{follower} campaigns .* fails \d times; .* it follows {leader}", cut)
-    assert "ignored, since the receiver leads or still hears its leader" in page
+    assert "ignored, because the receiver is the leader or has recently heard from it" in page
     assert alone.startswith(f"{leader} campaigns")
     assert sum("wins the election" in title for title in later) == 1
 

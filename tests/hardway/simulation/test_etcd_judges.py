@@ -65,7 +65,7 @@ def test_an_event_must_follow_the_one_before(kind, key, version, is_right):
         bench.store.revision = 12
         bench.store.events.append(Event(type=kind, kv=KeyValue(key=key, mod_revision=12, version=version)))
 
-    wrong = f"first/etcdlite: first sent a change of {key.decode()} at 12 that does not follow the one before"
+    wrong = f"first/etcdlite: first sent a change of {key.decode()} at 12 that skips or repeats a change"
     assert bench.play(send) == ([] if is_right else [wrong])
     assert bench.judged == {"etcd watches": 1}
 
@@ -118,7 +118,7 @@ def test_a_member_is_read_after_faults_and_soon_again_if_it_fails(is_calm, is_do
     [
         (5.0, True, ""),
         (8.0, True, ""),
-        (2.0, True, "a key was deleted before its lease ended"),
+        (2.0, True, "a key was deleted before its lease expired"),
         (11.0, True, "a key still exists after its lease has expired"),
         (11.0, False, ""),
     ],

@@ -23,7 +23,7 @@ def member_at(revision: int) -> MagicMock:
 @pytest.mark.parametrize(
     ("served_at", "expected"),
     [
-        (9, [Violation("etcd reads", "follower served a read at 9, after revision 10")]),
+        (9, [Violation("etcd reads", "follower served revision 9, which is older than 10")]),
         (10, []),
         (11, []),
     ],

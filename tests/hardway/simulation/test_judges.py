@@ -156,8 +156,8 @@ LASTING_DAMAGE = {
     "restart: after a restart of all daemons, ConfigMap default/kube-root-ca.crt was created": (
         forget_a_creation
     ),
-    "quota adds up: ResourceQuota default/few counts 1 pods, and there are 0": trust_the_stored_usage,
-    "no sandbox is forgotten: worker-0 keeps a sandbox of Pod default/old that is not needed": (
+    "quota adds up: ResourceQuota default/few counts 1 pods, but there are 0": trust_the_stored_usage,
+    "no sandbox is forgotten: worker-0 still has an unneeded sandbox for Pod default/old": (
         lose_sight_of_sandboxes
     ),
 }

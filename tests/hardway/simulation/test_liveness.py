@@ -97,7 +97,7 @@ STATES = {
     "no default ServiceAccount": ([], [make("ServiceAccount", "default")]),
     "not adopted": ([SET, POD], [pod("p", SET)]),
     "0 pods instead of 1": ([SET], [pod("p", SET)]),
-    "stays at 1 new and 1 old": ([DEPLOYMENT, OLD, merged(NEW, status={"availableReplicas": 1})], [NEW]),
+    "is stuck at 1 new and 1 old": ([DEPLOYMENT, OLD, merged(NEW, status={"availableReplicas": 1})], [NEW]),
     "currentHealthy 0 instead of 1": ([BUDGET, POD], [terminating(POD)]),
     "no pod with the ordinal 1": ([DB, pod("db-0", DB)], [pod("db-0", DB, node="")]),
     "0 pods for a": ([AGENT, node(unschedulable=True)], [TAINTED]),
@@ -107,7 +107,7 @@ STATES = {
         [pod("p", None, "much CPU"), pod("q", None, "much CPU", node="", spec={"priority": 1})],
         [pod("p", None, "much CPU", spec={"priority": 1})],
     ),
-    "a volume for it is free": ([CLAIM, VOLUME], [terminating(VOLUME)]),
+    "a matching volume is available": ([CLAIM, VOLUME], [terminating(VOLUME)]),
     "Pod default/p, but no EndpointSlice lists 10.0.0.1:8080 on a as ready": ([SERVICE, POD], [SLICE]),
     "lists 10.0.0.1:8080 on a as ready in an EndpointSlice": ([SERVICE, SLICE, terminating(POD)], [POD]),
     "as terminating and serving and not ready": ([SERVICE, SLICE, terminating(POD)], [POD]),
@@ -124,7 +124,7 @@ STATES = {
         [merged(DB, spec={"updateStrategy": {"type": "OnDelete"}})],
     ),
     "0 active pods instead of 3": ([WORK_QUEUE], [merged(WORK_QUEUE, status={"succeeded": 1})]),
-    "has started no Job": (
+    "has not started a Job": (
         [merged(CRON, status={"active": []})],
         [merged(CRON, spec={"schedule": "@daily"}, status={"active": []})],
     ),
@@ -133,7 +133,10 @@ STATES = {
         [pod("p", node="")],
         [pod("p", node="", spec={"schedulingGates": [{"name": "x"}]})],
     ),
-    "no packet for 10.32.0.5:80": ([SERVICE, SLICE], [make("Service", "s", spec={"type": "ExternalName"})]),
+    "not route packets for 10.32.0.5:80": (
+        [SERVICE, SLICE],
+        [make("Service", "s", spec={"type": "ExternalName"})],
+    ),
     "its Endpoints do not list": (
         [SERVICE, POD],
         [merged(SERVICE, spec={"ports": [PORTS[0] | {"targetPort": "other"}]})],
@@ -142,22 +145,22 @@ STATES = {
         [pod("p", None, "ConfigMap"), make("ConfigMap", "settings")],
         [(make("ConfigMap", "settings"), None)],
     ),
-    "on the deleted node b": ([pod("p", node="b")], [node("b")]),
+    "bound to the deleted node b": ([pod("p", node="b")], [node("b")]),
     "is not Ready": ([SILENT], [node()]),
     "without heartbeats": ([], [(None, HEARTBEAT)]),
     "former pod": ([container("p")], [POD]),
     "instead of server:1": ([POD], [container("p")]),
-    "is not evicted": ([TAINTED, POD], [pod("p", None, "toleration")]),
+    "has not been evicted": ([TAINTED, POD], [pod("p", None, "toleration")]),
     "reports no usage": ([make("ResourceQuota", "few")], [make("ResourceQuota", "few", status={"used": {}})]),
-    "does not agree with spec.unschedulable": ([node(unschedulable=True)], [node()]),
+    "does not match spec.unschedulable": ([node(unschedulable=True)], [node()]),
     "still Ready on the unreachable node": ([SILENT, POD], [node()]),
-    "gets no disk": (
+    "has not had a disk provisioned": (
         [CLASS, merged(CLAIM, spec={"storageClassName": "disks"})],
         [merged(CLASS, volumeBindingMode="WaitForFirstConsumer")],
     ),
     "not attached to any other node": ([WRITER, ON_DISK, DISK], [merged(ATTACHMENT, spec={"nodeName": "b"})]),
     "which does not need it": ([ATTACHMENT, ON_DISK], [WRITER]),
-    "not detached by force": ([ATTACHMENT, GIVEN_UP], [node()]),
+    "not been force-detached": ([ATTACHMENT, GIVEN_UP], [node()]),
     "has 1Mi instead": ([WRITER, DISK, merged(ON_DISK, status={"capacity": {"storage": "1Mi"}})], [ON_DISK]),
     "released and detached, but has not been deleted": ([RELEASED], [ATTACHMENT]),
 }
@@ -172,11 +175,11 @@ def test_a_state_is_judged(finding):
 
 def test_every_choice_of_a_proxy_is_traced():
     history = history_of(SERVICE, SLICE)
-    assert "no packet for 10.32.0.5:80 to the endpoint 10.0.0.1:8080" in findings(history)
+    assert "not route packets for 10.32.0.5:80 to the endpoint 10.0.0.1:8080" in findings(history)
     spread = Rule((), DnatSpread((Target("10.0.0.1", 8080), Target("10.0.0.2", 8080))))
     history.proxy_rules = {"a": RuleSet({"all": Chain((spread,), Hook("nat", "prerouting", 0))})}
     about_rules = [line for line in findings(history).splitlines() if "packet" in line]
-    assert about_rules == ["sends packets for 10.32.0.5:80 to 10.0.0.2:8080, which should get none"]
+    assert about_rules == ["sends packets for 10.32.0.5:80 to 10.0.0.2:8080, which is not a usable endpoint"]
 
 
 def overdue(verdicts, seconds):
@@ -278,7 +281,7 @@ def test_a_detach_may_be_forced_only_as_in_kubernetes(state, pod_left_ago, is_al
     ("finding", "facts", "awaited"),
     [
         ("no EndpointSlice", [SERVICE, POD], ("a/controllers",)),
-        ("no packet", [SERVICE, SLICE], ("a/kubeproxy",)),
+        ("not route packets", [SERVICE, SLICE], ("a/kubeproxy",)),
         ("is pending", [pod("p", node="")], ("scheduler",)),  # it has no leader
         ("still terminating", [terminating(POD)], ("a/controllers", "a/kubelet")),
         ("still terminating", [terminating(OWNER, "orphan")], ("a/controllers",)),
@@ -304,7 +307,7 @@ def test_a_workload_need_not_converge_while_its_pods_are_refused():
 ADDRESS = make("IPAddress", "10.32.0.5", spec={"parentRef": {"namespace": "default", "name": "s"}})
 SUCCESS = pod("p", JOB, metadata={"finalizers": [TRACKING]}, status={"phase": "Succeeded"})
 SUMS = {
-    "counts 1 configmaps, and there are 0": ([QUOTA], [OWNER]),
+    "counts 1 configmaps, but there are 0": ([QUOTA], [OWNER]),
     "not allocated to it": ([SERVICE], [ADDRESS]),
     "counts 0 succeeded pods, but had 1": (
         [(None, JOB), (None, SUCCESS), (SUCCESS, None)],

@@ -47,7 +47,7 @@ from tests.hardway.simulation.rules.judging import (
 )
 from tests.hardway.simulation.states import Write, container, make, merged, node, pod, terminating
 
-TROUBLE, BACKOFF = "its requests are slow or fail", "it backs off after a failed request"
+TROUBLE, BACKOFF = "its requests are slow or fail", "it is backing off after a failed request"
 
 
 class Daemon:

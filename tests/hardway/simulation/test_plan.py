@@ -98,7 +98,7 @@ def test_the_command_of_a_replay_gives_the_same_plan(only: list[int] | None) -> 
 
 
 def test_an_event_that_the_seed_lacks_is_refused() -> None:
-    with pytest.raises(ValueError, match=r"seed 5 has \d+ events in 30 s, not 9000"):
+    with pytest.raises(ValueError, match=r"seed 5 has no event 9000, only \d+ events in 30 s"):
         generate_plan(5, 30, [1, 9000])
 
 
@@ -119,7 +119,10 @@ def test_wrong_numbers_are_refused(text: str) -> None:
         ({"fault": "starve", "target": "all"}, "the fault starve cannot be simulated"),
         ({"fault": "kill", "target": "worker-0/containerd"}, "the unit containerd cannot be simulated"),
         ({"fault": "kill", "target": "worker-7"}, "'worker-7' is neither a host"),
-        ({"fault": "disk-full", "target": "leader", "with": {"leave": 9}}, "`leave` of the fault disk-full"),
+        (
+            {"fault": "disk-full", "target": "leader", "with": {"leave": 9}},
+            "`leave` parameter of the disk-full fault",
+        ),
     ],
 )
 def test_what_cannot_be_simulated_is_named(step: dict[str, object], problem: str) -> None:

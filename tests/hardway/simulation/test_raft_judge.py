@@ -67,14 +67,14 @@ STORIES = {
     "a second leader": (lambda term: led().lead(2, term), 2, 3),
     "without the committed entry 2": (lambda number: acknowledged().lead(number, 3), 3, 2),
     "of an earlier term": (lambda index: led().commit(1, index), 1, 2),
-    "which 1 of 3 have on disk": (lambda index: led().commit(1, index), 3, 2),
-    "another member of term 2": (lambda number: acknowledged().commit(number, 2), 3, 2),
-    "has only 2 on disk": (acknowledged, 3, 2),
+    "but only 1 of 3 have synced": (lambda index: led().commit(1, index), 3, 2),
+    "another has term 2": (lambda number: acknowledged().commit(number, 2), 3, 2),
+    "log on disk ends at 2": (acknowledged, 3, 2),
     "its log ends at 1": (lambda terms: acknowledged().start(2, terms), [1], [1, 2]),
     "went back from term 2": (lambda term: led().start(3, [1], term), 1, 2),
     "votes twice": (lambda candidate: led().vote(1, 1).vote(candidate, candidate), 2, 1),
     "before the vote is on disk": (lambda on_disk: led().vote(1, on_disk), 0, 1),
-    "forgotten its vote": (lambda vote: led().vote(1, 1).start(3, [1], vote=vote), 0, 1),
+    "forgot its vote": (lambda vote: led().vote(1, 1).start(3, [1], vote=vote), 0, 1),
     "read at entry 1": (lambda index: acknowledged().read(index), 1, 2),
 }
 

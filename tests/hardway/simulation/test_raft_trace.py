@@ -94,7 +94,7 @@ def test_a_won_election_is_one_record_from_its_cause_to_the_first_commit(members
     assert shown[:4] == [
         "Fault: kill leader",
         "c Running: with the term and the log from its disk",
-        "a Campaign: it hears no leader, and asks the others",
+        "a Campaign: it has not heard from a leader, so it requests votes",
         "a>b PreVoteRequest: term 1, my last entry is 0 of term 0",
     ]
     assert set(shown) >= {
@@ -123,10 +123,10 @@ def test_a_member_that_campaigns_in_vain_gets_a_record_of_its_own(members, attem
         members.let_time_pass(1, ticks=3)
     _, failed = members.trace.elections
     times = "once" if attempts == 1 else "4 times"
-    assert str(failed).startswith(f"c campaigns for term 2, and fails {times}; ")
+    assert str(failed).startswith(f"c campaigns for term 2 and fails {times}; ")
     assert str(failed).endswith(ending)
     shown = rows(failed)
-    ignored = "c>b PreVoteRequest: term 2, my last entry is 1 of term 1; ignored, since the receiver leads or"
+    ignored = "c>b PreVoteRequest: term 2, my last entry is 1 of term 1; ignored, because the receiver is"
     assert sum(each.startswith(ignored) for each in shown) == min(attempts, elections.SHOWN_ATTEMPTS)
     assert [each for each in shown if "c" not in each.partition(" ")[0]] == [
         "Fault: partition c",
@@ -145,7 +145,7 @@ def test_a_winner_keeps_the_record_of_its_failed_attempts(members):
     members.cut_off = set()
     members.campaign(1)
     assert members.titles() == [
-        "a campaigns for term 1, and fails 2 times; after 0.0 s, it wins",
+        "a campaigns for term 1 and fails 2 times; after 0.0 s, it wins",
         "a wins the election for term 1",
     ]
 
@@ -175,7 +175,7 @@ def test_the_next_election_shows_why_the_leader_has_stepped_down(members):
     members.elect(2)
     election = members.trace.elections[-1]
     shown = rows(election)
-    assert (shown[0], shown[6]) == ("Fault: partition a", "a Timeout: it hears no majority, and steps down")
+    assert (shown[0], shown[6]) == ("Fault: partition a", "a Timeout: it lost the majority, so it steps down")
     assert (shown[1], shown[7][:10]) == ("a Client's write", "b Campaign")
     assert election.steps[-1].members["a"] == elections.Member(
         "follower", 1, 1, tuple((n, 1) for n in range(4, 9))

@@ -117,7 +117,7 @@ CHANGES = {
     "although it has no owner": ((POD, None, SETS), [], [(pod("p", SET), POD)]),
     "still owned": ((terminating(OWNER, "orphan"), None, COLLECTOR), [PART], [(PART, None)]),
     "while it contained": ((terminating(NAMESPACE), None), [PART], [(PART, None)]),
-    "a namespace that is deleted": ((None, OWNER), [terminating(NAMESPACE)], [(NAMESPACE, None)]),
+    "a deleted namespace": ((None, OWNER), [terminating(NAMESPACE)], [(NAMESPACE, None)]),
     "1 of 1 configmaps": ((None, OWNER), [QUOTA], [(QUOTA, QUOTA)]),
     "without the webhook": ((None, POD), [webhook("Fail")], [webhook("Ignore")]),
     "taken from its holder 14.9 s": (
@@ -144,7 +144,7 @@ CHANGES = {
         [DEPLOYMENT, NEW],
         [merged(NEW, status={"availableReplicas": 1})],
     ),
-    "no autoscaler asks": (
+    "no autoscaler recommends": (
         (SET, scaled(SET, 3), "horizontal-pod-autoscaler"),
         [AUTOSCALER, metric(2)],
         [metric(9)],
@@ -187,7 +187,11 @@ CHANGES = {
         [pod("q", AGENT, node="b")],
     ),
     "Job default/web needs it": ((pod("p", JOB), None, JOBS), [JOB], [pod("q", JOB)]),
-    "db-0 used it": ((revision_of(DB), None, STATEFUL), [DB, up_to_date(pod("db-0", DB))], [pod("db-0", DB)]),
+    "db-0 was using it": (
+        (revision_of(DB), None, STATEFUL),
+        [DB, up_to_date(pod("db-0", DB))],
+        [pod("db-0", DB)],
+    ),
     "below the partition": ((None, pod("db-0", DB), STATEFUL), [PARTITIONED, revision_of(DB)], [DB]),
     "already has 1 active": ((None, pod("q", JOB), JOBS), [JOB, pod("p", JOB)], [POD]),
     "lost its finalizer": (
@@ -224,7 +228,7 @@ CHANGES = {
         [merged(CLAIM, spec={"storageClassName": "local"})],
         [CLAIM],
     ),
-    "used it": ((terminating(CLAIM), None), [pod("p", None, "claim")], [POD]),
+    "was using it": ((terminating(CLAIM), None), [pod("p", None, "claim")], [POD]),
     "too little cpu left": (binding("much CPU", "sidecar"), [pod("p", None, "sidecar")], [POD]),
     "exceeds its maxSkew": (binding("zone spread"), [POD, node("b", "west")], [node("b")]),
     "no pod in that domain": (binding("pod affinity"), [pod("p", node="b"), node("b", "west")], [node("b")]),
@@ -275,7 +279,7 @@ PAIRS = {
         (None, merged(OWNER, metadata={"uid": "new"})),
         [OWNER, (OWNER, None)],
     ),
-    "nobody asked": ((OWNER, None, "apiserver"), (OWNER, None), []),
+    "nobody requested": ((OWNER, None, "apiserver"), (OWNER, None), []),
     "by a dry run": ((make("ConfigMap", "judges"), None), (OWNER, None), []),
     "no longer held": ((HELD, None), Write(HELD, None, request={"body": b"finalizers"}), []),
     "its taints changed": ((TAINTED, node(), NODES), (TAINTED, node()), []),
@@ -288,7 +292,7 @@ PAIRS = {
         [container("p"), container("p")._replace(name="proxy")],
     ),
     "main and main at once": (report(POD), report(pod("q")), [container("p"), container("p")]),
-    "before the end of its init": (
+    "before its init container": (
         report(pod("p", None, "init container")),
         report(POD),
         [container("p"), container("p")._replace(name="init")],

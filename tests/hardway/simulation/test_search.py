@@ -61,7 +61,7 @@ def test_the_coverage_adds_up_the_runs_and_names_what_they_have_missed(tmp_path)
     found = run(tmp_path, [1, 2])
     assert found.summary().startswith("2 passed, 0 failed, 2 min simulated")
     table, missed, starved = re.split(
-        "Not reached:|These rules judged nothing:", " ".join(found.coverage().split())
+        "Not reached:|These rules had no cases to check:", " ".join(found.coverage().split())
     )
     assert re.search(
         r"FAULTS quiet 8 2 75 % of 8 .* 0 0 - all 8 2 75 % of 8 RUNS SITUATION 2 a pod is bound $", table
@@ -88,7 +88,7 @@ def test_a_failure_is_shrunk_to_the_event_that_causes_it(tmp_path, capsys):
 @pytest.mark.parametrize(
     ("end", "how"),
     [
-        (lambda: os._exit(3), "exited with 3"),
+        (lambda: os._exit(3), "exited with status 3"),
         (lambda: signal.raise_signal(signal.SIGKILL), "was killed by SIGKILL"),
     ],
 )
@@ -155,7 +155,7 @@ def test_the_table_of_an_election_marks_what_has_changed():
     page = elections.draw([won, failed], ["a", "b"], 0)
     assert re.findall(r"<details[^>]*?( open)?><summary>([^<]*)", page) == [
         (" open", "2.0 s: a wins the election for term 2"),
-        ("", "3.0 s: b campaigns for term 3, and fails once; the run ends first"),
+        ("", "3.0 s: b campaigns for term 3 and fails once; the run ends first"),
     ]
     assert re.findall("<mark>(.*?)</mark>", page) == ["leader"] * 2
     assert [

@@ -116,7 +116,7 @@ def check_the_elections(run):
     assert failed.attempts >= 1
     assert failed.ending.endswith(f"it follows {killed}")
     assert [step.name for step in failed.steps[:2]] == ["Fault", "Timeout"]
-    assert any("ignored, since the receiver" in step.detail for step in failed.steps)
+    assert any("ignored, because the receiver" in step.detail for step in failed.steps)
     assert won.is_won
     assert won.candidate != killed
     names = iter(step.name for step in won.steps)
@@ -126,7 +126,7 @@ def check_the_elections(run):
     )
     details = "\n".join(step.detail for step in won.steps)
     for words in (
-        "it hears no leader",
+        "it has not heard from a leader",
         "my last entry is",
         "granted",
         "its own vote counts",

@@ -163,14 +163,14 @@ def _unexplained_change(revision: int, changes: Changes, history: History, seen:
     similar = [call for call in history.calls if call.request.may_write and _asks_for_all(call, changes)]
     if not similar:
         partly_similar = [call for call in history.calls if _asks_for_some(call, changes)]
-        what = f"{subject} is no request's whole effect"
+        what = f"{subject} does not match the complete effect of any request"
         return Violation("atomic or unknown change", what, tuple(partly_similar[:_MOST_SHOWN]))
     suspect = similar[0]
     highest_seen, _ = seen.before(suspect.invoked)
     if suspect.refused:
-        reason = "of a request that was refused"
+        reason = "which comes from a refused request"
     elif suspect.unknown and highest_seen >= revision:
-        reason = "before its request was sent"
+        reason = "which was seen before its request was sent"
     else:
-        reason = "which its request did not make there, or not a second time"
+        reason = "which its request could not have made at this revision, or made only once"
     return Violation("unwritten change", f"{subject}, {reason}", tuple(similar[:_MOST_SHOWN]))

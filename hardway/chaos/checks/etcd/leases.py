@@ -43,7 +43,7 @@ def check(history: History, replay: Replay, findings: Findings) -> list[Violatio
             if violation := _check_not_early(granted[lease_id], revision, seen):
                 violations.append(violation)
         elif history.whole:
-            what = f"lease {lease_id:x} ended at revision {revision}, and nobody was granted it"
+            what = f"lease {lease_id:x} ended at revision {revision}, but was never granted"
             violations.append(Violation("lease", what))
     ends = _find_revocations(history) | expiries
     for lease_id, end in sorted(ends.items()):
@@ -76,9 +76,9 @@ def _check_not_early(lease: Lease, revision: int, seen: Seen) -> Violation | Non
         if renewal.returned < seen_at < promised_until:
             return Violation(
                 "lease ended early",
-                f"{lease.id:x}: its end, revision {revision}, was shown at {seen_at:.3f}; a renewal sent at "
-                f"{renewal.invoked:.3f} and granted with {renewal.ttl:g} s at {renewal.returned:.3f} had "
-                f"{promised_until - seen_at:.3f} s to run",
+                f"{lease.id:x}: its expiry in revision {revision} was seen at {seen_at:.3f}; a renewal sent "
+                f"at {renewal.invoked:.3f} and granted for {renewal.ttl:g} s at {renewal.returned:.3f} had "
+                f"{promised_until - seen_at:.3f} s left",
             )
     return None
 
@@ -89,7 +89,7 @@ def _check_keys_are_gone(lease_id: int, end: _End, replay: Replay, findings: Fin
     ended = f"{lease_id:x} ended by revision {end.revision}"
     surviving = replay.at(end.revision).leased(lease_id)
     if surviving:
-        return Violation(rule, f"{ended}, and {surviving[0].key} is still there", end.calls)
+        return Violation(rule, f"{ended}, but {surviving[0].key} still exists", end.calls)
     late_revisions = [
         revision
         for revision, writer in findings.writers.items()
@@ -99,7 +99,7 @@ def _check_keys_are_gone(lease_id: int, end: _End, replay: Replay, findings: Fin
         return None
     first = min(late_revisions)
     calls = (*end.calls, findings.writers[first])
-    return Violation(rule, f"{ended}, and a key was attached to it at {first}", calls)
+    return Violation(rule, f"{ended}, but a key was attached to it at {first}", calls)
 
 
 def _attaches_key(writer: Call, revision: int, lease_id: int, replay: Replay) -> bool:

@@ -63,7 +63,7 @@ class Replay:
             )
         value = None if event.value is None else self._complete_value(event, event.value, old)
         if value is None and old is None:
-            self._reject(event, "a key is deleted that does not exist")
+            self._reject(event, "the deleted key does not exist")
         changes[event.key] = value
         self._append(event.revision, event.key, value)
 

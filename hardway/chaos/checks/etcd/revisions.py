@@ -78,7 +78,7 @@ def _record_writer(call: Call, revision: int, findings: Findings) -> None:
     """Record the call that created a revision, and report a violation if another call did too (rule 2)."""
     first_writer = findings.writers.setdefault(revision, call)
     if first_writer is not call:
-        what = f"revision {revision} was given to two"
+        what = f"revision {revision} was assigned to two writes"
         findings.violations.append(Violation("one writer", what, (first_writer, call)))
 
 
@@ -95,7 +95,7 @@ def _wrong_response(call: Call, revision: int, expected: Effect) -> Violation:
     """
     response = Response(revision, expected.results, expected.succeeded)
     right_call = Call(client="the log", request=call.request, invoked=0.0, returned=0.0, response=response)
-    return Violation("response", f"not what the state of revision {revision} gives", (call, right_call))
+    return Violation("response", f"does not match the state at revision {revision}", (call, right_call))
 
 
 def _check_order(call: Call, response: Response, seen: Seen, *, wrote: bool) -> Violation | None:
@@ -105,7 +105,7 @@ def _check_order(call: Call, response: Response, seen: Seen, *, wrote: bool) -> 
     if response.revision >= lowest_allowed:
         return None
     rule = "write in the past" if wrote else "stale read"
-    what = f"made at revision {response.revision}; revision {highest_seen} had been shown before it began"
+    what = f"made at revision {response.revision}; revision {highest_seen} was seen before it began"
     if witness is None:
         return Violation(rule, f"{what}, by a watch", (call,))
     return Violation(rule, what, (witness, call))
@@ -123,4 +123,4 @@ def _check_no_gaps(history: History, replay: Replay) -> Violation | None:
     listed = ", ".join(str(revision) for revision in missing[:_MOST_LISTED])
     if len(missing) > _MOST_LISTED:
         listed += f" and {len(missing) - _MOST_LISTED} more"
-    return Violation("log", f"revisions {listed} changed nothing")
+    return Violation("log", f"revisions {listed} are missing from the log")

@@ -65,11 +65,11 @@ def _check_batch(watch: Watch, batch: Batch, reached: int, replay: Replay) -> Vi
     until = _last_revision(batch)
     revisions = [event.revision for event in batch.events]
     if revisions != sorted(revisions):
-        return _violation(watch, "ordered", f"a response with revisions {revisions}")
+        return _violation(watch, "ordered", f"sent a response with the unordered revisions {revisions}")
     if revisions and revisions[0] <= reached:
         return _event_from_the_past(watch, batch.events[0], reached)
     if batch.revision < until:
-        return _violation(watch, "bookmarks", f"header {batch.revision} under event {until}")
+        return _violation(watch, "bookmarks", f"sent event {until} with the older header {batch.revision}")
     expected = replay.events(watch.key, watch.end, reached, until)
     shown = [Change(event.revision, event.key, event.value) for event in batch.events]
     shown.sort(key=_revision_and_key)  # events within a revision may be in any order
@@ -80,14 +80,14 @@ def _event_from_the_past(watch: Watch, event: Event, reached: int) -> Violation:
     """Return the violation for an event that arrived after the watch had already passed its revision."""
     name = f"{event.key} at {event.revision}"
     if event.revision < watch.start:
-        return _violation(watch, "resumable", f"asked from {watch.start} on, was shown {name}")
+        return _violation(watch, "resumable", f"showed {name}, before its start revision")
     shown = [other for batch in watch.batches for other in batch.events if other.revision == event.revision]
     if sum(other.key == event.key for other in shown) > 1:
         return _violation(watch, "unique", f"showed {name} twice")
     if len(shown) > 1:
-        return _violation(watch, "atomic", f"revision {event.revision} came in two responses")
+        return _violation(watch, "atomic", f"split revision {event.revision} over two responses")
     if any(not batch.events and batch.revision >= event.revision for batch in watch.batches):
-        return _violation(watch, "bookmarks", f"showed {name} after saying that all up to {reached} was sent")
+        return _violation(watch, "bookmarks", f"showed {name} after a bookmark for revision {reached}")
     return _violation(watch, "ordered", f"showed {name} after {reached}")
 
 
@@ -101,10 +101,10 @@ def _compare_with_log(watch: Watch, shown: Sequence[Change], expected: Sequence[
             return _missing_event(watch, change, shown)
     for change in shown:
         if _revision_and_key(change) not in in_log:
-            return _violation(watch, "true", f"showed {_format_changes(change)}, which never was")
+            return _violation(watch, "true", f"showed {_format_changes(change)}, which is not in the log")
     for change, logged in zip(shown, expected, strict=True):
         if not same_value(change.value, logged.value):
-            what = f"showed {_format_changes(change)}, which was {_format_changes(logged)}"
+            what = f"showed {_format_changes(change)}, but the log has {_format_changes(logged)}"
             return _violation(watch, "true", what)
     return None
 
@@ -112,11 +112,11 @@ def _compare_with_log(watch: Watch, shown: Sequence[Change], expected: Sequence[
 def _missing_event(watch: Watch, missing: Change, shown: Sequence[Change]) -> Violation:
     left_out = _format_changes(missing)
     if not shown:
-        return _violation(watch, "reliable", f"left out {left_out}, before a bookmark past it")
+        return _violation(watch, "reliable", f"skipped {left_out} and sent a later bookmark")
     last = shown[-1]
     if missing.revision == last.revision:
         return _violation(watch, "atomic", f"showed {_format_changes(last)} without {left_out}")
-    return _violation(watch, "reliable", f"left out {left_out}, before {_format_changes(last)}")
+    return _violation(watch, "reliable", f"skipped {left_out} before {_format_changes(last)}")
 
 
 def _check_previous_values(watch: Watch, events: Iterable[Event], replay: Replay) -> Violation | None:
@@ -126,7 +126,7 @@ def _check_previous_values(watch: Watch, events: Iterable[Event], replay: Replay
         logged = replay.value(event.key, event.revision - 1)
         if not same_value(event.previous, logged):
             subject = f"previous value of {event.key} at {event.revision}"
-            what = f"{subject}: {format_value(event.previous)}, which was {format_value(logged)}"
+            what = f"{subject}: {format_value(event.previous)}, but the log has {format_value(logged)}"
             return _violation(watch, "true", what)
     return None
 
@@ -140,4 +140,4 @@ def _format_changes(*changes: Change) -> str:
 
 
 def _violation(watch: Watch, rule: str, what: str) -> Violation:
-    return Violation(f"watch: {rule}", f"{watch.name} (from {watch.start} on) {what}")
+    return Violation(f"watch: {rule}", f"{watch.name} (from revision {watch.start}) {what}")

@@ -165,7 +165,7 @@ class ApiClients:
             for response in earlier:
                 if response.revision >= o.revision_of(result):
                     what = (
-                        f"showed revision {response.revision}, and a later write got {o.revision_of(result)}"
+                        f"showed revision {response.revision}, but a later write got {o.revision_of(result)}"
                     )
                     self._report(response.rule, response.server, what, [describe(probe)])
 

@@ -105,7 +105,7 @@ class Delays:
         elif now > record.held_up_at + SETTLING:
             traffic.current_at = now
         record.retries = {path: retry for path, retry in record.retries.items() if now < retry[1]}
-        return reason or ("it backs off after a failed request" if record.retries else "")
+        return reason or ("it is backing off after a failed request" if record.retries else "")
 
     def _take_requests(self, traffic: Traffic, record: _Record) -> bool:
         """Consume a process's finished requests, and return True if any failed, was slow or is overdue."""

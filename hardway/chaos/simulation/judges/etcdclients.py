@@ -73,7 +73,7 @@ class EtcdClients:
             follows = event.kv.version == (old.version + 1 if old else 1)
             self._stored[key] = event.kv
         if not follows or revision <= self._revision:
-            what = f"{host} sent a change of {key.decode()} at {revision} that does not follow the one before"
+            what = f"{host} sent a change of {key.decode()} at {revision} that skips or repeats a change"
             self._report("etcd watches", what, host)
 
     async def compare_members(self) -> None:
@@ -104,7 +104,9 @@ class EtcdClients:
                     response = await self._members[host].range(LEASED_KEY, timeout=SILENCE)
                     self._listener.count("etcd reads")
                     if response.header.revision < floor:
-                        what = f"{host} served a read at {response.header.revision}, after revision {floor}"
+                        what = (
+                            f"{host} served revision {response.header.revision}, which is older than {floor}"
+                        )
                         self._report("etcd reads", what, host)
             except EtcdError:
                 await asyncio.sleep(RETRY)
@@ -126,7 +128,7 @@ class EtcdClients:
                         self._report("etcd leases", "a key still exists after its lease has expired")
                 self._listener.count("etcd leases")
                 if time.monotonic() < expiry:
-                    self._report("etcd leases", "a key was deleted before its lease ended")
+                    self._report("etcd leases", "a key was deleted before its lease expired")
 
     def _report(self, rule: str, what: str, host: str = "") -> None:
         self._listener.report(Violation(rule, what, daemon=f"{host}/etcdlite" if host else "etcdlite"))

@@ -296,7 +296,7 @@ class Judges:
         ]
 
     def _on_request(self, request: ApiRequest) -> None:
-        what = f"{request.user} asks to {request.info.verb} {request.info.path}"
+        what = f"{request.user} tried to {request.info.verb} {request.info.path}"
         if request.info.verb != "create":  # creates use the same path for all objects
             self._requests[what] += 1
         elif request.code == HTTPStatus.FORBIDDEN and request.info.namespace and not request.info.subresource:
@@ -398,7 +398,7 @@ class Judges:
                 return Violation("quiet", f"no leader is renewing the lease {lease}", awaited=(unit,))
         for host in self._cluster.hosts("worker"):
             if self.history.get("Node", host) is None:
-                return Violation("quiet", f"{host} does not register its Node", awaited=(f"{host}/kubelet",))
+                return Violation("quiet", f"{host} has not registered its Node", awaited=(f"{host}/kubelet",))
         if self._last_write is not None and time.time() - self._last_write.at < QUIET:
             what = f"the daemons keep writing; the last write was to {describe(self._last_write.object)}"
             return Violation("quiet", what, daemon=self._last_write.writer.daemon)
@@ -413,9 +413,9 @@ class Judges:
             await self._etcd.compare_members()
             await self._api.read_everything()
         except EtcdError as error:
-            return Violation("etcd members", f"a member does not respond: {error}", awaited=("etcdlite",))
+            return Violation("etcd members", f"a member is not responding: {error}", awaited=("etcdlite",))
         except FAILURES as error:
-            return Violation("API reads", f"an API server does not respond: {error}", awaited=("apiserver",))
+            return Violation("API reads", f"an API server is not responding: {error}", awaited=("apiserver",))
         self._advance()
         self._api.judge_responses()
         return None
@@ -487,7 +487,7 @@ class Judges:
                 self.count("no sandbox is forgotten")
                 pod = self.history.by_uid(uid)
                 if pod is None or is_finished(pod) or count > 1:
-                    what = f"{host} keeps a sandbox of {self._name_pod(uid)} that is not needed"
+                    what = f"{host} still has an unneeded sandbox for {self._name_pod(uid)}"
                     self.report(Violation("no sandbox is forgotten", what, awaited=(f"{host}/kubelet",)))
 
     def _name_pod(self, uid: str) -> str:

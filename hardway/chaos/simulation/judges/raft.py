@@ -139,20 +139,20 @@ class RaftJudge:
     def _judge_restart(self, member: _Member, raft: Raft) -> Iterator[str]:
         before = member.raft
         if raft.term < member.term:
-            yield f"went back from term {member.term} to {raft.term} in a restart"
+            yield f"went back from term {member.term} to {raft.term} after a restart"
         if self._votes.get(raft.term, {}).get(raft.id, raft.vote) != raft.vote:
-            yield f"has forgotten its vote of term {raft.term} in a restart"
+            yield f"forgot its vote for term {raft.term} after a restart"
         # A later leader may have replaced an entry that was not committed.
         promised = min(member.acknowledged, before.log.stable, self._committed)
         if raft.log.last < promised:
-            yield f"had acknowledged entry {promised}, and its log ends at {raft.log.last} after a restart"
+            yield f"had acknowledged entry {promised}, but its log ends at {raft.log.last} after a restart"
 
     def _judge_election(self, raft: Raft) -> Iterator[str]:
         if self.leaders.setdefault(raft.term, raft.id) != raft.id:
             yield f"is a second leader of term {raft.term}"
         is_complete = _has_entry(raft, self._committed, self._terms.get(self._committed))
         if self._committed and raft.term > self._committed_in and not is_complete:
-            yield f"leads term {raft.term} without the committed entry {self._committed}"
+            yield f"became leader of term {raft.term} without the committed entry {self._committed}"
         for by_term in (self.leaders, self._votes):
             by_term.pop(raft.term - KEPT, None)
 
@@ -161,7 +161,7 @@ class RaftJudge:
         for index in range(max(member.checked + 1, log.base), log.committed + 1):
             term = log.term(Index(index))
             if self._terms.setdefault(index, term) != term:
-                yield f"commits entry {index} of term {term}, but another member of term {self._terms[index]}"
+                yield f"commits entry {index} with term {term}, but another has term {self._terms[index]}"
             self._terms.pop(index - KEPT, None)
         member.checked = log.committed
         if log.committed <= self._committed:
@@ -172,7 +172,7 @@ class RaftJudge:
         copies = sum(self._may_have_on_disk(voter, log.committed) for voter in raft.conf.voters)
         # A follower may not have applied the latest membership change.
         if raft.role is Role.LEADER and copies <= len(raft.conf.voters) // 2:
-            yield f"commits entry {log.committed}, which {copies} of {len(raft.conf.voters)} have on disk"
+            yield f"commits entry {log.committed}, but only {copies} of {len(raft.conf.voters)} have synced"
 
     def _may_have_on_disk(self, voter: NodeId, index: int) -> bool:
         if voter not in self._members:
@@ -184,7 +184,7 @@ class RaftJudge:
         raft = member.raft
         member.acknowledged = reply.index
         if reply.index > raft.log.stable:
-            yield f"acknowledges entry {reply.index}, and has only {raft.log.stable} on disk"
+            yield f"acknowledges entry {reply.index}, but its log on disk ends at {raft.log.stable}"
 
     def _judge_vote(self, member: _Member, message: m.VoteRequest | m.VoteReply) -> Iterator[str]:
         raft = member.raft

@@ -125,7 +125,7 @@ class Write:
             return
         old = changes[0].old
         if self.replaces not in (None, o.revision_of(old)):
-            yield f"{what} was meant for revision {self.replaces}, and replaced {o.revision_of(old)}"
+            yield f"{what} was meant for revision {self.replaces}, but replaced {o.revision_of(old)}"
         elif self.result.get("data") != {**old.get("data", {}), **self.data}:
             yield f"{what} turned {old.get('data')} and {self.data} into {self.result.get('data')}"
 

@@ -99,7 +99,7 @@ def unless_backoff_ended(changes: Sequence[Change], refused: Set[str]) -> Case:
         o.controller_of(change.new) for change in changes if change.old is None and change.kind == "Pod"
     ]
     is_admitted = any(owner and owner["uid"] in refused for owner in owners)
-    return Case("the restart has ended a workload's back-off") if is_admitted else JUDGED
+    return Case("the restart ended a workload's back-off") if is_admitted else JUDGED
 
 
 def changes_by_restart(

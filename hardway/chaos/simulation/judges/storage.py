@@ -17,7 +17,7 @@ from hardway.chaos.simulation.storage.disks import Call
 from hardway.chaos.simulation.storage.driver import ATTACH, DETACH, Judgement
 from hardway.chaos.simulation.storage.objects import SIDECARS
 
-GIVEN_UP = Case("the disk was detached by force, or a restore of etcd has lost track of it")
+GIVEN_UP = Case("the disk was detached by force, or an etcd restore lost track of it")
 
 
 class StorageJudge:
@@ -62,7 +62,8 @@ class StorageJudge:
         self._listener.count(rule)
         for container in self._cluster.containers(call.node):
             if container.pod_uid in Path(call.request.target_path).parts:
-                what = f"the disk {call.handle} is unmounted under Pod {container.namespace}/{container.pod}"
+                pod = f"{container.namespace}/{container.pod}"
+                what = f"the disk {call.handle} was unmounted while Pod {pod} was running"
                 self._report(rule, what, call.handle, f"{call.node}/kubelet")
 
     def find_leftovers(self) -> None:
@@ -79,10 +80,10 @@ class StorageJudge:
             for node in sorted(set(self._cluster.hosts("worker")) - known.keys()):
                 if disk.mounts_on(node):
                     self._report(
-                        rule, f"the disk {handle} stays mounted on {node}", handle, f"{node}/kubelet"
+                        rule, f"the disk {handle} is still mounted on {node}", handle, f"{node}/kubelet"
                     )
                 elif node in disk.attached:
-                    self._report(rule, f"the disk {handle} stays attached to {node}", handle, SIDECARS)
+                    self._report(rule, f"the disk {handle} is still attached to {node}", handle, SIDECARS)
 
     def _report(self, rule: str, what: str, handle: str, daemon: str) -> None:
         self._listener.report(Violation(rule, what, objects=(f"{VOLUME} {handle}",), daemon=daemon))

@@ -454,7 +454,7 @@ def writes_failing(must_fail: Callable[[], bool]) -> Iterator[None]:
 
     def swap_or_fail(*arguments: Any, **options: Any) -> object:
         if must_fail():
-            raise Unavailable("the fault fail-writes has refused this write")
+            raise Unavailable("the fail-writes fault rejected this write")
         return swap(*arguments, **options)
 
     with Patcher() as patcher:

@@ -36,7 +36,7 @@ class Timeline:
 
     def run_next(self) -> None:
         if not self._events:
-            raise RuntimeError("deadlock: every task waits, and no timer is set")
+            raise RuntimeError("deadlock: every task is waiting, and no timer is set")
         when, _, function, arguments = heapq.heappop(self._events)
         if when > self.now:
             self.now = when

@@ -107,7 +107,7 @@ def _before_expanding(call: Call, disk: Disk) -> str:
     if call.request.volume_path not in disk.mounts_on(call.node):
         return "it is not mounted at that path"
     if call.request.capacity_range.required_bytes > disk.size:
-        return "ControllerExpandVolume has not made it that large"
+        return "ControllerExpandVolume has not expanded it to that size"
     return ""
 
 

@@ -105,7 +105,7 @@ class Services:
             raise rpc_error(StatusCode.NOT_FOUND, f"{call.node} cannot reach the disk {disk.handle}")
         others = [each for each in self.disks.values() if call.node in each.attached and each is not disk]
         if 0 < self.max_volumes <= len(others):
-            raise rpc_error(StatusCode.RESOURCE_EXHAUSTED, f"{call.node} has {len(others)} disks already")
+            raise rpc_error(StatusCode.RESOURCE_EXHAUSTED, f"{call.node} already has {len(others)} disks")
         if call.node not in disk.attached:
             disk.attached.add(call.node)
             disk.given_up.discard(call.node)

@@ -27,8 +27,8 @@ def written() -> Counters:
     [
         ({"a": 2}, None),
         ({"a": 3}, None),
-        ({"a": 1}, "acknowledged 2, holds 1"),
-        ({}, "acknowledged 2, gone"),
+        ({"a": 1}, "acknowledged 2, but holds 1"),
+        ({}, "acknowledged 2, but the object is gone"),
         ({"a": 9}, "holds 9, which nobody wrote"),
         ({"a": 2, "b": 0}, "holds a key nobody wrote"),
     ],
@@ -42,7 +42,7 @@ def test_stored_numbers(stored: dict[str, int], words: str | None) -> None:
     [
         ([0, 1, 2], None),
         ([0, 1, 2, 3], None),
-        ([0, 2], "watch never showed [1] (1 in all)"),
+        ([0, 2], "watch never showed [1] (1 in total)"),
         ([0, 1, 1, 2], "watch showed 1 after 1"),
         ([0, 2, 1], "watch showed 1 after 2"),
     ],
@@ -57,8 +57,11 @@ def test_watched_numbers(watched: list[int], words: str | None) -> None:
     [
         ([(1, 1.2, 1.3)], None),
         ([(0, 0.9, 1.3)], None),  # under way when 1 was acknowledged: both are right
-        ([(0, 1.2, 1.3)], "read 0 after 1 was there"),
-        ([(3, 2.1, 2.2), (2, 2.3, 2.4)], "read 2 after 3 was there"),  # what one reader saw, all must see
+        ([(0, 1.2, 1.3)], "read 0 after 1 had been stored"),
+        (
+            [(3, 2.1, 2.2), (2, 2.3, 2.4)],
+            "read 2 after 3 had been stored",
+        ),  # what one reader saw, all must see
         ([(3, 2.1, 2.6), (2, 2.3, 2.4)], None),
     ],
 )
@@ -75,7 +78,7 @@ def test_reads(reads: list[tuple[int, float, float]], words: str | None) -> None
         ([0, 1, 2], 2, [], None),
         ([0], 1, [2], None),
         ([0, 1], 0, [2], "watch showed 0 after 1"),  # the list went back in time
-        ([], 1, [], "watch never showed [2] (1 in all)"),
+        ([], 1, [], "watch never showed [2] (1 in total)"),
     ],
 )
 def test_a_watcher_that_is_sent_to_list(

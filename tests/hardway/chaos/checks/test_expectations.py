@@ -134,10 +134,10 @@ def backup_fails(run: Run) -> None:
 @pytest.mark.parametrize(
     ("spoil", "check", "words"),
     [
-        (lose_in_etcd, "acknowledged", "etcd k: acknowledged at revision 109, gone"),
-        (lose_through_the_api, "acknowledged", "acknowledged 29, holds 3"),
+        (lose_in_etcd, "acknowledged", "etcd k: acknowledged at revision 109, but is missing"),
+        (lose_through_the_api, "acknowledged", "acknowledged 29, but holds 3"),
         (read_old_from_etcd, "linearizable", "get k"),
-        (read_old_through_the_api, "linearizable", "read 2 after 20 was there"),
+        (read_old_through_the_api, "linearizable", "read 2 after 20 had been stored"),
         (watch_misses, "watches", "watch"),
         (api_watch_repeats, "watches", "watch showed 3 after 4"),
         (bind_twice, "bound-once", "pod p1: bound to w1, then w0"),
@@ -148,10 +148,10 @@ def backup_fails(run: Run) -> None:
         (could_not_undo, "recovered", "partition c0 at 4.4 s: could not be undone: nft: no"),
         (store_stands_still, "writes-continue", "no write was acknowledged in 11.0 s"),
         (service_stands_still, "service-continues", "no response from the Service on w0"),
-        (was_evicted, "pods-stay", "pod p2 was replaced"),
+        (was_evicted, "pods-stay", "pod p2 had been replaced"),
         (was_not_ready, "pods-ready", "only 2 pods were Ready"),
         (was_not_ready_between_two_looks, "pods-ready", "p0 was not Ready shortly before 6.5 s"),
-        (backup_is_old, "backups-complete", "w0-k0 had 7, the backup has 6"),
+        (backup_is_old, "backups-complete", "w0-k0 had 7, but the backup has 6"),
         (backup_fails, "backups-complete", "partition c0: no member"),
     ],
 )
@@ -167,7 +167,7 @@ def test_a_write_without_a_quorum() -> None:
     assert [each.check for each in decide(run).not_judged] == ["no-quorum-no-write", "pods-moved"]
     runs.fault(run, "kill", "c1/etcdlite", 6.5, 9.5)
     found = next(each for each in decide(run).results if each.check == "no-quorum-no-write")
-    assert [re.search(r"made at (\S+)", each)[1] for each in found.violations] == ["6.50", "7.50", "8.50"]
+    assert [re.search(r"sent at (\S+)", each)[1] for each in found.violations] == ["6.50", "7.50", "8.50"]
     store_stands_still(run)
     assert broken_checks(run) == {}
 

@@ -164,7 +164,7 @@ def test_restarts_count_until_the_node_loses_its_power():
     looks = [Look(at, 3, PODS, {"w0": count}) for at, count in ((1, 1), (2, 2), (10, 5))]
     assert (
         judged(pods.no_restart, with_faults(("power-off", "w0", 10, 11), looks=looks))
-        == "restarts of containers on w0: 2"
+        == "container restarts on w0: 2"
     )
 
 
@@ -208,7 +208,7 @@ def test_a_move_counts_only_during_the_silence_of_a_node_that_had_a_pod():
 def test_a_rollout_has_a_minute_during_a_fault(fault, until, met, began, is_violated):
     run = with_faults(("kill", fault, 1, 100, {"until": until}), rollout=Rollout(1, 1, began))
     run.strikes[0].met = met
-    assert judged(pods.rolls_out, run).endswith("not done in 60 s") == is_violated
+    assert judged(pods.rolls_out, run).endswith("did not finish within 60 s") == is_violated
     assert judged(pods.rolls_out, with_faults(rollout=Rollout(1.0))) == "not seen: new Deployment"
 
 
@@ -237,13 +237,13 @@ def test_the_longest_time_with_a_quorum_is_named_and_idle_clients_prove_nothing(
         == "not judged: the clients themselves sent no writes during a gap of 60 s"
     )
     run.etcd.calls = runs.refused_puts(0, 60)
-    assert "in 35.0 s, from 25.0 s on, though the faults left c0, c1, c2 a quorum" in judged(
+    assert "in 35.0 s, from 25.0 s on, although c0, c1, c2 still had a quorum" in judged(
         writes.writes_continue, run
     )
     for faults in ([], [("kill", "c0 c1", 1, 2)]):
         run = with_faults(*faults, end=9)
         run.etcd.calls = [runs.put(second) for second in range(9)]
-        assert judged(writes.writes_continue, run).startswith("not judged: no fault left")
+        assert judged(writes.writes_continue, run).startswith("not judged: the clients never had")
 
 
 @pytest.mark.parametrize(
@@ -270,7 +270,7 @@ def test_a_write_needs_a_majority_at_some_time_between_its_request_and_its_respo
         run.etcd.calls = [runs.put(second)]
         return judged(writes.no_quorum_no_write, run)
 
-    assert "made at 5.00 s" in verdict(5)
+    assert "sent at 5.00 s" in verdict(5)
     assert (verdict(9), verdict(4)) == ("held", "not judged: no client wrote while the quorum was lost")
 
 
@@ -281,26 +281,30 @@ def test_a_write_needs_a_majority_at_some_time_between_its_request_and_its_respo
         (
             ("delay", "c0", 1, 20, {"ms": 900}),
             Backup("x", 10, refused="no"),
-            "not judged: etcd may have had no leader at each backup",
+            "not judged: etcd may have been leaderless during every backup",
         ),
         (
             ("kill", "c0", 11, 20),
             Backup("x", 10, refused="no", ended=12),
-            "not judged: etcd may have had no leader at each backup",
+            "not judged: etcd may have been leaderless during every backup",
         ),
-        (("kill", "w0", 1, 6), Backup("x", 10, {}, ended=11), "x: key had 0, the backup has None"),
+        (("kill", "w0", 1, 6), Backup("x", 10, {}, ended=11), "x: key had 0, but the backup has None"),
         (("kill", "w0", 1, 6), Backup("x", 5, {}, ended=11), "held"),
         (("kill", "w0", 1, 6), Backup("x", 10, {"key": 0}, ended=11), "held"),
         (("restore", EVERYONE, 1, 6), Backup("x", 5.5, {}, ended=6), "held"),
-        (("restore", EVERYONE, 1, 5), Backup("x", 10, {}, ended=11), "x: key had 0, the backup has None"),
-        (("restore", EVERYONE, 1, 20), Backup("x", 10, {}, ended=11), "x: key had 0, the backup has None"),
+        (("restore", EVERYONE, 1, 5), Backup("x", 10, {}, ended=11), "x: key had 0, but the backup has None"),
+        (
+            ("restore", EVERYONE, 1, 20),
+            Backup("x", 10, {}, ended=11),
+            "x: key had 0, but the backup has None",
+        ),
     ],
 )
 def test_a_backup_has_each_write_since_the_last_restore(fault, backup, expected):
     run = with_faults(fault, backups=[backup])
     run.counters.acknowledge("key", 0, 4.9, 5)
     assert judged(writes.backups_complete, run) == expected
-    assert judged(writes.backups_complete, with_faults()) == "not judged: no fault had a `for`"
+    assert judged(writes.backups_complete, with_faults()) == "not judged: no fault had a `for` duration"
 
 
 # -- the Service ---------------------------------------------------------------------------------------------
@@ -309,7 +313,7 @@ def test_a_backup_has_each_write_since_the_last_restore(fault, backup, expected)
 @pytest.mark.parametrize(
     ("faults", "series", "expected"),
     [
-        ([], "..xxx..", "to 3 of 3 requests in 3.0 s, from 2.0 s on; the faults explain none"),
+        ([], "..xxx..", "to 3 of 3 requests in 3.0 s, starting at 2.0 s; the faults explain none"),
         ([], ".......", "not judged"),
         ([("kill", "w0/kubeproxy", 0, 99)], "..xxx..", "not judged"),
         ([("power-off", "w0", -9, -4.5)], "xxxxxxx", "not judged"),
@@ -318,7 +322,7 @@ def test_a_backup_has_each_write_since_the_last_restore(fault, backup, expected)
         (
             [("partition", "w1", 0, 99, {"from": "w0"})],
             "x" * 13,
-            "to 13 of 13 requests in 13.0 s, from 0.0 s on; the faults explain about 4",
+            "to 13 of 13 requests in 13.0 s, starting at 0.0 s; the faults explain about 4",
         ),
         ([("partition", "w1", 0, 99, {"from": "w0"})], "x" * 12 + ".", "held"),
         ([("delay", "w0", 0, 99, {"ms": 10})], "x" * 7 + ".", "held"),
@@ -414,7 +418,7 @@ def test_a_violation_counts_even_if_a_fault_could_not_be_injected():
     evaluation = decide(run)
     assert (evaluation.no_verdict, evaluation.results[-1].violations) == (
         "",
-        ("not back: c0 does not respond",),
+        ("not recovered: c0 does not respond",),
     )
 
 

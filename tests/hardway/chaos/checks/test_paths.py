@@ -55,7 +55,7 @@ def test_whose_gap_it_is(fault: str, targets: str, values: dict, lost: PathGap, 
 
 @pytest.mark.parametrize(
     ("second", "ending"),
-    [(("w1", "w0"), "touched that path"), (("w0", "w2"), "that path (2 pairs of workers had such a gap)")],
+    [(("w1", "w0"), "affected that path"), (("w0", "w2"), "that path (2 pairs of workers had such a gap)")],
 )
 def test_the_pairs_with_a_gap_are_counted_if_there_are_several(second: tuple[str, str], ending: str) -> None:
     run = replace(runs.quiet(), start=1.0, workers=("w0", "w1", "w2"))
@@ -77,7 +77,7 @@ def test_a_gap_excuses_a_late_recovery_but_no_lost_write() -> None:
     run.path_gaps.append(gap(10.5, 28.5))
     assert decide(run).violated == []
     assert decide(run).no_verdict.startswith(
-        "the test bed failed: a pod on w0 did not reach one on w1 over IPv4 for 18.0 s, from second 10.0"
+        "the test bed failed: a pod on w0 could not reach a pod on w1 over IPv4 for 18.0 s, from second 10.0"
     )
     run.stored["w0-k0"] = 0
     assert decide(run).violated == ["acknowledged"]

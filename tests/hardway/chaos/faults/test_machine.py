@@ -109,9 +109,9 @@ def test_the_checks_of_a_rollout_and_of_restarts() -> None:
     assert violated(run) == {
         "rolls-out": (
             "not seen: new Deployment",
-            "starve c0, c1, c2, w0, w1, lb: the rollout was not done in 60 s",
+            "starve c0, c1, c2, w0, w1, lb: the rollout did not finish within 60 s",
         ),
-        "no-restart": ("restarts of containers on w0: 2",),
+        "no-restart": ("container restarts on w0: 2",),
     }
 
 

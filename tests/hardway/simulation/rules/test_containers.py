@@ -314,11 +314,11 @@ TWO = pod("p", None, "second container")
         ([exited(POD, 0)], "runs [] instead"),
         ([POD, MAIN, MAIN], "runs ['server:1', 'server:1']"),
         ([POD, MAIN._replace(image="server:2")], "runs ['server:2']"),
-        ([POD, MAIN._replace(id="2")], "not that of the running container"),
+        ([POD, MAIN._replace(id="2")], "does not match the running container"),
         ([status(POD, phase="Pending"), MAIN], "has the phase Pending"),
         ([status(POD, podIP=""), MAIN], "and the address ,"),
         ([unready(POD), MAIN], "Ready=False"),
-        ([POD, MAIN, pod("q"), container("q")], "has the address of Pod default/p"),
+        ([POD, MAIN, pod("q"), container("q")], "has the same IP address as Pod default/p"),
         ([POD, MAIN, spec(pod("q"), hostNetwork=True), container("q")], ""),
     ],
 )

@@ -209,8 +209,8 @@ converged = partial(findings, jobs.jobs_converge)
 
 
 def test_a_finished_or_orphaned_pod_loses_its_finalizer():
-    assert "keeps the finalizer" in converged(tracked(finished(P)))
-    assert "keeps the finalizer" in converged(tracked(pod("p")))
+    assert "still has its Job's finalizer" in converged(tracked(finished(P)))
+    assert "still has its Job's finalizer" in converged(tracked(pod("p")))
     assert converged(tracked(P)) == converged(finished(P)) == ""
     assert converged(tracked(finished(P)), spec(COMPLETE, backoffLimitPerIndex=1)) == ""
 
@@ -245,10 +245,10 @@ def test_a_job_may_wait_for_its_terminating_pods():
 
 def test_a_job_finishes_when_its_outcome_is_decided():
     overdue = spec(status(JOB, active=1, startTime=ago(5)), activeDeadlineSeconds=1)
-    assert "does not finish" in converged(overdue, P)
+    assert "has not finished" in converged(overdue, P)
     assert converged(spec(status(overdue, active=0), suspend=True)) == ""
-    assert "does not finish" in converged(status(JOB, succeeded=2))
-    assert "does not finish" in converged(status(JOB, active=1, failed=1), P)
+    assert "has not finished" in converged(status(JOB, succeeded=2))
+    assert "has not finished" in converged(status(JOB, active=1, failed=1), P)
     assert converged(status(JOB, active=1, succeeded=1), P) == ""
 
 
@@ -313,8 +313,8 @@ def test_only_finished_jobs_are_cleaned_up():
     assert judge((done, None, CRONS), CRON) == judge((RUN, None, CRONS)) == ACCEPTED
     assert judge((RUN, None), CRON) == judge((RUN, RUN, CRONS), CRON) == IGNORED
     assert judge((spec(done, ttlSecondsAfterFinished=0), None, TTL)) == ACCEPTED
-    assert "time to live" in judge((done, None, TTL))
-    assert "time to live" in judge((spec(RUN, ttlSecondsAfterFinished=0), None, TTL))
+    assert "TTL expired" in judge((done, None, TTL))
+    assert "TTL expired" in judge((spec(RUN, ttlSecondsAfterFinished=0), None, TTL))
 
 
 def test_a_cron_job_keeps_its_status_and_history_up_to_date():
@@ -327,8 +327,8 @@ def test_a_cron_job_keeps_its_status_and_history_up_to_date():
 
 def test_a_cron_job_starts_each_job_that_is_due():
     find, missed = partial(findings, cronjobs.cron_jobs_converge), status(IDLE, lastScheduleTime=ago(100))
-    assert "has started no Job" in find(missed)
-    assert "has started no Job" in find(spec(CRON, concurrencyPolicy="Replace"), RUN)
+    assert "has not started a Job" in find(missed)
+    assert "has not started a Job" in find(spec(CRON, concurrencyPolicy="Replace"), RUN)
     assert find(spec(missed, suspend=True)) == find(spec(missed, startingDeadlineSeconds=30)) == ""
     assert find(missed, now=960.0) == find(spec(missed, schedule="0 0 30 2 *")) == ""
-    assert "has started no Job" in find(spec(missed, schedule="16 9 * * *", timeZone="Asia/Tokyo"))
+    assert "has not started a Job" in find(spec(missed, schedule="16 9 * * *", timeZone="Asia/Tokyo"))

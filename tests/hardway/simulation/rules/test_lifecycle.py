@@ -95,7 +95,7 @@ def test_each_deletion_needs_a_cause():
     assert judge((released, None, SIDECARS)) == ACCEPTED
     for kept in (status(released, phase="Bound"), status(VOLUME, phase="Released")):
         assert "bound or retained" in judge((kept, None, SIDECARS))
-    assert "nobody asked" in judge((POD, None, "kubelet"))
+    assert "nobody requested" in judge((POD, None, "kubelet"))
     assert "its namespace is not terminating" in judge((NAMESPACE, None, "namespace-controller"))
     assert judge((OWNER, None, "namespace-controller"), (None, NAMESPACE)) == ACCEPTED
     assert judge((OWNER, None, COLLECTOR)) == judge((POD, None, "scheduler")) == IGNORED

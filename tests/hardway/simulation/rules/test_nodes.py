@@ -73,7 +73,7 @@ def test_the_taints_of_a_node_follow_its_ready_condition():
 def test_a_pod_with_a_short_toleration_leaves_a_tainted_node():
     find = partial(findings, nodes.intolerant_pods_are_evicted)
     patient = spec(POD, tolerations=[{"operator": "Exists", "tolerationSeconds": 20}])
-    assert "is not evicted" in find(UNREACHABLE, HASTY)
+    assert "has not been evicted" in find(UNREACHABLE, HASTY)
     assert find(UNREACHABLE, patient) == find(UNREACHABLE, finished(POD)) == find(pod("p", node="b")) == ""
     assert find(node(taints=[{"key": "gpu", "effect": "NoSchedule"}]), POD) == ""
     assert findings(nodes.unreachable_pods_are_marked, SILENT, unready(POD), pod("q", node="b")) == ""
@@ -118,9 +118,9 @@ def test_no_two_services_share_an_address_or_a_node_port():
     )
     assert (
         judge((None, exposed), renamed(exposed, "t"))
-        == "got the node port 30080, which Service default/t has"
+        == "got the node port 30080, which Service default/t already uses"
     )
-    assert judge((SERVICE, spec(SERVICE, clusterIP="10.32.0.6"))) == "got another clusterIP"
+    assert judge((SERVICE, spec(SERVICE, clusterIP="10.32.0.6"))) == "changed its clusterIP"
     assert judge((SERVICE, SERVICE)) == judge((SERVICE, spec(SERVICE, clusterIP=""))) == ACCEPTED
     assert judge((None, HEADLESS), renamed(HEADLESS, "t")) == ACCEPTED
     assert judge((SERVICE, None)) == IGNORED
@@ -208,4 +208,6 @@ def test_a_node_sends_packets_to_the_usable_endpoints(fields, endpoints, targets
 
 def test_a_node_port_needs_rules_of_its_own():
     exposed = spec(SERVICE, ports=[PORTS[0] | {"nodePort": 30080}])
-    assert "no packet for the node port 30080" in findings(services.proxies_follow_endpoints, exposed, SLICE)
+    assert "not route packets for the node port 30080" in findings(
+        services.proxies_follow_endpoints, exposed, SLICE
+    )

@@ -98,7 +98,7 @@ def test_a_pod_is_available_only_after_min_ready_seconds():
     ready = condition(P, "Ready", lastTransitionTime=ago(5))
     assert judge(5, ready) == judge(0, condition(P, "Ready", lastTransitionTime=ago(-5))) == ACCEPTED
     for found in (judge(6, ready), judge(0, foreign(P)), judge(0, unready(P))):
-        assert found == "reports 1 available pods, and has 0"
+        assert found == "reports 1 available pods, but has 0"
     assert (judge(5, wrong_clocks_until=NOW), judge(0, P, wrong_clocks_until=NOW)) == (EXCUSED, ACCEPTED)
     for write in ((SET, SET), (None, available(SET, 1))):
         assert verdict(replicas.availability_takes_time, write) == IGNORED
@@ -123,8 +123,8 @@ def step(old, new, *facts):
 
 def test_a_recreate_rollout_waits_for_the_old_pods():
     old = pod("p", OLD)
-    assert "still ran" in step(None, NEW, RECREATING, OLD, old)
-    assert "still ran" in step(None, NEW, RECREATING, OLD, (None, old), late((old, old)))
+    assert "was still running" in step(None, NEW, RECREATING, OLD, old)
+    assert "was still running" in step(None, NEW, RECREATING, OLD, (None, old), late((old, old)))
     assert step(None, NEW, RECREATING, OLD, finished(old)) == ACCEPTED
     assert step(None, NEW, RECREATING, OLD, late((None, old))) == ACCEPTED
     assert step(NEW, scaled(NEW, 0), RECREATING, OLD, old) == ACCEPTED

@@ -103,8 +103,8 @@ def test_a_stateful_set_gets_each_missing_pod():
 
 def test_a_stateful_set_removes_surplus_pods_and_updates_the_others():
     ready = [up_to_date(DB0), up_to_date(DB1)]
-    assert stateful_findings(DB, *ready, DB2) == ["keeps the surplus pod db-2"]
-    assert stateful_findings(PARALLEL, *ready, unready(DB2)) == ["keeps the surplus pod db-2"]
+    assert stateful_findings(DB, *ready, DB2) == ["still has the surplus pod db-2"]
+    assert stateful_findings(PARALLEL, *ready, unready(DB2)) == ["still has the surplus pod db-2"]
     assert (
         stateful_findings(DB, *ready, unready(DB2))
         == stateful_findings(PARALLEL, *ready, terminating(DB2))

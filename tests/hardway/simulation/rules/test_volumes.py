@@ -71,7 +71,7 @@ def test_claims_and_volumes_agree_on_their_binding():
     assert find(deleting) == find(CLAIM, terminating(TAKEN)) == ""
     assert find(BOUND, status(deleting, phase="Available")) == "is Available instead of Bound"
     assert find(CLAIM, TAKEN).split("; ") == [
-        "is Pending, although a volume for it is free",
+        "is Pending, although a matching volume is available",
         "is reserved for PersistentVolumeClaim default/files, which does not use it",
     ]
     assert find(CLAIM, spec(status(TAKEN, phase="Released"), claimRef={"uid": "gone"})) == ""
@@ -155,9 +155,9 @@ def test_a_disk_is_mounted_once_the_attachment_and_the_node_both_report_it():
         == ""
     )
     assert find(spec(USER, nodeName="b")) == ""
-    assert "waits for" in find(status(ATTACHMENT, attached=False)) == find(terminating(ATTACHMENT))
-    assert "waits for" in find(ATTACHMENT, listed=["other"])
-    assert "waits for" in find(spec(ATTACHMENT, nodeName="b", source={"persistentVolumeName": "other"}))
+    assert "is waiting for" in find(status(ATTACHMENT, attached=False)) == find(terminating(ATTACHMENT))
+    assert "is waiting for" in find(ATTACHMENT, listed=["other"])
+    assert "is waiting for" in find(spec(ATTACHMENT, nodeName="b", source={"persistentVolumeName": "other"}))
 
 
 def test_a_disk_stays_attached_only_for_an_unfinished_pod_on_that_node():
@@ -199,7 +199,7 @@ def test_disks_are_provisioned_expanded_and_deleted_only_when_due():
         status(BOUND, capacity={"storage": "1Mi"}),
     )
     provisioning = partial(findings, disks.disks_are_provisioned)
-    assert provisioning(chosen, DYNAMIC) == "gets no disk"
+    assert provisioning(chosen, DYNAMIC) == "has not had a disk provisioned"
     assert provisioning(chosen, WAITING) == provisioning(spec(chosen, volumeName="disk"), DYNAMIC) == ""
     assert findings(disks.disks_are_expanded, USER, DISK, terminating(small)) == ""
     deletion = partial(findings, disks.released_disks_go)

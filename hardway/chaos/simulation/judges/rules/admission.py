@@ -27,7 +27,7 @@ from hardway.chaos.simulation.user.actions import ADMITTED, WEBHOOK
 
 COUNTED = {"ConfigMap": "configmaps", "Secret": "secrets", "Service": "services", "Pod": "pods"}
 """The kinds whose quota the rules check, with their resource names in a ResourceQuota."""
-SLIPPED_IN = Case("an API server has admitted an object before it knew of the namespace's deletion")
+SLIPPED_IN = Case("an API server admitted an object before it saw the namespace's deletion")
 
 
 def namespace_is_emptied(change: Change, history: History) -> Objections:
@@ -50,7 +50,7 @@ def deleted_namespace_admits_nothing(change: Change, history: History) -> Object
         return
     if is_closed(change.kind, o.namespace(change.new), history):
         yield JUDGED
-        yield "was created in a namespace that is deleted"
+        yield "was created in a deleted namespace"
 
 
 def namespaces_are_equipped(history: History) -> Findings:
@@ -110,7 +110,7 @@ def quota_adds_up(quota: ResourceQuota, history: History) -> Iterator[str]:
         # A pod stops counting when its grace period is over.
         fewest = sum(not o.is_terminating(obj) for obj in objects)
         if usage and not fewest <= usage[0] <= len(objects) + left_behind:
-            yield f"counts {usage[0]} {resource}, and there are {len(objects)}"
+            yield f"counts {usage[0]} {resource}, but there are {len(objects)}"
 
 
 def webhook_is_called(change: Change, history: History) -> Objections:

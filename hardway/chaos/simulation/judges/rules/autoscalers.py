@@ -64,7 +64,7 @@ def scaling_follows_the_metric(change: Change, history: History) -> Objections:
     if not any(
         _may_scale(autoscaler, before, after, history) for autoscaler in autoscalers for before in seen
     ):
-        yield f"was scaled from {o.replicas(change.old)} to {after}, which no autoscaler asks for"
+        yield f"was scaled from {o.replicas(change.old)} to {after}, which no autoscaler recommends"
 
 
 def _may_scale(autoscaler: HorizontalPodAutoscaler, before: int, after: int, history: History) -> bool:

@@ -114,19 +114,19 @@ SET_BY_USER = ("Node", "Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob
 
 SAFETY = (
     SafetyRule(
-        lifecycle.metadata_is_kept, "an object keeps its identity, and its generation follows its spec"
+        lifecycle.metadata_is_kept, "an object keeps its UID, and a spec change increases its generation"
     ),
-    SafetyRule(lifecycle.deletion_is_final, "a deleted object does not come back"),
+    SafetyRule(lifecycle.deletion_is_final, "a deleted object does not reappear"),
     SafetyRule(lifecycle.finalizers_hold, "only the user removes the user's finalizers"),
     SafetyRule(lifecycle.deletion_has_a_cause, "nothing is deleted without a reason"),
     SafetyRule(lifecycle.only_garbage_is_collected, "an object whose owner exists is not garbage collected"),
-    SafetyRule(lifecycle.ownerless_pods_stay, "a controller deletes no pod without an owner", POD),
+    SafetyRule(lifecycle.ownerless_pods_stay, "controllers never delete a pod that has no owner", POD),
     SafetyRule(lifecycle.propagation_is_obeyed, "an owner stays until its dependents are orphaned or gone"),
     SafetyRule(
-        admission.namespace_is_emptied, "a namespace is removed only after its content", ("Namespace",)
+        admission.namespace_is_emptied, "a namespace is removed only after its contents", ("Namespace",)
     ),
     SafetyRule(cronjobs.unfinished_jobs_stay, "only finished Jobs are cleaned up", ("Job",)),
-    SafetyRule(nodes.pods_of_existing_nodes_stay, "a pod is collected only after its Node is gone", POD),
+    SafetyRule(nodes.pods_of_existing_nodes_stay, "a pod is garbage collected only if its Node is gone", POD),
     SafetyRule(
         admission.deleted_namespace_admits_nothing,
         "nothing is created in a deleted namespace",
@@ -134,23 +134,25 @@ SAFETY = (
     ),
     SafetyRule(
         admission.quota_is_enforced,
-        "a full quota admits nothing",
+        "nothing is created once its quota is used up",
         tuple(admission.COUNTED),
         must_refuse=admission.full_quotas,
     ),
-    SafetyRule(admission.webhook_is_called, "no pod gets past a webhook whose failure policy is Fail", POD),
+    SafetyRule(admission.webhook_is_called, "no pod bypasses a webhook whose failure policy is Fail", POD),
     SafetyRule(leaders.lease_is_respected, "a lease is not taken over before it expires", ("Lease",)),
     SafetyRule(
         leaders.only_the_leader_writes, "a scheduler or controller manager writes only while it is the leader"
     ),
     SafetyRule(
         replicas.adoption_is_allowed,
-        "a workload adopts and releases only by its selector",
+        "a workload adopts and releases objects only according to its selector",
         ("Pod", "ReplicaSet"),
     ),
-    SafetyRule(replicas.replicas_are_not_overshot, "a ReplicaSet scales no further than it must", POD),
+    SafetyRule(replicas.replicas_are_not_overshot, "a ReplicaSet never scales past its replica count", POD),
     SafetyRule(
-        replicas.availability_takes_time, "a pod counts as available only when it is", replicas.REPLICA_KINDS
+        replicas.availability_takes_time,
+        "a pod counts as available only after it has been ready for minReadySeconds",
+        replicas.REPLICA_KINDS,
     ),
     SafetyRule(
         replicas.replica_sets_are_kept,
@@ -166,43 +168,55 @@ SAFETY = (
         budgets.SCALABLE,
     ),
     SafetyRule(budgets.evictions_respect_budgets, "an eviction leaves enough healthy pods", POD),
-    SafetyRule(statefulsets.order_is_kept, "a StatefulSet changes its pods in their order", POD),
+    SafetyRule(statefulsets.order_is_kept, "a StatefulSet changes its pods in ordinal order", POD),
     SafetyRule(statefulsets.claims_are_retained, "a StatefulSet obeys its retention policy", CLAIM),
     SafetyRule(
         statefulsets.revisions_in_use_stay,
-        "a StatefulSet keeps the revisions of its pods",
+        "a StatefulSet keeps the revisions that its pods use",
         ("ControllerRevision",),
     ),
-    SafetyRule(daemonsets.one_pod_for_each_node, "a DaemonSet creates one pod for each fitting node", POD),
+    SafetyRule(daemonsets.one_pod_for_each_node, "a DaemonSet creates one pod for each eligible node", POD),
     SafetyRule(daemonsets.update_spares_enough_pods, "a DaemonSet update stays within maxUnavailable", POD),
     SafetyRule(jobs.pods_are_counted_once, "a Job counts each pod once", ("Job",)),
     SafetyRule(
         jobs.result_is_recorded_first, "a Job records a pod's result before it removes the finalizer", POD
     ),
     SafetyRule(jobs.parallelism_is_kept, "a Job creates no more pods than it needs", POD),
-    SafetyRule(jobs.working_pods_stay, "a Job deletes no pod that it needs", POD),
+    SafetyRule(jobs.working_pods_stay, "a Job never deletes a pod that it still needs", POD),
     SafetyRule(jobs.deadline_is_honoured, "a Job does not fail before its deadline", ("Job",)),
-    SafetyRule(cronjobs.concurrency_policy_is_kept, "a CronJob starts a Job only when it may", ("Job",)),
-    SafetyRule(scheduling.pod_stays_on_its_node, "a pod is bound once", POD),
+    SafetyRule(
+        cronjobs.concurrency_policy_is_kept,
+        "a CronJob starts a Job only when its schedule and policy allow it",
+        ("Job",),
+    ),
+    SafetyRule(scheduling.pod_stays_on_its_node, "a pod is bound to a node only once", POD),
     SafetyRule(scheduling.binding_is_feasible, "a pod is bound to a node where it fits", POD),
-    SafetyRule(scheduling.preemption_needs_priority, "only a pod with a higher priority preempts", POD),
+    SafetyRule(
+        scheduling.preemption_needs_priority, "a pod is preempted only for a pod with a higher priority", POD
+    ),
     SafetyRule(volumes.volume_is_bound_once, "a volume is bound to one claim that it satisfies", STORAGE),
     SafetyRule(volumes.storage_in_use_stays, "no volume or claim is removed while it is in use", STORAGE),
     SafetyRule(
         services.addresses_are_unique, "no two Services share an address or a node port", ("Service",)
     ),
     SafetyRule(
-        services.addresses_stay_allocated, "an address is not released while a Service has it", ("IPAddress",)
+        services.addresses_stay_allocated,
+        "an address is not released while a Service is using it",
+        ("IPAddress",),
     ),
-    SafetyRule(containers.pod_outlives_its_containers, "a pod is removed only after its containers", POD),
+    SafetyRule(
+        containers.pod_outlives_its_containers, "a pod is removed only after its containers have stopped", POD
+    ),
     SafetyRule(containers.pod_runs_once, "no container runs twice or out of order", POD),
     SafetyRule(containers.pod_status_is_true, "a kubelet reports its containers correctly", POD),
     SafetyRule(containers.grace_period_is_honoured, "a terminating pod gets its grace period", POD),
-    SafetyRule(containers.rejection_has_a_cause, "a kubelet rejects no pod that fits", POD),
+    SafetyRule(containers.rejection_has_a_cause, "a kubelet never rejects a pod that fits on its node", POD),
     SafetyRule(nodes.heartbeats_are_honoured, "a node with heartbeats is not marked unreachable", NODE),
     SafetyRule(nodes.taint_eviction_has_a_cause, "no pod is evicted while it tolerates the taint", POD),
-    SafetyRule(containers.running_containers_stay, "a healthy container is left alone", POD),
-    SafetyRule(services.healthy_endpoints_stay, "a healthy pod stays in its Service", ("EndpointSlice",)),
+    SafetyRule(containers.running_containers_stay, "a healthy container is not stopped or restarted", POD),
+    SafetyRule(
+        services.healthy_endpoints_stay, "a healthy pod stays in its Service's endpoints", ("EndpointSlice",)
+    ),
     SafetyRule(
         nodes.ready_nodes_are_left_alone,
         "a ready node and its pods are not marked as failed",
@@ -254,21 +268,21 @@ LIVENESS = (
     ),
     LivenessRule(
         nodes.pods_of_deleted_nodes_go,
-        "the pods of a deleted Node are collected",
+        "the pods of a deleted Node are garbage collected",
         POD,
         progress.collection_of_pod,
         nodes.QUARANTINE + nodes.COLLECTOR_PERIOD + 2 * LAG,
     ),
     LivenessRule(
         admission.namespaces_are_equipped,
-        "a namespace gets its ServiceAccount",
+        "a namespace gets its default ServiceAccount",
         ("ServiceAccount",),
         progress.write_by("service-account-controller"),
         AT_ONCE,
     ),
     LivenessRule(
         admission.quotas_report_usage,
-        "a new quota gets its status",
+        "a new quota reports its usage",
         ("ResourceQuota",),
         progress.update_of("status", "hard"),
         AT_ONCE,
@@ -282,7 +296,7 @@ LIVENESS = (
     ),
     LivenessRule(
         replicas.replica_sets_converge,
-        "a ReplicaSet reaches its replicas",
+        "a ReplicaSet reaches its desired replica count",
         replicas.REPLICA_KINDS,
         progress.update_of("status"),
         AT_ONCE,
@@ -305,7 +319,7 @@ LIVENESS = (
     ),
     LivenessRule(
         autoscalers.autoscalers_converge,
-        "an autoscaler reaches the replicas for its metric",
+        "an autoscaler reaches the replica count that its metric calls for",
         budgets.SCALABLE,
         progress.write_by("horizontal-pod-autoscaler"),
         AFTER_A_TIMER,
@@ -320,7 +334,7 @@ LIVENESS = (
     ),
     LivenessRule(
         statefulsets.stateful_sets_converge,
-        "a StatefulSet reaches its spec",
+        "a StatefulSet converges to its spec",
         ("StatefulSet",),
         progress.update_of("status"),
         AFTER_A_RETRY,
@@ -329,7 +343,7 @@ LIVENESS = (
     ),
     LivenessRule(
         daemonsets.daemon_sets_converge,
-        "a DaemonSet reaches its spec",
+        "a DaemonSet converges to its spec",
         ("DaemonSet",),
         progress.update_of("status"),
         AFTER_A_RETRY,
@@ -338,7 +352,7 @@ LIVENESS = (
     ),
     LivenessRule(
         jobs.jobs_converge,
-        "a Job runs its pods, and finishes",
+        "a Job runs its pods and finishes",
         ("Job",),
         progress.update_of("status"),
         AFTER_A_RETRY,
@@ -378,7 +392,7 @@ LIVENESS = (
     ),
     LivenessRule(
         disks.disks_are_provisioned,
-        "a claim of the driver's class gets a disk",
+        "a disk is provisioned for each claim in the CSI driver's storage class",
         (volumes.VOLUME,),
         progress.creation,
         AFTER_A_RETRY,
@@ -410,7 +424,7 @@ LIVENESS = (
     ),
     LivenessRule(
         disks.disks_are_expanded,
-        "a disk in use grows with its claim",
+        "a disk that is in use is expanded when its claim is resized",
         CLAIM,
         progress.expansion,
         AFTER_A_TIMER,
@@ -460,7 +474,7 @@ LIVENESS = (
     ),
     LivenessRule(
         nodes.nodes_are_ready,
-        "a node whose kubelet works becomes ready",
+        "a node with a working kubelet becomes ready",
         NODE,
         progress.return_of_node,
         2 * nodes.HEARTBEAT,
@@ -468,7 +482,7 @@ LIVENESS = (
     ),
     LivenessRule(
         nodes.taints_follow_conditions,
-        "a node's taints follow its state",
+        "a node's taints match its conditions",
         NODE,
         progress.update_of("spec", "taints"),
         AT_ONCE,
@@ -484,7 +498,7 @@ LIVENESS = (
     ),
     LivenessRule(
         nodes.unreachable_pods_are_marked,
-        "the pods of an unreachable node are not ready",
+        "the pods of an unreachable node are marked as not ready",
         POD,
         progress.marking_of_pod,
         AT_ONCE,
@@ -500,41 +514,46 @@ LIVENESS = (
 )
 
 TOTALS = (
-    TotalRule(jobs.successes_add_up, "at the end, a Job has lost no result", "Job"),
-    TotalRule(admission.quota_adds_up, "at the end, a quota's usage is correct", "ResourceQuota"),
+    TotalRule(jobs.successes_add_up, "by the end of the run, no Job has lost a pod's result", "Job"),
     TotalRule(
-        services.address_is_allocated, "at the end, a Service owns its address", "Service", "apiserver"
+        admission.quota_adds_up, "at the end of the run, each quota's usage is correct", "ResourceQuota"
+    ),
+    TotalRule(
+        services.address_is_allocated,
+        "at the end of the run, each Service's IP address is allocated to it",
+        "Service",
+        "apiserver",
     ),
 )
 
 RULES = {
-    "Raft votes": "a member votes once in a term, and only when the vote is on disk",
+    "Raft votes": "a member votes once per term, and only when the vote is on disk",
     "Raft elections": "a term has one leader, which has all committed entries",
-    "Raft appends": "a member acknowledges only what it has on disk",
-    "Raft commits": "a committed entry is on a majority of disks, and the same everywhere",
+    "Raft appends": "a member acknowledges only entries that it has written to disk",
+    "Raft commits": "a committed entry is on a majority of disks, and is the same on all members",
     "Raft reads": "a linearizable read includes every earlier commit",
     "Raft restarts": "a member keeps its term, vote and acknowledged entries across a restart",
     "etcd members": "all members hold the same keys",
     "etcd reads": "no member serves a stale read",
-    "etcd watches": "a watch of etcd shows each change once",
+    "etcd watches": "an etcd watch delivers each change exactly once",
     "etcd leases": "a key lives as long as its lease",
-    "API writes": "an acknowledged write is in etcd, and overwrites no other",
+    "API writes": "an acknowledged write is stored in etcd and does not overwrite a concurrent write",
     "API reads": "each API server returns what etcd holds",
-    "API watches": "a watch shows each selected change once and in order, also when it is resumed",
-    "watch caches": "an API server's cache is the state of etcd at its revision, and catches up",
-    "informers": "a daemon's cache is the state of etcd at its resourceVersion, and catches up",
+    "API watches": "a watch delivers each matching change once and in order, even when it is resumed",
+    "watch caches": "an API server's cache matches etcd at the cache's revision, and catches up",
+    "informers": "a daemon's cache matches etcd at the cache's resourceVersion, and catches up",
     **{rule.name: rule.promise for rule in SAFETY},
-    Rule.ORDER.value: "a disk is attached, staged and published in this order, and undone in reverse",
-    Rule.ONE_WRITER.value: "a disk has no more nodes and pods than its access mode allows",
-    Rule.DELETION.value: "no disk is deleted while a node has it",
-    "containers keep their disks": "no disk is unmounted under a running container",
+    Rule.ORDER.value: "a disk is attached, staged and published in that order, and released in reverse",
+    Rule.ONE_WRITER.value: "a disk is used by no more nodes and pods than its access mode allows",
+    Rule.DELETION.value: "no disk is deleted while a node is using it",
+    "containers keep their disks": "no disk is unmounted while a running container is using it",
     **{rule.name: rule.promise for rule in LIVENESS},
     **{rule.name: rule.promise for rule in TOTALS},
-    "no sandbox is forgotten": "at the end, each sandbox belongs to a running pod",
-    "no disk is forgotten": "at the end, a disk is attached or mounted only where the API says so",
+    "no sandbox is forgotten": "at the end of the run, each sandbox belongs to a running pod",
+    "no disk is forgotten": "at the end of the run, each attached or mounted disk has a VolumeAttachment",
     "exceptions": "no daemon raises an unexpected exception",
-    "back-off": "no daemon repeats a request without a pause",
-    "quiet": "after the last fault, the daemons return to work, and then stop writing",
-    "restart": "a restart of all daemons changes nothing",
+    "back-off": "no daemon retries a request without backing off",
+    "quiet": "after the last fault, the daemons recover and eventually stop writing",
+    "restart": "restarting all daemons changes nothing",
 }
 """Maps the rule name in a violation to the guarantee that the rule checks."""

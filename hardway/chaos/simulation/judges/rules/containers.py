@@ -68,7 +68,7 @@ def pod_outlives_its_containers(change: Change, history: History) -> Objections:
         return
     yield JUDGED
     for name in _running(change.old, history):
-        yield f"was removed while its container {name} ran on {node_of(change.old)}"
+        yield f"was removed while its container {name} was running on {node_of(change.old)}"
 
 
 def pod_runs_once(change: Change, history: History) -> Objections:
@@ -89,11 +89,11 @@ def pod_runs_once(change: Change, history: History) -> Objections:
     if len(running) > len(set(running)):
         yield f"runs the containers {' and '.join(running)} at once"
     if running and is_finished(pod):
-        yield f"has {phase}, but its container {running[0]} runs"
+        yield f"has {phase}, but its container {running[0]} is running"
     started = [program for program in programs_of(pod, history) if program.name in running]
     for first, second in itertools.pairwise(started):
         if first.behaviour.is_init:
-            yield f"runs {second.name} before the end of its init container {first.name}"
+            yield f"runs {second.name} before its init container {first.name} has finished"
 
 
 def _is_report(change: Change) -> bool:
@@ -173,7 +173,7 @@ def running_containers_stay(change: Change, history: History) -> Objections:
             yield f"reports {program.name} as not ready, although its probe passes"
     addresses = [o.status(each).get("podIP") for each in (change.old, pod)]
     if all(addresses) and addresses[0] != addresses[1]:
-        yield f"went from the address {addresses[0]} to {addresses[1]}"
+        yield f"changed its address from {addresses[0]} to {addresses[1]}"
 
 
 def _has_lost_readiness(before: Program, after: Program) -> bool:
@@ -255,7 +255,7 @@ def containers_follow_pods(history: History) -> Findings:
         elif not pod["spec"].get("hostNetwork"):
             other = addresses.setdefault(pod["status"]["podIP"], pod)
             if other is not pod:
-                yield pod, f"has the address of {describe(other)}"
+                yield pod, f"has the same IP address as {describe(other)}"
 
 
 def _pod_problem(pod: Pod, programs: Sequence[Program], history: History) -> str:
@@ -269,7 +269,7 @@ def _pod_problem(pod: Pod, programs: Sequence[Program], history: History) -> str
             return problem
     status = o.status(pod)
     if status.get("phase") != "Running" or not status.get("podIP"):
-        return f"runs, but has the phase {status.get('phase')} and the address {status.get('podIP')}"
+        return f"is running, but has the phase {status.get('phase')} and the address {status.get('podIP')}"
     gates = [o.condition_status(pod, gate["conditionType"]) for gate in pod["spec"].get("readinessGates", [])]
     becomes_ready = all(program.seconds_until_ready < math.inf for program in lasting)
     if is_ready(pod) != (becomes_ready and not ended and set(gates) <= {"True"}):
@@ -286,5 +286,5 @@ def _container_problem(program: Program, history: History) -> str:
     if len(running) != 1 or re.split("[/@]", image)[-1] not in running[0].image:
         return f"runs {[container.image for container in running]} instead of {image}"
     if not program.status.get("containerID", "").endswith(running[0].id):
-        return "reports a container ID that is not that of the running container"
+        return "reports a container ID that does not match the running container"
     return ""

@@ -69,7 +69,7 @@ def unfinished_jobs_stay(change: Change, history: History) -> Objections:
         if policies and "Replace" not in policies and not outcome(job):
             yield f"was deleted by {describe(cron_job)} before it had finished"
     elif not outcome(job) or "ttlSecondsAfterFinished" not in job["spec"]:
-        yield "was deleted before the end of its time to live"
+        yield "was deleted before its TTL expired"
 
 
 def cron_jobs_converge(history: History) -> Findings:
@@ -88,7 +88,7 @@ def cron_jobs_converge(history: History) -> Findings:
         last = status.get("lastScheduleTime", cron_job["metadata"]["creationTimestamp"])
         may_wait = spec.get("suspend") or (spec["concurrencyPolicy"] == "Forbid" and status.get("active"))
         if not may_wait and _is_due(cron_job, o.parse_time(last), history.now):
-            yield cron_job, f"has started no Job since {last}"
+            yield cron_job, f"has not started a Job since {last}"
 
 
 def _is_due(cron_job: CronJob, last: float, now: float) -> bool:

@@ -95,7 +95,7 @@ def disks_are_provisioned(history: History) -> Findings:
     for claim in history.living(CLAIM):
         is_due = SELECTED_NODE in o.annotations_of(claim) or not waits_for_pod(claim, history)
         if is_due and is_dynamic(claim, history) and not claim["spec"].get("volumeName"):
-            yield claim, "gets no disk"
+            yield claim, "has not had a disk provisioned"
 
 
 def disks_are_attached(history: History) -> Findings:
@@ -103,7 +103,7 @@ def disks_are_attached(history: History) -> Findings:
         for volume in missing_disks(pod, history):
             is_elsewhere = attachments_of(o.name(volume), history).keys() - {node_of(pod)}
             if not is_elsewhere and not o.is_terminating(volume):
-                yield pod, f"waits for {describe(volume)}, which is not attached to any other node"
+                yield pod, f"is waiting for {describe(volume)}, which is not attached to any other node"
 
 
 def disks_are_detached(history: History) -> Findings:
@@ -118,7 +118,7 @@ def disks_are_detached(history: History) -> Findings:
 def disks_leave_lost_nodes(history: History) -> Findings:
     for attachment in history.living(ATTACHMENT):
         if may_be_forced(attachment, history) and not users_of(attachment, history.all("Pod"), history):
-            yield attachment, f"is not detached by force from {attachment['spec']['nodeName']}"
+            yield attachment, f"has not been force-detached from {attachment['spec']['nodeName']}"
 
 
 def unmount_timeout(attachment: AnyObject, history: History) -> float:

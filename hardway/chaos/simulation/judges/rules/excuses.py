@@ -16,11 +16,11 @@ from hardway.chaos.simulation.judges.history import History
 
 LATE_REQUEST = Case("the request took effect after its sender had given up on it")
 UNKNOWN_WRITE = Case(
-    "the writer could not know of an earlier write with a lost response, or by another leader"
+    "the writer missed an earlier write, because its response was lost or another leader made it"
 )
-WRONG_CLOCK = Case("a clock is wrong")
-RESTORED = Case("a restore of etcd has rolled back the state that the daemon knew")
-POWER_LOSS = Case("the pod's node has lost its power")
+WRONG_CLOCK = Case("a clock is skewed")
+RESTORED = Case("an etcd restore rolled back the state that the daemon had seen")
+POWER_LOSS = Case("the pod's node lost power")
 
 
 def first_excuse(*cases: Case) -> Case:

@@ -226,12 +226,12 @@ def jobs_converge(history: History) -> Findings:
             and (is_finished(pod) or o.controller_of(pod) is None)
             and not is_held
         ):
-            yield pod, "keeps the finalizer of its Job"
+            yield pod, "still has its Job's finalizer"
     for job in working("Job", history):
         if outcome(job):
             finished = o.dig(o.condition(job, outcome(job)), "lastTransitionTime")
             if _is_due(finished, job["spec"].get("ttlSecondsAfterFinished"), history):
-                yield job, "is finished, and not deleted after its time to live"
+                yield job, "is finished, but was not deleted after its TTL expired"
         elif job["spec"].get("managedBy", "kubernetes.io/job-controller") == "kubernetes.io/job-controller":
             yield from _check_job_progress(job, history)
 
@@ -260,7 +260,7 @@ def _check_job_progress(job: Job, history: History) -> Findings:
         yield job, f"has {active} active pods instead of {wanted}, after {succeeded + failed} finished ones"
     is_overdue = _is_due(o.status(job).get("startTime"), spec.get("activeDeadlineSeconds"), history)
     if (is_overdue and not spec.get("suspend")) or left <= 0 or failed > spec["backoffLimit"]:
-        yield job, f"does not finish, with {succeeded} succeeded and {failed} failed pods"
+        yield job, f"has not finished, with {succeeded} succeeded and {failed} failed pods"
 
 
 def longest_wait(job: AnyObject, history: History) -> float:
@@ -281,7 +281,7 @@ def successes_add_up(job: Job, history: History) -> Iterator[str]:
     Indexed Jobs are exempt from the count, because after a lost response two pods may have run for one index.
     """
     if any(o.status(job).get("uncountedTerminatedPods", {}).values()) and outcome(job):
-        yield "is finished, and still has uncounted pods"
+        yield "is finished, but still has uncounted pods"
     pods = history.job_pods.get(o.uid(job), Counter())
     succeeded, _ = _counts(job)
     if job["spec"].get("completionMode") == "Indexed" or outcome(job) == "Failed":

@@ -27,7 +27,7 @@ def lease_is_respected(change: Change, history: History) -> Objections:
     if not is_takeover(change):
         return
     is_listed = o.revision_of(change.old) <= history.first_revision
-    yield Case("the last renewal is older than the judges' list") if is_listed else JUDGED
+    yield Case("the last renewal happened before the judges started watching") if is_listed else JUDGED
     age = history.unchanged_for(change.old)
     duration = change.old["spec"]["leaseDurationSeconds"]
     if age < duration:

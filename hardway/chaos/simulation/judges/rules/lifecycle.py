@@ -193,7 +193,7 @@ def deletion_has_a_cause(change: Change, history: History) -> Objections:
             yield "was deleted by a dry run, or despite a precondition"
     elif change.kind in USER_KINDS or (change.kind == "Pod" and deleter == "kubelet"):
         yield JUDGED
-        yield f"was deleted by {deleter}, although nobody asked for that"
+        yield f"was deleted by {deleter}, although nobody requested that"
     elif is_custom(obj["apiVersion"]):
         yield JUDGED
         if all(

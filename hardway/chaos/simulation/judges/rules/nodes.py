@@ -88,7 +88,7 @@ def nodes_are_ready(history: History) -> Findings:
         if not is_ready(node):
             yield node, "is not Ready"
         if _silence(node, history) > HEARTBEAT + LAG:
-            yield node, "does not renew its lease"
+            yield node, "is not renewing its lease"
 
 
 def silent_nodes_are_marked(history: History) -> Findings:
@@ -107,14 +107,14 @@ def taints_follow_conditions(history: History) -> Findings:
         if is_ready(node) and taints & {UNREACHABLE, NOT_READY}:
             yield node, f"is Ready, but has the taints {sorted(taints)}"
         if ("node.kubernetes.io/unschedulable" in taints) != bool(o.spec(node).get("unschedulable")):
-            yield node, "has a taint that does not agree with spec.unschedulable"
+            yield node, "has a taint that does not match spec.unschedulable"
 
 
 def intolerant_pods_are_evicted(history: History) -> Findings:
     for pod in history.living("Pod"):
         node = history.get("Node", node_of(pod))
         if node is not None and is_active(pod) and _tolerated_seconds(pod, node) < LONG_TOLERATION:
-            yield pod, f"is not evicted from {o.name(node)}, which has a NoExecute taint"
+            yield pod, f"has not been evicted from {o.name(node)}, which has a NoExecute taint"
 
 
 def toleration(pod: Any, history: History) -> float:
@@ -179,4 +179,4 @@ def pods_of_existing_nodes_stay(change: Change, history: History) -> Objections:
 def pods_of_deleted_nodes_go(history: History) -> Findings:
     for pod in history.living("Pod"):
         if node_of(pod) and history.get("Node", node_of(pod)) is None:
-            yield pod, f"stays on the deleted node {node_of(pod)}"
+            yield pod, f"is still bound to the deleted node {node_of(pod)}"

@@ -114,7 +114,7 @@ def room_objection(pod: Pod, node: Node, pods: Sequence[Pod]) -> str:
         return f"the node has too little {min(missing)} left"
     for other in pods_on(node, pods):
         if _share_a_host_port(pod, other):
-            return f"{describe(other)} has its host port"
+            return f"{describe(other)} uses the same host port"
     return ""
 
 

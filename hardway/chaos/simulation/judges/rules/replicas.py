@@ -104,7 +104,7 @@ def availability_takes_time(change: Change, history: History) -> Objections:
         if o.parse_time(o.dig(o.condition(pod, "Ready"), "lastTransitionTime")) <= ready_by
     }
     if _available(change.new) > len(available):
-        yield f"reports {_available(change.new)} available pods, and has {len(available)}"
+        yield f"reports {_available(change.new)} available pods, but has {len(available)}"
 
 
 def selectors_decide_ownership(history: History) -> Findings:
@@ -192,18 +192,18 @@ def rollout_stays_in_bounds(change: Change, history: History) -> Objections:
     if deployment["spec"]["strategy"]["type"] == "Recreate":
         for pod in (pod for other in others for pod in history.controlled_by(other)):
             if step > 0 and not is_finished(pod) and not _was_created_late(pod, history):
-                yield f"was scaled up by a Recreate rollout while {describe(pod)} still ran"
+                yield f"was scaled up by a Recreate rollout while {describe(pod)} was still running"
         return
     fewest, most = _rollout_bounds(deployment)
     total = sum(map(o.replicas, replica_sets)) + step
     if step > 0 and total > most:
-        yield f"was scaled up to a total of {total} replicas, and maxSurge allows {most}"
+        yield f"was scaled up to a total of {total} replicas, but maxSurge allows {most}"
     if step < 0 and not have_same_template(change.new, deployment):
         # Old replicas count in full here, because their status may lag behind their spec.
         for current in (other for other in others if have_same_template(other, deployment)):
             total -= o.replicas(current) - max(map(_available, history.recent_versions(current)))
         if total < fewest:
-            yield f"was scaled down to at most {total} available replicas, and maxUnavailable needs {fewest}"
+            yield f"was scaled down to at most {total} available replicas, but maxUnavailable needs {fewest}"
 
 
 def _was_created_late(pod: Pod, history: History) -> bool:
@@ -279,7 +279,7 @@ def _check_rollout_progress(deployment: Deployment, replica_sets: list[ReplicaSe
     if total < wanted or (not (is_waiting and is_rolling_update) and not updated == total == wanted):
         yield (
             deployment,
-            f"wants {wanted} replicas, and stays at {updated} new and {total - updated} old ones",
+            f"wants {wanted} replicas, but is stuck at {updated} new and {total - updated} old ones",
         )
     elif not is_waiting and len(replica_sets) - 1 > deployment["spec"]["revisionHistoryLimit"]:
         yield deployment, f"keeps {len(replica_sets) - 1} old ReplicaSets"

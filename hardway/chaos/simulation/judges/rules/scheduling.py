@@ -119,7 +119,7 @@ def preemption_needs_priority(change: Change, history: History) -> Objections:
     # Pods are deleted by name, so the deletion may have been meant for an earlier pod.
     victims = filter(None, history.recent_namesakes("Pod", o.key(change.old)))
     if not any(_may_preempt(pod, victim) for victim in victims for pod in waiting):
-        yield "was preempted, although no pod with a higher priority waits"
+        yield "was preempted, although no pod with a higher priority is pending"
 
 
 def _is_queued(pod: Pod) -> bool:

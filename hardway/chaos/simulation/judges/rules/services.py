@@ -76,11 +76,11 @@ def addresses_are_unique(change: Change, history: History) -> Objections:
     yield JUDGED
     before, after = (o.dig(service, "spec", "clusterIP") for service in (change.old, change.new))
     if before and after and before != after:
-        yield "got another clusterIP"
+        yield "changed its clusterIP"
     for other in history.all("Service"):
         if o.key(other) != o.key(change.new):
             for shared in sorted(_allocations(other) & _allocations(change.new)):
-                yield f"got {shared}, which {describe(other)} has"
+                yield f"got {shared}, which {describe(other)} already uses"
 
 
 def addresses_stay_allocated(change: Change, history: History) -> Objections:
@@ -89,7 +89,7 @@ def addresses_stay_allocated(change: Change, history: History) -> Objections:
     yield excuses.unless_late(change)
     for service in history.all("Service"):
         if service["spec"].get("clusterIP") == o.name(change.old):
-            yield f"was released while {describe(service)} had it"
+            yield f"was released while {describe(service)} was using it"
 
 
 def address_is_allocated(service: Service, history: History) -> Iterator[str]:
@@ -276,9 +276,12 @@ def proxies_follow_endpoints(history: History) -> Findings:
                 continue
             address = "the node port " if packet.destination == NODE_ADDRESS else f"{packet.destination}:"
             for target in sorted(expected - found):
-                yield node, f"sends no packet for {address}{packet.port} to the endpoint {target}"
+                yield node, f"does not route packets for {address}{packet.port} to the endpoint {target}"
             for target in sorted(found - expected):
-                yield node, f"sends packets for {address}{packet.port} to {target}, which should get none"
+                yield (
+                    node,
+                    f"sends packets for {address}{packet.port} to {target}, which is not a usable endpoint",
+                )
         for key in (key for verdicts in rules.maps.values() for key in verdicts):
             full_key = ServiceKey(NODE_ADDRESS, *key) if isinstance(key, PortKey) else key
             if full_key not in known:

@@ -91,7 +91,7 @@ def revisions_in_use_stay(change: Change, history: History) -> Objections:
     for pod in counted_pods(owner, history):
         is_known = history.now - history.created_at(pod) > history.lag
         if is_known and o.labels(pod).get(REVISION_HASH) == o.name(change.old):
-            yield f"was deleted while {describe(pod)} used it"
+            yield f"was deleted while {describe(pod)} was using it"
 
 
 def _objection_to_deletion(pod: Pod, owner: StatefulSet, history: History) -> str:
@@ -165,7 +165,7 @@ def stateful_sets_converge(history: History) -> Findings:
                 and not o.is_terminating(pod)
                 and (all_healthy or not _is_ordered(owner))
             ):
-                yield owner, f"keeps the surplus pod {o.name(pod)}"
+                yield owner, f"still has the surplus pod {o.name(pod)}"
             must_update = all_healthy and is_rolling(owner) and ordinal in _updated_ordinals(owner)
             if must_update and not is_updated(pod, owner, history):
                 yield owner, f"has not updated the pod {o.name(pod)}"

@@ -153,7 +153,7 @@ def storage_in_use_stays(change: Change, history: History) -> Objections:
         return
     for pod in _users(change.old, history):
         if o.status(pod).get("phase") == "Running" and history.unchanged_for(pod) > history.lag:
-            yield f"was removed while {describe(pod)} used it"
+            yield f"was removed while {describe(pod)} was using it"
 
 
 def volumes_converge(history: History) -> Findings:
@@ -163,7 +163,7 @@ def volumes_converge(history: History) -> Findings:
         if phase == "Bound" and (volume is None or _claim_uid(volume) != o.uid(claim)):
             yield claim, f"is Bound to the volume {claim['spec']['volumeName']}, which is not bound to it"
         if phase == "Pending" and not waits_for_pod(claim, history) and _free_volumes(claim, history):
-            yield claim, "is Pending, although a volume for it is free"
+            yield claim, "is Pending, although a matching volume is available"
     for volume in history.all(VOLUME):
         claim = history.by_uid(_claim_uid(volume))
         expected = "Bound" if claim else "Released" if _claim_uid(volume) else "Available"

@@ -361,12 +361,12 @@ def test_a_stale_read_names_the_two_requests_that_prove_it() -> None:
     assert check_history(history) == [
         Violation(
             "stale read",
-            "made at revision 1; revision 2 had been shown before it began",
+            "made at revision 1; revision 2 was seen before it began",
             (write, read),
         )
     ]
     assert explain(check_history(history)).splitlines() == [
-        "stale read: made at revision 1; revision 2 had been shown before it began",
+        "stale read: made at revision 1; revision 2 was seen before it began",
         "    [1.000000 .. 2.000000] writer: put k=2 -> revision 2 [done]",
         "    [3.000000 .. 4.000000] reader: get k -> revision 1 [k=1]",
     ]

@@ -62,17 +62,17 @@ def found(history):
         ("a5 | 4 | b6 c6", 6, ""),
         ("", 4, ""),
         ("", 5, "reliable: never showed a=1 (created 4 modified 5 version 2) at 5, the first of 1"),
-        ("a4 | a5", 0, "resumable: asked from 5 on, was shown a at 4"),
+        ("a4 | a5", 0, "resumable: showed a at 4, before its start revision"),
         ("a5 | a5", 0, "unique: showed a at 5 twice"),
         ("a5 a5", 0, "unique: one response shows a=1 at 5, a=1 at 5"),
-        ("a5 | b6 c6 | d6", 0, "atomic: revision 6 came in two responses"),
+        ("a5 | b6 c6 | d6", 0, "atomic: split revision 6 over two responses"),
         ("a5 | b6", 0, "atomic: showed b=1 at 6 without c=1 (created 6 modified 6 version 1) at 6"),
-        ("b6 c6", 0, "reliable: left out a=1 (created 4 modified 5 version 2) at 5, before c=1 at 6"),
-        ("5", 0, "reliable: left out a=1 (created 4 modified 5 version 2) at 5, before a bookmark past it"),
-        ("a5 b6 c6 a7 | 8 | a8", 0, "bookmarks: showed a at 8 after saying that all up to 8 was sent"),
+        ("b6 c6", 0, "reliable: skipped a=1 (created 4 modified 5 version 2) at 5 before c=1 at 6"),
+        ("5", 0, "reliable: skipped a=1 (created 4 modified 5 version 2) at 5 and sent a later bookmark"),
+        ("a5 b6 c6 a7 | 8 | a8", 0, "bookmarks: showed a at 8 after a bookmark for revision 8"),
         ("a5 b6 c6 a7 | 7 | a9 | a8", 0, "ordered: showed a at 8 after 9"),
-        ("b6 c6 a5", 0, "ordered: a response with revisions [6, 6, 5]"),
-        ("a5 | b6 c6 -d6", 0, "true: showed d deleted at 6, which never was"),
+        ("b6 c6 a5", 0, "ordered: sent a response with the unordered revisions [6, 6, 5]"),
+        ("a5 | b6 c6 -d6", 0, "true: showed d deleted at 6, which is not in the log"),
     ],
 )
 def test_a_wrong_watch_gets_the_name_of_the_guarantee(responses, complete, expected):
@@ -84,14 +84,14 @@ def test_a_wrong_watch_gets_the_name_of_the_guarantee(responses, complete, expec
     history = History(
         watches=[watch], log=list(map(event, ("a4", "a5", "b6", "c6", "a7", "a9"))), whole=False
     )
-    named = [each.removeprefix("watch: ").replace("w (from 5 on) ", "") for each in found(history)]
+    named = [each.removeprefix("watch: ").replace("w (from revision 5) ", "") for each in found(history)]
     assert named == ([expected] if expected else [])
 
 
 def test_a_header_is_never_older_than_its_events():
     watch = Watch(name="w", key="a", end="", start=5, batches=(Batch(1.0, 4, (event("a5"),)),))
     history = History(watches=[watch], log=[event("a5")], whole=False)
-    assert found(history) == ["watch: bookmarks: w (from 5 on) header 4 under event 5"]
+    assert found(history) == ["watch: bookmarks: w (from revision 5) sent event 5 with the older header 4"]
 
 
 LEASED = (KeyValue("a", "1", 1, 1, 1, 9), KeyValue("b", "1", 1, 1, 1, 9), KeyValue("c", "1", 1, 1, 1, 8))
@@ -117,15 +117,15 @@ def test_a_lease_ends_early_only_if_a_client_sees_that_during_a_renewal(seen_at,
 REVOKE = Request((Revoke(9),))
 NOT_TAKEN = Request((Put("d", "1", 9),), (Compare("d", "version", ">", 0),), (Put("d", "1"),))
 BOTH = Request((Put("d", "1"), Put("e", "1")))
-UNKNOWN = "atomic or unknown change: revision 2 ({}) is no request's whole effect"
-NOT_MADE = "which its request did not make there, or not a second time"
+UNKNOWN = "atomic or unknown change: revision 2 ({}) does not match the complete effect of any request"
+NOT_MADE = "which its request could not have made at this revision, or made only once"
 CREATED = "d=1 (created 2 modified 2 version 1)"
 HISTORIES = {
     "an expiry that nobody sees": (leased(EXPIRY), []),
     "a lease of another program": (leased(EXPIRY, leases=(), whole=False), []),
     "a lease from nowhere": (
         leased(EXPIRY, leases=()),
-        ["lease: lease 9 ended at revision 2, and nobody was granted it"],
+        ["lease: lease 9 ended at revision 2, but was never granted"],
     ),
     "half an expiry": (leased([event("-a2")]), [UNKNOWN.format("a deleted")]),
     "keys of two leases": (leased([event("-a2"), event("-c2")]), [UNKNOWN.format("a deleted, c deleted")]),
@@ -137,7 +137,7 @@ HISTORIES = {
     "a revocation of unknown outcome": (leased(EXPIRY, call(REVOKE), leases=()), []),
     "a revocation that leaves its keys": (
         leased([], call(REVOKE, 1)),
-        ["key outlives its lease: 9 ended by revision 1, and a is still there"],
+        ["key outlives its lease: 9 ended by revision 1, but a still exists"],
     ),
     "a key for an ended lease": (
         leased(
@@ -147,7 +147,7 @@ HISTORIES = {
         ),
         [
             "lease: 9 ended at revision 2 and again at 5",
-            "key outlives its lease: 9 ended by revision 2, and a key was attached to it at 3",
+            "key outlives its lease: 9 ended by revision 2, but a key was attached to it at 3",
         ],
     ),
     "a key for another lease": (leased([*EXPIRY, event("d3", lease=8)], call(put("d", "1", 8), 3)), []),
@@ -172,7 +172,7 @@ HISTORIES = {
     ),
     "a refused write": (
         leased([event("d2")], call(get("a")), call(put("d", "1"), refused="no"), whole=False),
-        [f"unwritten change: revision 2 ({CREATED}), of a request that was refused"],
+        [f"unwritten change: revision 2 ({CREATED}), which comes from a refused request"],
     ),
     "a write that is applied twice": (
         leased([event("d2"), event("d3")], call(put("d", "1"))),
@@ -188,7 +188,7 @@ HISTORIES = {
     ),
     "a write at a revision that was seen before": (
         leased([event("d2")], call(get("x"), 2, ()), call(put("d", "1"), 2, at=5)),
-        ["write in the past: made at revision 2; revision 2 had been shown before it began"],
+        ["write in the past: made at revision 2; revision 2 was seen before it began"],
     ),
     "a stale read that the client allows": (
         leased(EXPIRY, call(get("x"), 2, ()), call(get("x", serializable=True), 1, (), at=5)),
@@ -196,11 +196,11 @@ HISTORIES = {
     ),
     "the wrong branch": (
         leased([], call(NOT_TAKEN, 1)),
-        ["response: not what the state of revision 1 gives"],
+        ["response: does not match the state at revision 1"],
     ),
     "a wrong count of deleted keys": (
         leased([], call(delete("x"), 1, 1)),
-        ["response: not what the state of revision 1 gives"],
+        ["response: does not match the state at revision 1"],
     ),
     "a lost write": (
         leased([], call(put("d", "1"), 2)),
@@ -208,11 +208,11 @@ HISTORIES = {
     ),
     "five gaps": (
         leased([event("d7")], call(put("d", "1"))),
-        ["log: revisions 2, 3, 4, 5, 6 changed nothing"],
+        ["log: revisions 2, 3, 4, 5, 6 are missing from the log"],
     ),
     "six gaps": (
         leased([event("d8")], call(put("d", "1"))),
-        ["log: revisions 2, 3, 4, 5, 6 and 1 more changed nothing"],
+        ["log: revisions 2, 3, 4, 5, 6 and 1 more are missing from the log"],
     ),
     "a short log": (History(base=1, final=2), ["log: ends at 1; etcd is at revision 2"]),
     "the log of some keys": (History(base=1, final=2, whole=False), []),
@@ -222,7 +222,7 @@ HISTORIES = {
     ),
     "the deletion of nothing": (
         leased([event("-d2")], whole=False),
-        ["log: revision 2, key d: a key is deleted that does not exist"],
+        ["log: revision 2, key d: the deleted key does not exist"],
     ),
     "a wrong previous value": (
         leased([replace(event("d2"), previous=KeyValue("d", "0"))], whole=False),
@@ -251,7 +251,7 @@ def test_a_stale_read_can_be_proved_by_a_watch():
     watch = Watch(name="w", key="a", end="z", start=2, batches=(Batch(0.5, 2, tuple(EXPIRY)),))
     history = replace(leased(EXPIRY, call(get("x"), 1, ())), watches=[watch])
     assert found(history) == [
-        "stale read: made at revision 1; revision 2 had been shown before it began, by a watch"
+        "stale read: made at revision 1; revision 2 was seen before it began, by a watch"
     ]
 
 
