@@ -68,9 +68,9 @@ class Record:
 
     def say(self, now: float) -> str:
         """Describe the fault in one line."""
-        ends = "until undone" if self.until is None else f"for {self.until - now:.0f} s more"
+        ends = "until undone" if self.until is None else f"for another {self.until - now:.0f} s"
         if self.until is not None and self.until <= now:
-            ends = "over, but not undone yet"
+            ends = "expired, but not undone yet"
         knobs = " ".join(f"{name}={_format_value(value)}" for name, value in self.values.items())
         return f"{self.id}  {self} {knobs} ({ends})".replace("  (", " (")
 

@@ -94,7 +94,7 @@ class Entry:
         for name in given:
             if name not in known:
                 there = ", ".join(known) or "none"
-                raise CatalogueError(f"{self.name}: no parameter {name!r} (there are: {there})")
+                raise CatalogueError(f"{self.name}: unknown parameter {name!r} (valid parameters: {there})")
         return {name: known[name].parse(given.get(name, known[name].default)) for name in known}
 
     @property
@@ -133,7 +133,7 @@ class Entry:
             units = ", ".join(f"{target.host}/{name}" for name in cluster.units(target.host))
             raise CatalogueError(f"{self.name}: this fault targets a unit; choose one of: {units}")
         if unit is not None and unit not in cluster.units(target.host):
-            raise CatalogueError(f"{self.name}: {target.host} runs no {unit}")
+            raise CatalogueError(f"{self.name}: {target.host} does not run {unit}")
         return Target(target.host, unit)
 
 
@@ -146,13 +146,13 @@ def _number(name: str, default: float, help_: str, least: float, most: float) ->
 
 
 PEERS = Parameter(
-    "from", "everyone", "the hosts to cut off from: `everyone`, or a list such as `workers,follower`"
+    "from", "everyone", "the hosts that become unreachable: `everyone`, or a list such as `workers,follower`"
 )
 
 ENTRIES = (
     Entry(
         "kill",
-        "kill the target with SIGKILL; with a duration, keep it down that long",
+        "kill the target with SIGKILL; with a duration, keep it stopped for that long",
         ANY,
         daemons.killed,
         lasting=False,
@@ -246,7 +246,7 @@ ENTRIES = (
         "fill the disk that holds an etcd member's data directory",
         MEMBER,
         disks.full,
-        (_number("leave", 0, "bytes left free", 0, 1 << 30),),
+        (_number("leave", 0, "the number of bytes to leave free", 0, 1 << 30),),
         only="controller",
         unit="etcdlite",
         needs="small-disk",
@@ -304,7 +304,7 @@ ENTRIES = (
     ),
     Entry(
         "corrupt-wal",
-        "flip a byte in an etcd member's log, so that it must refuse to start until undone",
+        "flip a byte in an etcd member's log, so that it must refuse to start until the fault is undone",
         MEMBER,
         disks.corrupt_wal,
         only="controller",
@@ -321,14 +321,14 @@ ENTRIES = (
     ),
     Entry(
         "starve",
-        "imitate a busy machine: limit all hosts and pods to a share of one CPU core",
+        "simulate a busy machine: limit all hosts and pods to a share of one CPU core",
         CLUSTER,
         machine.starved,
         (_number("percent", 10, "the CPU limit, as a percentage of one core", 1, 6400),),
     ),
     Entry(
         "sleep",
-        "imitate a suspended machine: freeze every process while the clocks keep running",
+        "simulate a suspended machine: freeze every process while the clocks keep running",
         CLUSTER,
         machine.asleep,
     ),
@@ -369,7 +369,7 @@ ONLY_SIMULATED = (
     ),
     Entry(
         "restore",
-        "snapshot etcd when the fault starts, and restore it at the end while API servers run",
+        "snapshot etcd when the fault starts, and restore it at the end while the API servers are running",
         CLUSTER,
         _refuse,
         (_choice("revision", "bumped", "`bumped` and marked as compacted, or `kept` as it was", "kept"),),
@@ -412,7 +412,7 @@ SCHEDULABLE: Mapping[str, Entry] = {
 def entry(name: str) -> Entry:
     """Return the catalogue entry for a fault name. Raises CatalogueError if there is no such fault."""
     if name not in FAULTS:
-        raise CatalogueError(f"no fault is called {name!r} (there are {', '.join(FAULTS)})")
+        raise CatalogueError(f"unknown fault {name!r} (valid faults: {', '.join(FAULTS)})")
     return FAULTS[name]
 
 

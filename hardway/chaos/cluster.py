@@ -69,7 +69,7 @@ class Cluster:
         PermissionError if the caller is not root.
         """
         if os.geteuid() != 0:
-            raise PermissionError("faults from Python need root: run the program with sudo")
+            raise PermissionError("injecting faults from Python requires root: run the program with sudo")
         chosen_state = Path(state) if state else None
         topology = topology or os.environ.get("HARDWAY_TOPOLOGY")
         chosen = selection.Selection(name, chosen_state, Path(topology).absolute() if topology else None)
@@ -79,7 +79,9 @@ class Cluster:
         cluster = cls(settlement.settle(loaded, its_state).topology, its_state, topology_file)
         selection.provide_kubeconfig(loaded, cluster.state)
         if not any(cluster.is_up(host.name) for host in loaded.hosts):
-            raise HostDown(f"the cluster in {cluster.state.root} is not up: `sudo hardway up` starts it")
+            raise HostDown(
+                f"the cluster in {cluster.state.root} is not up: run `sudo hardway up` to start it"
+            )
         return cluster
 
     @property

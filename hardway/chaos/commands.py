@@ -47,7 +47,10 @@ def options(chaos: argparse.ArgumentParser) -> None:
         "scenarios",
         nargs="*",
         metavar="scenario",
-        help="a name from `chaos list`, or a file (default: `maintenance` with -f, else all others)",
+        help=(
+            "a name from `chaos list`, or a file (default: `maintenance` with -f, "
+            "otherwise all cluster scenarios)"
+        ),
     )
     run_.add_argument("--seed", type=int, help="replay with this seed instead of the scenario's own")
     run_.add_argument("--report", type=Path, help="where to write the HTML report")
@@ -58,8 +61,8 @@ def options(chaos: argparse.ArgumentParser) -> None:
     )
     actions.add_parser("list", help="list all faults with their parameters, and all scenarios")
     actions.add_parser("active", help="list the active faults").set_defaults(chaos_run=_active)
-    undo = actions.add_parser("undo", help="undo faults: by id, or all")
-    undo.add_argument("ids", nargs="*", metavar="id", help="as `chaos active` shows it (default: all)")
+    undo = actions.add_parser("undo", help="undo the faults with the given IDs, or all faults")
+    undo.add_argument("ids", nargs="*", metavar="id", help="a fault ID from `chaos active` (default: all)")
     undo.set_defaults(chaos_run=_undo)
     for entry in FAULTS.values():
         _fault_command(actions, entry)
@@ -73,11 +76,21 @@ def _fault_command(actions: Commands[argparse.ArgumentParser], entry: Entry) -> 
     if entry.only == "balancer":
         parser.set_defaults(targets=["balancer"])
     elif entry.target == catalogue.CLUSTER:
-        parser.add_argument("targets", nargs="*", default=["all"], metavar="all", help="the only target")
+        parser.add_argument(
+            "targets",
+            nargs="*",
+            default=["all"],
+            metavar="all",
+            help="this fault always targets the whole cluster",
+        )
     else:
         parser.add_argument("targets", nargs="+" if several else 1, metavar="target", help=who)
     parser.add_argument(
-        "--for", dest="duration", type=_duration, metavar="TIME", help="undo it after this time, such as 30s"
+        "--for",
+        dest="duration",
+        type=_duration,
+        metavar="TIME",
+        help="undo the fault after this time, such as 30s",
     )
     parser.add_argument(
         "--detach",
@@ -163,7 +176,7 @@ def check_runnable(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> No
     _clean_up_killed_runs(cluster)  # their faults and objects would interfere with this run
     down = [host.name for host in cluster.topology.hosts if not cluster.is_up(host.name)]
     if down:
-        raise ValueError(f"chaos: not up: {', '.join(down)}; `hardway up` starts the cluster")
+        raise ValueError(f"chaos: these hosts are down: {', '.join(down)}; run `hardway up` to start them")
     for scenario in scenarios:
         if problem := _why_not_runnable(cluster, scenario):
             raise ValueError(f"chaos: {scenario.name}: {problem}")
@@ -190,7 +203,7 @@ def _why_not_runnable(cluster: Cluster, scenario: schema.Scenario) -> str | None
 def _shipped_for(cluster: Cluster) -> Iterator[schema.Scenario]:
     for scenario in schema.for_the_cluster():
         if problem := _why_not_runnable(cluster, scenario):
-            print(f"{scenario.name} is left out: {problem}")
+            print(f"{scenario.name} was skipped: {problem}")
         else:
             yield scenario
 
@@ -207,12 +220,12 @@ def _check_load(cluster: Cluster, scenarios: Sequence[schema.Scenario]) -> None:
     ]
     if stopped:
         way = (
-            "`hardway chaos undo` ends the active faults"
+            "run `hardway chaos undo` to end the active faults"
             if active.active(cluster)
-            else "`hardway up` starts it"
+            else "run `hardway up` to start it"
         )
         raise ValueError(
-            f"chaos: a scenario needs all etcd members, and etcd is stopped on {', '.join(stopped)}; {way}"
+            f"chaos: a scenario needs all etcd members, but etcd is stopped on {', '.join(stopped)}; {way}"
         )
 
 
@@ -244,7 +257,9 @@ def _undo(cluster: Cluster, arguments: argparse.Namespace) -> int:
     records = active.active(cluster)
     known = {record.id for record in records}
     for unknown in (id_ for id_ in arguments.ids if id_ not in known):
-        raise ValueError(f"no fault {unknown!r} is active (there are {', '.join(sorted(known)) or 'none'})")
+        raise ValueError(
+            f"no active fault has the ID {unknown!r} (active faults: {', '.join(sorted(known)) or 'none'})"
+        )
     chosen = [record for record in records if not arguments.ids or record.id in arguments.ids]
     exit_code = 0
     for record, error in active.undo_each(cluster, chosen):
@@ -302,7 +317,7 @@ def _finishing(what: str) -> Iterator[list[int]]:
         if len(received) == 1:
             _print_notice(f"Finishing {what} first. Press Ctrl-C again to leave it to the watchdog.")
             return
-        _print_notice("The watchdog takes over. `hardway chaos active` shows what is left.")
+        _print_notice("The watchdog will take over. Run `hardway chaos active` to see the remaining faults.")
         # Raising an exception would start undoing the fault here, which can take just as long.
         signal.signal(number, signal.SIG_DFL)
         signal.raise_signal(number)
@@ -331,4 +346,4 @@ def _final_line(entry: Entry, where: str, handle: active.Handle) -> str:
     if handle.record.until is None and not entry.lasting:
         return f"{entry.name} {where}: done"
     id_ = handle.record.id
-    return f"{id_}: {entry.name} {where} is active; `hardway chaos undo {id_}` undoes it"
+    return f"{id_}: {entry.name} {where} is active; run `hardway chaos undo {id_}` to undo it"

@@ -176,7 +176,7 @@ def split(spec: str) -> tuple[str, str | None]:
     unit = unit_name(unit)
     known = sorted({name for names in UNITS.values() for name in names} | {TRACE_COLLECTOR})
     if unit and unit not in known:
-        raise TargetError(f"no unit is called {unit!r} (there are {', '.join(known)})")
+        raise TargetError(f"unknown unit {unit!r} (valid units: {', '.join(known)})")
     return who, unit or None
 
 

@@ -157,7 +157,12 @@ def test_a_key_must_be_known_and_there_once(kind: Kind, file: Path) -> None:
             "F:2: units.kubelet.flags.--v: app",
         ),
         ("scenario", "at: 15s", "at: 15", "F:10: faults[1].at: '15' is not a duration such as 10s"),
-        ("scenario", "direction: out", "way: out", "F:10: faults[1].with: partition: no parameter 'way'"),
+        (
+            "scenario",
+            "direction: out",
+            "way: out",
+            "F:10: faults[1].with: partition: unknown parameter 'way'",
+        ),
         (
             "kubeconfig",
             "server:",
@@ -192,7 +197,7 @@ def test_what_came_along_from_a_web_page_is_named(file: Path) -> None:
 
 
 def test_a_value_in_another_encoding_is_not_guessed(file: Path) -> None:
-    content = KINDS["scenario"].text.replace("wholly", "völlig").encode("latin-1")
+    content = KINDS["scenario"].text.replace("completely", "völlig").encode("latin-1")
     assert KINDS["scenario"].said(file, content).startswith("F:2: title: the text is not UTF-8")
 
 

@@ -174,8 +174,8 @@ def test_a_worthless_certificate_is_refused_and_replaced(cluster: Cluster) -> No
         (["delay", "controller-0/etcdlite"], "delay: this fault targets a whole host"),
         (["clock", "worker-0/containerd"], "not one of Hardway's own daemons"),
         (["certificate", "worker-0/kubeproxy"], "kubeproxy has no serving certificate"),
-        (["undo", "nonsense"], "no fault 'nonsense' is active"),
-        (["run", "sunshine"], "no scenario is called 'sunshine'"),
+        (["undo", "nonsense"], "no active fault has the ID 'nonsense'"),
+        (["run", "sunshine"], "unknown scenario 'sunshine'"),
         (["disk-slow", "controller-0", "--ms", "slow"], "ms: 'slow' is not a number"),
     ],
 )

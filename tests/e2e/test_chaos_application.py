@@ -71,7 +71,7 @@ def test_a_signal_undoes_its_own_changes_and_no_others(cluster: Cluster, tmp_pat
 def test_what_exists_is_not_taken_over(cluster: Cluster, tmp_path: Path) -> None:
     line = command(cluster, tmp_path, text_of({"default": Sample()}))
     cluster.kubectl("run", "mine", "--image=busybox:1.35", "--labels=app=web", "--", "sleep", "3600")
-    assert "it would use Pod default/mine, which exists already" in run(line, code=2)
+    assert "it would use Pod default/mine, which already exists" in run(line, code=2)
     cluster.kubectl("create", "service", "clusterip", "web", "--tcp=80")
     before = inventory(cluster)
     assert "Service default/web: the object already exists" in run(line, code=2)

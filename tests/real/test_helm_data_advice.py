@@ -123,10 +123,10 @@ class Case:
 
 CASES = {
     "renamed claim": Case(
-        DATABASE, [claim("files"), deployment("files")], "claim-deleted", "under its name", [DATABASE]
+        DATABASE, [claim("files"), deployment("files")], "claim-deleted", "under the same name", [DATABASE]
     ),
     "retired claim": Case(DATABASE, [], "claim-deleted", "keep` one release earlier", [KEPT, []]),
-    "claim as a hook": Case(HOOKED, HOOKED, "claim-deleted", "not as a hook", [KEPT]),
+    "claim as a hook": Case(HOOKED, HOOKED, "claim-deleted", "rather than a hook", [KEPT]),
     "claim no longer a hook": Case(INSTALLED_AS_HOOK, DATABASE, "upgrade-refused", "adopt it", [KEPT]),
     "claim no longer from a template": Case(
         [stateful_set()],
@@ -191,7 +191,7 @@ CASES = {
         [*DATABASE, CRD],
         [*DATABASE, CRD_IN_CRDS],
         "crd-deleted",
-        "a move to the folder `crds`",
+        "moving it to the `crds` folder",
         [[*DATABASE, annotated(CRD, KEEP)], [*DATABASE, CRD_IN_CRDS]],
     ),
     "definition out of crds": Case(
@@ -336,7 +336,7 @@ def test_the_advice_keeps_the_data(kubeconfig: Path, tmp_path: Path, name: str, 
     for chart in case.advised:
         team.release("upgrade", chart)
     assert before <= team.data()
-    if "or a rollback deletes it" in advice:
+    if "or a rollback will delete it" in advice:
         team.check("helm rollback shop")
         assert before <= team.data()
 

@@ -87,7 +87,9 @@ def _scenarios(arguments: argparse.Namespace) -> list[Scenario]:
     scenarios = [schema.find(name) for name in arguments.scenarios or [default]]
     upgrades = [scenario.name for scenario in scenarios if scenario.needs_two_versions]
     if upgrades and not arguments.old_manifests:
-        raise ValueError(f"chaos: the scenario `{upgrades[0]}` needs two versions: --from OLD -f NEW")
+        raise ValueError(
+            f"chaos: the scenario `{upgrades[0]}` needs two versions of an application: --from OLD -f NEW"
+        )
     if arguments.old_manifests and not upgrades:
         raise ValueError(
             f"chaos: --from needs the scenario `{schema.FOR_UPGRADES}`, or another scenario with that fault"
@@ -98,7 +100,9 @@ def _scenarios(arguments: argparse.Namespace) -> list[Scenario]:
 def _check_outputs(arguments: argparse.Namespace) -> None:
     """Validate the output paths before the run, to fail early and avoid overwriting an input file."""
     if arguments.write_config and os.path.lexists(arguments.write_config):
-        raise ValueError(f"--write-config {arguments.write_config}: the file exists, and is not overwritten")
+        raise ValueError(
+            f"--write-config {arguments.write_config}: the file already exists and will not be overwritten"
+        )
     inputs = (*arguments.manifests, *(arguments.old_manifests or ()), arguments.config)
     taken = {Path(each).resolve() for each in inputs if each}
     for option in ("report", "junit", "sarif", "write-config"):

@@ -15,8 +15,8 @@ from hardway.chaos.simulation.options import whole
 
 MAX_WORKERS = 20
 DISKS = {
-    "zonal": "A ReadWriteOnce claim gets a disk that attaches to one worker of its zone.",
-    "local": "A ReadWriteOnce claim gets a disk that is a part of one worker.",
+    "zonal": "A ReadWriteOnce claim gets a disk that can be attached to one worker in its zone at a time.",
+    "local": "A ReadWriteOnce claim gets a disk that is local to one worker.",
 }
 FILES = {
     "config": "a file with accepted findings, allowed outages and facts about the application",
@@ -63,7 +63,7 @@ def add_to_run(run: argparse.ArgumentParser) -> None:
         dest="old_manifests",
         action="append",
         metavar="PATH",
-        help="with -f: the version from which the scenario `upgrade` starts",
+        help="with -f: the old version that the `upgrade` scenario starts from",
     )
     for name, help_ in FILES.items():
         add(f"--{name}", type=Path, metavar="FILE", help=f"with -f: {help_}")
@@ -136,7 +136,7 @@ def _zones(text: str) -> tuple[str, ...]:
         return tuple(f"zone-{number}" for number in range(whole(1, MAX_WORKERS)(text)))
     names = tuple(name.strip() for name in text.split(","))
     if not all(names):
-        raise argparse.ArgumentTypeError(f"{text!r} is neither a number nor names such as a,b,c")
+        raise argparse.ArgumentTypeError(f"{text!r} is neither a number nor a list of names such as a,b,c")
     return names
 
 

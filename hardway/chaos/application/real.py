@@ -35,10 +35,11 @@ HTTP = b"HTTP/"
 SYN_SENT_TIMEOUT = 120.0  # seconds for which conntrack keeps a connection whose SYN got no response
 SOURCE_PORT_ATTEMPTS = 10
 ASSUMPTIONS = (
-    f"Each request is a new connection from a worker, with `GET /`. It has {traffic.TIMEOUT:g} s.",
+    "Each request sends `GET /` on a new connection from a worker, "
+    f"and times out after {traffic.TIMEOUT:g} s.",
     "A port that has answered with HTTP before must return a complete response with a status below 500. "
     "Other ports only need to accept the connection.",
-    "A stopping pod races with kube-proxy, so another run may lose requests where this one has not.",
+    "A stopping pod races with kube-proxy, so another run may lose requests even if this run did not.",
 )
 
 

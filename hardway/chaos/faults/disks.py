@@ -170,7 +170,7 @@ def last_segment(directory: Path) -> Path:
     """Return the newest segment file of etcd's write-ahead log. Raises FaultError if there is none."""
     segments = sorted((directory / "member" / "wal").glob("*.wal"))
     if not segments:
-        raise FaultError(f"{directory} has no log")
+        raise FaultError(f"{directory} does not contain a write-ahead log")
     return segments[-1]
 
 

@@ -22,7 +22,8 @@ def control_file(cluster: Cluster, fault: str) -> Path:
     """Return the cgroup control file to which a fault writes. Raises FaultError if the cluster has none."""
     if (file := CONTROL_FILES[fault](cgroups.find(), cluster.state.cgroup)) is None:
         raise FaultError(
-            f"{fault}: the cluster has no cgroup for this fault; it must be up and started by root"
+            f"{fault}: the cluster has no cgroup for this fault; the cluster must be running, "
+            "and must have been started as root"
         )
     return file
 
@@ -67,7 +68,7 @@ def starved(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, 
             cpulimits.write_quota(file, cores)
         except OSError as error:
             hint = (
-                "Version 1 of cgroups refuses a quota below the CPU limit of a pod, or above that of a parent"
+                "cgroup v1 rejects a quota that is below a pod's CPU limit or above the parent cgroup's quota"
             )
             raise FaultError(f"starve: {file}: {error.strerror}. {hint}") from error
 

@@ -127,7 +127,7 @@ class _Replacement:
                 if self._peer in member["peerURLs"]:
                     return _Listing(asked, f"{int(member['ID']):x}", bool(member.get("clientURLs")))
             return _Listing(asked)
-        raise FaultError(f"no other member responds with a quorum: {errors[-1]}")
+        raise FaultError(f"no other etcd member is reachable and has a quorum: {errors[-1]}")
 
     def _remove(self) -> None:
         listing = self._list()
@@ -152,7 +152,7 @@ class _Replacement:
 def replaced(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
     """Build a fault that replaces the etcd member with a new member that has no data."""
     if len(cluster.hosts("controller")) == 1:
-        raise FaultError("replace-member: no other member has the data")
+        raise FaultError("replace-member: this is the only etcd member, so no other member has the data")
     replacement = _Replacement(cluster, targets[0].host, key)
     return Fault("replace member", replacement.apply, replacement.undo)
 

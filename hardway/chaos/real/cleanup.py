@@ -69,8 +69,10 @@ async def clean_up(cluster: Cluster, run: RunFile, warn: Warn) -> bool:
                     await set_cordon(client, run.id, o.name(node), cordoned=False)
             await _delete_namespaces(client, run, warn)
     except FAILURES as error:
-        cause = str(error) or "the API does not respond"
-        warn(Remark(None, f"The run's objects are still there ({cause}). The watchdog will remove them."))
+        cause = str(error) or "the API server is not responding"
+        warn(
+            Remark(None, f"The run's objects could not be removed ({cause}). The watchdog will remove them.")
+        )
         return False
     await asyncio.to_thread(_delete_keys, cluster, run)
     await asyncio.to_thread(run.path(cluster).unlink)

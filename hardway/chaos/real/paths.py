@@ -116,7 +116,7 @@ def _find_process(cluster: Cluster, worker: str, namespace: str) -> Path:
         with contextlib.suppress(OSError):  # the process has exited
             if (process / "cmdline").read_bytes() == wanted:
                 return process
-    raise ProcessLookupError(f"{worker} has no pod {NAME}")
+    raise ProcessLookupError(f"no {NAME} pod is running on {worker}")
 
 
 def _open_socket(process: Path, router: str) -> socket.socket:
@@ -154,8 +154,10 @@ class _Pods:
                     await found.wait()
         except service.FAILURES as error:
             missing = ", ".join(worker for worker, found in self._found.items() if not found.is_set())
-            cause = str(error) or f"no pod of {name}/{NAME} has started there in {START_TIMEOUT:g} s"
-            warn(Remark(None, f"The run starts without monitoring the pod network on {missing}: {cause}"))
+            cause = str(error) or f"no {name}/{NAME} pod started there within {START_TIMEOUT:g} s"
+            warn(
+                Remark(None, f"The run is starting without monitoring the pod network on {missing}: {cause}")
+            )
 
     async def follow(self, worker: str) -> None:
         """Keep sockets open in the worker's probe pod, reopening them when it restarts after a power loss."""

@@ -126,7 +126,7 @@ def run(topology: Topology, arguments: argparse.Namespace) -> int:
         raise ValueError("chaos: --detach: a fault on a remote machine ends with the command that started it")
     entry, duration = FAULTS[name], arguments.duration
     if (duration or 0) > LONGEST:
-        raise ValueError(f"chaos: --for: a fault on a machine ends after at most {LONGEST:g} s")
+        raise ValueError(f"chaos: --for: a fault on a remote machine can last at most {LONGEST:g} s")
     strikes = [_strike(topology, entry, target, arguments) for target in arguments.targets]
     lasting = entry.lasting or duration is not None
     with contextlib.ExitStack() as stack:

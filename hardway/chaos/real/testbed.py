@@ -142,7 +142,7 @@ class RealTestbed:
                 async with asyncio.timeout(STOP_TIMEOUT):
                     code = await process.wait()
                 if code != 0:
-                    run.broken = f"the etcd clients exited with {code}"
+                    run.broken = f"the etcd clients exited with code {code}"
                     return
                 _add_etcd_record(run, json.loads(await asyncio.to_thread(out.read_bytes)))
             except TimeoutError:

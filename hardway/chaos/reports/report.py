@@ -61,17 +61,17 @@ COLUMNS = {
     "writes to API": "the test load's writes that an API server acknowledged",
     "unknown": "writes without a response, which may or may not have been applied",
     "no write for": "the longest gap between two writes to etcd",
-    "back after": "the time from the last fault until the slowest part worked again",
+    "back after": "the time from the last fault until every component had recovered",
 }
 LEGEND = (
     ("--fault", "a fault is active"),
     ("--leader", "the leader of etcd, with its term; the shade changes with each term"),
     ("--etcd", "writes to etcd"),
     ("--api", "writes through the API"),
-    ("--good", "works"),
-    ("--warn", "partly, or without a leader"),
-    ("--bad", "silent, failed"),
-    ("--rule", "not known: the API did not respond"),
+    ("--good", "healthy"),
+    ("--warn", "degraded, or without a leader"),
+    ("--bad", "unresponsive or failed"),
+    ("--rule", "unknown: the API did not respond"),
 )
 
 
@@ -221,7 +221,7 @@ def _actions(run: Run) -> str:
     if run.simulated is None or not run.simulated.actions:
         return ""
     lines = "\n".join(f"{at:6.1f} s  {text}" for at, text in run.events())
-    return f"<details><summary>What the user did meanwhile</summary><pre>{escape(lines)}</pre></details>"
+    return f"<details><summary>User actions during the run</summary><pre>{escape(lines)}</pre></details>"
 
 
 def _elections(run: Run) -> str:
@@ -269,12 +269,12 @@ def _failure(run: Run, evaluation: Evaluation) -> str:
     violation = _first_violation(run, evaluation)
     promise = next(check.meaning for check in evaluation.results if check.check == violation.rule)
     explanation = explain(run, run.simulated.journal if run.simulated else Journal(), violation)
-    footer = f'<p class="dim">Again: <code>{escape(run.replay)}</code></p>'
+    footer = f'<p class="dim">To replay: <code>{escape(run.replay)}</code></p>'
     if run.simulated and 0 < run.start <= violation.at:
         option = f"--stop-at {failure_page.seconds_into(run, violation.at)}s"
         footer += (
-            f'<p class="dim">Add <code class="stop">{option}</code> for a shell in which kubectl reads '
-            "the cluster of that moment.</p>"
+            f'<p class="dim">Add <code class="stop">{option}</code> to open a shell in which kubectl shows '
+            "the cluster as it was at that moment.</p>"
         )
     return failure_page.draw(run, explanation, promise, footer + _log_link(run))
 
@@ -294,7 +294,7 @@ def _scenario(run: Run, evaluation: Evaluation) -> str:
         f"<p>{escape(scenario.why)}</p>{_remarks(evaluation)}{_simulation(run)}{timeline.draw(run)}"
         f"{_recovery(run, evaluation)}{_checks(run, evaluation)}"
         f"{_strikes(run)}{_actions(run)}{_elections(run)}"
-        f'<p class="dim">Again: <code>{escape(run.replay)}</code></p>{_log_link(run)}</section>'
+        f'<p class="dim">To replay: <code>{escape(run.replay)}</code></p>{_log_link(run)}</section>'
     )
 
 

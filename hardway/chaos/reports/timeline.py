@@ -228,7 +228,7 @@ class Picture:
                 at, tall = self.start + index * BIN, height * count / most
                 words = f"{count} failed requests at {index * BIN:.1f} s"
                 self.parts.append(_rect(self.x(at), top + height - tall, width - 0.5, tall, "bad", words))
-        self.parts.append(_text(LEFT - 10, top + 14, f"{sum(counts)} in all", "small", "end"))
+        self.parts.append(_text(LEFT - 10, top + 14, f"{sum(counts)} total", "small", "end"))
 
     def service(self, top: float, height: float) -> None:
         """Draw whether the Service responded to the requests from each worker."""

@@ -20,8 +20,9 @@ from hardway.status.report import table
 
 SHOWN = 8
 COLUMNS = (
-    "ETCD, API: acknowledged writes of the load. UNKNOWN: writes that got no response.\n"
-    "NO WRITE FOR: the longest gap between two writes to etcd. BACK AFTER: the recovery from the last fault."
+    "ETCD, API: the test load's acknowledged writes. UNKNOWN: writes that got no response.\n"
+    "NO WRITE FOR: the longest gap between two writes to etcd. BACK AFTER: "
+    "recovery time after the last fault."
 )
 OVERHEAD = 15.0  # estimated seconds for the set-up, the recovery and the checks of a scenario
 
@@ -94,7 +95,10 @@ def _counted(scenarios: int) -> str:
 def _remaining(scenarios: Sequence[Scenario]) -> str:
     seconds = sum(scenario.length + OVERHEAD for scenario in scenarios)
     minutes = max(1, round(seconds / 60))
-    return f"{_counted(len(scenarios))} to go, about {minutes} min. Ctrl-C reports the finished ones."
+    return (
+        f"{_counted(len(scenarios))} to go, about {minutes} min. "
+        "Press Ctrl-C to stop and get a report of the finished scenarios."
+    )
 
 
 def _report(campaign: Campaign, results: Sequence[Result], started: float) -> bool:

@@ -66,9 +66,9 @@ def _checked(step: Step, chosen: tuple[Target, ...], cluster: Layout) -> tuple[T
 
 def _check_stall(target: Target, port: int) -> None:
     if target.unit == "containerd":
-        raise FaultError("stall: containerd keeps no connection open")
+        raise FaultError("stall: containerd does not keep any connection open")
     if target.unit == losses.MEMBER and port != wellknown.ETCD_PEER_PORT:
-        raise FaultError(f"stall: etcd connects only to its peers, on the port {wellknown.ETCD_PEER_PORT}")
+        raise FaultError(f"stall: etcd connects only to its peers, on port {wellknown.ETCD_PEER_PORT}")
 
 
 def _named_steps(scenario: Scenario) -> Iterator[tuple[str, Step]]:
@@ -101,8 +101,8 @@ def why_no_load(scenario: Scenario, cluster: Layout) -> str | None:
             return f"{where}: a drain needs a second worker"
         if where.startswith("prepare") and _prevents_health(step, cluster):
             return (
-                f"{where}: the load begins only on a healthy cluster, which {step.fault} {step.target} "
-                "prevents; put it into `faults`, with `at: 0s`"
+                f"{where}: the load can start only on a healthy cluster, which {step.fault} {step.target} "
+                "prevents; move this step to `faults`, with `at: 0s`"
             )
     return None
 

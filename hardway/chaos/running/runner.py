@@ -215,7 +215,7 @@ class Execution:
         for worker in self.testbed.hosts("worker"):
             last = [good for at, host, good in self.service.seen.responses if host == worker and at >= since]
             if not last or not last[-1]:
-                return f"the Service does not respond on {worker}"
+                return f"the Service is not responding on {worker}"
         return None
 
     async def tidy(self) -> None:

@@ -35,7 +35,7 @@ Say = Callable[[str], None]
 def _no_target_message(step: Step) -> str:
     """Return the error message for a step that found no host in the required role, such as no leader."""
     role = step.target if targets.needs_leaders([step.target]) else step.values.get("from", step.target)
-    return f"no host was {role} for {CHOICE_TIMEOUT:g} s"
+    return f"no host matched `{role}` within {CHOICE_TIMEOUT:g} s"
 
 
 @dataclass
@@ -95,7 +95,7 @@ class Schedule:
         deadline = time.monotonic() + timeout
         while (found := await find_problem()) is not None:
             if time.monotonic() > deadline:
-                raise NotReady(f"{what}: not within {timeout:g} s: {found}")
+                raise NotReady(f"timed out after {timeout:g} s waiting for {what}: {found}")
             await asyncio.sleep(self.run.scenario.work.probe_interval / 5)
 
     async def sleep_until(self, at: float) -> None:

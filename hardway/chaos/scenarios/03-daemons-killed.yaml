@@ -1,5 +1,5 @@
 name: daemons-killed
-title: Apiservers, the active scheduler and controller-manager are killed, the balancer goes away
+title: The API servers, the active scheduler and controller-manager, and the load balancer are killed
 why: |
   The components in front of etcd are stateless. An API server may die in the middle of a request, another
   scheduler and controller-manager take over, and watches resume on another API server.

@@ -1,5 +1,5 @@
 name: minority-partition
-title: The leader is cut off, first wholly, then one way
+title: The leader is cut off, first completely, then in one direction
 why: |
   A leader without a quorum must stop responding, even to reads, while the other members elect a new leader.
   Clients can reach both sides. In the second round, the leader still receives messages, but its own messages

@@ -1,5 +1,5 @@
 name: worker-lost
-title: A worker is lost, and its pods are made again elsewhere
+title: A worker is lost, and its pods are recreated elsewhere
 why: |
   The node does not renew its lease within the grace period, so it is tainted. Its pods are evicted when their
   toleration, shortened here to seconds, expires. They must be replaced on other workers while the host is

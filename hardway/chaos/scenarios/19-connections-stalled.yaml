@@ -1,5 +1,5 @@
 name: connections-stalled
-title: Single connections fall silent
+title: Individual connections stall
 why: |
   A connection stays open but delivers no data, as with a frozen API server behind a load balancer. The
   controller-manager still renews its lease on another connection, but no longer sees node heartbeats. It must

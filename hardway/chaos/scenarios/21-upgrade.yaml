@@ -6,4 +6,4 @@ why: |
 length: 2s
 faults:
   - {at: 1s, fault: upgrade, target: all}
-  - {at: 2s, fault: rollback, target: all}   # it waits for the end of the upgrade
+  - {at: 2s, fault: rollback, target: all}   # waits for the upgrade to finish

@@ -54,11 +54,16 @@ ASKED: Mapping[str, str] = {
     "no-quorum-no-write": "etcd acknowledged no write while no member could reach a majority",
     "service-continues": "the Service responded on every worker that could still reach its pods",
     "pods-moved": "the Deployment's pods were replaced on other nodes while a node was down",
-    "pods-stay": "no pod was evicted from a node that could report in time",
-    "pods-ready": "every pod stayed Ready on a node that could report in time",
+    "pods-stay": "no pod was evicted from a node that could send its heartbeats in time",
+    "pods-ready": "every pod stayed Ready on a node that could send its heartbeats in time",
     "no-restart": "no container of the Deployment was restarted, though each has a liveness probe",
-    "rolls-out": "after the faults: every node reported and was Ready, and a new Deployment rolled out",
-    "backups-complete": "a backup during each fault restores, with all writes acknowledged before it began",
+    "rolls-out": (
+        "after the faults, every node renewed its lease and was Ready, and a new Deployment rolled out"
+    ),
+    "backups-complete": (
+        "the backup taken during each fault could be restored, "
+        "and contained every write acknowledged before it began"
+    ),
 }
 # Conditions that end a fault before its `for` duration has elapsed.
 UNTIL = ("pods-moved", "rolled-out")
@@ -250,8 +255,16 @@ def _scheduled(where: str, given: Fields, length: float) -> Step:
         ("for", duration == 0.0, "must be greater than 0"),
         ("every", times > 1 and not every, "required with `times`"),
         ("times", every and times == 1, "required with `every`"),
-        ("until", until and (duration is None or times > 1), "needs `for` as its limit, and no `times`"),
-        ("at", at + every * (times - 1) > length, f"begins after `length` ({length:g} s) is over"),
+        (
+            "until",
+            until and (duration is None or times > 1),
+            "requires `for` as a time limit, and cannot be used with `times`",
+        ),
+        (
+            "at",
+            at + every * (times - 1) > length,
+            f"begins after the scenario's `length` ({length:g} s) has elapsed",
+        ),
     ):
         if is_wrong:
             raise Invalid(f"{where}.{key}", problem)
@@ -289,7 +302,10 @@ def _read(source: Path | Node) -> Scenario:
                 raise Invalid(f"faults[{at}].until", "needs `rolls-out` in `expect`")
         for at, each in enumerate(given["prepare"]):
             if each["fault"] in MAINTENANCE:
-                raise Invalid(f"prepare[{at}].fault", f"{each['fault']} needs the load; put it into `faults`")
+                raise Invalid(
+                    f"prepare[{at}].fault",
+                    f"{each['fault']} needs the load to be running; move it to `faults`",
+                )
         return Scenario(
             name=given["name"],
             title=given["title"],
@@ -329,7 +345,7 @@ def find(name: str) -> Scenario:
         return replace(load(Path(name)), file=name)
     known = {scenario.name: scenario for scenario in shipped()}
     if name not in known:
-        raise ScenarioError(f"no scenario is called {name!r} (there are {', '.join(known)})")
+        raise ScenarioError(f"unknown scenario {name!r} (built-in scenarios: {', '.join(known)})")
     return known[name]
 
 
@@ -340,5 +356,7 @@ def find_for_the_cluster(name: str) -> Scenario:
     """
     scenario = find(name)
     if scenario.needs_two_versions:
-        raise ScenarioError(f"the scenario `{scenario.name}` needs two versions: --from OLD -f NEW")
+        raise ScenarioError(
+            f"the scenario `{scenario.name}` needs two versions of an application: --from OLD -f NEW"
+        )
     return scenario

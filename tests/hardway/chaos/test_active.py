@@ -163,7 +163,7 @@ def test_an_undoing_that_hangs_and_fails_keeps_no_other_in_force(cluster: Cluste
     errors = {record.fault: str(error) for record, error in active.undo_each(cluster, active.active(cluster))}
     assert errors == {"pause": "None", "power-off": "resumed meanwhile: True"}
     [left] = active.active(cluster)
-    assert left.say(time.time()).endswith("power-off worker-0 (over, but not undone yet)")
+    assert left.say(time.time()).endswith("power-off worker-0 (expired, but not undone yet)")
 
 
 def test_half_a_fault_stays_recorded_for_the_watchdog(cluster: Cluster, done: list[str]) -> None:
@@ -315,11 +315,11 @@ def test_keep_returns_when_its_watchdog_has_exited(cluster: Cluster) -> None:
             {},
             "this fault targets a unit; choose one of: worker-0/containerd, worker-0/kubelet",
         ),
-        ("restart", [Target("worker-0", "etcdlite")], {}, "worker-0 runs no etcdlite"),
+        ("restart", [Target("worker-0", "etcdlite")], {}, "worker-0 does not run etcdlite"),
         ("disk-full", [WORKER], {}, "worker-0 is a worker, not a controller"),
         ("delay", [WORKER, Target("worker-1")], {}, "one target at a time, not 2"),
-        ("delay", [WORKER], {"speed": 1}, "no parameter 'speed'"),
-        ("drizzle", [WORKER], {}, "no fault is called 'drizzle'"),
+        ("delay", [WORKER], {"speed": 1}, "unknown parameter 'speed'"),
+        ("drizzle", [WORKER], {}, "unknown fault 'drizzle'"),
     ],
 )
 def test_refused_before_anything_is_done(
@@ -337,7 +337,7 @@ def test_refused_before_anything_is_done(
 
 def test_a_record_says_itself() -> None:
     record = Record("ab12", "delay", ("worker-0",), {"ms": 100.0, "jitter": 0.0}, 50.0, 80.0, 1, 1)
-    assert record.say(60.0) == "ab12  delay worker-0 ms=100 jitter=0 (for 20 s more)"
+    assert record.say(60.0) == "ab12  delay worker-0 ms=100 jitter=0 (for another 20 s)"
     assert replace(record, until=None, values={}).say(60.0) == "ab12  delay worker-0 (until undone)"
 
 

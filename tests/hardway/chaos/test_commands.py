@@ -38,7 +38,7 @@ def test_without_a_name_all_shipped_scenarios_run_that_fit_the_cluster(
     arguments = parser.parse_args([], argparse.Namespace(topology=FILE))
     assert commands.run(topology.load(FILE), State("lab", tmp_path), arguments) == 0
     assert run.call_args.args[1] == [fitting]
-    assert capsys.readouterr().out.startswith("drain-worker-9 is left out: faults[0]: ")
+    assert capsys.readouterr().out.startswith("drain-worker-9 was skipped: faults[0]: ")
 
 
 def test_the_first_stop_signal_lets_a_fault_finish_and_the_second_exits(
@@ -53,6 +53,6 @@ def test_the_first_stop_signal_lets_a_fault_finish_and_the_second_exits(
         assert capsys.readouterr().err.startswith("Finishing pause worker-0 first.")
         exit_by.assert_not_called()
         handler(signal.SIGTERM, None)
-        assert capsys.readouterr().err.startswith("The watchdog takes over.")
+        assert capsys.readouterr().err.startswith("The watchdog will take over.")
         exit_by.assert_called_once_with(signal.SIGTERM)
         assert signal.getsignal(signal.SIGTERM) == signal.SIG_DFL

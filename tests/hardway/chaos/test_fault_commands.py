@@ -72,15 +72,15 @@ def test_a_host_stands_for_all_its_daemons_which_die_at_once(hosts, chaos):
 
 def test_detached_faults_stay_until_they_are_undone(hosts, chaos):
     killed = chaos(f"kill {SCHEDULER} --for 1h --detach").partition(":")[0]
-    assert "is active; `hardway chaos undo " in chaos(f"pause {MEMBER} --detach")
+    assert "is active; run `hardway chaos undo " in chaos(f"pause {MEMBER} --detach")
     assert [
         line.split(maxsplit=1)[1] for line in sorted(chaos("active").splitlines(), key=lambda line: line[10:])
     ] == [
-        f"kill {SCHEDULER} (for 3600 s more)",
+        f"kill {SCHEDULER} (for another 3600 s)",
         f"pause {MEMBER} (until undone)",
     ]
     assert watchdog.has_work(hosts.cluster)
-    with pytest.raises(ValueError, match=f"no fault 'x' is active .*{killed}"):
+    with pytest.raises(ValueError, match=f"no active fault has the ID 'x' .*{killed}"):
         chaos(f"undo {killed} x")
     assert hosts.not_running() == [SCHEDULER]
     assert chaos(f"undo {killed}") == f"undone: kill {SCHEDULER}\n"
@@ -140,7 +140,7 @@ def scenario(**step):
     [
         ({"fault": "fail-writes", "target": "all"}, "own: the fault fail-writes needs --simulate"),
         ({"fault": "clock", "target": "worker-0/containerd"}, "its clock cannot be shifted"),
-        ({"fault": "stall", "target": "worker-0/containerd"}, "keeps no connection open"),
+        ({"fault": "stall", "target": "worker-0/containerd"}, "does not keep any connection open"),
         ({"fault": "kill", "target": "worker-9"}, "worker-9"),
     ],
 )
@@ -152,13 +152,13 @@ def test_a_scenario_that_does_not_fit_is_refused_before_it_starts(hosts, step, p
 
 def test_a_scenario_needs_all_hosts_and_all_members(hosts, chaos):
     hosts["controller-1"].make_stopped("etcdlite")
-    with pytest.raises(ValueError, match="etcd is stopped on controller-1; `hardway up` starts it"):
+    with pytest.raises(ValueError, match="etcd is stopped on controller-1; run `hardway up` to start it"):
         chaos("run leader-killed")
     chaos(f"kill {MEMBER} --for 1h --detach")
-    with pytest.raises(ValueError, match="controller-0, controller-1; `hardway chaos undo` ends"):
+    with pytest.raises(ValueError, match="controller-0, controller-1; run `hardway chaos undo` to end"):
         chaos("run leader-killed")
     hosts["worker-1"].is_down = True
-    with pytest.raises(ValueError, match="not up: worker-1;"):
+    with pytest.raises(ValueError, match="these hosts are down: worker-1;"):
         chaos("run leader-killed")
 
 
@@ -188,7 +188,7 @@ def test_a_corrupt_log_is_restored(hosts, segment):
 
 
 def test_a_member_without_a_log_is_started_again(hosts):
-    with pytest.raises(FaultError, match="has no log"):
+    with pytest.raises(FaultError, match="does not contain a write-ahead log"):
         active.inject(hosts.cluster, "corrupt-wal", "controller-0", 60)
     assert (hosts.not_running(), active.active(hosts.cluster)) == ([], [])
 
@@ -241,7 +241,7 @@ def test_a_sweep_undoes_only_expired_faults_and_returns_those_that_it_undid(host
 def test_a_fault_is_over_at_its_end_and_not_before():
     record = active.Record("ab12", "partition", ("worker-0",), {"from": "everyone"}, 50.0, 80.0, 0, 0)
     assert [active.due(record, now) for now in (79.9, 80.0)] == [False, True]
-    assert record.say(80.0) == "ab12  partition worker-0 from=everyone (over, but not undone yet)"
+    assert record.say(80.0) == "ab12  partition worker-0 from=everyone (expired, but not undone yet)"
 
 
 @pytest.fixture

@@ -82,7 +82,7 @@ def test_a_follower_is_not_the_leader() -> None:
         ("", "is not <host>"),
         ("/etcdlite", "is not <host>"),
         ("c0/", "is not <host>"),
-        ("c0/nginx", "no unit is called 'nginx'"),
+        ("c0/nginx", "unknown unit 'nginx'"),
         ("nobody", "neither a host"),
         ("controllers-holder", "no instance holds the leader election lease"),
     ],

@@ -91,7 +91,7 @@ def test_pki_is_made_and_shown(tmp_path: Path, capsys: pytest.CaptureFixture[str
         (("trace", "pod/a", "svc/b"), "there is no cluster yet"),
         (("open", "svc/a"), "there is no cluster yet"),
         (("console",), "there is no cluster yet"),
-        (("chaos",), "chaos: not up: controller-0, controller-1, controller-2, worker-0"),
+        (("chaos",), "chaos: these hosts are down: controller-0, controller-1, controller-2, worker-0"),
     ],
 )
 def test_problems_are_one_line(

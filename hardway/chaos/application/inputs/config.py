@@ -136,7 +136,7 @@ class Config:
         for entry in self.entries:
             for name in entry.scenarios:
                 if name not in known:
-                    problem = f"names the scenario {name!r}, which is neither shipped nor in this run"
+                    problem = f"names the scenario {name!r}, which is neither built in nor part of this run"
                     yield self.about(entry, problem + suggestion(name, known))
 
     def about(self, entry: Entry, problem: str) -> str:
@@ -238,4 +238,4 @@ def _check(config: Config) -> None:
 
 def _check_reason(reason: str, where: str) -> None:
     if reason not in reasons.ALL:
-        raise Invalid(where, f"no finding is called {reason[:60]!r}{suggestion(reason, reasons.ALL)}")
+        raise Invalid(where, f"unknown finding {reason[:60]!r}{suggestion(reason, reasons.ALL)}")

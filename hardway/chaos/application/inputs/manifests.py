@@ -119,7 +119,7 @@ def read(sources: Sequence[str], namespace: str, config: Path | None = None, fla
         except Invalid as error:
             raise ManifestError(nodes.located(error, file)) from None
         for invalid in repeated:  # Helm accepts duplicate keys
-            application.notes.append(Remark(None, f"{nodes.located(invalid, file)}. The last value counts."))
+            application.notes.append(Remark(None, f"{nodes.located(invalid, file)}. The last value is used."))
     if not found:
         raise ManifestError(f"{flag} {' '.join(sources)}: no objects were found")
     _add_manifests(application, found)
@@ -154,7 +154,7 @@ def _contents(sources: Sequence[str], config: Path | None, flag: str) -> list[tu
             content = nodes.content_of(Path(file))
         room -= len(content)
         if room < 0:
-            raise ManifestError(f"{file}: the manifests may have at most {MAX_BYTES >> 20} MiB in all")
+            raise ManifestError(f"{file}: the manifests must not exceed {MAX_BYTES >> 20} MiB in total")
         contents.append((file, content))
     return contents
 
@@ -184,7 +184,7 @@ def _manifest(node: Node, file: str, template: str, namespace: str, number: int)
         metadata["namespace"] = metadata.get("namespace") or namespace
         for key in ("name", "namespace"):
             if not NAME.fullmatch(metadata.get(key) or ""):
-                raise Invalid(f"metadata.{key}", "must be a name, without / or %")
+                raise Invalid(f"metadata.{key}", "must be a valid name without / or %")
         _check_annotations(obj)
     except Invalid as error:
         raise _error(error, file, node, template) from None
@@ -196,7 +196,9 @@ def _manifest(node: Node, file: str, template: str, namespace: str, number: int)
 def _check_head(obj: Object) -> None:
     for key, kind in (("apiVersion", str), ("kind", str), ("metadata", dict)):
         if not obj.get(key) or not isinstance(obj[key], kind):
-            raise Invalid(key, "is required, as " + ("text" if kind is str else "a mapping with a name"))
+            raise Invalid(
+                key, "is required and must be " + ("a string" if kind is str else "a mapping with a name")
+            )
     if not API_VERSION.fullmatch(obj["apiVersion"]):
         raise Invalid("apiVersion", "must be a version such as v1 or apps/v1")
 

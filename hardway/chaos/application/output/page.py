@@ -24,8 +24,9 @@ from hardway.why.chain import Ref
 POD_HEIGHT = 7.0
 LABEL_LETTERS = 15
 LEGEND = (
-    "A Service's port is red while it loses requests. Each thin bar is a pod: green while it is ready, "
-    "and amber while it starts or stops. Point at a bar for its name and worker."
+    "A Service port is shown in red while it is losing requests. Each thin bar is a pod: "
+    "green while it is ready, "
+    "and amber while it is starting or stopping. Hover over a bar to see the pod's name and worker."
 )
 
 

@@ -51,14 +51,16 @@ def document(verdicts: Sequence[Verdict], subject: Subject) -> str:
 
 
 def _rule(reason: str) -> Object:
-    short = reasons.ALL.get(reason, "The run has no conclusion.")
+    short = reasons.ALL.get(reason, "The run was inconclusive.")
     if reason in reasons.FINDINGS:
-        full = f"{short} A run of the manifests under load has shown this."
+        full = f"{short} This was observed while running the manifests under load."
         help_ = f"The message gives the observation, its cause and the recommended fix. {ACCEPT}"
     else:
-        full = f"{short} So the run cannot say whether the application survives its scenario."
+        full = f"{short} The run therefore cannot tell whether the application survives the scenario."
         help_ = "The message says what was not judged, and why."
-        help_ += f" {ACCEPT}" if reason in reasons.NOT_JUDGED else " No configuration can accept it."
+        help_ += (
+            f" {ACCEPT}" if reason in reasons.NOT_JUDGED else " It cannot be accepted in the `--config` file."
+        )
     return {
         "id": reason,
         "shortDescription": {"text": short},

@@ -45,19 +45,19 @@ def headline(verdict: Verdict) -> str:
 
 def _recovery(verdict: Verdict) -> str:
     if not verdict.run.application.recovered:
-        return "Not all came back"
+        return "The application did not fully recover"
     findings = [
         *verdict.findings,
         *(each.what for each in verdict.accepted if isinstance(each.what, Finding)),
     ]
     if any(each.cause.reason in LOST_DATA for each in findings):
-        return "The pods came back, but not all their data"
+        return "The pods recovered, but some of their data did not"
     doubts = [each.reason for each in verdict.unjudged if each.reason in reasons.UNKNOWN_DANGER_TO_DATA]
     if doubts:
-        return f"The pods came back, but their data may be in danger: {', '.join(dict.fromkeys(doubts))}"
+        return f"The pods recovered, but their data may be at risk: {', '.join(dict.fromkeys(doubts))}"
     if any(each.is_endless for each in verdict.findings):
-        return "Only the rollback brought all back"
-    return "All came back"
+        return "The application recovered only after the rollback"
+    return "The application recovered"
 
 
 def groups(findings: Iterable[Finding]) -> list[list[Finding]]:

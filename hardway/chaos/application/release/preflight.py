@@ -39,11 +39,11 @@ async def _refuse_existing_object(client: RestClient, manifest: Manifest) -> Non
     ref = manifest.ref
     resource = await resource_of(client, ref.api_version, ref.kind)
     if resource is None and not workloads.is_custom(manifest.obj):
-        problem = f"the API has no {ref.kind} in {ref.api_version}"
+        problem = f"the API server does not serve {ref.kind} in {ref.api_version}"
         if known := [each.api_version for each in kinds.BUILT_IN if each.kind == ref.kind]:
             problem += f"; use {known[0]}"
             if manifest.template:
-                problem += f", or give `helm template` the option `--api-versions {known[0]}/{ref.kind}`"
+                problem += f", or pass `--api-versions {known[0]}/{ref.kind}` to `helm template`"
         raise manifest.error(problem, "apiVersion")
     if resource is None or resource == r.NAMESPACES:
         return
@@ -58,7 +58,7 @@ async def _refuse_takeovers(client: RestClient, manifests: Sequence[Manifest]) -
             listed = await api.list_all(client, resource, namespace)
             for manifest, existing in itertools.product(local, listed):
                 if would_take_over(manifest.obj, existing):
-                    problem = f"it would use {Ref.to(existing)}, which exists already"
+                    problem = f"it would use {Ref.to(existing)}, which already exists"
                     raise manifest.error(f"{problem}; choose another namespace")
 
 
@@ -91,8 +91,8 @@ async def _refuse_bindings(
     for manifest, volume in itertools.product(manifests, volumes):
         if could_bind(manifest.obj, volume, defaults):
             raise manifest.error(
-                f"its claim could bind to {Ref.to(volume)}, which exists already; "
-                "use another StorageClass, or reserve that volume for another claim by its `claimRef`"
+                f"its claim could bind to {Ref.to(volume)}, which already exists; "
+                "use another StorageClass, or reserve that volume for another claim by setting its `claimRef`"
             )
 
 

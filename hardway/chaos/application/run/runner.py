@@ -74,7 +74,9 @@ class Execution:
             await self._tracker.wait_for_endpoints()
             await self._tracker.take_snapshot("install", 0.0)
             if not self._observer.workloads:
-                self._observed.unjudged.append(Remark(None, "No workload runs, so no fault was injected."))
+                self._observed.unjudged.append(
+                    Remark(None, "No workload is running, so no fault was injected.")
+                )
                 return
             chosen = scope.choose_ports(self._run, self._observed.snapshots[0], self._subject.config)
             self._observed.requests.extend(chosen.ports)
@@ -94,7 +96,7 @@ class Execution:
         for hook in self._subject.new.hooks if self._subject.old is None else ():
             if helm.events(hook.obj).isdisjoint({"pre-install", "post-install"}):
                 self._observed.notes.append(
-                    Remark(hook.ref, "This hook runs only in the scenario `upgrade`.")
+                    Remark(hook.ref, "This hook runs only in the `upgrade` scenario.")
                 )
 
     async def _wait_for_start(self) -> None:
@@ -113,7 +115,7 @@ class Execution:
         """Exclude ports that lose requests even before the first fault, and report them as not judged."""
         for port in await requests.wait_until_steady():
             cause = describe_chain(await api.why(self._client, dict(port.service)), with_advice=True)
-            text = f"Its port {port.label} lost requests before the first fault. {cause}"
+            text = f"The Service's port {port.label} lost requests before the first fault. {cause}"
             self._observed.unjudged.append(Remark(port.ref, text.strip(), "no-requests"))
             self._observed.requests.remove(port)
 

@@ -59,7 +59,7 @@ class Upgrades(Maintenance):
             await tracker.wait_for_endpoints()
         await tracker.take_snapshot(step, began, is_complete=has_succeeded)
         if not has_succeeded:
-            raise FaultError("the API has refused a change, or a hook has failed")
+            raise FaultError("the API server rejected a change, or a hook failed")
         raise_if_stuck(stuck)
         if step == "upgrade":
             await self._wait_until_served()
@@ -80,7 +80,9 @@ class Upgrades(Maintenance):
             port.unserved_at = time.monotonic()
             if port in new_ports:
                 cause = describe_chain(await api.why(self._client, dict(port.service)), with_advice=True)
-                text = f"Its new port {port.label} did not serve after the upgrade. {cause}"
+                text = (
+                    f"The Service's new port {port.label} did not serve requests after the upgrade. {cause}"
+                )
                 self._observed.unjudged.append(Remark(port.ref, text.strip()))
 
     def _new_ports(self) -> list[Requests]:

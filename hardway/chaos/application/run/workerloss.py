@@ -110,7 +110,10 @@ class WorkerLosses:
         pods = [pod for each in observer.workloads for pod in observer.pods(each) if pod.node in strike.hosts]
         await self._wait_for_evictions(strike, pods)
         if bound := dict.fromkeys(pod.workload for pod in pods if self._needs_confirmation(pod)):
-            text = f"Its pod stays on a lost worker until the Node is deleted or tainted `{OUT_OF_SERVICE}`."
+            text = (
+                "The workload's pod stays on a failed worker until the Node is deleted or "
+                f"tainted with `{OUT_OF_SERVICE}`."
+            )
             self._run.application.notes.extend(Remark(workload, text) for workload in bound)
             await self._set_out_of_service(strike.hosts, is_out=True)
         is_done = functools.partial(has_left, observer, strike.hosts)
@@ -159,7 +162,7 @@ class WorkerLosses:
         self._run.application.stalls.append(stall)
 
     async def _wait_until_back(self, hosts: set[str]) -> None:
-        async with deadline(NOTICE_TIMEOUT, "the return of the workers"):
+        async with deadline(NOTICE_TIMEOUT, "waiting for the workers to come back"):
             for name in sorted(hosts):
                 while (await self._client.get(NODES, name))["spec"].get("taints"):  # noqa: ASYNC110
                     await asyncio.sleep(POLL)

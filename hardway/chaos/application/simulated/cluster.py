@@ -57,13 +57,15 @@ QUIET_CONTROLLER = {
     "scheduler": _RARE_RENEWALS,
 }
 ASSUMPTIONS = (
-    f"No container ran. Each serves its ports and passes its probes after {timing.ASSUMED_START:g} s, "
-    "or sooner if a probe would kill it. It exits at SIGTERM. "
+    "No real containers ran. Each simulated container serves its ports and passes its probes after "
+    f"{timing.ASSUMED_START:g} s, "
+    "or sooner if a probe would kill it. It exits on SIGTERM. "
     "`times` in the `--config` file and the annotations `start-seconds` and `stop-seconds` override both.",
-    f"Images exist. Init containers and Jobs succeed; a Job takes {timing.ASSUMED_RUN:g} s. "
-    "A `preStop` hook takes only the time that it sleeps. "
+    f"All images exist. Init containers and Jobs succeed; a Job takes {timing.ASSUMED_RUN:g} s. "
+    "A `preStop` hook takes only as long as it sleeps. "
     "A webhook admits everything while its Service is up.",
-    f"kube-proxy needs {RULE_SECONDS:g} s to change its rules. A request takes no time, and needs one pod.",
+    f"kube-proxy needs {RULE_SECONDS:g} s to update its rules. "
+    "A request completes instantly and involves only one pod.",
 )
 
 

@@ -67,7 +67,7 @@ class Webhooks:
         wanted = o.dig(webhook, "clientConfig", "service") or {}
         service = Ref("v1", "Service", wanted.get("namespace", ""), wanted.get("name", ""))
         if service not in self._planned:
-            text = f"Its webhook {name} is left out, since no Service of the application serves it."
+            text = f"The webhook {name} was skipped, because its Service is not part of the application."
             self._observed.unjudged.append(Remark(configuration, text, "left-out"))
             return False
         path = f"/{len(self._by_path)}"
@@ -93,7 +93,7 @@ class Webhooks:
         if webhook.fails_closed and is_new_pod and workloads.selects(service, request["object"]):
             self._observed.self_admitting.add(webhook.name)
         if not self._is_served(service, webhook.port):
-            return Response(f"no pod of {webhook.service} serves", HTTPStatus.SERVICE_UNAVAILABLE)
+            return Response(f"no pod behind {webhook.service} is serving", HTTPStatus.SERVICE_UNAVAILABLE)
         response = {"uid": request["uid"], "allowed": True}
         return JSONResponse(
             {"apiVersion": review["apiVersion"], "kind": review["kind"], "response": response}

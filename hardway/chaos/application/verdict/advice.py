@@ -23,9 +23,10 @@ BUDGET = "a PodDisruptionBudget with `maxUnavailable: 1`"
 OR_ALLOW = "Otherwise allow the outage in the `--config` file."
 ACCEPT_ONCE = "accept this finding with its `diff`."
 KEEP_POLICY = "`helm.sh/resource-policy: keep`"
-IF_STATELESS = "If it keeps no data of its own, and two copies may run side by side,"
+IF_STATELESS = "If the workload is stateless and two copies can run side by side,"
 ASSUMED_STOP = (
-    "The container exits on SIGTERM. If it keeps serving, set that time as `stop` in the `--config` file."
+    "The container exits on SIGTERM. If it actually keeps serving for a while, "
+    "set that time as `stop` in the `--config` file."
 )
 OUTAGE_MARGIN = 1.5  # outage lengths vary between runs
 OUTAGE_STEP = 10  # seconds
@@ -59,7 +60,10 @@ def assumed_start(run: Run, workload: Ref) -> str:
     if not run.simulated or not unknown:
         return ""
     seconds = max(map(timing.assumed_start, unknown))
-    return f"A start takes {seconds:g} s. Set the real start time as `start` in the `--config` file."
+    return (
+        f"A container takes {seconds:g} s to start. "
+        "Set the real start time as `start` in the `--config` file."
+    )
 
 
 def more_replicas(workload: Object, observed: Observed) -> str:
@@ -81,18 +85,26 @@ def one_replica(run: Run, workload: Object) -> Cause:
     assumed = assumed_start(run, ref)
     limits = outages_to_allow(ref, run.application)
     entries = ", ".join(f"{{object: {service}, upTo: {seconds}s}}" for service, seconds in limits.items())
-    allow = f"To accept the outage, put `outages: [{entries}]` into the `--config` file."
+    allow = f"To accept the outage, add `outages: [{entries}]` to the `--config` file."
     if workloads.wanted_pods(workload) > 1:
-        text = "A Service had only one of its pods, so nothing served while that pod was replaced."
+        text = (
+            "A Service routed to only one of the workload's pods, "
+            "so it was down while that pod was being replaced."
+        )
         return Cause("one-replica", ref, text, allow, "spec.replicas", assumed)
     if more := more_replicas(workload, run.application):
-        text = "The workload has one replica, so nothing serves while that pod is replaced."
+        text = "The workload has one replica, so no pod can serve requests while it is being replaced."
         change = (
             f"{more}. {OR_ALLOW}" if ref.kind == "DaemonSet" else f"{more}, and give it {BUDGET}. {OR_ALLOW}"
         )
         return Cause("one-replica", ref, text, change, "spec.replicas", assumed)
-    text = "The workload's only pod writes to a volume, so nothing serves while that pod is replaced."
-    change = f"Keep one pod: a second would write to the same files, or serve other data. {allow}"
+    text = (
+        "The workload's only pod writes to a volume, so no pod can serve requests while it is being replaced."
+    )
+    change = (
+        "Keep a single pod, because a second one would write to the same files or serve different data. "
+        f"{allow}"
+    )
     return Cause("single-writer", ref, text, change, "spec.replicas", assumed)
 
 
@@ -106,18 +118,21 @@ def adopt(ref: Ref) -> str:
     return (
         f"Before the upgrade, let Helm adopt it: run `{label}` and `{annotate}`, "
         "with the name and the namespace of your release. "
-        f"Give its template the annotation {KEEP_POLICY}, or a rollback deletes it."
+        f"Annotate its template with {KEEP_POLICY}, or a rollback will delete it."
     )
 
 
 def no_controller(pod: Object) -> Cause:
     text = "The pod has no controller, so nothing replaces it, and `kubectl drain` refuses to evict it."
     kind = "a StatefulSet with one replica" if claims.writes_data(pod) else "a Deployment"
-    return Cause("no-controller", Ref.to(pod), text, f"Make it the template of {kind}.")
+    return Cause("no-controller", Ref.to(pod), text, f"Run the pod as part of {kind}.")
 
 
 def job_in_service(job: Ref) -> Cause:
-    text = "The Job's pod has labels that a Service selects, so it gets some requests while it runs."
+    text = (
+        "The Job's pod has labels that a Service selects, "
+        "so it receives some of the Service's requests while it is running."
+    )
     change = "Give the Job's pod labels that the Service does not select."
     assumed = "The Job's program does not serve that port."
     return Cause("job-in-service", job, text, change, "spec.template.metadata.labels", assumed)

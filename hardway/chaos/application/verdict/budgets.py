@@ -62,13 +62,13 @@ def judge(judgement: Judgement) -> None:
 def _judge_readiness(judgement: Judgement, ready: Readiness) -> None:
     strikes = [strike for strike in judgement.run.strikes if strike.asked <= ready.at]
     during = f" in `{strikes[-1]}`" if strikes else ""
-    seen = f"It had only {ready.fewest} of {count(ready.wanted, 'pod')} ready{during}."
+    seen = f"The workload had only {ready.fewest} of {count(ready.wanted, 'pod')} ready{during}."
     demand = judgement.config.min_ready_of(ready.workload, judgement.run.scenario.name)
     if demand and ready.fewest < demand.pods:
-        text = f"It needs {count(demand.pods, 'ready pod')}."
+        text = f"The configuration requires {count(demand.pods, 'ready pod')}."
         change = (
-            "Set its budget and `maxUnavailable` to keep that many pods, "
-            "and spread them over workers and zones."
+            "Set the workload's PodDisruptionBudget and `maxUnavailable` to keep that many pods ready, "
+            "and spread them across workers and zones."
         )
         if ready.wanted == 1 and claims.writes_data(judgement.observed.objects[ready.workload]):
             change = (
@@ -100,17 +100,19 @@ def _judge_selector(judgement: Judgement, budget: Object) -> None:
     templates = [pods.pod_of(obj) for obj in objects if pods.makes_pods(obj)]
     if any(workloads.selects(budget, pod) for pod in (*templates, *(each.pod for each in observed.pods))):
         return
-    assumed = "No operator makes such pods." if any(map(scope.may_make_pods, objects)) else ""
+    assumed = (
+        "No operator creates pods that match the selector." if any(map(scope.may_make_pods, objects)) else ""
+    )
     change = "Give the budget the same selector as its workload."
     cause = Cause(
         "budget-selects-nothing",
         Ref.to(budget),
-        "The budget protects no pod.",
+        "The PodDisruptionBudget does not protect any pod.",
         change,
         "spec.selector",
         assumed,
     )
-    judgement.add(cause, "No pod of the application had the labels that it selects.")
+    judgement.add(cause, "None of the application's pods matched the budget's selector.")
 
 
 def _judge_missing_budgets(judgement: Judgement) -> None:
@@ -141,8 +143,9 @@ def _judge_missing_budgets(judgement: Judgement) -> None:
         has_budget = any(workloads.selects(budget, pods.pod_of(workload)) for budget in budgets)
         if workloads.wanted_pods(workload) > 1 and not has_budget and not is_known:
             text = (
-                "The run waited for its pods after each drain. Without a budget, a real drain does not wait, "
-                f"and can evict its last ready pod. Give it {advice.BUDGET}."
+                "The run waited for the workload's pods after each drain. Without a budget, "
+                "a real drain does not wait, "
+                f"and can evict the last ready pod. Give the workload {advice.BUDGET}."
             )
             judgement.cannot_judge("no-budget", ref, text)
 
@@ -152,8 +155,11 @@ def blocking(stall: Stall, observed: Observed) -> Cause | None:
     budget = stall.budgets[0]
     if len(stall.budgets) > 1:
         names = " and ".join(map(o.name, stall.budgets))
-        text = f"The budgets {names} select the same pod, and the API evicts no such pod."
-        change = "Keep one budget for each pod."
+        text = (
+            f"The budgets {names} select the same pod, "
+            "and the API server refuses to evict a pod that has several budgets."
+        )
+        change = "Make sure that only one budget selects each pod."
         return Cause("overlapping-budgets", Ref.to(budget), text, change, "spec.selector")
     if o.dig(o.condition(budget, "DisruptionAllowed"), "reason") == "SyncFailed":
         return _uncountable(budget, observed)
@@ -161,7 +167,9 @@ def blocking(stall: Stall, observed: Observed) -> Cause | None:
     if o.status(budget).get("desiredHealthy", 0) < expected:
         if not stall.chain:  # the budget is waiting for another workload's pods
             return None
-        text = f"{Ref.to(budget)} waits for a pod that does not become ready. {describe_chain(stall.chain)}"
+        text = (
+            f"{Ref.to(budget)} is waiting for a pod that does not become ready. {describe_chain(stall.chain)}"
+        )
         return Cause("no-replacement", stall.workload, text, MAKE_ROOM, "spec.template.spec")
     key = next((key for key in ("minAvailable", "maxUnavailable") if key in o.spec(budget)), "")
     if key and not expected:  # the disruption controller cannot count the pods
@@ -169,7 +177,7 @@ def blocking(stall: Stall, observed: Observed) -> Cause | None:
     setting = f"`{key}: {o.spec(budget)[key]}` and {count(expected, 'pod')}" if key else "no limit set"
     change = "Give the budget `maxUnavailable: 1` instead."
     if expected == 1:
-        change += f" A drain then stops {stall.workload} for a while."
+        change += f" A drain will then stop {stall.workload} for a while."
         if more := advice.more_replicas(observed.objects[stall.workload], observed):
             change += f" {more}."
     text = f"With {setting}, the budget allows no eviction."

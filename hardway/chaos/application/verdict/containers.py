@@ -45,11 +45,13 @@ def _judge_probe_ports(judgement: Judgement, history: PodHistory, container: Obj
             cause = Cause(
                 "probe-port", history.workload, text, "Use the name of one of the container's ports.", field
             )
-            judgement.add(cause, "Its pods have a probe whose port the kubelet cannot resolve.")
+            judgement.add(cause, "The workload's pods have a probe whose port the kubelet cannot resolve.")
         elif judgement.run.simulated and isinstance(port, int):
             known = pods.declared_ports(history.pod) | set(_target_ports(judgement, history))
             if known and port not in known:
-                text = f"{what} uses the port {port}, which no container declares. Correct it, or declare it."
+                text = (
+                    f"{what} uses port {port}, which no container declares. Correct the port, or declare it."
+                )
                 judgement.cannot_judge("undeclared-port", history.workload, text)
 
 
@@ -61,7 +63,7 @@ def _judge_start(judgement: Judgement, history: PodHistory, container: Object) -
         if limit < math.inf:
             text = (
                 f"Container {name} of {history.workload} starts within {limit:g} s. "
-                "Otherwise a probe can kill it."
+                "If it takes longer, a probe can kill it."
             )
             judgement.assumptions.append(text)
         return
@@ -72,11 +74,14 @@ def _judge_start(judgement: Judgement, history: PodHistory, container: Object) -
     ]
     if needed > limit and any(each["name"] == name and each["restartCount"] for each in statuses):
         text = f"Container {name} needs {needed:g} s to start, but a probe can kill it after {limit:g} s."
-        change = "Give it a `startupProbe` whose `periodSeconds` times `failureThreshold` is well above that."
+        change = (
+            "Give the container a `startupProbe` whose `periodSeconds` times `failureThreshold` is "
+            "well above its start time."
+        )
         cause = Cause(
             "probe-kills-start", history.workload, text, change, pods.field_of(history.pod, container)
         )
-        judgement.add(cause, "The kubelet restarted the container before it served.")
+        judgement.add(cause, "The kubelet restarted the container before it began serving.")
 
 
 def _target_ports(judgement: Judgement, history: PodHistory) -> Iterator[int | str]:
@@ -103,8 +108,9 @@ def _judge_order_of_stops(judgement: Judgement, history: PodHistory) -> None:
     for container in pod["spec"]["containers"]:
         if container not in servers and not goes_on(container):
             text = (
-                f"Container {container['name']} gets SIGTERM while its pod still serves. "
-                "If requests need it, make it an init container with `restartPolicy: Always`, "
+                f"Container {container['name']} gets SIGTERM while its pod is still serving requests. "
+                "If requests depend on this container, "
+                "make it an init container with `restartPolicy: Always`, "
                 f"or give it {advice.SLEEP}."
             )
             judgement.cannot_judge("sidecar-stops-first", history.workload, text)

@@ -78,7 +78,7 @@ def _judge_sharing(judgement: Judgement) -> None:
                     "The external claim is ReadWriteOnce." if judgement.config.is_external(claim) else ""
                 )
                 cause = shared_volume(workload)._replace(assumed=assumed)
-                judgement.add(cause, f"Two of its pods wanted {claim} at the same time.")
+                judgement.add(cause, f"Two of the workload's pods needed {claim} at the same time.")
 
 
 def _end_of_use(history: PodHistory, workload: Object, claim: Object) -> float:
@@ -99,13 +99,15 @@ def shared_volume(workload: Object) -> Cause:
     for_helm_4 = " Helm 4 needs `--server-side=false` for that upgrade." if ref.kind == "Deployment" else ""
     text = (
         "The claim attaches to one worker, where a second pod can write to the same files. "
-        "On another worker it waits, with a Multi-Attach error."
+        "On another worker, the second pod is stuck with a Multi-Attach error."
     )
     if workloads.wanted_pods(workload) <= 1:
-        change = f"Use the strategy `Recreate`, which stops the old pod first.{for_helm_4}"
+        change = f"Use the `Recreate` strategy, which stops the old pod first.{for_helm_4}"
         return Cause("shared-volume", ref, text, change, workloads.strategy_field(workload))
-    change = f"Run one pod, with the strategy `Recreate`.{for_helm_4}" if for_helm_4 else "Run one pod."
-    change += " Several pods need a program that replicates or shares its data, and suitable claims."
+    change = f"Run one pod, with the `Recreate` strategy.{for_helm_4}" if for_helm_4 else "Run one pod."
+    change += (
+        " Running several pods requires a program that replicates or shares its data, and suitable claims."
+    )
     return Cause("shared-volume", ref, text, change, "spec.replicas")
 
 
@@ -131,17 +133,24 @@ def _judge_deletion(judgement: Judgement, claim: Object, before: Snapshot, after
     if after.step == "rollback" and not _survives(claim, judgement.observed.snapshots[0]):
         judgement.note(ref, MADE_BY_UPGRADE)
         return
-    text = "With the reclaim policy `Delete`, its data is lost. With `Retain`, no new claim gets its volume."
-    change = f"Keep the claim under its name, and not as a hook. {TO_RETIRE}"
+    text = (
+        "With the `Delete` reclaim policy, the claim's data is lost. With `Retain`, "
+        "a new claim will not bind to the old volume."
+    )
+    change = f"Keep the claim under the same name, as an ordinary object rather than a hook. {TO_RETIRE}"
     about, field, diff = ref, "metadata.name", ""
     if ref not in before.objects:
         diff = _without_ordinal(ref.name)
         about, field = _mounts(before)[ref][0].workload, "spec.persistentVolumeClaimRetentionPolicy"
         change = (
-            "Keep its name and its replicas, or let its retention policy say `Retain` one release earlier."
+            "Keep the StatefulSet's name and replica count, "
+            "or set its retention policy to `Retain` one release earlier."
         )
     elif helm.events(claim):
-        change = f"Keep the claim under its name, and not as a hook. {advice.adopt(ref)}"
+        change = (
+            "Keep the claim under the same name, as an ordinary object rather than a hook. "
+            f"{advice.adopt(ref)}"
+        )
     elif after.step == "rollback":
         change = KEEP_IN_ROLLBACK
     cause = Cause("claim-deleted", about, text, change, field, diff=diff)
@@ -161,12 +170,15 @@ def _judge_definitions(judgement: Judgement, before: Snapshot, after: Snapshot) 
             judgement.note(ref, MADE_BY_UPGRADE)
             continue
         kind = obj["spec"]["names"]["kind"]
-        text = f"Each {kind} in the cluster is deleted with it. A rollback does not restore them."
-        change = f"Keep it among the templates. {TO_RETIRE} The same holds for a move to the folder `crds`."
+        text = f"Deleting the CRD also deletes every {kind} in the cluster. A rollback does not restore them."
+        change = (
+            "Keep the CRD in the chart's templates. "
+            f"{TO_RETIRE} Do the same before moving it to the `crds` folder."
+        )
         if after.step == "rollback":
             change = KEEP_IN_ROLLBACK
         cause = Cause("crd-deleted", ref, text, change, "metadata.name")
-        judgement.add(cause, f"The {after.step} deleted it.")
+        judgement.add(cause, f"The {after.step} deleted the CRD.")
 
 
 def _judge_mounts(judgement: Judgement, old: list[Mount], new: list[Mount]) -> None:
@@ -179,9 +191,7 @@ def _judge_mounts(judgement: Judgement, old: list[Mount], new: list[Mount]) -> N
     claim = old[0].claim
     if not new:
         text = "The claim keeps its data, but the new version does not see it."
-        change = (
-            "Keep the names of the claim, of its template and of its StatefulSet. Or move the data first."
-        )
+        change = "Keep the names of the claim, its template and its StatefulSet, or migrate the data first."
         field, diff = "spec.template.spec.volumes", _without_ordinal(claim.name)
         cause = Cause("claim-left-behind", old[0].workload, text, change, field, diff=diff)
         judgement.add(cause, f"After the upgrade, no pod mounts {claim}.")
@@ -189,13 +199,19 @@ def _judge_mounts(judgement: Judgement, old: list[Mount], new: list[Mount]) -> N
     workload = new[0].workload
     old_places, new_places = (dict.fromkeys(map(_place, mounts)) for mounts in (old, new))
     if not old_places.keys() <= new_places.keys():
-        text = f"Its data was mounted at {', '.join(old_places)}, and is now at {', '.join(new_places)}."
+        text = (
+            f"The workload's data was mounted at {', '.join(old_places)}, "
+            f"and is now at {', '.join(new_places)}."
+        )
         text += " Check that the program still finds its data."
         diff = f"{' '.join(old_places)} to {' '.join(new_places)}"
         judgement.cannot_judge("mount-changed", workload, text, diff)
     old_image, new_image = _main_image(old), _main_image(new)
     if _generation(old_image) != _generation(new_image):
-        text = f"{new_image} gets the data of {old_image}. Check in its upgrade notes that it can read it."
+        text = (
+            f"{new_image} will use the data written by {old_image}. "
+            "Check its upgrade notes to confirm that it can read that data."
+        )
         judgement.cannot_judge(
             "data-format", workload, text, f"{_generation(old_image)} to {_generation(new_image)}"
         )

@@ -143,12 +143,16 @@ class Losses:
         if len(present) == 1:
             return self._one_replica(workload, strike.asked)
         if len(nodes) == 1:
-            reason, text, label = "one-node", "All its pods ran on one worker.", "kubernetes.io/hostname"
+            reason, text, label = (
+                "one-node",
+                "All of the workload's pods were running on one worker.",
+                "kubernetes.io/hostname",
+            )
         elif len({self._observed.zones.get(node, node) for node in nodes}) == 1:
-            reason, text, label = "one-zone", "All its pods ran in one zone.", ZONE
+            reason, text, label = "one-zone", "All of the workload's pods were running in one zone.", ZONE
         else:
             return None
-        change = f"Spread them with `topologySpreadConstraints` over `{label}`."
+        change = f"Spread the pods with `topologySpreadConstraints` on `{label}`."
         return Cause(reason, workload, text, change, "spec.template.spec")
 
     # -- other causes
@@ -195,12 +199,15 @@ class Losses:
             return cause or (self._one_replica(last.workload, since) if self._has_role else None)
         if len(self._ready_pods(steps[-1].asked)) == 1:
             return self._one_replica(last.workload, since)
-        text = "All its pods ran on the drained worker, and no budget kept one until another was ready."
+        text = (
+            "All of the workload's pods were running on the drained worker, "
+            "and no PodDisruptionBudget kept one running until a replacement was ready."
+        )
         return Cause(
             "evicted-together",
             last.workload,
             text,
-            f"Give it {BUDGET}.",
+            f"Give the workload {BUDGET}.",
             assumed=advice.assumed_start(self._run, last.workload),
         )
 
@@ -216,7 +223,8 @@ class Losses:
                 "so its pods stopped before others were ready."
             )
             change = (
-                "Keep its kind and name. Or keep it for one more release, if it may run beside its successor."
+                "Keep the workload's kind and name, "
+                "or keep it for one more release if it can run alongside its replacement."
             )
             return Cause("workload-replaced", ref, text, change, "metadata.name")
         strike = self.last_strike(at)
@@ -227,7 +235,10 @@ class Losses:
         if wanted == 1 and (ref.kind == "StatefulSet" or claims.writes_data(workload)):
             return self._one_replica(ref, at)
         if strike and strike.fault == "upgrade" and self._was_deleted_by_hand(ref):
-            text = "The API refused its change, so it was deleted with all its pods before the upgrade."
+            text = (
+                "The API server rejected the change, "
+                "so the workload was deleted with all its pods before the upgrade."
+            )
             change = f"Keep the old value. If that outage is planned, {advice.ACCEPT_ONCE}"
             return Cause("workload-replaced", ref, text, change, diff="deleted before the upgrade")
         return self._strategy_took_all(workload)
@@ -241,16 +252,16 @@ class Losses:
         field = workloads.strategy_field(workload)
         wanted = workloads.wanted_pods(workload)
         if workloads.strategy_of(workload).get("type") == "Recreate":
-            text = "The strategy `Recreate` stops all old pods before it starts a new one."
+            text = "The `Recreate` strategy stops all old pods before it starts a new one."
             change = (
-                f"If two versions may run side by side, use the strategy `RollingUpdate`. {advice.OR_ALLOW}"
+                f"If two versions can run side by side, use the `RollingUpdate` strategy. {advice.OR_ALLOW}"
             )
             return Cause("recreate", ref, text, change, field)
         if workloads.max_unavailable(workload) < wanted:
             return None
-        text = "Its `maxUnavailable` lets a rollout stop all pods at once."
+        text = "The workload's `maxUnavailable` lets a rollout stop all pods at once."
         setting = "`maxUnavailable: 1`" if wanted > 1 else "`maxUnavailable: 0` and `maxSurge: 1`"
-        change = f"If two versions may run side by side, set {setting}. {advice.OR_ALLOW}"
+        change = f"If two versions can run side by side, set {setting}. {advice.OR_ALLOW}"
         return Cause("max-unavailable", ref, text, change, field, advice.assumed_start(self._run, ref))
 
     def _is_removed(self, ref: Ref, at: float) -> bool:
@@ -293,7 +304,7 @@ class Losses:
             lacking = [pods.lacks_port(pod, target_port, all_versions) for pod in selected]
             # A pod without a named port is not an endpoint, so that matters only if no pod has the port.
             if any(lacking) and (all(lacking) or isinstance(target_port, int)):
-                text = "The Service's `targetPort` is not a port of the pods of both versions."
+                text = "The Service's `targetPort` does not match a container port in both versions."
                 change = (
                     "Give the container's port the same name in both versions, and use that as `targetPort`."
                 )
@@ -312,14 +323,15 @@ class Losses:
         for history in self._recent_pods(at, BALANCER_DELAY) if self._port.via == Via.LOAD_BALANCER else ():
             if history.deleted <= at <= history.deleted + BALANCER_DELAY + WATCH_DELAY:
                 text = (
-                    "With `externalTrafficPolicy: Local`, a worker without a pod drops the requests. "
-                    "The load balancer notices that only by its health checks."
+                    "With `externalTrafficPolicy: Local`, "
+                    "a worker that has none of the Service's pods drops its requests. "
+                    "The load balancer notices this only through its health checks."
                 )
                 change = (
-                    "Let a `preStop` hook outlast the health checks, within the grace period. "
-                    "Or use the policy `Cluster`, which hides the clients' addresses."
+                    "Add a `preStop` hook that outlasts the health checks but fits in the grace period. "
+                    "Alternatively, use the `Cluster` policy, which hides the clients' addresses."
                 )
-                assumed = f"The load balancer needs {BALANCER_DELAY:g} s."
+                assumed = f"The load balancer needs {BALANCER_DELAY:g} s to detect an unhealthy worker."
                 return Cause(
                     "local-traffic-policy",
                     self._port.ref,
@@ -334,7 +346,9 @@ class Losses:
         if self._port.via == Via.DNS or not self._port.service["spec"].get("publishNotReadyAddresses"):
             return None
         text = "With `publishNotReadyAddresses`, the Service routes to pods that are starting or stopped."
-        change = "Remove that field. Peers can find each other through a second, headless Service."
+        change = (
+            "Remove `publishNotReadyAddresses`. Peers can find each other through a second, headless Service."
+        )
         return Cause("unready-endpoints", self._port.ref, text, change, "spec.publishNotReadyAddresses")
 
     def _stopped_early(self, at: float, delay: float) -> Cause | None:
@@ -349,7 +363,7 @@ class Losses:
         grace = workloads.grace_seconds(history.pod)
         sleep = workloads.hook_seconds(container, "preStop")
         has_hook = bool(o.dig(container, "lifecycle", "preStop"))
-        text = f"Container {container['name']} stopped while kube-proxy still sent it requests."
+        text = f"Container {container['name']} stopped while kube-proxy was still sending it requests."
         if grace < PROXY_DELAY:
             change = "Set `terminationGracePeriodSeconds: 30`"
             change += "." if sleep >= PROXY_DELAY else f", and give the container {SLEEP}."
@@ -366,13 +380,18 @@ class Losses:
             assumed = advice.ASSUMED_STOP
         if not has_hook:
             text += " It has no `preStop` hook."
-            change = f"Give it {SLEEP}."
+            change = f"Give the container {SLEEP}."
             return Cause("no-prestop", history.workload, text, change, field, assumed)
         if self._run.simulated and not sleep:
             return None  # the hook runs a command, which might wait in a real cluster
         text += " Its `preStop` hook ends too soon."
         return Cause(
-            "short-prestop", history.workload, text, f"Let the hook wait, as with {SLEEP}.", field, assumed
+            "short-prestop",
+            history.workload,
+            text,
+            f"Make the hook wait longer, for example with {SLEEP}.",
+            field,
+            assumed,
         )
 
     def _serves_on(self, history: PodHistory, sleep: float) -> bool:
@@ -398,7 +417,7 @@ class Losses:
             ready_at = history.ready[0].start
             if needed and self._run.start < ready_at and ready_at - WATCH_DELAY <= at <= ready_at + needed:
                 text = f"Container {container['name']} has no readiness probe, so it got requests too early."
-                change = f"Give it a `readinessProbe` for the port {self._port.target_port}."
+                change = f"Give the container a `readinessProbe` for port {self._port.target_port}."
                 field = pods.field_of(history.pod, container)
                 assumed = advice.assumed_start(self._run, history.workload)
                 cause = Cause("no-readiness-probe", history.workload, text, change, field, assumed)
@@ -427,8 +446,11 @@ class Losses:
             restarted = [status["name"] for status in statuses if status["restartCount"]]
             failures = (period.end for period in history.ready if period.end < history.deleted)
             if restarted and any(failure - PROXY_DELAY <= at <= failure + delay for failure in failures):
-                text = f"Container {restarted[0]} exited while it got requests."
-                change = "Find out why it exits: see its log, its liveness probe and its memory limit."
+                text = f"Container {restarted[0]} exited while it was receiving requests."
+                change = (
+                    "Find out why the container exits: check its log, "
+                    "its liveness probe and its memory limit."
+                )
                 return Cause("container-exits", history.workload, text, change)
         return None
 
@@ -440,14 +462,18 @@ class Losses:
         if shortage := cpu.shortage(self._run, during):
             return "", f"The machine was too slow: {shortage}."
         if not self._run.simulated:
-            return "", "Its pods show no cause. The program may depend on another one that was unavailable."
+            return (
+                "",
+                "Nothing in the state of its pods explains why. "
+                "The program may depend on another one that was unavailable.",
+            )
         for container in map(self._container, self._pods):
             if o.dig(container, "lifecycle", "preStop") and not workloads.hook_seconds(container, "preStop"):
                 return "stop-time", (
                     f"The `preStop` hook of container {container['name']} did not run, so it took no time. "
                     "Set its duration as `stop` in the `--config` file, or in the annotation `stop-seconds`."
                 )
-        return "", "Its pods show no cause."
+        return "", "Nothing in the state of its pods explains why."
 
 
 def _selector_of(service: AnyObject) -> str:

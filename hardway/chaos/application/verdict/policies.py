@@ -84,7 +84,10 @@ def judge(judgement: Judgement) -> None:
             if pod and pod.namespace == namespace:
                 query = Packet(pod.ip, IN_OTHER_NAMESPACE, DNS_PORT, "udp")
                 if not network.passes([query], OTHER_NAMESPACE_PEERS):
-                    text = "No NetworkPolicy lets its pods reach DNS (53/UDP). They cannot resolve any name."
+                    text = (
+                        "No NetworkPolicy allows the workload's pods to reach DNS (53/UDP), "
+                        "so they cannot resolve names."
+                    )
                     judgement.cannot_judge("no-dns", history.workload, text)
 
 
@@ -107,8 +110,12 @@ def _judge_port(judgement: Judgement, network: _Network, service: Object, port: 
                 "unknown-clients", ref, f"{seen} They admit only clients that are not part of this run."
             )
         else:
-            text = "A NetworkPolicy isolates its pods, and none admits its clients."
-            change = "Add an ingress rule for them. A rule names the pod's port, not the Service's."
+            text = (
+                "A NetworkPolicy isolates the Service's pods, and no policy allows traffic from its clients."
+            )
+            change = (
+                "Add an ingress rule for the clients. The rule must name the pod's port, not the Service's."
+            )
             judgement.add(Cause("policy-blocks-port", ref, text, change, "spec.ports"), seen)
 
 

@@ -26,8 +26,10 @@ MAX_FIELDS = 5  # the most fields that a finding lists
 IMMUTABLE = ("immutable", "Forbidden", "forbidden: only", "may not change", "cannot change")
 ONLY_THESE_FIELDS = "updates to statefulset spec for fields other than"  # followed by the mutable fields
 KEEP = "Keep the old value."
-DELETE = "plan an outage, and delete it before with `--cascade=foreground`, which waits for its pods."
-THEN_ACCEPT = "If you accept this finding, the run does the same, and tests the rest."
+DELETE = (
+    "plan an outage, and delete the workload first with `--cascade=foreground`, which waits for its pods."
+)
+THEN_ACCEPT = "If you accept this finding, the run applies this workaround and continues testing."
 # The usual workaround is to delete or rename the object, but for these kinds that would lose data.
 NEVER_DELETE = {
     "PersistentVolumeClaim": "Never delete the claim to work around this: its data would be lost.",
@@ -40,7 +42,7 @@ WHAT_THE_RUN_DID = {
     Remedy.DELETE: "deleted it with its pods",
     Remedy.ORPHAN: "deleted it without its pods",
     Remedy.ADOPT: "adopted it",
-    Remedy.CLIENT_SIDE: "gave up server-side apply",
+    Remedy.CLIENT_SIDE: "stopped using server-side apply",
 }
 
 
@@ -52,11 +54,14 @@ class _Advice(NamedTuple):
 def judge(judgement: Judgement) -> None:
     for refusal in judgement.observed.refusals:
         if refusal.remedy:
-            seen = f"It was refused. The run {WHAT_THE_RUN_DID[refusal.remedy]}, and went on."
+            seen = (
+                f"The change to this object was rejected. The run {WHAT_THE_RUN_DID[refusal.remedy]}, "
+                "and continued."
+            )
         elif refusal.message == helm.NOT_OWNED:
             seen = "The object is new in the release but already exists, so Helm refuses the whole upgrade."
         else:
-            seen = f"The API refused it, so the {refusal.step} failed halfway."
+            seen = f"The API server rejected the change, so the {refusal.step} failed halfway."
         judgement.add(cause_of(refusal), seen)
 
 
@@ -121,23 +126,25 @@ def _diff(refusal: Refusal, field: str, changes: dict[str, Any]) -> str:
 def _advice(refusal: Refusal) -> _Advice:
     ref, message = Ref.to(refusal.obj), refusal.message
     if message == helm.NOT_OWNED:
-        return _Advice(f"Keep its name. {advice.adopt(ref)}", Remedy.ADOPT)
+        return _Advice(f"Keep the object's name. {advice.adopt(ref)}", Remedy.ADOPT)
     if "already exists" in message and ref.kind in NEVER_DELETE:
         return _Advice(
-            f"Keep its name, and make it an ordinary object in place of a hook. {advice.adopt(ref)}"
+            f"Keep the object's name, and make it an ordinary object instead of a hook. {advice.adopt(ref)}"
         )
     if "already exists" in message:
         policy = f"If it is a hook without data, add the policy `{helm.BEFORE_CREATION}`."
-        return _Advice(f"Give it another name. {policy}")
+        return _Advice(f"Rename the object. {policy}")
     if stalls.FAILED_WEBHOOK.search(message):
         return _Advice("Keep a pod of that webhook serving, or exempt this object from it.")
     if message.startswith("Apply failed with"):
-        return _Advice("Leave that field to its other manager. Or take it back with `--force-conflicts`.")
+        return _Advice(
+            "Leave that field to the other field manager, or take ownership of it with `--force-conflicts`."
+        )
     if not any(word in message for word in IMMUTABLE):
         return _Advice("Correct the manifest.")
     if refusal.step == "rollback":
         return _Advice(
-            f"This change cannot be rolled back. Give it a release of its own, and {advice.ACCEPT_ONCE}"
+            f"This change cannot be rolled back. Ship it in a separate release, and {advice.ACCEPT_ONCE}"
         )
     return _for_immutable_field(refusal)
 
@@ -147,13 +154,15 @@ def _for_immutable_field(refusal: Refusal) -> _Advice:
     if kind in NEVER_DELETE:
         return _Advice(f"{KEEP} {NEVER_DELETE[kind]}")
     if kind == "Job":
-        return _Advice("Make it a hook, or give it a new name in each release.")
+        return _Advice("Make the Job a hook, or give it a new name in each release.")
     if not (refusal.old_manifest and refusal.stored and workloads.is_workload(refusal.obj)):
         return _Advice(KEEP)
     if refusal.field == "spec.strategy.rollingUpdate":
         if workloads.strategy_of(refusal.obj).get("rollingUpdate"):
-            return _Advice("Leave `rollingUpdate` out.")
-        text = "Server-side apply keeps the default of `rollingUpdate`. Upgrade with `--server-side=false`."
+            return _Advice("Remove the `rollingUpdate` field.")
+        text = (
+            "Server-side apply keeps the defaulted `rollingUpdate` field. Upgrade with `--server-side=false`."
+        )
         return _Advice(text, Remedy.CLIENT_SIDE)
     if kind == "StatefulSet":
         return _for_stateful_set(refusal)
@@ -166,16 +175,18 @@ def _for_stateful_set(refusal: Refusal) -> _Advice:
     assert refusal.stored
     claims = (
         "Its claim templates must keep their names, or the new pods get empty disks. "
-        "A changed template does not change the claims that exist."
+        "Changing a template does not affect existing claims."
     )
     if workloads.selects(refusal.obj, pods.pod_of(refusal.stored)):
         text = (
-            f"{KEEP} Or delete it before with `--cascade=orphan`, which keeps its pods and claims. {claims}"
+            f"{KEEP} Or delete the StatefulSet first with `--cascade=orphan`, "
+            f"which keeps its pods and claims. {claims}"
         )
         return _Advice(text, Remedy.ORPHAN)
     # The new selector would not adopt the orphaned pods, and their names would block the new pods.
     if o.dig(refusal.stored, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") == "Delete":
         return _Advice(
-            f"{KEEP} Never delete it while its retention policy says `Delete`: its claims would be deleted."
+            f"{KEEP} Never delete the StatefulSet while its retention policy is `Delete`: "
+            "its claims would be deleted."
         )
-    return _Advice(f"{KEEP} Or {DELETE} Its claims stay. {claims}", Remedy.DELETE)
+    return _Advice(f"{KEEP} Or {DELETE} Its claims are kept. {claims}", Remedy.DELETE)

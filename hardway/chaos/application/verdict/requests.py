@@ -58,7 +58,7 @@ def _note_lag(judgement: Judgement) -> None:
     if lags := _notable_lags(judgement):
         longest = max(lag.seconds for lag in lags)
         text = f"The machine was so busy that the run sent no request for {longest:.1f} s."
-        judgement.note(None, f"{text} It may have missed an outage, or a part of one.")
+        judgement.note(None, f"{text} It may have missed all or part of an outage.")
 
 
 def _sorted_by_cause(port: Requests, losses: Losses) -> tuple[dict[Cause | None, list[_Loss]], list[_Loss]]:
@@ -83,8 +83,11 @@ def _judge_losses(judgement: Judgement, port: Requests, losses: Losses) -> None:
     unexplained = by_cause.pop(None, [])
     allowance = _allowance(judgement, port)
     if unavoidable:
-        text = "No manifest can prevent that: a failed worker's pods get requests until Kubernetes notices."
-        judgement.note(port.ref, f"It {_lost(port, unavoidable)} {text}")
+        text = (
+            "No manifest can prevent that: a failed worker's pods keep receiving requests until "
+            "Kubernetes detects the failure."
+        )
+        judgement.note(port.ref, f"The Service {_lost(port, unavoidable)} {text}")
     allowed: list[_Loss] = []
     for cause, group in by_cause.items():
         assert cause is not None
@@ -105,9 +108,9 @@ def _judge_losses(judgement: Judgement, port: Requests, losses: Losses) -> None:
     if allowance and (
         not allowance.findings or allowance.allows(reason) or _is_within_allowed(port, unexplained, allowed)
     ):
-        judgement.note(port.ref, f"It {_lost(port, unexplained)} That is within its allowed outage.")
+        judgement.note(port.ref, f"The Service {_lost(port, unexplained)} That is within its allowed outage.")
     else:
-        judgement.cannot_judge(reason, port.ref, f"It {_lost(port, unexplained)} {hint}")
+        judgement.cannot_judge(reason, port.ref, f"The Service {_lost(port, unexplained)} {hint}")
 
 
 def _allowance(judgement: Judgement, port: Requests) -> Outage | None:
@@ -121,7 +124,7 @@ def _allowance(judgement: Judgement, port: Requests) -> Outage | None:
     if port.lost and port.longest_outage >= allowance.seconds:
         text = f"The configuration allows an outage of {allowance.seconds:g} s."
         change = "Make the pods stop and start faster, or raise `upTo`."
-        seen = f"Its port {port.label} lost requests for {port.longest_outage:.1f} s."
+        seen = f"The Service's port {port.label} lost requests for {port.longest_outage:.1f} s."
         judgement.add(Cause("outage-too-long", port.ref, text, change), seen)
         return None
     _doubt_limit(judgement, port, allowance)
@@ -137,8 +140,8 @@ def _doubt_limit(judgement: Judgement, port: Requests, allowance: Outage) -> Non
     if longest >= allowance.seconds:
         text = (
             "The machine was so busy that the run sent no request for a while. "
-            f"An outage of port {port.label} may have taken {longest:.1f} s, "
-            f"and `upTo` allows {allowance.seconds:g} s. Try again when the machine is less busy."
+            f"An outage of port {port.label} may have lasted {longest:.1f} s, "
+            f"but `upTo` allows {allowance.seconds:g} s. Try again when the machine is less busy."
         )
         judgement.cannot_judge("", port.ref, text)
 
@@ -160,7 +163,7 @@ def _doubt(judgement: Judgement, losses: Losses, cause: Cause, group: Sequence[_
     if secret is None:
         return ""
     return (
-        f"But its pods differ only in annotations, such as a checksum of {secret}. "
+        f"However, the old and new pods differ only in annotations, such as a checksum of {secret}. "
         "If that Secret keeps its values, they may not restart at all."
     )
 
@@ -171,11 +174,12 @@ def _judge_endless_outage(judgement: Judgement, port: Requests, losses: Losses) 
     last_loss = max(at for at in port.lost if at <= port.unserved_at)
     if losses.worker_fault(last_loss):  # the new version may not be to blame
         return
-    text = "Its pods are ready, but the requests to them fail."
-    change = "Check its `targetPort`, and what the new version serves there."
+    text = "The Service's pods are ready, but requests to them fail."
+    change = "Check the Service's `targetPort`, and that the new version listens on that port."
     cause = losses.cause(last_loss) or Cause("upgrade-stuck", port.ref, text, change, "spec.ports")
     judgement.add(
-        cause, f"The port {port.label} of {port.ref} did not serve again. No configuration can accept that."
+        cause,
+        f"Port {port.label} of {port.ref} never recovered. This cannot be accepted in the `--config` file.",
     )
     judgement.endless.add(cause)
 
@@ -187,7 +191,7 @@ def _faults(group: Sequence[_Loss]) -> str:
 def _lost(port: Requests, group: Sequence[_Loss]) -> str:
     text = f"lost {count(len(group), 'request')} to port {port.label} in {_faults(group)}."
     longest = replace(port, lost=[loss.at for loss in group]).longest_outage
-    return f"{text} The longest outage took {longest:.0f} s." if longest >= 1 else text
+    return f"{text} The longest outage lasted {longest:.0f} s." if longest >= 1 else text
 
 
 def _seen(port: Requests, cause: Cause, group: Sequence[_Loss]) -> str:
@@ -208,10 +212,10 @@ def _judge_bridged_starts(judgement: Judgement, port: Requests, losses: Losses) 
         text = f"For a while {port.ref} had no ready pod, and only a terminating pod served requests."
         if assumed := advice.assumed_start(judgement.run, history.workload):
             judgement.cannot_judge(
-                "start-time", history.workload, f"{text} This rests on an assumption: {assumed}"
+                "start-time", history.workload, f"{text} This result depends on an assumption: {assumed}"
             )
         else:
-            judgement.note(history.workload, f"{text} If a start takes longer, requests are lost.")
+            judgement.note(history.workload, f"{text} If a pod takes longer to start, requests will be lost.")
 
 
 def _judge_jobs(judgement: Judgement, port: Requests) -> None:
@@ -226,5 +230,6 @@ def _judge_jobs(judgement: Judgement, port: Requests) -> None:
         is_probed = any("readinessProbe" in each for each in history.pod["spec"]["containers"])
         if is_endpoint and history.ready and not is_probed:
             judgement.add(
-                advice.job_in_service(history.workload), f"Its pod was ready, and {port.ref} selects it."
+                advice.job_in_service(history.workload),
+                f"The Job's pod was ready, and {port.ref} selects it.",
             )

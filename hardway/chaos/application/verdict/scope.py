@@ -38,7 +38,8 @@ PASSIVE = {
 }
 ASSUMED_IN = {
     "drain": (
-        "Each drain waits for the pods that the previous drain evicted. A drained worker returns at once."
+        "Each drain waits for the pods that the previous drain evicted. "
+        "A drained worker is uncordoned immediately."
     ),
     "upgrade": "Each version can read the data that the other has written.",
 }
@@ -96,7 +97,7 @@ def choose_ports(run: Run, snapshot: Snapshot, config: Config) -> Chosen:
 
 
 def _no_requests(service: Ref, reason: str) -> Remark:
-    return Remark(service, f"It got no requests, since {reason}.", "no-requests")
+    return Remark(service, f"The Service received no requests, because {reason}.", "no-requests")
 
 
 def _why_unjudged(run: Run, snapshot: Snapshot, service: Service) -> Remark | None:
@@ -112,7 +113,7 @@ def _why_unjudged(run: Run, snapshot: Snapshot, service: Service) -> Remark | No
     if behind or spec["type"] == "ExternalName" or not (has_selector or spec.get("ports")):
         return None
     if has_selector:
-        reason, action = "its selector matches no pod of a workload", "sets these labels"
+        reason, action = "its selector does not match any workload's pods", "sets these labels"
     else:
         reason, action = "it has no selector and no endpoints", "writes its endpoints"
     if run.simulated:
@@ -127,16 +128,19 @@ def _why_no_requests(service: Service, behind: set[Ref], *, is_needed: bool) -> 
     if not behind:
         return "it points outside the application"
     if services.is_headless(service) and not is_needed:
-        return "it is headless, and another Service has its pods"
+        return "it is headless, and another Service covers its pods"
     if spec.get("internalTrafficPolicy") == "Local":
-        return "it serves only the clients on the nodes of its pods"
+        return "it serves only clients on the nodes that run its pods"
     return ""
 
 
 def _choose_port(chosen: Chosen, run: Run, service: Service, port: Object, behind: set[Ref]) -> None:
     ref = Ref.to(dict(service))
     if port["protocol"] != "TCP":
-        text = f"Its port {port['port']}/{port['protocol']} got no requests, since they use TCP."
+        text = (
+            f"The Service's port {port['port']}/{port['protocol']} received no requests, "
+            "because the run tests only TCP."
+        )
         chosen.skipped.append((Remark(ref, text, "no-requests"), behind))
         return
     via = Via.DNS if services.is_headless(service) else Via.CLUSTER_IP
@@ -146,7 +150,8 @@ def _choose_port(chosen: Chosen, run: Run, service: Service, port: Object, behin
         chosen.ports.append(Requests(service, port["port"], port["targetPort"], via=Via.LOAD_BALANCER))
     elif service["spec"].get("externalTrafficPolicy") == "Local":
         text = (
-            "With `externalTrafficPolicy: Local`, a worker without its pods drops the requests from outside."
+            "With `externalTrafficPolicy: Local`, "
+            "a worker that has none of the Service's pods drops external requests."
         )
         chosen.unjudged.append(Remark(ref, f"{text} The run sent no such requests.", "unknown-clients"))
 
@@ -168,7 +173,7 @@ def judge(judgement: Judgement) -> None:
             _judge_target_port(judgement, port)
         if port.via == Via.DNS:
             judgement.assumptions.append(
-                f"The clients of {port.ref} follow its ready pods within {DNS_DELAY:g} s."
+                f"The clients of {port.ref} notice changes to its ready pods within {DNS_DELAY:g} s."
             )
     judgement.assumptions += [
         text for fault, text in ASSUMED_IN.items() if fault in judgement.run.scenario.faults
@@ -183,8 +188,9 @@ def _judge_installer(judgement: Judgement) -> None:
     for ref, obj in observed.objects.items():
         if argocd.changes_upgrade(obj):
             text = (
-                "The object has Argo CD annotations. Unlike Helm, the run keeps what has `Prune=false`, "
-                "and recreates a hook's Job. Unlike Argo CD, it follows no phases, waves or other options."
+                "The object has Argo CD annotations. Unlike Helm, "
+                "the run keeps objects that have `Prune=false`, "
+                "and recreates a hook's Job. Unlike Argo CD, it ignores sync phases, waves and other options."
             )
             judgement.cannot_judge("argo-cd", ref, text)
 
@@ -207,13 +213,17 @@ def _judge_coverage(judgement: Judgement, chosen: Chosen) -> None:
     for workload in running:
         if workload not in covered:
             judgement.note(
-                workload, "No request went to its pods. The run shows only whether they are replaced."
+                workload,
+                "No requests were sent to the workload's pods. The run shows only whether they are replaced.",
             )
     if observed.newest.step == "upgrade":
         tested = {(port.ref, port.label) for port in observed.requests}
         for port in chosen.ports:
             if (port.ref, port.label) not in tested:
-                text = f"Its port {port.label} did not serve before the upgrade, so it is not counted."
+                text = (
+                    f"The Service's port {port.label} was not serving before the upgrade, "
+                    "so its requests are not counted."
+                )
                 judgement.note(port.ref, text)
 
 
@@ -233,14 +243,17 @@ def _judge_target_port(judgement: Judgement, port: Requests) -> None:
             for each in serving_container(pod, target_port).get("ports", ())
         ]
         if declared and isinstance(target_port, int) and target_port not in declared:
-            text = f"No container declares its targetPort {target_port}. Correct it, or declare it."
+            text = (
+                f"No container declares the Service's targetPort {target_port}. Correct the port, "
+                "or declare it."
+            )
             judgement.cannot_judge("undeclared-port", port.ref, text)
 
 
 def _judge_route(judgement: Judgement, route: Object) -> None:
     ref = Ref.to(route)
     judgement.assumptions.append(
-        "An ingress controller or gateway follows the pods as quickly as kube-proxy."
+        "An ingress controller or gateway reacts to pod changes as quickly as kube-proxy."
     )
     for backend in references.backends(route):
         service = judgement.observed.newest.objects.get(backend.service)
@@ -252,8 +265,8 @@ def _judge_route(judgement: Judgement, route: Object) -> None:
             change = "Correct the name, or list that Service under `external` in the `--config` file."
         elif service and service["spec"]["type"] != "ExternalName" and backend.port not in ports:
             seen = f"{backend.service} has no port {backend.port}."
-            change = "Name a port of the Service, not one of the container."
+            change = "Specify one of the Service's ports, not a container port."
         else:
             continue
-        text = "The requests from outside to one of its backends reach no pod."
+        text = "External requests to one of the route's backends do not reach any pod."
         judgement.add(Cause("broken-route", ref, text, change, "spec.rules"), seen)

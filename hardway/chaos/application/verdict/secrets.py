@@ -29,7 +29,8 @@ def judge(judgement: Judgement) -> None:
     for obj in observed.newest.objects.values():
         for secret, key in _read_by(obj, changed):
             text = (
-                f"The upgrade changes its key {key}. Data that depends on it, such as a database's password, "
+                f"The upgrade changes the Secret's key {key}. Data that depends on it, "
+                "such as a database's password, "
                 "keeps the old value. If the chart generates a random value, set a fixed one "
                 "for both versions. The manifests cannot show whether `lookup` would keep it."
             )

@@ -21,14 +21,14 @@ IN_USE_ELSEWHERE = re.compile("Multi-Attach|ReadWriteOncePod")
 NOT_ATTACHED = "to be attached"
 PINNED = re.compile("volume node affinity|PersistentVolume's node affinity")
 WHAT_STALLED = {
-    "start": "It did not start.",
-    "job": "Its run did not succeed.",
-    "rollout": "Its rollout did not end.",
-    "upgrade": "Its pods were not all ready after the upgrade.",
-    "rollback": "Its pods were not all ready after the rollback.",
-    "drain": "The drain of {node} did not end, because of {workload}.",
-    "move": "Not all its pods were replaced after the loss of {node}.",
-    "recovery": "It did not come back after the last fault.",
+    "start": "The workload did not start.",
+    "job": "The Job did not succeed.",
+    "rollout": "The rollout did not finish.",
+    "upgrade": "Not all of the workload's pods were ready after the upgrade.",
+    "rollback": "Not all of the workload's pods were ready after the rollback.",
+    "drain": "The drain of {node} did not finish because of {workload}.",
+    "move": "Not all of the workload's pods were replaced after the loss of {node}.",
+    "recovery": "It did not recover after the last fault.",
 }
 
 
@@ -42,7 +42,9 @@ def judge(judgement: Judgement) -> None:
         earlier = causes.get(stall.workload) if stall.step == "recovery" else None
         if stall.step == "move" and _others_serve_while_pinned(stall, judgement.observed):
             judgement.note(
-                stall.workload, "A pod can run only where its volume is. Its other pods serve meanwhile."
+                stall.workload,
+                "A pod can run only where its volume is. "
+                "The workload's other pods keep serving in the meantime.",
             )
         elif cause := earlier or _cause(stall, judgement):
             judgement.add(cause, what)
@@ -71,7 +73,10 @@ def hint_at_external(judgement: Judgement, ref: Ref) -> str:
     missing = dict.fromkeys(str(need.ref) for need in needs if need.ref not in objects)
     if not missing or not judgement.run.simulated:
         return ""
-    return f"If {' and '.join(missing)} will exist, say so under `external` in the `--config` file."
+    return (
+        f"If {' and '.join(missing)} will exist in your cluster, "
+        "add an entry under `external` in the `--config` file."
+    )
 
 
 def _judge_faults(judgement: Judgement) -> None:
@@ -87,7 +92,7 @@ def _judge_faults(judgement: Judgement) -> None:
             text = (
                 f"Not all pods had moved when `{strike}` ended after {strike.ended - strike.began:.0f} s. "
                 "A pod stays on a lost node for its `tolerationSeconds`, by default 300. "
-                "`worker-lost --simulate` waits for that, on each worker."
+                "The `worker-lost` scenario with `--simulate` waits that long for each worker."
             )
             judgement.note(None, text)
 
@@ -116,7 +121,9 @@ def _cause(stall: Stall, judgement: Judgement) -> Cause | None:
         return None
     if any(step.by in NO_ROOM for step in stall.chain) and _waits_for_surge(stall, workload, observed):
         return _no_room_for_surge(stall, workload)
-    change = f"{stall.chain[-1].advice or 'Remove that cause.'} {hint_at_external(judgement, ref)}".strip()
+    change = (
+        f"{stall.chain[-1].advice or 'Fix the cause shown above.'} {hint_at_external(judgement, ref)}".strip()
+    )
     if stall.step == "rollback" and ref.kind == "StatefulSet":
         change += (
             " A StatefulSet does not replace a pod that never became ready: delete that pod, not its claim."
@@ -138,9 +145,13 @@ def known_obstacle(judgement: Judgement, ref: Ref, chain: Chain) -> Cause | None
     if (is_in_use or PINNED.search(words)) and (cause := judgement.known_cause(ref, "shared-volume")):
         return cause
     if is_in_use:
-        text = "Its pod needs a volume that another pod has, on another worker or with `ReadWriteOncePod`."
+        text = (
+            "The pod needs a volume that another pod is using, "
+            "either on another worker or with `ReadWriteOncePod`."
+        )
         change = (
-            "Give it a claim of its own. If both may use the same files, keep them together by `podAffinity`."
+            "Give the pod its own claim. If both pods can safely use the same files, "
+            "keep them on one worker with `podAffinity`."
         )
         return Cause("multi-attach", ref, text, change, "spec.template.spec.volumes")
     if any(step.by in (by.PROBES, by.RESTARTS) for step in chain):
@@ -153,8 +164,14 @@ def _blocking_webhook(name: str, observed: Observed) -> Cause | None:
         webhooks = pods.items(obj, "webhooks") if workloads.is_a(obj, *helm.WEBHOOKS) else []
         for number, webhook in enumerate(webhooks):
             if webhook["name"] == name:
-                text = f"While no pod serves the webhook {name}, the API refuses all pods that it matches."
-                change = "Exempt its own pods, and those that they need, by a selector in the webhook."
+                text = (
+                    f"While the webhook {name} has no serving pod, "
+                    "the API server rejects every pod that the webhook matches."
+                )
+                change = (
+                    "Add a selector to the webhook that exempts its own pods and "
+                    "the pods that they depend on."
+                )
                 return Cause("webhook-blocks-pods", ref, text, change, f"webhooks[{number}]")
     return None
 
@@ -171,17 +188,24 @@ def _others_serve_while_pinned(stall: Stall, observed: Observed) -> bool:
 def _unmoved(stall: Stall) -> Cause | None:
     if PINNED.search(_words(stall.chain)):
         text = (
-            "Its volume is bound to one worker or zone. The data is unavailable until a worker there returns."
+            "The workload's volume is bound to one worker or zone. "
+            "The data is unavailable until a worker there returns."
         )
-        change = "Keep a backup elsewhere, and accept this finding. Or copy the data to a replicated disk."
+        change = "Keep a backup elsewhere and accept this finding, or move the data to a replicated disk."
         return Cause("volume-pinned", stall.workload, text, change)
     # The text does not name a pod, so that the failures of all workers merge into one finding.
     if step := next((step for step in stall.chain if step.by in (*NO_ROOM, by.NODE_AFFINITY)), None):
-        text = f"Its pods do not fit on the other workers. {step.advice.partition('. ')[0].rstrip('.')}."
+        text = (
+            "The workload's pods do not fit on the other workers. "
+            f"{step.advice.partition('. ')[0].rstrip('.')}."
+        )
         return Cause("no-replacement", stall.workload, text, budgets.MAKE_ROOM, "spec.template.spec")
     if not any(step.by == by.NODE_HEALTH for step in stall.chain):
         return None
-    change = "Let its pods tolerate `node.kubernetes.io/unreachable` only for a while, and run on any worker."
+    change = (
+        "Let the pods tolerate `node.kubernetes.io/unreachable` only for a limited time, "
+        "and allow them to run on any worker."
+    )
     return Cause("no-replacement", stall.workload, describe_chain(stall.chain), change, "spec.template.spec")
 
 
@@ -209,6 +233,6 @@ def _no_room_for_surge(stall: Stall, workload: Object) -> Cause:
     if workloads.wanted_pods(workload) > 1:
         change += ", or set `maxSurge: 0` and `maxUnavailable: 1`"
     elif claims.writes_data(workload):
-        change = "Use the strategy `Recreate`, so that only one pod writes to its volume"
+        change = "Use the `Recreate` strategy, so that only one pod writes to its volume"
     text += describe_chain(stall.chain)
     return Cause("no-room-for-surge", stall.workload, text, f"{change}.", workloads.strategy_field(workload))

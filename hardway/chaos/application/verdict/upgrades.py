@@ -26,11 +26,12 @@ def judge(judgement: Judgement) -> None:
 
 
 def _judge_hook(judgement: Judgement, failed: FailedHook) -> None:
-    seen = f"As a `{failed.event}` hook, it failed or did not end within {helm.TIMEOUT:g} s."
+    seen = f"The `{failed.event}` hook failed or did not finish within {helm.TIMEOUT:g} s."
     if failed.too_early_for:
         text = f"The hook runs before its release has created {' and '.join(map(str, failed.too_early_for))}."
         change = (
-            "Run the hook later. Or, unless it needs a claim, copy that object as a hook with a lower weight."
+            "Run the hook later. Alternatively, unless the missing object is a claim, "
+            "add a copy of it as a hook with a lower weight."
         )
         judgement.add(Cause("hook-failed", failed.hook, text, change, "metadata.annotations"), seen)
     elif cause := stalls.known_obstacle(judgement, failed.hook, failed.chain):
@@ -39,25 +40,28 @@ def _judge_hook(judgement: Judgement, failed: FailedHook) -> None:
         why = stalls.why_not_started(judgement, failed.hook, failed.chain)
         judgement.cannot_judge("not-started", failed.hook, f"{seen} {why}")
     else:
-        text = describe_chain(failed.chain) or "It was still running."
+        text = describe_chain(failed.chain) or "The hook was still running."
         change = stalls.hint_at_external(judgement, failed.hook) or "Fix the hook, or the release will fail."
         judgement.add(Cause("hook-failed", failed.hook, text, change), seen)
 
 
 def _judge_patch(judgement: Judgement, update: Update) -> None:
     for field, key in merge.ambiguous_items(update.old_manifest, update.new_manifest):
-        text = f"Several items have the {key}. A patch cannot tell them apart, so it loses or mixes them."
+        text = (
+            f"Several list items have the same {key}. A patch cannot tell them apart, "
+            "so it may drop or merge them."
+        )
         change = f"Set this list with `kubectl patch --type=json` after the upgrade, and {advice.ACCEPT_ONCE}"
         assumed = "The upgrade is done with Helm 3 or a client-side `kubectl apply`."
         cause = Cause("duplicate-merge-key", Ref.to(update.after), text, change, field, assumed, key)
-        judgement.add(cause, "The upgrade added, changed or removed one of them.")
+        judgement.add(cause, "The upgrade added, changed or removed one of these items.")
 
 
 def _judge_rollout(judgement: Judgement, update: Update) -> None:
     has_new_template = workloads.template_of(update.before) != workloads.template_of(update.after)
     reason = workloads.why_no_rollout(update.after)
     if has_new_template and reason and update.after["kind"] != "Pod":
-        text = f"Its pods keep the old version, since {reason}."
+        text = f"The workload's pods keep running the old version, because {reason}."
         judgement.cannot_judge("not-rolled-out", Ref.to(update.after), text)
 
 
@@ -76,17 +80,20 @@ def _judge_replicas(judgement: Judgement, update: Update) -> None:
     new_spec = o.spec(update.new_manifest)
     if autoscaler and is_scaled and "replicas" in new_spec:
         most = autoscaler["spec"]["maxReplicas"]
-        text = f"Each upgrade overwrites what {Ref.to(autoscaler)} has chosen, up to {most} pods."
+        text = f"Each upgrade overwrites the replica count that {Ref.to(autoscaler)} set (up to {most} pods)."
         if observed.server_side:
             text = f"Once {Ref.to(autoscaler)} has changed `replicas`, each upgrade fails with a conflict."
         diff = "replicas beside an autoscaler"
-        change = "Leave `replicas` out. That release drops to one pod for a moment, so choose a quiet time."
+        change = (
+            "Remove `replicas` from the manifest. That release briefly scales down to one pod, "
+            "so choose a quiet time."
+        )
     elif (
         "replicas" not in new_spec
         and "replicas" in o.spec(update.old_manifest)
         and (before > after or was_scaled)
     ):
-        text = "The new manifest lacks `replicas`, so the field gets its default."
+        text = "The new manifest lacks `replicas`, so the field is reset to its default."
         change = (
             f"Keep `replicas`. If an autoscaler takes over, choose a quiet time, and {advice.ACCEPT_ONCE}"
         )
@@ -104,7 +111,7 @@ def _judge_removals(judgement: Judgement) -> None:
             text = "Clients that still use the removed port lose all their requests."
             change = "Keep the port until no client needs it."
             cause = Cause("service-removed", port.ref, text, change, "spec.ports", diff=f"port {port.port}")
-            judgement.add(cause, f"The upgrade removed its port {port.port}.")
+            judgement.add(cause, f"The upgrade removed the Service's port {port.port}.")
     removed = observed.snapshots[0].objects.keys() - observed.newest.objects.keys()
     for ref, obj in observed.newest.objects.items():
         for need in references.needs(obj) if workloads.is_workload(obj) else ():
@@ -113,4 +120,4 @@ def _judge_removals(judgement: Judgement) -> None:
                 cause = Cause(
                     "object-removed", need.ref, text, "Keep the object, or stop using it in the pods."
                 )
-                judgement.add(cause, f"The upgrade deleted it, and {ref} still needs it.")
+                judgement.add(cause, f"The upgrade deleted the object, but {ref} still needs it.")

@@ -100,16 +100,23 @@ def _gaps(run: Run) -> Iterator[Remark]:
     """Yield the gaps in a run's test coverage, which remain even if the configuration accepts their cause."""
     observed = run.application
     if not any(port.sent for port in observed.requests):
-        yield Remark(None, "Not a single request was sent, so nothing shows that the application serves.")
+        yield Remark(
+            None, "No requests were sent, so the run does not show that the application can serve them."
+        )
     if any(each.step == "upgrade" and not each.is_complete for each in observed.snapshots):
-        text = "The upgrade stopped at a refusal or a failed hook. Its later changes and deletions never ran."
+        text = (
+            "The upgrade stopped at a rejected change or a failed hook. "
+            "Its later changes and deletions never ran."
+        )
         yield Remark(None, text)
     for stall in observed.stalls:
         if stall.step == "upgrade":
-            yield Remark(stall.workload, "Its upgrade did not end, so its new version was not tested.")
+            yield Remark(
+                stall.workload, "The workload's upgrade did not finish, so its new version was not tested."
+            )
     for port in observed.requests:
         if port.unserved_at != NEVER:
-            yield Remark(port.ref, f"Its port {port.label} did not serve again before the rollback.")
+            yield Remark(port.ref, f"The Service's port {port.label} did not recover before the rollback.")
 
 
 def warnings(verdicts: Sequence[Verdict], subject: Subject) -> list[str]:

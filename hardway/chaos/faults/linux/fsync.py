@@ -118,7 +118,7 @@ def install() -> int:
     """
     machine = os.uname().machine
     if machine not in MACHINES:
-        raise NotImplementedError(f"system call numbers of {machine} are not known")
+        raise NotImplementedError(f"the system call numbers for the {machine} architecture are not known")
     architecture, seccomp = MACHINES[machine]
     libc = ctypes.CDLL(None, use_errno=True)
     libc.prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)

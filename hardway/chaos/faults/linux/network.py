@@ -43,7 +43,7 @@ def refuse_own(namespace: str | Path) -> None:
     try:
         identity = Path(namespace).stat().st_ino
     except FileNotFoundError:
-        raise FaultError(f"there is no namespace {namespace}") from None
+        raise FaultError(f"the network namespace {namespace} does not exist") from None
     if identity == Path("/proc/self/ns/net").stat().st_ino:
         raise FaultError(f"{namespace} is the machine's own network namespace")
 
@@ -84,7 +84,7 @@ def lossy(
     See `partitioned` for the other arguments.
     """
     if not 0 < percent < 100:
-        raise ValueError(f"percent must lie between 0 and 100, not {percent}")
+        raise ValueError(f"percent must be between 0 and 100, not {percent}")
     verdict = f"numgen random mod 10000 < {round(percent * 100)} drop"
     rules = _rules(peers, ports, direction, verdict)
     return _filtered(

@@ -28,7 +28,7 @@ def kill(pid: int, *, timeout: float = 10.0) -> None:
         poll = select.poll()
         poll.register(descriptor, select.POLLIN)
         if not poll.poll(timeout * 1000):
-            raise FaultError(f"kill: process {pid} survives SIGKILL for {timeout:g} s")
+            raise FaultError(f"kill: process {pid} is still running {timeout:g} s after SIGKILL")
     except ProcessLookupError:
         pass
     finally:

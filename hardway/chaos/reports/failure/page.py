@@ -43,7 +43,7 @@ def seconds_into(run: Run, at: float) -> str:
 def _logs(run: Run, row: Row) -> str:
     lines = [f"{seconds_into(run, line.at)} {line.daemon} {line.text}" for line in row.logs]
     if row.log_count > len(lines):
-        lines.append(f"The log file has {row.log_count - len(lines)} more lines of this time.")
+        lines.append(f"The log file has {row.log_count - len(lines)} more lines from around this time.")
     return "\n".join(lines)
 
 
@@ -54,7 +54,7 @@ def _row(run: Run, explanation: Explanation, row: Row) -> str:
     emphasis = " subject" if row.about in explanation.subjects else ""
     details = f'<pre class="details">{escape(row.details)}</pre>' if row.details else ""
     logs = f'<pre class="logs">{escape(_logs(run, row))}</pre>' if row.logs else ""
-    unfolded = details + logs or "<pre>No log line belongs to this row.</pre>"
+    unfolded = details + logs or "<pre>There are no log lines for this row.</pre>"
     return (
         f'<details class="{classes}"{" open" if is_open else ""}><summary>'
         f'<span class="time">{seconds_into(run, row.at)} s</span> <span class="who">{escape(row.who)}</span> '
@@ -66,8 +66,8 @@ def _row(run: Run, explanation: Explanation, row: Row) -> str:
 
 def _timeline(run: Run, explanation: Explanation) -> Iterator[str]:
     yield "<h3>What led to it</h3>"
-    yield '<p class="dim">Click a row for its manifest or its changed fields, and for the log of that time.'
-    yield "</p>" if explanation.is_complete else " The earliest changes are left out.</p>"
+    yield '<p class="dim">Click a row to see its manifest or changed fields, and the logs from that time.'
+    yield "</p>" if explanation.is_complete else " The earliest changes are omitted.</p>"
     yield '<div class="rows"><div class="head"><span class="time">time</span> <span>who</span> '
     yield '<span>what</span> <span class="count">log lines</span></div>'
     for is_folded, group in itertools.groupby(explanation.rows, key=lambda row: row.is_folded):
@@ -97,7 +97,7 @@ def _verdict(run: Run, explanation: Explanation, promise: str) -> Iterator[str]:
         yield f'<p class="awaited">The daemon that should have acted is {daemons}.</p>'
     for name, text in explanation.subjects.items():
         yield f'<details class="object"><summary>{escape(name)} at that time</summary>'
-        yield f"<pre>{escape(text) or 'It was gone.'}</pre></details>"
+        yield f"<pre>{escape(text) or 'The object had been deleted.'}</pre></details>"
 
 
 def draw(run: Run, explanation: Explanation, promise: str, footer: str) -> str:

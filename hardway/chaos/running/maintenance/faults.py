@@ -67,7 +67,7 @@ class Maintenance:
         """
         chosen = [workload for workload in self._observer.workloads if name in ("all", workload.name)]
         if not chosen:
-            raise FaultError(f"no running workload is called {name!r}")
+            raise FaultError(f"there is no running workload named {name!r}")
         earlier: dict[Ref, str | None] = {}
         for workload in chosen:
             current = self._observer.current(workload)

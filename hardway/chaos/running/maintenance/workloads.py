@@ -116,7 +116,7 @@ def why_no_rollout(workload: Object) -> str:
     Returns an empty string if the change would trigger a rollout.
     """
     if workload["kind"] not in ("Deployment", "StatefulSet", "DaemonSet"):
-        return f"a {workload['kind']} has no rollouts"
+        return f"a {workload['kind']} does not support rollouts"
     if o.spec(workload).get("paused"):
         return "it is paused"
     if strategy_of(workload).get("type") == "OnDelete":

@@ -92,7 +92,7 @@ def test_workers_get_their_zones_in_turn() -> None:
         ("-f a", ["maintenance", "upgrade"], "`upgrade` needs two versions"),
         ("-f a --from a", ["maintenance"], "--from needs the scenario `upgrade`"),
         ("-f a --from missing", [], "--from missing: no such file or folder"),
-        ("-f a --write-config .", [], "the file exists"),
+        ("-f a --write-config .", [], "the file already exists"),
         ("-f a --junit a", [], "--junit a: another option names the same file"),
         ("-f b --from a --sarif ./a", [], "--sarif a: another option names the same file"),
         ("-f a --junit b --sarif b", [], "--sarif b: another option names the same file"),
@@ -149,7 +149,7 @@ SOON = "name: a, annotations: {simulate.hardway.dev/stop-seconds: soon}"
 @pytest.mark.parametrize(
     ("documents", "problem"),
     [
-        (["{apiVersion: v1, kind: ConfigMap, metadata: [a]}"], "metadata: is required, as a mapping"),
+        (["{apiVersion: v1, kind: ConfigMap, metadata: [a]}"], "metadata: is required and must be a mapping"),
         ([f"# Source: chart/a.yaml\n{head('Secret', 'name: ..')}"], "chart/a.yaml, rendered at a:2"),
         ([head("Deployment", SOON)], "move it to spec.template.metadata.annotations"),
         ([head("Pod", SOON)], "no number of seconds"),

@@ -175,7 +175,7 @@ def test_junit_and_sarif_keep_names_as_text(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("reason", "advice"), [("custom-resource", "under `accept`"), ("", "No configuration can accept it.")]
+    ("reason", "advice"), [("custom-resource", "under `accept`"), ("", "It cannot be accepted in the")]
 )
 def test_sarif_says_whether_a_warning_can_be_accepted(tmp_path: Path, reason: str, advice: str) -> None:
     run = record(Sample(), "rollout", [])
@@ -283,9 +283,7 @@ def test_the_last_lines_name_a_danger_to_data(tmp_path: Path) -> None:
     run.application.unjudged.append(Remark(WEB, "It gets old data.", "data-format"))
     text = summary.as_text(decide(run), subject(tmp_path))
     assert text.index("LONGEST OUTAGE") < text.index("It gets old data.")
-    assert re.fullmatch(
-        "maintenance: 1 finding, 1 not judged.* in danger: data-format.", text.splitlines()[-1]
-    )
+    assert re.fullmatch("maintenance: 1 finding, 1 not judged.* at risk: data-format.", text.splitlines()[-1])
 
 
 def test_equal_findings_share_their_advice(tmp_path: Path) -> None:

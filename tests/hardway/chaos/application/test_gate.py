@@ -91,7 +91,7 @@ def test_no_entry_accepts_a_port_that_does_not_serve(tmp_path: Path) -> None:
     ]
     run = upgrade(tmp_path, application(WEB, "shop"), new)
     assert [each["reason"] for each in run["findings"]] == ["service-mismatch"]
-    assert [each["message"][:29] for each in run["notJudged"]] == ["Its new port 81 did not serve"]
+    assert [each["message"][:39] for each in run["notJudged"]] == ["The Service's new port 81 did not serve"]
 
 
 def claim_as_hook(objects: Objects) -> None:
@@ -131,7 +131,7 @@ def test_the_run_follows_the_advice_for_an_accepted_refusal(tmp_path: Path, opti
         ("selector", "workload-replaced"),
     }
     refused = [each for each in run["accepted"] if each["reason"] == "upgrade-refused"]
-    assert [each["seen"][0].endswith("and went on.") for each in refused] == [True] * 6
+    assert [each["seen"][0].endswith("and continued.") for each in refused] == [True] * 6
     assert any(
         "`spec.volumeClaimTemplates[0].spec.resources.requests.storage`" in each["cause"] for each in refused
     )

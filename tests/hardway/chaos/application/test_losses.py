@@ -139,7 +139,7 @@ CAUSES = {
     .then()
     .gives("short-prestop", omits="old version"),
     "before the new pod is ready": probeless(19.4),
-    "readiness may be seen late": probeless(19.5).gives("no-readiness-probe", omits="A start takes"),
+    "readiness may be seen late": probeless(19.5).gives("no-readiness-probe", omits="A container takes"),
     "until the program has started": probeless(23).gives("no-readiness-probe"),
     "after the program has started": probeless(23.1),
     "a program that starts at once": probeless(20, start=0),
@@ -197,11 +197,11 @@ CAUSES = {
     "the limit is rounded up": single(*range(11, 18), 17.1).mounting().gives("single-writer", "upTo: 20s"),
     "an unknown start is assumed": single(17)
     .set("template.metadata.annotations", {})
-    .gives("one-replica", "A start takes 10 s."),
+    .gives("one-replica", "A container takes 10 s to start."),
     "a real start is not assumed": single(17)
     .set("template.metadata.annotations", {})
     .real()
-    .gives("one-replica", omits="A start takes"),
+    .gives("one-replica", omits="A container takes"),
     "one pod without a surge": single(17, fault="rollout").gives("max-unavailable", "`maxSurge: 1`"),
     "one pod with a surge": single(17, fault="rollout", strategy=SURGE),
     "two pods at once": all_stopped(strategy={"rollingUpdate": {"maxUnavailable": 2}}).gives(
@@ -280,7 +280,9 @@ FINDINGS = {
     "a request in flight": Case("power-off", 9.4).gives("note"),
     "before the worker fails": Case("power-off", 9.3).gives("?", "the time before the first fault"),
     "a worker needs time to recover": Case("power-off", 92).gives("note"),
-    "after the worker has recovered": Case("power-off", 92.1).gives("?", "Its pods show no cause."),
+    "after the worker has recovered": Case("power-off", 92.1).gives(
+        "?", "Nothing in the state of its pods explains why."
+    ),
     "a real loss may have its cause elsewhere": Case("rollout", 40)
     .real()
     .gives("?", "may depend on another"),
@@ -298,7 +300,9 @@ FINDINGS = {
     ),
     "a rollout without a cause of its own": after_lost_worker(29).gives("note"),
     "a cause outside maintenance": after_lost_worker(11).set("strike.asked", 12).gives("note"),
-    "an outage of a second is measured": single(16, 17).gives("one-replica", "The longest outage took 1 s."),
+    "an outage of a second is measured": single(16, 17).gives(
+        "one-replica", "The longest outage lasted 1 s."
+    ),
     "a shorter one is not": single(16.5, 17).gives("one-replica", omits="longest outage"),
     "an assumed start does not hide the loss": single(17)
     .set("template.metadata.annotations", {})
@@ -322,7 +326,7 @@ FINDINGS = {
     "an outage without an end is never allowed": single(17)
     .configured(outages=LIMIT)
     .set("port.unserved_at", 17)
-    .gives("one-replica", "did not serve again"),
+    .gives("one-replica", "never recovered"),
     "an endless outage without a cause": Case("upgrade", 40)
     .set("port.unserved_at", 50)
     .gives("upgrade-stuck ?"),
@@ -340,7 +344,7 @@ FINDINGS = {
     "an accepted restart needs no doubt": with_new_password()
     .configured(accept={"finding": "single-writer"})
     .gives("single-writer"),
-    "a stopping pod bridged the start": single().gives("note", "If a start takes longer"),
+    "a stopping pod bridged the start": single().gives("note", "If a pod takes longer to start"),
     "it bridged an assumed start": single().set("template.metadata.annotations", {}).gives("?start-time"),
     "a removed port needs no bridge": single().set("port.is_removed", True),
     "a failed pod bridges nothing": single().set("old.deleted", NEVER),
@@ -362,7 +366,9 @@ FINDINGS = {
     "the rollback loses more after an endless outage": single(17, 55)
     .set("port.unserved_at", 20)
     .gives("one-replica ?"),
-    "an unexplained loss without any hook": hookless(40).gives("?", "Its pods show no cause."),
+    "an unexplained loss without any hook": hookless(40).gives(
+        "?", "Nothing in the state of its pods explains why."
+    ),
     "a removed workload restarts anyway": with_new_password()
     .then(began=50)
     .remove("Deployment")

@@ -57,7 +57,7 @@ def test_the_output_of_helm_and_kubectl(tmp_path: Path, newline: str, encoding: 
         (MAP + "data:\n\ta: b", "app.yaml:5: not YAML"),
         (MAP.replace("kind", "Kind"), "app.yaml:1: kind: is required"),
         (MAP.replace("v1", "../v1"), "app.yaml:1: apiVersion: must be a version"),
-        (MAP.replace("name: a", "name: a/b"), "app.yaml:3: metadata.name: must be a name"),
+        (MAP.replace("name: a", "name: a/b"), "app.yaml:3: metadata.name: must be a valid name"),
         (DEPLOYMENT + "  replica: 2", "app.yaml:5: spec.replica: "),
         (DEPLOYMENT + "  replicas: two", "app.yaml:5: spec.replicas: must be a whole number"),
         (
@@ -69,7 +69,7 @@ def test_the_output_of_helm_and_kubectl(tmp_path: Path, newline: str, encoding: 
             "'soon' is no number of seconds",
         ),
         (f"{MAP}---\n" * 2001, "at most 2000 objects"),
-        ("#" * (manifests.MAX_BYTES + 1), "at most 8 MiB"),
+        ("#" * (manifests.MAX_BYTES + 1), "must not exceed 8 MiB"),
     ],
     ids=lambda value: value[-30:],
 )

@@ -50,20 +50,20 @@ def subject(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Subject:
 
 LOST = "2 of 100 requests were lost."
 HEADLINES = {
-    "passed": ((), f"passed. {LOST} All came back."),
-    "not judged": ((Remark(None, ""),), f"no conclusion. {LOST} All came back."),
-    "a finding": ((finding(),), f"1 finding. {LOST} All came back."),
+    "passed": ((), f"passed. {LOST} The application recovered."),
+    "not judged": ((Remark(None, ""),), f"no conclusion. {LOST} The application recovered."),
+    "a finding": ((finding(),), f"1 finding. {LOST} The application recovered."),
     "all kinds": (
         (finding(), Remark(None, ""), Accepted(Remark(WEB, ""), ENTRY)),
-        f"1 finding, 1 not judged, 1 accepted. {LOST} All came back.",
+        f"1 finding, 1 not judged, 1 accepted. {LOST} The application recovered.",
     ),
     "lost data": (
         (finding(), Accepted(finding("claim-deleted"), ENTRY)),
-        f"1 finding, 1 accepted. {LOST} The pods came back, but not all their data.",
+        f"1 finding, 1 accepted. {LOST} The pods recovered, but some of their data did not.",
     ),
     "an endless outage": (
         (finding(), finding(endless=True)),
-        f"2 findings. {LOST} Only the rollback brought all back.",
+        f"2 findings. {LOST} The application recovered only after the rollback.",
     ),
 }
 
@@ -74,7 +74,8 @@ def test_the_headline(items: Any, text: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("recovered", "end"), [(None, ""), (False, " 0 of 100 requests were lost. Not all came back.")]
+    ("recovered", "end"),
+    [(None, ""), (False, " 0 of 100 requests were lost. The application did not fully recover.")],
 )
 def test_the_headline_of_a_run_that_did_not_recover(recovered: bool | None, end: str) -> None:
     assert (
@@ -279,7 +280,7 @@ def stopped(step: str) -> Case:
         .gives("0"),
         "a port that never served again": Case("power-off", 17)
         .set("port.unserved_at", 20)
-        .gives("1", "did not serve again"),
+        .gives("1", "did not recover before the rollback"),
     }
 )
 def test_the_number_of_gaps_in_a_verdict(case: Case) -> None:

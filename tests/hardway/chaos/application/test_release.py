@@ -203,7 +203,7 @@ async def takes_over_nothing(stage: Stage) -> None:
         (with_claim[-1], "could bind to PersistentVolume free"),
         (
             {**workload, "apiVersion": "extensions/v1beta1"},
-            "the API has no Deployment in extensions/v1beta1; use apps/v1$",
+            "the API server does not serve Deployment in extensions/v1beta1; use apps/v1$",
         ),
     ):
         with pytest.raises(ManifestError, match=problem):

@@ -60,15 +60,15 @@ def with_reader(case: Case, role: str) -> Case:
 
 DATA = {
     "a rolling update overlaps a stopping pod": writer(created=15).gives(
-        "shared-volume", "`Recreate`, which stops the old pod first. Helm 4", "external"
+        "shared-volume", "`Recreate` strategy, which stops the old pod first. Helm 4", "external"
     ),
     "the old pod is gone": writer(created=16),
     "Recreate waits for the old pod": writer(created=15, strategy=RECREATE),
     "a StatefulSet waits for the old pod": writer(created=15, kind="StatefulSet"),
     "ReadWriteOncePod guards a stopping pod": writer(claim(mode="ReadWriteOncePod"), 15),
     "but two pods still want it": writer(claim(mode="ReadWriteOncePod"), 9).gives("shared-volume"),
-    "two replicas": Case().mounting().gives("shared-volume", "Run one pod, with the strategy"),
-    "two members": Case(kind="StatefulSet").mounting().gives("shared-volume", "Run one pod. Several"),
+    "two replicas": Case().mounting().gives("shared-volume", "Run one pod, with the `Recreate` strategy"),
+    "two members": Case(kind="StatefulSet").mounting().gives("shared-volume", "Run one pod. Running several"),
     "a claim for many workers": Case().mounting(claim(mode="ReadWriteMany")),
     "a claim that is only read": Case().mounting(readOnly=True),
     "a claim that never existed": Case().mounting().remove(CLAIM),
@@ -106,7 +106,7 @@ DATA = {
     .add(flaws.definition("a"))
     .then()
     .remove(CRD)
-    .gives("crd-deleted", "Keep it among"),
+    .gives("crd-deleted", "Keep the CRD in the chart's templates"),
     "a CRD that stays": Case().add(flaws.definition("a")).then(),
     "a rollback deletes a new CRD": Case()
     .then()
@@ -330,7 +330,7 @@ DELETING = refusal("StatefulSet", persistentVolumeClaimRetentionPolicy={"whenDel
 ROLLING = "spec.strategy.rollingUpdate"
 ADVICE = {
     "an invalid value": (refusal(message="must be positive"), "Correct the manifest.", None),
-    "a name in use": (refusal(message="already exists"), "Give it another name.", None),
+    "a name in use": (refusal(message="already exists"), "Rename the object.", None),
     "a webhook": (refusal(message='failed calling webhook "a"'), "Keep a pod of that webhook", None),
     "a field of another manager": (
         refusal(message="Apply failed with 1 conflict"),
@@ -339,14 +339,14 @@ ADVICE = {
     ),
     "a rollback": (refusal()._replace(step="rollback"), "cannot be rolled back", None),
     "a claim": (refusal(CLAIM), "Never delete the claim", None),
-    "a Job": (refusal("Job"), "Make it a hook", None),
+    "a Job": (refusal("Job"), "Make the Job a hook", None),
     "a Pod": (refusal("Pod"), "Keep the old value.", None),
     "a new object": (refusal()._replace(old_manifest=None), "Keep the old value.", None),
     "an object that is gone": (refusal()._replace(stored=None), "Keep the old value.", None),
     "a DaemonSet": (refusal("DaemonSet"), "--cascade=foreground", Remedy.DELETE),
     "a stated rollingUpdate": (
         refusal(field=ROLLING, strategy={"rollingUpdate": {"maxSurge": 1}}),
-        "Leave `rollingUpdate` out.",
+        "Remove the `rollingUpdate` field.",
         None,
     ),
     "a defaulted rollingUpdate": (
@@ -357,12 +357,12 @@ ADVICE = {
     "a StatefulSet that adopts its pods": (refusal("StatefulSet"), "--cascade=orphan", Remedy.ORPHAN),
     "a StatefulSet with another selector": (
         refusal("StatefulSet", selector=OTHER_SELECTOR),
-        "Its claims stay.",
+        "Its claims are kept.",
         Remedy.DELETE,
     ),
     "a StatefulSet that deletes its claims": (
         refusal("StatefulSet", selector=OTHER_SELECTOR)._replace(stored=DELETING),
-        "Never delete it",
+        "Never delete the StatefulSet",
         None,
     ),
     "an object outside the release": (refusal(message=helm.NOT_OWNED), "adopt it", Remedy.ADOPT),
@@ -452,13 +452,13 @@ SCOPE = {
     "an ExternalName has any port": routed(number=1).set("service.type", "ExternalName"),
     "an ignored Service": Case()
     .configured(ignorePorts={"port": "80"})
-    .gives("note", "No request went to its pods"),
+    .gives("note", "No requests were sent to the workload's pods"),
     "an ignored Service with a minimum": Case().configured(ignorePorts={"port": "80"}, minReady={"pods": 1}),
     "an ignored Service without pods": second_service(0, ports=UDP).configured(ignorePorts={"port": "53"}),
     "only a UDP port": Case().set("service.ports", UDP).gives("?no-requests note", "53/UDP"),
     "a UDP port of tested pods": second_service(ports=UDP).gives("note"),
     "a Service without ports": second_service(ports=[]).gives("note", "it has no ports"),
-    "a headless twin": second_service(clusterIP="None").gives("note", "another Service has its pods"),
+    "a headless twin": second_service(clusterIP="None").gives("note", "another Service covers its pods"),
     "a headless Service for a role": second_service(1, clusterIP="None"),
     "a headless Service for one member": second_service(1, clusterIP="None", selector=ONE_POD).gives("note"),
     "the only Service is headless": Case().set("service.clusterIP", "None"),
@@ -476,7 +476,7 @@ SCOPE = {
     "a port that the upgrade adds": Case()
     .then()
     .set("service.ports.0.port", 81)
-    .gives("note", "port 81 did not serve before"),
+    .gives("note", "port 81 was not serving before"),
     "a port that the upgrade keeps": Case().then(),
     "a port that was dropped without an upgrade": Case().set("observed.requests", []),
     "a real run tests the target port": Case().real().set("port.target_port", 81),

@@ -87,7 +87,7 @@ def test_a_written_configuration_passes_until_a_flaw_is_added(tmp_path: Path) ->
     ]
     file = tmp_path / "chaos.yaml"
     verdict(tmp_path, f"--write-config {file}", yaml.safe_dump_all(objects), 1)
-    assert "the file exists" in chaos(tmp_path, f"-f - --write-config {file}").stderr
+    assert "the file already exists" in chaos(tmp_path, f"-f - --write-config {file}").stderr
     verdict(tmp_path, f"--config {file}", yaml.safe_dump_all(objects), 0)
     flaws.container(objects)["readinessProbe"]["initialDelaySeconds"] = 40
     result = verdict(tmp_path, f"--config {file}", yaml.safe_dump_all(objects), 1)

@@ -113,7 +113,7 @@ def check_what_does_not_run_is_recorded_before_the_first_fault(maintenance: Run)
     assert sorted(map(str, maintenance.application.notes)) == [
         "CronJob shop/paused: The CronJob is suspended, so it did not run.",
         "Deployment idle/web: The workload has 0 replicas.",
-        "Job shop/later: This hook runs only in the scenario `upgrade`.",
+        "Job shop/later: This hook runs only in the `upgrade` scenario.",
     ]
     assert [each.reason for each in maintenance.application.unjudged] == ["left-out"]
     assert maintenance.application.self_admitting == set()
@@ -214,7 +214,7 @@ def check_only_the_moved_pods_are_spread_again_before_the_next_loss(worker_lost:
 def test_an_application_without_a_workload_gets_no_fault() -> None:
     run = simulated("maintenance", Subject(version(in_shop("v1", "ConfigMap", "a"))), workers=1)
     assert (run.broken, run.strikes) == ("", [])
-    assert list(map(str, run.application.unjudged)) == ["No workload runs, so no fault was injected."]
+    assert list(map(str, run.application.unjudged)) == ["No workload is running, so no fault was injected."]
 
 
 def test_maintenance() -> None:

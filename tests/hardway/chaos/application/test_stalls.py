@@ -72,7 +72,7 @@ def refused(fault: str, remedy: Remedy | None = None) -> Case:
 
 STALLS = {
     "a stuck rollout": stalled("rollout", IMAGE).gives(
-        "rollout-stuck", "Pod shop/web-1: No image. | Remove that cause."
+        "rollout-stuck", "Pod shop/web-1: No image. | Fix the cause shown above."
     ),
     "the diagnosis skips a Node": stalled("rollout", FULL, NODE_DOWN).gives(
         "rollout-stuck", "It does not fit (0/2 nodes). |"
@@ -109,7 +109,7 @@ STALLS = {
         "rollback-stuck", omits="delete that pod"
     ),
     "a stuck upgrade explains the recovery": stalled("recovery", on=stalled("upgrade", IMAGE)).gives(
-        "upgrade-stuck", "did not come back"
+        "upgrade-stuck", "did not recover"
     ),
     "it does not explain the rollback": stalled("rollback", IMAGE, on=stalled("upgrade", IMAGE)).gives(
         "upgrade-stuck rollback-stuck"
@@ -165,10 +165,10 @@ STALLS = {
     .set("workload.spec.replicas", 3)
     .gives("no-room-for-surge"),
     "a budget without slack": blocked(minAvailable=2).gives(
-        "budget-allows-nothing", "`minAvailable: 2` and 2 pods", "A drain then"
+        "budget-allows-nothing", "`minAvailable: 2` and 2 pods", "A drain will then"
     ),
     "a budget for one pod": blocked(expected=1, desired=1, maxUnavailable=0).gives(
-        "budget-allows-nothing", "for a while. If it keeps no data"
+        "budget-allows-nothing", "for a while. If the workload is stateless"
     ),
     "a budget for one writer": blocked(expected=1, desired=1, on=Case().mounting(), minAvailable=1).gives(
         "budget-allows-nothing", "for a while. | spec.minAvailable"
@@ -268,7 +268,9 @@ BUDGETS = {
     "too few ready pods": members(3, 1)
     .configured(minReady=TWO)
     .gives("too-few-ready", "only 1 of 3 pods ready in `rollout worker-0`"),
-    "pods to spare": members(3, 1).configured(minReady=TWO).gives("too-few-ready", "Set its budget"),
+    "pods to spare": members(3, 1)
+    .configured(minReady=TWO)
+    .gives("too-few-ready", "Set the workload's PodDisruptionBudget"),
     "no pod to spare": Case().mounting().configured(minReady=TWO).gives("too-few-ready", "no pod to spare"),
     "one stateless pod": Case(replicas=1)
     .configured(minReady={"pods": 1})

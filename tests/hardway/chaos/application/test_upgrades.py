@@ -43,8 +43,11 @@ def finding_of(refusal: Refusal) -> Finding:
 @pytest.mark.parametrize(
     ("remedy", "seen"),
     [
-        (None, "The API refused it, so the upgrade failed halfway."),
-        (Remedy.DELETE, "It was refused. The run deleted it with its pods, and went on."),
+        (None, "The API server rejected the change, so the upgrade failed halfway."),
+        (
+            Remedy.DELETE,
+            "The change to this object was rejected. The run deleted it with its pods, and continued.",
+        ),
     ],
 )
 def test_a_refusal_says_whether_the_upgrade_went_on(remedy: Remedy | None, seen: str) -> None:
@@ -61,7 +64,7 @@ def test_the_diff_of_a_refusal_depends_only_on_the_refused_field() -> None:
 def test_nobody_is_told_to_delete_a_custom_resource_whose_kind_has_the_name_of_a_workload(
     api_version: str, may_delete: bool
 ) -> None:
-    assert ("delete it" in finding_of(refused_selector(api_version=api_version)).cause.change) == may_delete
+    assert ("delete" in finding_of(refused_selector(api_version=api_version)).cause.change) == may_delete
 
 
 def test_an_upgrade_writes_nothing_if_it_adds_an_object_that_exists(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -92,5 +95,5 @@ def test_only_a_port_that_an_upgrade_adds_is_called_new(monkeypatch: pytest.Monk
     upgrades = Upgrades(tracker, Mock(wait_until_steady=no_port_serves), Subject(Application()), run)
     virtualtime.run(upgrades.inject(Mock(fault="upgrade"), ""))
     assert [remark.text for remark in observed.unjudged] == [
-        "Its new port 81 did not serve after the upgrade."
+        "The Service's new port 81 did not serve requests after the upgrade."
     ]

@@ -141,7 +141,7 @@ def test_every_certificate_named_is_one_of_the_cluster(cluster: Cluster) -> None
 def test_the_log_that_was_written_last(tmp_path: Path) -> None:
     wal = tmp_path / "member" / "wal"
     wal.mkdir(parents=True)
-    with pytest.raises(FaultError, match="has no log"):
+    with pytest.raises(FaultError, match="does not contain a write-ahead log"):
         disks.last_segment(tmp_path)
     for name in ("0001.wal", "0002.wal", "0003.wal.tmp"):
         (wal / name).touch()

@@ -75,7 +75,7 @@ def test_faults_overlap_and_another_process_undoes_them_in_any_order(
 
 @pytest.mark.parametrize("name", ["starve", "sleep"])
 def test_they_need_a_cgroup_and_all_hosts(cluster: Cluster, name: str) -> None:
-    with pytest.raises(FaultError, match="started by root"):
+    with pytest.raises(FaultError, match="started as root"):
         fault(cluster, name, "key").apply()
     everyone = tuple(Target(host.name) for host in cluster.topology.hosts)
     assert FAULTS[name].check(cluster, everyone) == everyone

@@ -102,7 +102,7 @@ def test_a_finished_replacement_leaves_nothing_to_undo(etcd: Etcd) -> None:
     assert (etcd.changes, etcd.member, fault.applied) == (["remove", "add"], "joined", False)
 
 
-@pytest.mark.parametrize(("has_quorum", "cause"), [(True, "unhealthy cluster"), (False, "with a quorum")])
+@pytest.mark.parametrize(("has_quorum", "cause"), [(True, "unhealthy cluster"), (False, "has a quorum")])
 def test_a_member_that_stays_keeps_its_data(etcd: Etcd, has_quorum: bool, cause: str) -> None:
     etcd.refusals, etcd.has_quorum = 1000, has_quorum
     fault = etcd.fault()

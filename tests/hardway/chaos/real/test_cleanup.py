@@ -142,7 +142,7 @@ def test_only_the_runs_of_dead_processes_are_cleaned_up_by_others(hosts, api, ca
 
     api.before = refuse
     assert not cleanup.after_killed_runs(hosts.cluster)
-    assert capsys.readouterr().err.startswith("warning: The run's objects are still there")
+    assert capsys.readouterr().err.startswith("warning: The run's objects could not be removed")
     assert set(runfiles.unfinished(hosts.cluster)) == {living, killed[0]}
     assert cleanup.after_kill(hosts.cluster, killed[1]), "it is safe to repeat"
     assert clean_up(hosts, living)[0]
@@ -197,6 +197,8 @@ def test_a_run_cleans_up_also_after_ctrl_c_twice(hosts, api, handlers, capsys, s
         finished = None
     assert (finished is None, api.objects, watchdog.has_work(hosts.cluster)) == (bool(signals), {}, False)
     (note,) = run.application.notes
-    assert note.text.startswith("The run starts without monitoring the pod network on worker-0, worker-1")
+    assert note.text.startswith(
+        "The run is starting without monitoring the pod network on worker-0, worker-1"
+    )
     said = capsys.readouterr().err
-    assert (said.count("warning: The run starts"), said.count("Undoing the faults")) == (1, signals)
+    assert (said.count("warning: The run is starting"), said.count("Undoing the faults")) == (1, signals)

@@ -85,7 +85,7 @@ def test_a_fault_that_cannot_begin_is_named(machines: Machines, capsys: pytest.C
             ("kill", "worker-0/etcdlite"),
             "worker-0/etcdlite: must be worker-0 or one of its units: containerd",
         ),
-        (("pause", "worker-0", "--for", "2h"), "--for: a fault on a machine ends after at most 3600 s"),
+        (("pause", "worker-0", "--for", "2h"), "--for: a fault on a remote machine can last at most 3600 s"),
         (("kill", "leader"), "no host 'leader'"),
     ],
 )

@@ -99,7 +99,7 @@ def test_a_simulated_run_folds_the_rules_that_held_and_lists_what_the_user_did()
     for words in (
         "Other Kubernetes guarantees",
         "judged nothing",
-        "What the user did",
+        "User actions during the run",
         "The logs of all daemons",
     ):
         assert words not in shown(run=run)
@@ -111,7 +111,7 @@ def test_a_simulated_run_folds_the_rules_that_held_and_lists_what_the_user_did()
         "s. ✗ other it holds it is wrong Other Kubernetes guarantees that held: 1 "
         "✓ rule it holds Rules that judged nothing: 1 \N{EN DASH} idle never" in text
     )
-    assert "What the user did meanwhile 1.0 s scale 4.4 s partition c0 --for 5s" in text
+    assert "User actions during the run 1.0 s scale 4.4 s partition c0 --for 5s" in text
 
 
 @pytest.mark.parametrize(
@@ -174,7 +174,7 @@ def test_the_page_names_who_broke_the_rule_or_should_have_acted():
     assert "from the user, and an API server accepted it" in blame(journal_of(POD, writer="user"), revision=1)
     assert blame(journal_of(POD), daemon="x") == "It was broken by x . "
     assert blame(journal_of(POD), awaited=("x", "y")) == "The daemon that should have acted is x or y . "
-    assert "at that time It was gone." in text_of(drawn(journal_of(POD, (POD, None))))
+    assert "at that time The object had been deleted." in text_of(drawn(journal_of(POD, (POD, None))))
 
 
 def test_only_the_offending_write_and_a_violation_with_logs_are_open():
@@ -184,7 +184,7 @@ def test_only_the_offending_write_and_a_violation_with_logs_are_open():
     journal = journal_of(node(), POD)
     journal.notes.append((2.1, "a phase"))
     assert (opened(journal), opened(journal, revision=2)) == ([], ["write offending"])
-    assert drawn(journal).count("No log line belongs to this row.") == 2
+    assert drawn(journal).count("There are no log lines for this row.") == 2
     assert re.findall('class="about subject">([^<]*)', drawn(journal)) == ["Pod default/p"]
     journal.logs += [
         LogLine(1, "a/kubelet", "one", False),
@@ -198,7 +198,7 @@ def test_only_the_offending_write_and_a_violation_with_logs_are_open():
 @pytest.mark.parametrize(("more", "folded"), [(0, []), (1, []), (2, ["2"])])
 def test_earlier_rows_are_folded_if_there_are_several(more, folded):
     found = drawn(journal_of(*[POD] * (rows.OPEN_ROWS + more)))
-    assert (re.findall(r"(\d+) more rows", found), "earliest changes are left out" in found) == (
+    assert (re.findall(r"(\d+) more rows", found), "earliest changes are omitted" in found) == (
         folded,
         False,
     )
@@ -206,7 +206,7 @@ def test_earlier_rows_are_folded_if_there_are_several(more, folded):
 
 def test_a_timeline_is_complete_up_to_its_limit():
     assert explained(journal_of(*[POD] * rows.MOST_ROWS), at=999).is_complete
-    assert "earliest changes are left out" in drawn(journal_of(*[POD] * (rows.MOST_ROWS + 1)), at=999)
+    assert "earliest changes are omitted" in drawn(journal_of(*[POD] * (rows.MOST_ROWS + 1)), at=999)
 
 
 def test_the_set_up_and_the_events_of_other_objects_are_folded():

@@ -151,7 +151,7 @@ def test_errors_and_writes_are_counted_in_bins(run):
         ("2 failed requests at 2.0 s", 3, 32),
         ("1 failed requests at 83.0 s", 84, 16),
     ]
-    assert {"4 in all", "to 8/s"} <= drawing.texts.keys()
+    assert {"4 total", "to 8/s"} <= drawing.texts.keys()
     peaks = {}
     for line in drawing.root.iter("polyline"):
         points = [tuple(map(float, each.split(","))) for each in line.get("points").split()]

@@ -131,20 +131,20 @@ def test_the_recovery_waits_for_each_part(part):
     [
         ("writes", "no write through the API was acknowledged"),
         ("pods", "Deployment: unknown of 1 pods ready"),
-        ("w1", "the Service does not respond on w1"),
+        ("w1", "the Service is not responding on w1"),
     ],
 )
 def test_what_does_not_recover_is_named(part, lacking):
     slow = Work(replicas=1, api_writers=1, pause=10.0, probe_interval=10.0)
     bed = Bed(step(0, "kill", "w0", 2), breaks=[part], heals_after=140, work=slow)
-    assert bed.play().lacking == f"recovery: not within 120 s: {lacking}"
+    assert bed.play().lacking == f"timed out after 120 s waiting for recovery: {lacking}"
     assert bed.all(r.NAMESPACES) == [], "the deletion is tried again"
 
 
 def test_a_cluster_that_is_not_healthy_gets_no_load():
     bed = Bed(breaks=["member"])
     bed.broken_until = math.inf
-    assert bed.play().broken.startswith("NotReady: the members: not within")
+    assert bed.play().broken.startswith("NotReady: timed out after 90 s waiting for the members")
     assert bed.writes == []
 
 

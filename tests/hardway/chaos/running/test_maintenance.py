@@ -37,7 +37,7 @@ def application():
 async def refuses_what_is_impossible(maintenance, client):
     await set_cordon(client, "other", "worker-1", cordoned=True)
     for fault, target, problem in (
-        (ROLLOUT, "moon", "no running workload is called 'moon'"),
+        (ROLLOUT, "moon", "there is no running workload named 'moon'"),
         (DRAIN, "moon", "moon is not a worker"),
         (DRAIN, "worker-0", "no other worker accepts pods"),
     ):
@@ -101,5 +101,5 @@ def test_a_stuck_step_is_recorded_with_its_cause_and_reverted():
     ]
     assert any("quota" in each.words for each in stalls[0].chain)
     assert list(map(str, run.application.notes)) == [
-        "Pod shop/bare: The workload was not restarted, because a Pod has no rollouts."
+        "Pod shop/bare: The workload was not restarted, because a Pod does not support rollouts."
     ]

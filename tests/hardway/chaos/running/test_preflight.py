@@ -50,7 +50,7 @@ def test_accepted(fields: str) -> None:
     ("fields", "words"),
     [
         ("faults: [{fault: kill, target: worker-9}]", "faults[0]: 'worker-9' is neither a host"),
-        ("faults: [{fault: kill, target: any-worker/etcd}]", "runs no etcdlite"),
+        ("faults: [{fault: kill, target: any-worker/etcd}]", "does not run etcdlite"),
         ("faults: [{fault: restart, target: leader}]", "restart: this fault targets a unit"),
         ("faults: [{fault: partition, target: leader/etcd}]", "this fault targets a whole host"),
         ("faults: [{fault: partition, target: all}]", "no host is left"),
@@ -59,7 +59,7 @@ def test_accepted(fields: str) -> None:
         ("faults: [{fault: drain, target: leader}]", "not a worker"),
         ("faults: [{fault: stall, target: leader/etcd}]", "only to its peers"),
         ("faults: [{fault: rollout, target: all, with: {workload: shop}}]", "the only workload is `web`"),
-        ("prepare: [{fault: pause, target: follower}]", "prepare[0]: the load begins only on a healthy"),
+        ("prepare: [{fault: pause, target: follower}]", "prepare[0]: the load can start only on a healthy"),
         ("prepare: [{fault: disk-full, target: follower}]", "only on a healthy cluster"),
         ("faults: [{fault: partition, target: controllers, with: {from: controllers}}]", "no host is left"),
         ("prepare: [{fault: pause, target: controllers/apiserver}]", "only on a healthy cluster"),
@@ -81,7 +81,7 @@ def test_accepted(fields: str) -> None:
             "faults: [{fault: disk-full, target: controller-2}, {fault: power-off, target: next-host}]",
             "could destroy",
         ),
-        ("prepare: [{fault: power-off, target: worker-0}]", "put it into `faults`"),
+        ("prepare: [{fault: power-off, target: worker-0}]", "move this step to `faults`"),
         (
             "faults: [{fault: disk-full, target: leader}, {fault: power-off, target: follower}]",
             "faults[1]: power-off during the disk-full of faults[0] could destroy",

@@ -99,7 +99,7 @@ def test_a_step_waits_for_a_leader_but_not_for_ever():
         bed = play(math.inf, planned)
         assert (bed.events, [each.error for each in bed.run.strikes]) == (
             [],
-            [f"no host was leader for {CHOICE_TIMEOUT:g} s"],
+            [f"no host matched `leader` within {CHOICE_TIMEOUT:g} s"],
         )
 
 
@@ -152,7 +152,9 @@ def test_prepared_faults_come_one_by_one_and_lasting_ones_stay():
     ]
     assert [each.ended for each in bed.run.prepared] == [math.inf] * 3
     bed.healthy_at = math.inf
-    with pytest.raises(NotReady, match="the members after restart w0: not within 90 s: c2: it starts"):
+    with pytest.raises(
+        NotReady, match="timed out after 90 s waiting for the members after restart w0: c2: it starts"
+    ):
         bed.play(work)
 
 
@@ -160,10 +162,11 @@ def test_a_run_does_not_start_without_healthy_members_or_the_target_of_its_prepa
     bed = Bed(prepare=(step(0, "restart", "leader"),))
     bed.healthy_at = bed.leader_at = math.inf
     assert (
-        bed.play(bed.execution.execute).run.broken == "NotReady: the members: not within 90 s: c2: it starts"
+        bed.play(bed.execution.execute).run.broken
+        == "NotReady: timed out after 90 s waiting for the members: c2: it starts"
     )
     bed.play(bed.execution.tidy)  # there is no namespace, and so no request
-    with pytest.raises(NotReady, match=r"prepare\[0\]: no host was leader"):
+    with pytest.raises(NotReady, match=r"prepare\[0\]: no host matched `leader`"):
         bed.play(lambda: contextlib.AsyncExitStack().enter_async_context(bed.execution.faults.prepared()))
 
 
@@ -203,8 +206,8 @@ def test_a_fault_ends_early_when_its_condition_is_met(until, at, nodes, ends, me
         ("pod", "Deployment: 0 of 1 pods ready"),
         ("API", "Deployment: unknown of 1 pods ready"),
         ("any look", "Deployment: unknown of 1 pods ready"),
-        ("request", "the Service does not respond on w1"),
-        ("response", "the Service does not respond on w1"),
+        ("request", "the Service is not responding on w1"),
+        ("response", "the Service is not responding on w1"),
     ],
 )
 def test_recovery_needs_a_new_success_of_each_part(missing, lacking):
@@ -225,7 +228,9 @@ def test_recovery_needs_a_new_success_of_each_part(missing, lacking):
         ]
         await bed.execution.recover()
 
-    assert bed.play(recover).run.lacking.removeprefix("recovery: not within 120 s: ") == lacking
+    assert (
+        bed.play(recover).run.lacking.removeprefix("timed out after 120 s waiting for recovery: ") == lacking
+    )
 
 
 def test_a_single_error_of_a_group_is_named():

@@ -47,15 +47,15 @@ def test_a_good_one() -> None:
         (("faults", 0), "kill", r"faults\[0\]: must be a mapping"),
         (("faults", 0, "fault"), "tickle", r"faults\[0\].fault: must be one of kill, .*, not 'tickle'"),
         (("faults", 0, "fault"), None, r"faults\[0\].fault: required"),
-        (("faults", 0, "target"), "leader/nginx", r"faults\[0\].target: no unit is called 'nginx'"),
+        (("faults", 0, "target"), "leader/nginx", r"faults\[0\].target: unknown unit 'nginx'"),
         (("faults", 0, "colour"), "red", r"faults\[0\].colour: unknown field"),
         (("faults", 0, "every"), None, r"faults\[0\].every: required with"),
         (("faults", 0, "times"), None, r"faults\[0\].times: required with"),
         (("faults", 0, "times"), True, r"faults\[0\].times: must be a whole number"),
-        (("faults", 0, "at"), "15s", r"faults\[0\].at: begins after `length`"),
+        (("faults", 0, "at"), "15s", r"faults\[0\].at: begins after the scenario's `length`"),
         (("faults", 0, "for"), "0s", r"faults\[0\].for: must be greater than 0"),
         (("faults", 1, "for"), None, r"faults\[1\].for: required, since delay lasts"),
-        (("faults", 1, "with"), {"pace": 1}, r"faults\[1\].with: delay: no parameter 'pace'"),
+        (("faults", 1, "with"), {"pace": 1}, r"faults\[1\].with: delay: unknown parameter 'pace'"),
         (("faults", 1, "with"), {"ms": "fast"}, r"faults\[1\].with: ms: 'fast' is not a number"),
         (("faults", 1, "with"), {"ms": 0}, r"faults\[1\].with: ms: 0 is not between 1 and 10000"),
         (
@@ -112,7 +112,7 @@ def test_what_ships() -> None:
     )
     assert all(scenario.why for scenario in schema.shipped())
     assert schema.find("power-loss").steps[0].target == "all"
-    with pytest.raises(ScenarioError, match="no scenario is called 'sunshine'"):
+    with pytest.raises(ScenarioError, match="unknown scenario 'sunshine'"):
         schema.find("sunshine")
 
 
@@ -125,5 +125,5 @@ def test_parameters() -> None:
     assert entry("partition").values({})["direction"] == "both"
     with pytest.raises(CatalogueError, match="direction: 'up' is not one of both, in, out"):
         entry("partition").values({"direction": "up"})
-    with pytest.raises(CatalogueError, match="no fault is called 'rain'"):
+    with pytest.raises(CatalogueError, match="unknown fault 'rain'"):
         entry("rain")
