@@ -290,7 +290,7 @@ ENTRIES = (
         "certificate",
         "restart a daemon with invalid serving certificates",
         UNIT,
-        certificates.worthless,
+        certificates.invalidated,
         (_choice("flaw", "expired", "`expired`, or signed by `another-ca`", "another-ca"),),
     ),
     Entry(

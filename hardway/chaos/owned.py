@@ -99,7 +99,7 @@ class Owned:
         }
         await self.save(entry)
 
-    def last_made(self, ref: Ref) -> Created | None:
+    def last_created(self, ref: Ref) -> Created | None:
         """Return the latest object that the run created under this name, or None.
 
         The object may have been deleted since.

@@ -57,7 +57,9 @@ def forge(pki: Path, leaf: layout.Leaf, flaw: str, now: datetime.datetime) -> by
     return certificate_pem(impostor.issue(leaf.profile, key, now=now))
 
 
-def worthless(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
+def invalidated(
+    cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str
+) -> Fault:
     """Build a fault that installs invalid serving certificates and restarts the unit.
 
     Undoing it restores the real certificates.

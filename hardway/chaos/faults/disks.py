@@ -128,7 +128,7 @@ def _rule(cluster: Cluster, host: str) -> Path:
     return cluster.root(host) / RULE.lstrip("/")
 
 
-def _ruled(cluster: Cluster, host: str, delay: float, *, fails: bool) -> Fault:
+def _rule_fault(cluster: Cluster, host: str, delay: float, *, fails: bool) -> Fault:
     def make() -> Fault:
         return (
             fsync.failing_fsync(_rule(cluster, host))
@@ -147,7 +147,9 @@ def _ruled(cluster: Cluster, host: str, delay: float, *, fails: bool) -> Fault:
 
 def slow(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
     """Build a fault that delays every fsync of the targeted etcd members."""
-    rules = [_ruled(cluster, target.host, float(str(values["ms"])) / 1000, fails=False) for target in targets]
+    rules = [
+        _rule_fault(cluster, target.host, float(str(values["ms"])) / 1000, fails=False) for target in targets
+    ]
 
     def apply() -> None:
         for rule in rules:
@@ -163,7 +165,7 @@ def slow(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, obj
 
 def failing(cluster: Cluster, targets: tuple[Target, ...], values: Mapping[str, object], key: str) -> Fault:
     """Build a fault that makes every fsync of the etcd member fail."""
-    return _ruled(cluster, targets[0].host, 0.0, fails=True)
+    return _rule_fault(cluster, targets[0].host, 0.0, fails=True)
 
 
 def last_segment(directory: Path) -> Path:

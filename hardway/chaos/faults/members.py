@@ -49,7 +49,7 @@ def etcdctl(cluster: Cluster, endpoints: Sequence[str], *arguments: str) -> str:
     )
 
 
-def _insist(request: Callable[[], T]) -> T:
+def _retry(request: Callable[[], T]) -> T:
     """Retry an etcd request, because etcd rejects requests during an election or after a member rejoins."""
     return polling.retry(request, FaultError, CHANGE_TIMEOUT, CHANGE_INTERVAL)
 
@@ -93,7 +93,7 @@ class _Replacement:
             return
         with locks.held(self._cluster, self._lock):  # the other members may need this one for a quorum
             daemons.start_if_up(self._cluster, self._host, UNIT)
-        if self._progress.read_bytes() and not _insist(self._list).has_started:
+        if self._progress.read_bytes() and not _retry(self._list).has_started:
             self._replace()
         self._progress.unlink()
 
@@ -101,13 +101,13 @@ class _Replacement:
         cluster, host = self._cluster, self._host
         with locks.held(cluster, self._lock):
             daemons.stop(cluster, host, UNIT, signal.SIGKILL)
-        _insist(self._remove)
-        _insist(self._add)
+        _retry(self._remove)
+        _retry(self._add)
         with locks.held(cluster, self._lock):
             daemons.stop(cluster, host, UNIT, signal.SIGKILL)  # undoing another fault may have restarted it
             _empty(disks.data(cluster, host))
             daemons.start(cluster, host, UNIT, flags={"initial-cluster-state": "existing"})
-        _insist(self._check_started)
+        _retry(self._check_started)
 
     def _list(self) -> _Listing:
         """Look up the replaced etcd member in the member list of the first other member with a quorum.

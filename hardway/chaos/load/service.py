@@ -117,7 +117,7 @@ class Load:
         """Create the Deployment and the Service, and monitor them while the block runs."""
         await self.prepare()
         async with asyncio.TaskGroup() as looking:
-            tasks = [looking.create_task(self._look_on(), name="deployment")]
+            tasks = [looking.create_task(self._monitor_deployment(), name="deployment")]
             tasks += [
                 looking.create_task(self._keep_probing(worker), name=f"service from {worker}")
                 for worker in self._workers
@@ -128,7 +128,7 @@ class Load:
                 for task in tasks:
                     task.cancel()
 
-    async def _look_on(self) -> None:
+    async def _monitor_deployment(self) -> None:
         while True:
             began = time.monotonic()
             try:

@@ -31,7 +31,7 @@ def is_kept(obj: Object) -> bool:
     return bool(_options(obj) & KEEPING)
 
 
-def is_made_anew(obj: Object) -> bool:
+def is_recreated(obj: Object) -> bool:
     """Return True for a Job or pod that Argo CD deletes and recreates on every sync."""
     is_hook = HOOK in o.annotations_of(obj)
     return workloads.is_batch(obj) and obj["kind"] != "CronJob" and (is_hook or FORCE in _options(obj))

@@ -80,13 +80,13 @@ class RealTestbed:
         duration = None if step.duration is None else step.duration + MARGIN
         values: dict[str, Any] = dict(step.values)
         is_sleep = step.fault == "sleep"  # `sleep` blocks other faults until it is undone
-        in_force = contextlib.AsyncExitStack()
+        undo_stack = contextlib.AsyncExitStack()
 
         async def begin() -> None:
             handle = await asyncio.to_thread(
                 active.inject, self.cluster, step.fault, targets, duration, **values
             )
-            in_force.push_async_callback(end, handle)
+            undo_stack.push_async_callback(end, handle)
 
         async def end(handle: active.Handle) -> None:
             async with turn():
@@ -95,14 +95,14 @@ class RealTestbed:
         def turn() -> contextlib.AbstractAsyncContextManager[None]:
             return contextlib.nullcontext() if is_sleep else self._turns.take()
 
-        async with in_force:
+        async with undo_stack:
             if is_sleep:
-                await in_force.enter_async_context(self._turns.take(for_sleep=True))
+                await undo_stack.enter_async_context(self._turns.take(for_sleep=True))
             async with turn():
                 await api.uninterrupted(begin())  # otherwise the fault could begin after the cleanup
-            return in_force.pop_all().aclose
+            return undo_stack.pop_all().aclose
 
-    async def member_lacking(self, host: str) -> str | None:
+    async def member_problem(self, host: str) -> str | None:
         try:
             return await asyncio.to_thread(lambda: probes.etcd_problem(self.cluster.network(host)))
         except HostDown as error:

@@ -61,7 +61,7 @@ class Schedule:
 
         After injecting a fault into each target, this waits until all etcd members are healthy.
         """
-        async with contextlib.AsyncExitStack() as in_force:
+        async with contextlib.AsyncExitStack() as undo_stack:
             for index, planned in enumerate(self.run.scenario.prepare):
                 step, chosen = await self.choose(planned, random.Random(self.run.seed), [])
                 if not chosen:
@@ -72,7 +72,7 @@ class Schedule:
                     undo = await self.testbed.inject(step, group)
                     strike.began = time.monotonic()
                     if step.entry.lasting:
-                        in_force.push_async_callback(undo)
+                        undo_stack.push_async_callback(undo)
                         strike.ended = math.inf
                         self.run.prepared.append(strike)
                     else:
@@ -83,7 +83,7 @@ class Schedule:
     async def members_problem(self) -> str | None:
         """Describe the first unhealthy etcd member, or return None if all members are healthy."""
         for host in self.testbed.hosts("controller"):
-            found = await self.testbed.member_lacking(host)
+            found = await self.testbed.member_problem(host)
             if found is not None:
                 return f"{host}: {found}"
         return None
@@ -128,10 +128,10 @@ class Schedule:
 
     async def inject(self, step: Step, chosen: tuple[targets.Target, ...]) -> Undo:
         """Inject a fault on all its targets, and roll it back if it fails on any of them."""
-        async with contextlib.AsyncExitStack() as in_force:
+        async with contextlib.AsyncExitStack() as undo_stack:
             for group in step.entry.groups(chosen):
-                in_force.push_async_callback(await self.testbed.inject(step, group))
-            return in_force.pop_all().aclose
+                undo_stack.push_async_callback(await self.testbed.inject(step, group))
+            return undo_stack.pop_all().aclose
 
     async def maintain(self, index: int, step: Step, chosen: tuple[targets.Target, ...]) -> None:
         """Run a rollout or drain step. These steps have no fixed duration, so they run one after another."""

@@ -39,7 +39,7 @@ class Hosts(Protocol):
         Raises FaultError or CatalogueError if the fault cannot be injected.
         """
 
-    async def member_lacking(self, host: str) -> str | None:
+    async def member_problem(self, host: str) -> str | None:
         """Explain why the etcd member on this host is unhealthy, or return None if it is healthy."""
 
 

@@ -19,7 +19,7 @@ REPLACEMENT_SECONDS = 180.0
 RETRY_SECONDS = 2.0
 
 
-async def member_lacking(cluster: SimulatedCluster, host: str) -> str | None:
+async def member_problem(cluster: SimulatedCluster, host: str) -> str | None:
     """Check a host's etcd member as `etcdctl endpoint health` does.
 
     Returns the error message if a linearizable read fails, and None otherwise.

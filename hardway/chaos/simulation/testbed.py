@@ -55,8 +55,8 @@ class SimulatedTestbed:
                 active.callback(self._trace.note_fault, "End of fault", fault)
             return active.pop_all().aclose
 
-    async def member_lacking(self, host: str) -> str | None:
-        return await etcdadmin.member_lacking(self._cluster, host)
+    async def member_problem(self, host: str) -> str | None:
+        return await etcdadmin.member_problem(self._cluster, host)
 
     async def service_responds(self, worker: str, address: str) -> bool:
         """Return True if the worker's proxy rules route a packet for the Service to a running container."""

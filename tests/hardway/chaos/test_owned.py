@@ -86,8 +86,8 @@ def test_an_update_keeps_what_others_have_added_and_spares_a_successor(server_si
         owned.server_side = server_side
         await owned.create(CONFIGMAPS, SETTINGS | {"data": {"size": "1"}})
         await owned.create(r.SECRETS, manifest(r.SECRETS, "settings"))
-        created = owned.last_made(Ref.to(SETTINGS))
-        assert owned.last_made(Ref("v1", "ConfigMap", "shop", "other")) is None
+        created = owned.last_created(Ref.to(SETTINGS))
+        assert owned.last_created(Ref("v1", "ConfigMap", "shop", "other")) is None
         await owned.client.patch(CONFIGMAPS, "settings", {"data": {"theirs": "1"}}, "shop")
         for _ in range(2):
             update = await owned.update(created, CONFIGMAPS, SETTINGS | {"data": {"size": "2"}})
@@ -109,7 +109,7 @@ def test_a_second_creation_does_not_take_the_first_object_for_its_own() -> None:
         first = await owned.create(CONFIGMAPS, SETTINGS)
         with pytest.raises(errors.StatusError, match="already exists"):
             await owned.create(CONFIGMAPS, SETTINGS)
-        assert owned.last_made(Ref.to(SETTINGS)).uid == o.uid(first)
+        assert owned.last_created(Ref.to(SETTINGS)).uid == o.uid(first)
 
     with_owned(scenario)
 
@@ -193,7 +193,7 @@ def test_a_deletion_that_somebody_else_has_won_is_no_error(code: int, is_error: 
         await owned.create(CONFIGMAPS, SETTINGS)
         api.before = refuse
         with pytest.raises(errors.StatusError) if is_error else contextlib.nullcontext():
-            await owned.delete(owned.last_made(Ref.to(SETTINGS)))
+            await owned.delete(owned.last_created(Ref.to(SETTINGS)))
 
     with_owned(scenario)
 

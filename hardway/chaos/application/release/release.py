@@ -139,7 +139,7 @@ class Release:
 
     async def _work_around(self, manifest: Manifest, refusal: Refusal) -> bool:
         """Record a rejected write, and return True if an accepted workaround lets the upgrade continue."""
-        is_ours = self.owned.last_made(manifest.ref) is not None
+        is_ours = self.owned.last_created(manifest.ref) is not None
         remedy = self.remedy_for(refusal) if is_ours else None
         self._observed.refusals.append(refusal._replace(remedy=remedy))
         if remedy is None:
@@ -165,7 +165,7 @@ class Release:
             self._observed.updates.append(Update(refusal.old_manifest, manifest.obj, refusal.stored, after))
 
     async def _delete_and_wait(self, ref: Ref, policy: str) -> None:
-        if created := self.owned.last_made(ref):
+        if created := self.owned.last_created(ref):
             await self.owned.delete(created, policy)
             await self.owned.wait_until_gone(created, time.monotonic() + helm.TIMEOUT)
 
@@ -178,7 +178,7 @@ class Release:
 
     async def _apply(self, manifest: Manifest) -> None:
         earlier = self._applied.get(identity(manifest.ref))
-        if earlier and argocd.is_made_anew(manifest.obj):
+        if earlier and argocd.is_recreated(manifest.obj):
             await self._delete_and_wait(manifest.ref, "Foreground")
         await self._write(manifest, may_exist=earlier is not None or manifest.ref in self._adopted)
         if earlier and earlier.ref != manifest.ref:  # the object's apiVersion has changed
@@ -198,7 +198,7 @@ class Release:
     async def _update(self, manifest: Manifest) -> bool:
         """Update an object from its manifest, and return False if the run has no such object."""
         ref = manifest.ref
-        created = self.owned.last_made(ref)
+        created = self.owned.last_created(ref)
         resource = await preflight.resource_of(self._client, ref.api_version, ref.kind)
         update = await self.owned.update(created, resource, manifest.obj) if created and resource else None
         if update is None:
@@ -256,7 +256,7 @@ class Release:
         return all(results)
 
     async def _delete(self, ref: Ref) -> None:
-        if created := self.owned.last_made(ref):
+        if created := self.owned.last_created(ref):
             await self.owned.delete(created)
         self._note(ref, None)
 
@@ -294,7 +294,7 @@ class Release:
         return False
 
     async def _delete_hook(self, hook: Manifest, policy: str) -> None:
-        created = self.owned.last_made(hook.ref)
+        created = self.owned.last_created(hook.ref)
         if created and policy in helm.deletion_policies(hook.obj):
             await self._delete(hook.ref)
             # While the old hook exists, the API server rejects a new hook with the same name.

@@ -122,7 +122,7 @@ class Tracker:
     async def note_stuck_jobs(self) -> None:
         """Record each Job that cannot run and has therefore not been tested. Helm hooks are excluded."""
         for obj in self.release.objects.values():
-            created = self.release.owned.last_made(Ref.to(obj))
+            created = self.release.owned.last_created(Ref.to(obj))
             if created and workloads.is_a(obj, r.JOBS) and not helm.events(obj):
                 job = await self.release.owned.read(created)
                 chain = await api.why(self.client, job) if job and not job["spec"].get("suspend") else []

@@ -152,8 +152,8 @@ class Traffic:
     # -- counting
 
     def _struck_workers(self) -> set[str]:
-        in_force = (each for each in self._run.strikes if not each.ended and each.fault not in MAINTENANCE)
-        return {target for strike in in_force for target in strike.targets if target in self._run.workers}
+        ongoing = (each for each in self._run.strikes if not each.ended and each.fault not in MAINTENANCE)
+        return {target for strike in ongoing for target in strike.targets if target in self._run.workers}
 
     def _has_reliable_worker(self) -> bool:
         return len(self._unreliable) < len(self._run.workers)

@@ -87,12 +87,12 @@ class _Hosts:
 
     async def inject(self, step: Step, targets: tuple[Target, ...]) -> Undo:
         fault = SIMULATED[step.fault](self._faults, step.entry.check(self._cluster, targets), step.values)
-        in_force = contextlib.AsyncExitStack()
-        await in_force.enter_async_context(fault)
-        return in_force.aclose
+        undo_stack = contextlib.AsyncExitStack()
+        await undo_stack.enter_async_context(fault)
+        return undo_stack.aclose
 
-    async def member_lacking(self, host: str) -> str | None:
-        return await etcdadmin.member_lacking(self._cluster, host)
+    async def member_problem(self, host: str) -> str | None:
+        return await etcdadmin.member_problem(self._cluster, host)
 
 
 def _controllers_needed(scenario: Scenario) -> int:

@@ -301,9 +301,9 @@ class Losses:
                 )
                 diff = _sequence(_selector_of(each.service) for each in self._port.versions)
                 return Cause("service-mismatch", self._port.ref, text, change, "spec.selector", diff=diff)
-            lacking = [pods.lacks_port(pod, target_port, all_versions) for pod in selected]
+            lacks_port = [pods.lacks_port(pod, target_port, all_versions) for pod in selected]
             # A pod without a named port is not an endpoint, so that matters only if no pod has the port.
-            if any(lacking) and (all(lacking) or isinstance(target_port, int)):
+            if any(lacks_port) and (all(lacks_port) or isinstance(target_port, int)):
                 text = "The Service's `targetPort` does not match a container port in both versions."
                 change = (
                     "Give the container's port the same name in both versions, and use that as `targetPort`."
@@ -370,7 +370,7 @@ class Losses:
             field = "spec.template.spec.terminationGracePeriodSeconds"
             text += f" Its grace period is {grace} s."
             return Cause("short-grace-period", history.workload, text, change, field)
-        if self._serves_on(history, sleep):
+        if self._kept_serving(history, sleep):
             return None
         field = pods.field_of(history.pod, container)
         assumed = ""
@@ -394,7 +394,7 @@ class Losses:
             assumed,
         )
 
-    def _serves_on(self, history: PodHistory, sleep: float) -> bool:
+    def _kept_serving(self, history: PodHistory, sleep: float) -> bool:
         """Return True if a deleted pod kept serving until every kube-proxy had removed it."""
         if self._run.simulated:
             behaviour = workloads.behaviour_of(history.pod, self._container(history), self._observed.objects)

@@ -94,7 +94,7 @@ def _judge_losses(judgement: Judgement, port: Requests, losses: Losses) -> None:
         if allowance and allowance.allows(cause.reason):
             judgement.allowed[cause, allowance].append(_seen(port, cause, group))
             allowed += group
-        elif doubt := _doubt(judgement, losses, cause, group):
+        elif doubt := _why_uncertain(judgement, losses, cause, group):
             text = f"{port.ref} {_lost(port, group)} {doubt}"
             judgement.cannot_judge("secret-changed", cause.about, text, "restart")
         else:
@@ -127,11 +127,11 @@ def _allowance(judgement: Judgement, port: Requests) -> Outage | None:
         seen = f"The Service's port {port.label} lost requests for {port.longest_outage:.1f} s."
         judgement.add(Cause("outage-too-long", port.ref, text, change), seen)
         return None
-    _doubt_limit(judgement, port, allowance)
+    _judge_hidden_outage(judgement, port, allowance)
     return allowance
 
 
-def _doubt_limit(judgement: Judgement, port: Requests, allowance: Outage) -> None:
+def _judge_hidden_outage(judgement: Judgement, port: Requests, allowance: Outage) -> None:
     """Report a port as not judged if it may have exceeded its outage limit while no requests were sent."""
     lags = _notable_lags(judgement)
     if not lags:
@@ -152,7 +152,7 @@ def _is_within_allowed(port: Requests, unexplained: Sequence[_Loss], allowed: Se
     return all(any(each.start <= loss.at <= each.end for each in outages) for loss in unexplained)
 
 
-def _doubt(judgement: Judgement, losses: Losses, cause: Cause, group: Sequence[_Loss]) -> str:
+def _why_uncertain(judgement: Judgement, losses: Losses, cause: Cause, group: Sequence[_Loss]) -> str:
     """Explain why a real upgrade might not have this outage, or return "" if there is no such doubt."""
     if cause.reason not in reasons.PLANNED_OUTAGES or judgement.acceptance(cause):
         return ""

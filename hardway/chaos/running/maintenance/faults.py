@@ -43,15 +43,15 @@ class Maintenance:
 
     async def inject(self, step: Step, target: str) -> Undo:
         """Restart workloads or drain a node. Raises FaultError if the rollout or drain gets stuck."""
-        async with contextlib.AsyncExitStack() as in_force:
+        async with contextlib.AsyncExitStack() as undo_stack:
             if step.fault == "rollout":
                 await self._roll_out(target)
             else:
                 await self._check_drainable(target)
-                in_force.push_async_callback(self._set_cordon, target, cordoned=False)
+                undo_stack.push_async_callback(self._set_cordon, target, cordoned=False)
                 await self._set_cordon(target, cordoned=True)
                 await self._drain(target)
-            return in_force.pop_all().aclose
+            return undo_stack.pop_all().aclose
 
     async def settle(self) -> None:
         """Wait until all workloads are ready, as a careful administrator does before the next step."""

@@ -85,7 +85,7 @@ def test_the_volumes_that_a_claim_could_get(fields: Object, binds: bool) -> None
 
 
 @pytest.mark.parametrize(
-    ("annotations", "is_made_anew"),
+    ("annotations", "is_recreated"),
     [
         ({}, False),
         ({"argocd.argoproj.io/hook": "PreSync"}, True),
@@ -93,10 +93,10 @@ def test_the_volumes_that_a_claim_could_get(fields: Object, binds: bool) -> None
         ({"argocd.argoproj.io/sync-options": "Prune=false"}, False),
     ],
 )
-def test_argo_cd_makes_a_job_anew_if_it_is_a_hook_or_forced(annotations: Object, is_made_anew: bool) -> None:
+def test_argo_cd_makes_a_job_anew_if_it_is_a_hook_or_forced(annotations: Object, is_recreated: bool) -> None:
     job = flaws.job("migrate", {})
     job["metadata"]["annotations"] = annotations
-    assert argocd.is_made_anew(job) == is_made_anew
+    assert argocd.is_recreated(job) == is_recreated
 
 
 def test_no_pod_may_mount_an_existing_claim() -> None:

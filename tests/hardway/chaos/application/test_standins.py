@@ -365,7 +365,7 @@ def test_argo_cds_annotations() -> None:
     )
     assert [argocd.changes_upgrade(annotated(each)) for each in given] == [True, True, False]
     kept = (deployment(), flaws.manifest("batch/v1", "CronJob", "a"))
-    assert not any(argocd.is_made_anew(annotated({argocd.HOOK: "Sync"}, each)) for each in kept)
+    assert not any(argocd.is_recreated(annotated({argocd.HOOK: "Sync"}, each)) for each in kept)
 
 
 def test_the_node_port_of_a_local_load_balancer() -> None:

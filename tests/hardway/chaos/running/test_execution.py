@@ -60,7 +60,7 @@ class Bed(MemoryApi):
     async def view(self, *, leaders):
         return View(self.hosts("controller"), self.hosts("worker"), ())
 
-    async def member_lacking(self, host):
+    async def member_problem(self, host):
         return "it starts" if self.is_broken("member") else None
 
     async def service_responds(self, worker, address):

@@ -43,7 +43,7 @@ class Bed:
         leader = "c1" if leaders and self.now >= self.leader_at else None
         return View(self.hosts("controller"), self.hosts("worker"), (), leader)
 
-    async def member_lacking(self, host):
+    async def member_problem(self, host):
         return "it starts" if host == "c2" and self.now < self.healthy_at else None
 
     async def service_responds(self, worker, address):
