@@ -1,1 +1,1 @@
-"""Connects a local cluster with the machine around it, without changing the machine's own network."""
+"""Connects a local cluster to the machine it runs on, without changing the machine's network setup."""

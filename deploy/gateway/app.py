@@ -35,7 +35,7 @@ from kubeclient.rest import RestClient
 
 logger = logging.getLogger(__name__)
 
-GRACE = 0.5  # seconds for pulls when the gateway exits; nodes try again
+GRACE = 0.5  # seconds that running pulls get to finish when the gateway exits; nodes retry
 
 
 def declare_flags() -> flags.Flags:
@@ -81,7 +81,7 @@ async def run(values: flags.Values) -> None:
     hosting = Hosting(f"localhost:{values.registry_port}" if values.registry_port else "")
     names = _resolver(values)
     notices = Notices(partial(online.reaches_any, values.stand_ins_unless, os.environ, names.addresses))
-    # A second gateway would find the ports in use, and remove the first one's reports at its exit.
+    # A second gateway would find the ports in use, and would delete the first one's reports on exit.
     lock = filelock.locked(Path(values.report).parent) if values.report else contextlib.nullcontext()
     with lock, ClusterNetwork(values.netns) as cluster:
         async with asyncio.TaskGroup() as group:
@@ -177,7 +177,7 @@ async def _use_the_api(
 def _set_on_change(
     event: asyncio.Event, informer: Informer[ObjectT], matters: Callable[[ObjectT], bool]
 ) -> None:
-    """Set `event` after each list, and after each change for whose old or new object `matters` is true."""
+    """Set `event` after each list, and after each change where `matters` accepts the old or new object."""
 
     def on_change(*versions: ObjectT) -> None:
         if any(map(matters, versions)):
@@ -201,7 +201,7 @@ async def _open_services(values: flags.Values, cluster: ClusterNetwork, client: 
         return forwards(services.store.list(), slices.store.list(), nodes.store.list(), settings)
 
     opened = PortForwarder(cluster, wanted, Path(values.report))
-    # The plan reads all objects, so a change of a plain ClusterIP Service must not run it.
+    # Planning reads all objects, so changes to plain ClusterIP Services must not trigger it.
     _set_on_change(opened.changed, services, is_exposed)
     _set_on_change(opened.changed, slices, lambda each: is_exposed(services.store.get(service_key(each))))
     _set_on_change(opened.changed, nodes, lambda _: True)

@@ -1,7 +1,7 @@
 """Reserves a cluster's load balancer addresses on the machine, so that `up` detects a conflicting cluster.
 
-The reservation is a bound socket, so other users see it too, and it is released with its host, even after a
-crash.
+The reservation is a bound socket, so it is visible to other users, and it is released when the host that
+holds it exits or crashes.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ VARIABLE = "HARDWAY_CLAIM_FD"
 
 
 def claim(addresses: IPv4Network) -> socket.socket:
-    """Claim a range of load balancer addresses. Raises OSError if a running cluster has it."""
+    """Reserve a load balancer address range. Raises OSError if a running cluster is already using it."""
     made = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     return namespaces.bound(made, machine_address(str(addresses[0])), API_PORT, reuse=False)
 

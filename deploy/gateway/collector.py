@@ -21,14 +21,14 @@ from deploy.images.usage import Unknown
 log = logging.getLogger(__name__)
 
 QUIET = 60.0  # seconds without a push before a collection
-PERIOD = 3600.0  # seconds between collections without a push, since pods stop needing a version at any time
+PERIOD = 3600.0  # seconds between collections if nothing is pushed; pods can release an image at any time
 
 
 class Pushes:
     """Tracks the requests that can be part of a push or a deletion."""
 
     def __init__(self) -> None:
-        self.gate = asyncio.Lock()  # no request begins while the collector holds it
+        self.gate = asyncio.Lock()  # new requests wait while the collector holds this lock
         self.finished = asyncio.Event()
         self._running = 0
 
@@ -50,9 +50,10 @@ class Pushes:
 
 
 class Collector:
-    """Frees the garbage in `storage`. `needed` is `usage.needed` for this cluster.
+    """Collects the garbage in the local registry's `storage` folder.
 
-    `loaded` is the folder of the loaded images, which a backup locks while it also copies the registry.
+    `needed` returns the digests that this cluster's workloads use (`usage.needed`). `loaded` is the folder of
+    loaded images, which a backup keeps locked while it copies the registry.
     """
 
     def __init__(self, storage: Path, loaded: Path, pushes: Pushes, needed: Callable[[], set[str]]) -> None:
@@ -72,9 +73,9 @@ class Collector:
                 await self._pushes.finished.wait()
 
     async def maybe_collect(self) -> bool:
-        """Remove the garbage. Returns False if a push or a backup prevents that.
+        """Remove the registry's garbage. Returns False if a push or a backup is in the way.
 
-        Raises Unknown, OSError, and ValueError for a damaged manifest.
+        Raises Unknown, OSError, or ValueError if a manifest is damaged.
         """
         if not self._pushes.is_quiet:
             return False

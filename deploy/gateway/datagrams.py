@@ -21,7 +21,7 @@ Client = tuple[str, int]
 
 
 class _Back(asyncio.DatagramProtocol):
-    """Sends the responses back to the client."""
+    """Relays UDP responses from the cluster back to the client on the machine."""
 
     def __init__(self, front: asyncio.DatagramTransport, client: Client) -> None:
         self._front = front
@@ -48,7 +48,7 @@ class Relays(asyncio.DatagramProtocol):
         self._is_serving = is_serving
         self._background = background
         self._front: asyncio.DatagramTransport | None = None
-        # The queue and the task of each client. The one that has been idle longest comes first.
+        # Each client's queue and task, with the longest idle client first.
         self._clients: dict[Client, tuple[asyncio.Queue[bytes], asyncio.Task[None]]] = {}
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -59,7 +59,7 @@ class Relays(asyncio.DatagramProtocol):
             queue, task = self._clients.pop(addr)
         else:
             if len(self._clients) >= MAX_CLIENTS:
-                # A resolver takes a new port for each query, so most clients never send again.
+                # A DNS resolver uses a new port for each query, so most clients never send again.
                 _, oldest = self._clients.pop(next(iter(self._clients)))
                 oldest.cancel()
             queue = asyncio.Queue(64)

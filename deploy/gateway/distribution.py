@@ -42,7 +42,7 @@ class Distribution:
         self._turn = asyncio.Lock()
 
     async def connect(self) -> Streams:
-        """Connect, and start the registry if it does not run. Raises NotPrepared."""
+        """Connect to the registry, starting it first if it is not running. Raises NotPrepared."""
         async with self._turn:
             try:
                 return await self._connect() or await self._start()
@@ -63,7 +63,7 @@ class Distribution:
         await self.end()
         program = await self._program()
         self._settings.write_text(json.dumps(configuration(self.socket, self._storage)))
-        # It would take variables as settings, and those of podman begin with REGISTRY_ too.
+        # The registry reads REGISTRY_* variables as settings, and podman's variables use that prefix too.
         self._process = subprocess.Popen([program, "serve", self._settings], env={})  # noqa: ASYNC220
         pause = Backoff(0.01, 0.2)
         async with tasks.deadline(START_TIMEOUT, f"the start of {program.name}"):

@@ -1,4 +1,4 @@
-"""Decides whether this machine allows a cluster to have egress."""
+"""Checks whether this machine can give a cluster access to outside networks (egress)."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def lacking() -> str | None:
 def settled(topology: Topology) -> tuple[Topology, str]:
     """Disable egress in the topology if this machine cannot provide it.
 
-    Returns the topology and the reason.
+    Returns the resulting topology and the reason why egress was disabled, or "" if it was not.
     """
     why = lacking() if topology.network.is_open else None
     if why is None:

@@ -51,7 +51,7 @@ class Repository:
 
 @dataclass(frozen=True)
 class Contents:
-    """A snapshot of the storage. `blobs` has the modification time of each blob."""
+    """A snapshot of the registry's storage. `blobs` maps each blob's digest to its modification time."""
 
     repositories: Sequence[Repository]
     manifests: Mapping[str, Manifest]
@@ -113,7 +113,7 @@ def scan(storage: Path) -> Contents:
 
 
 def _names(folder: Path) -> list[str]:
-    """List a folder, which may be missing.
+    """List a folder, or return an empty list if it does not exist.
 
     Other errors are raised, because overlooking a manifest would make its layers look like garbage.
     """
@@ -173,7 +173,7 @@ def _read_manifest(path: Path) -> Manifest:
 
 
 def remove(storage: Path, contents: Contents, garbage: Garbage) -> None:
-    """Remove the garbage. No push may be running. Raises OSError.
+    """Delete the garbage from the registry's storage. No push may be in progress. Raises OSError.
 
     The manifests are unlinked first, so that no client sees an image without its layers. Their folders are
     removed last, so that the next scan finds the remaining garbage if this call is interrupted.

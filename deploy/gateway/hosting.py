@@ -72,7 +72,7 @@ class Hosting:
         self._changed.set()
 
     async def step(self, client: RestClient) -> None:
-        """Wait for a change, and publish it. Raises the errors of the client."""
+        """Wait for the registry's port state to change, and update the ConfigMap. Raises client errors."""
         while self._wanted is None or self._wanted == self._published:
             self._changed.clear()
             await self._changed.wait()

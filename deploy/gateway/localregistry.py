@@ -63,7 +63,7 @@ def _refused(request: bytes, refusal: Refusal) -> bytes:
     status, reason, body = refusal.status, re.sub(r"[^ -~]+", " ", str(refusal))[:500], refusal.body
     if request.startswith(b"GET /v2/ "):
         status, reason, body = 200, "OK", b""
-    elif request.startswith(b"HEAD "):  # only its first line can have the cause
+    elif request.startswith(b"HEAD "):  # only the status line can carry the cause
         status, body = 404 if b"/blobs/" in request else status, b""
     fields = (
         "Content-Type: application/json\r\nDocker-Distribution-Api-Version: registry/2.0\r\nConnection: close"
@@ -97,7 +97,7 @@ class LocalRegistry:
         self.name = f"localhost:{port}"
 
     async def run(self, on_open: Callable[[bool], None]) -> None:
-        """Serve clients on the machine until cancelled. `on_open` is told whether the port could be bound."""
+        """Serve clients on the machine until cancelled. Calls `on_open` with whether the port is bound."""
         try:
             async with contextlib.AsyncExitStack() as servers:
                 for sock in await self._sockets(on_open):
@@ -128,7 +128,7 @@ class LocalRegistry:
         )
         async with asyncio.timeout(HEAD_TIMEOUT):
             head = await reader.readexactly(1)
-            # A client may begin with TLS. A response that is no TLS makes it try again without.
+            # A client may try TLS first. A plain-text response makes it retry without TLS.
             head += await (reader.readuntil(END) if head.isalpha() else reader.read(relay.CHUNK))
         try:
             if stranger or not head[:1].isalpha():

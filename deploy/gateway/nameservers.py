@@ -1,11 +1,11 @@
-"""Queries the name servers of a resolv.conf in the order, and with the retries, of glibc (resolv.conf(5)).
+"""Queries the name servers in a resolv.conf, using the same order and retries as glibc (resolv.conf(5)).
 
-Every lookup starts with the first server, because only that one may know the names of a VPN. The next server
-is queried after a timeout, or after a response that says that the server cannot help.
+Every lookup starts with the first server, because it may be the only one that can resolve a VPN's names. The
+next server is queried after a timeout, or after a response that indicates that the server cannot answer.
 
-There is one difference. The cluster's own clients wait only 2 to 5 s, so a first server that is gone for good
-would fail all their lookups. A server that has ignored several queries in a row is therefore given less time,
-until it responds again. It keeps its place in the order.
+There is one difference from glibc. DNS clients in the cluster wait only 2 to 5 s, so all their lookups would
+fail if the first server were permanently down. A server that has ignored several queries in a row therefore
+gets a shorter timeout until it responds again. It keeps its place in the order.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ from componentbase import udp
 MAX_SERVERS = 3  # glibc's limits
 MAX_TIMEOUT = 30
 MAX_ATTEMPTS = 5
-SILENT_AFTER = 3  # queries in a row that a server has ignored
-SILENT_TIMEOUT = 0.5  # seconds for which such a server delays the next one
+SILENT_AFTER = 3  # consecutive unanswered queries after which a server is considered unresponsive
+SILENT_TIMEOUT = 0.5  # seconds to wait for an unresponsive server before trying the next one
 
 
 @dataclass(frozen=True)
@@ -42,7 +42,7 @@ class Settings:
     use_tcp: bool = False
 
     def timeout_of(self, index: int) -> int:
-        """Return the seconds that glibc waits for a server: by default, 5, 3 and 6 for three servers."""
+        """Return glibc's timeout in seconds for the server at `index`: 5, 3 and 6 for three by default."""
         return max(1, (self.timeout << index) // len(self.servers) if index else self.timeout)
 
 
@@ -73,10 +73,10 @@ def _is_address(text: str) -> bool:
 
 
 def is_final(response: bytes) -> bool:
-    """Return False if the next server should be queried: this one has failed, or does not recurse. Pure."""
+    """Return True if a DNS response is final, or False if its server failed or does not recurse. Pure."""
     rcode = wire.rcode_of(response)
     is_authoritative, recurses = response[2] & 0x04, response[3] & 0x80
-    has_records = any(response[6:8]) or any(response[10:12])  # the counts of answers and of additional ones
+    has_records = any(response[6:8]) or any(response[10:12])  # the answer count and the additional count
     if rcode == "NOERROR":
         return bool(is_authoritative or recurses or has_records)
     return rcode not in ("SERVFAIL", "NOTIMP", "REFUSED")
@@ -84,7 +84,7 @@ def is_final(response: bytes) -> bool:
 
 @dataclass
 class _Socket:
-    """The UDP socket of one lookup to one server. It stays open across retries to accept late responses."""
+    """The UDP socket for one lookup on one server. It stays open across retries to accept late responses."""
 
     transport: asyncio.DatagramTransport
     response: asyncio.Future[bytes]
@@ -100,7 +100,10 @@ class NameServers:
         self._still_listening: set[Upstream] = set()
 
     async def exchange(self, query: bytes, *, tcp: bool = False) -> bytes:
-        """Return the first final response, or else the last one, with the query's id. Raises NoUpstream."""
+        """Forward a query to the name servers, and return the first final response, or else the last one.
+
+        The response carries the original query's ID. Raises NoUpstream if no server responds.
+        """
         message = secrets.token_bytes(2) + query[2:]
         sockets: dict[Upstream, _Socket] = {}
         response, cause = b"", ""

@@ -1,6 +1,6 @@
-"""Records events that tell pods why they get no substitute image: none exists, or its build has failed.
+"""Records events on pods whose substitute image does not exist or has failed to build.
 
-The error of the pull itself comes from the container runtime, and is about the real registry.
+The pull error itself comes from the container runtime, and only describes the upstream registry.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ WORKING_IMAGES = (
 )
 STATUSES = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
 KINDS = ("initContainers", "containers", "ephemeralContainers")
-LIMIT = 64  # failures that wait for the API
+LIMIT = 64  # the maximum number of failures queued for the API server
 
 
 def names(repository: str, tag: str) -> set[str]:
@@ -78,7 +78,7 @@ class Notices:
             self._changed.set()
 
     async def step(self, client: RestClient, recorder: EventRecorder) -> None:
-        """Wait for failures, and record an event for each pod that has one. Raises the client's errors."""
+        """Wait for failed pulls, and record an event on each affected pod. Raises the client's errors."""
         await self._changed.wait()
         pods = (await client.list(PODS))["items"]
         failures, self._failures = self._failures, {}

@@ -25,7 +25,7 @@ def _port(url: SplitResult) -> int:
 
 
 async def reaches_any(urls: Sequence[str], environment: Mapping[str, str], lookup: Lookup) -> bool:
-    """True if one of these servers accepts a connection. `lookup` gives the addresses of a name."""
+    """Return True if any of the servers in `urls` accepts a connection. `lookup` resolves host names."""
     return any(await asyncio.gather(*(_reaches(urlsplit(url), environment, lookup) for url in urls)))
 
 

@@ -3,7 +3,7 @@
     pod, host --> router's kernel: rules, masquerade --> `outside0` --> user-space stack --> sockets of
                   the machine
 
-The stack is an ordinary program of the machine, so it reaches the same as any other program there.
+The stack is an ordinary process on the machine, so it can reach whatever other programs there can reach.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from ociimage import ownimages
 from pki.layout import COMMANDS_KUBECONFIG
 
 INTERFACE = "outside0"
-# The link between router and stack. It is link-local, so it cannot collide with an address that anyone uses
-# beyond a single link.
+# The link between the router and the user-space stack. It is link-local, so it cannot collide with any
+# routable address.
 WIRE = IPv4Network("169.254.77.0/24")
-# the address at which the stack offers the machine's loopback, if that is allowed
+# The address at which the stack exposes the machine's loopback, if the topology allows that.
 LOOPBACK_ALIAS = str(WIRE[2])
 LINK_LOCAL = IPv4Network("169.254.0.0/16")
 TABLE = "ip hardway-outside"
@@ -35,13 +35,13 @@ MACHINE_NAME = "host.hardway.internal"
 RESOLV_FOLDER = "/run/hardway/resolv"
 PKI_FOLDER = "/run/hardway/pki"
 REPORT = "/var/lib/doors.json"
-# The local registry: its state for `hardway status`, its images, and the router's port at which hosts pull.
+# The local registry's status file for `hardway status`, its storage, and the router port for hosts' pulls.
 REGISTRY_REPORT, REGISTRY_STORAGE, REGISTRY_PORT = "/var/lib/registry.json", "/var/lib/registry", 5000
-# The router's port for the substitutes for public images, and the registry whose images they are.
+# The router port that serves substitute images, and the public registry that they replace.
 SUBSTITUTES_PORT, PUBLIC_REGISTRY = 5001, Registry(name="docker.io")
 # The gateway serves hardway.internal/toolbox as its repository hardway/toolbox.
 OWN_REGISTRY, OWN_REPOSITORIES = ownimages.REGISTRY, ownimages.LEGACY_ACCOUNT
-# Variables of the gateway: the descriptor of its socket for `accounts`, and the users of the local registry.
+# Environment variables that pass the gateway its `accounts` socket and the UIDs that may use the registry.
 ACCOUNTS_VARIABLE, OWNERS_VARIABLE = "HARDWAY_ACCOUNTS_FD", "HARDWAY_OWNERS"
 PROXIES = ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "http_proxy", "https_proxy", "all_proxy")
 
@@ -103,9 +103,7 @@ table {TABLE} {{
 
 
 def stack(network: Network) -> Unit:
-    """Return the slirp4netns unit, which carries the router's TCP, UDP and ping over the
-    machine's sockets.
-    """
+    """Return the slirp4netns unit, which relays the router's TCP, UDP and ping via the machine's sockets."""
     options = [
         "--configure",
         f"--mtu={MTU}",
@@ -165,7 +163,7 @@ def units(topology: Topology, environment: Mapping[str, str], resolv_conf: str) 
     if topology.network.is_open:
         found.insert(0, stack(topology.network))
     if topology.network.is_overlay:
-        # Hosts that are no nodes send to pods through the router, which has its own end of the tunnels.
+        # Hosts that are not nodes reach pods through the router, which has its own tunnel endpoint.
         address = str(topology.network.router.ip)
         found.append(overlay(f"{PKI_FOLDER}/{COMMANDS_KUBECONFIG}", address, netns=ROUTER_NETNS))
     return tuple(found)
@@ -235,7 +233,5 @@ def proxy_environment(topology: Topology, environment: Mapping[str, str]) -> dic
 
 
 def router_host(topology: Topology) -> Host:
-    """Return the Host entry for the router, whose programs can use both the machine's and
-    cluster's network.
-    """
+    """Return the Host entry for the router, whose programs can use both the machine and cluster networks."""
     return Host(ROUTER, ROUTER, str(topology.network.router.ip))

@@ -1,4 +1,4 @@
-"""Opens the ports on the machine that `services` plans, relays their traffic, and closes them again."""
+"""Opens the port forwards that the `services` module computes, relays their traffic, and closes them."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ from deploy.system import namespaces
 log = logging.getLogger(__name__)
 
 CONNECT_TIMEOUT = 2.0  # seconds per target; then the next one is tried
-PROGRAMMING_DELAY = 3.0  # seconds that kube-proxy may need for a change which the gateway has seen already
-RETRY = 5.0  # seconds until a port in use is tried again
+PROGRAMMING_DELAY = 3.0  # seconds by which kube-proxy may lag behind the gateway in applying a change
+RETRY = 5.0  # seconds between attempts to bind a port that is in use
 
 
 def _bound(front: Front, port: int) -> socket.socket:
@@ -59,9 +59,7 @@ def _reset(writer: asyncio.StreamWriter) -> None:
 
 
 class PortForwarder:
-    """Keeps the machine's port forwards in sync with `plan`, which returns the desired ones
-    after a change.
-    """
+    """Keeps the machine's port forwards in sync with the desired set, which the `plan` callback returns."""
 
     def __init__(
         self, cluster: ClusterNetwork, plan: Callable[[], Mapping[Front, PortForward]], report: Path

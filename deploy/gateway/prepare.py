@@ -15,7 +15,7 @@ from deploy.images import substitutes
 from deploy.images.errors import ImageError
 from deploy.system import debs
 
-SPARE = Path("/var/lib/debs")  # for a user without a home
+SPARE = Path("/var/lib/debs")  # fallback for a user without a home directory
 SUBSTITUTES = Path("/var/lib/standins")
 PACKAGE = "docker-registry"
 

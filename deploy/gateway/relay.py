@@ -43,7 +43,7 @@ async def join(
 
 @contextlib.asynccontextmanager
 async def serving(sock: socket.socket, connected: Connected) -> AsyncIterator[None]:
-    """Accept connections during the block. Each is closed when `connected` returns."""
+    """Accept connections on `sock` during the block, closing each when its `connected` handler returns."""
     running: set[asyncio.Task[object]] = set()
 
     async def guarded(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -24,7 +24,7 @@ from deploy.gateway import nameservers
 
 log = logging.getLogger(__name__)
 
-MAX_QUERIES = 500  # that may wait for a response at the same time
+MAX_QUERIES = 500  # the maximum number of queries that may be pending at once
 TCP_IDLE = 10.0
 
 
@@ -48,7 +48,7 @@ class Responder(Protocol):
 
 
 class Resolver:
-    """Forwards queries to the machine's servers. It resolves only one name itself, that of the machine."""
+    """Forwards DNS queries to the machine's name servers, and answers only for the machine's own name."""
 
     def __init__(self, resolv_conf: Path, name: str, address: Callable[[], str | None]) -> None:
         self._path = resolv_conf

@@ -37,7 +37,7 @@ def planned(state: State, topology: Topology, environment: Mapping[str, str]) ->
     pki.mkdir(mode=0o700, exist_ok=True)
     (state.run / STARTED_FOR).write_text(_asked(topology))
     shown = {plan.PKI_FOLDER: pki}
-    if topology.network.is_open and resolv_conf.parent.is_dir():  # a link may lead nowhere
+    if topology.network.is_open and resolv_conf.parent.is_dir():  # the symlink may be dangling
         shown[plan.RESOLV_FOLDER] = resolv_conf.parent
     shown |= package_folders()
     units = plan.units(topology, environment, resolv_conf.name)
@@ -52,7 +52,7 @@ def package_folders() -> dict[str, Path]:
 
 
 def _with_owners(router: HostPlan, environment: Mapping[str, str]) -> HostPlan:
-    """Tell the gateway who may use the local registry."""
+    """Return the router's plan with the variables that tell the gateway who may use the local registry."""
     asking, users = owners(environment)
     variables = {
         plan.ACCOUNTS_VARIABLE: str(asking.fileno()),
@@ -78,7 +78,7 @@ def owners(environment: Mapping[str, str]) -> tuple[socket.socket, list[int]]:
 
 
 def start_egress(state: State, topology: Topology) -> None:
-    """Set up the router's routes and rules for egress packets, before any can leave. Raises NetworkError."""
+    """Set up the router's egress routes and rules before any packet can leave. Raises NetworkError."""
     if not topology.network.is_open:
         return
     # First delete the rules of an earlier run.
@@ -97,7 +97,7 @@ def _asked(topology: Topology) -> str:
 
 
 def stop_if_changed(state: State, topology: Topology) -> bool:
-    """Stop the router if it was started with other settings than the topology's. Returns True if it did."""
+    """Stop the router if its settings differ from the topology's. Returns True if it was stopped."""
     if not control(state).is_up():
         return False
     try:

@@ -25,9 +25,9 @@ from controllers.ingress.loadbalancers import LOCALHOST
 from deploy.topology import HostPort
 
 SERVICE_LABEL = "kubernetes.io/service-name"
-# Ports below 1024 that are not available on the machine open SHIFT higher: 80 at 8080, 443 at 8443.
+# If a port below 1024 is unavailable on the machine, SHIFT is added to it: 80 becomes 8080, 443 becomes 8443.
 PRIVILEGED, SHIFT = 1024, 8000
-ON_LOCALHOST, HOST_PORT = "localhost", "hostPort"  # kinds of port forwards, beside the types of Services
+ON_LOCALHOST, HOST_PORT = "localhost", "hostPort"  # kinds of port forwards, besides the Service types
 
 
 class Front(NamedTuple):
@@ -53,13 +53,13 @@ class PortForward:
     service: str  # namespace/name
     port_name: str
     kind: str  # LoadBalancer, NodePort, localhost or hostPort
-    targets: tuple[Target, ...] = ()  # they take turns
-    fallbacks: tuple[Target, ...] = ()  # they are tried afterwards, in their order
+    targets: tuple[Target, ...] = ()  # used round-robin
+    fallbacks: tuple[Target, ...] = ()  # tried in order after the targets
     sources: tuple[str, ...] = ()  # spec.loadBalancerSourceRanges
-    pods: int = 0  # the Service's endpoints that serve
+    pods: int = 0  # the number of serving endpoints
 
     def admits(self, client: str) -> bool:
-        """True if this client may connect."""
+        """Return True if the Service's source ranges allow this client address to connect."""
         ranges = (ip_network(each.strip(), strict=False) for each in self.sources)
         return not self.sources or any(IPv4Address(client) in each for each in ranges)
 
@@ -72,8 +72,8 @@ class PortForward:
 class Settings(NamedTuple):
     """The topology's settings that affect the port forwards."""
 
-    node_address: str  # where node ports open on the machine
-    networks: Sequence[IPv4Network | IPv6Network]  # those of the hosts and of routed load balancers
+    node_address: str  # the address on the machine at which node ports are exposed
+    networks: Sequence[IPv4Network | IPv6Network]  # the host and routed load balancer networks
     host_ports: Sequence[HostPort] = ()
 
     def is_inside(self, address: str) -> bool:
@@ -128,7 +128,7 @@ def _through_nodes(
     def target(node: str) -> Target:
         if port.get("nodePort"):
             return Target(nodes[node], port["nodePort"])
-        # It has no node ports. So it is a LoadBalancer, and those have only IPv4.
+        # A port without a node port belongs to a LoadBalancer, and load balancers are IPv4-only.
         address = next(
             (each for each in spec.get("clusterIPs") or () if "." in each), spec.get("clusterIP", "")
         )
@@ -138,10 +138,10 @@ def _through_nodes(
     if spec.get("externalTrafficPolicy") == "Local":  # a node without a pod drops the packets
         with_pods = {each.get("nodeName") for each in endpoints}
         usable = [node for node in usable if node in with_pods]
-    # Nodes with a ready pod come first. So a drained node gets no new connections, and can be removed.
+    # Prefer nodes with a ready pod, so that a drained node gets no new connections and can be removed.
     preferred = {each.get("nodeName") for each in endpoints if _is_ready(each)}
     if spec.get("sessionAffinity") == "ClientIP":
-        preferred = set()  # each kube-proxy remembers only its own clients, so the nodes must not take turns
+        preferred = set()  # each kube-proxy only remembers its own clients, so avoid round-robin
     return PortForward(
         service=o.key(service),
         port_name=port.get("name", ""),
@@ -157,7 +157,7 @@ def _of_port(
 ) -> Iterator[tuple[Front, PortForward]]:
     spec, protocol = service["spec"], port.get("protocol", "TCP")
     if spec.get("type") == "LoadBalancer":
-        # For an address that the router does not reach, the gateway itself is the load balancer.
+        # If the router cannot reach the address, the gateway acts as the load balancer itself.
         own = replace(to_nodes, kind="LoadBalancer", sources=tuple(spec.get("loadBalancerSourceRanges", ())))
         forward = own
         for ingress in service.get("status", {}).get("loadBalancer", {}).get("ingress") or ():
@@ -173,7 +173,7 @@ def _of_port(
 
 
 def is_exposed(service: Service | None) -> bool:
-    """True for a Service that can have port forwards."""
+    """Return True if the Service is a NodePort or LoadBalancer, and so can have port forwards."""
     return service is not None and service["spec"].get("type") in ("NodePort", "LoadBalancer")
 
 
@@ -187,7 +187,8 @@ def forwards(
 ) -> dict[Front, PortForward]:
     """Return the desired port forwards. SCTP ports are skipped.
 
-    If several claim the same port, the topology's `hostPorts` win, and then the oldest Service.
+    If several forwards need the same port, the topology's `hostPorts` take precedence, then the oldest
+    Service.
     """
     addresses = {family: _node_addresses(nodes, settings, family) for family in (IPV4, IPV6)}
     found: dict[Front, PortForward] = {}

@@ -1,6 +1,7 @@
-"""Makes sockets in the router's network namespace, for a process in the machine's network.
+"""Creates sockets in the router's network namespace on behalf of a process in the machine's namespace.
 
-A network namespace belongs to a thread. So one thread stays in the router's and only makes sockets there.
+Network namespaces are per thread, so a dedicated thread stays in the router's namespace and creates the
+sockets.
 """
 
 from __future__ import annotations
@@ -15,8 +16,8 @@ from deploy.hosts import network
 from deploy.system import namespaces
 
 TIMEOUT = 5.0
-FIRST_MARK = 1 << 24  # a mark is also the number of a routing table, and the kernel's own are below 256
-MARK_PRIORITY = 900  # before the rules of egress
+FIRST_MARK = 1 << 24  # marks double as routing table numbers, and the kernel's own tables are below 256
+MARK_PRIORITY = 900  # takes precedence over the egress rules
 
 
 class ClusterNetwork:
@@ -83,7 +84,7 @@ class ClusterNetwork:
         if mark not in self._marks:
             lines = [
                 f"route replace default via {host} table {mark}",
-                f"rule add pref {MARK_PRIORITY} fwmark {mark} lookup {mark}",  # an earlier run may have it
+                f"rule add pref {MARK_PRIORITY} fwmark {mark} lookup {mark}",  # may exist from an earlier run
             ]
             await asyncio.to_thread(network.run, self._netns, lines, force=True)
             self._marks.add(mark)

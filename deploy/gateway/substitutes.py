@@ -48,7 +48,7 @@ class Content:
 
 
 def contents(archive: Path) -> list[Content]:
-    """List the manifest and then the blobs of an archive's image. Blocks. Raises BadImage or OSError."""
+    """List the manifest and then the blobs of an archive's image (blocking). Raises BadImage or OSError."""
     with files.opened(archive) as opened:
         image = layout.read_images(opened)[0]
     parts = [(image.digest, image.media_type, len(image.manifest))]
@@ -59,8 +59,9 @@ def contents(archive: Path) -> list[Content]:
 
 
 def with_environment(parts: list[Content], variables: Mapping[str, str]) -> list[Content]:
-    """Return a copy of an image with extra environment variables and the same layers. Blocks.
-    Raises OSError.
+    """Return a copy of an image with extra environment variables and the same layers.
+
+    This call blocks on file I/O. Raises OSError.
     """
     manifest = json.loads(b"".join(_chunks(parts[0])))
     old_config = next(each for each in parts if each.digest == manifest["config"]["digest"])
@@ -102,11 +103,11 @@ class SubstituteRegistry:
 
     def __init__(self, sources: Sources, background: Background) -> None:
         self._sources, self._background = sources, background
-        self._builds: dict[str, asyncio.Future[Path | str]] = {}  # the archive, or why there is none
+        self._builds: dict[str, asyncio.Future[Path | str]] = {}  # the archive's path, or an error message
         self._contents: dict[str, Content] = {}
 
     async def pull(self, request: Request) -> Response:
-        """Serve a pull request for a manifest or blob. Raises Refusal."""
+        """Serve a node's request for a manifest or blob. Raises Refusal."""
         target = TARGET.fullmatch(request.scope["path"])
         # Bare hosts have no mirror configuration, and reach this server under the name of our registry.
         owner = f"{OWN_REPOSITORIES}/" if request.url.hostname == OWN_REGISTRY else ""
@@ -177,7 +178,7 @@ def _no_such_image(request: Request) -> Response:
     For containerd 1 and the embedded runtime, a 404 does that. containerd 2 would report a 404 instead of a
     failed login or connection, so it gets a redirect that it cannot follow.
     """
-    # A node names the real registry in `ns`. There is none before the gateway for our own images.
+    # A node passes the upstream registry's name in `ns`. Our own images have no upstream registry.
     is_last_resort = request.query_params.get("ns", OWN_REGISTRY) != OWN_REGISTRY
     client = CONTAINERD.match(request.headers.get("User-Agent", ""))
     if is_last_resort and client and int(client["major"]) >= 2:

@@ -1,8 +1,8 @@
-"""Detects which of the files that `up` wrote on a host were edited since, so that edits are preserved.
+"""Detects which of the files that `up` wrote on a host have been edited since, to preserve those edits.
 
-The host keeps a digest of each such file in RECORD. Certificates, their keys and kubeconfigs are excluded,
-because `up` must be able to renew them. The encryption key is included, because overwriting it would lose
-Secrets.
+The host stores a digest of each such file in RECORD. Certificates, their keys and kubeconfigs are excluded,
+because `up` must be able to renew them. The encryption key is included, because overwriting it would make
+Secrets unreadable.
 """
 
 from __future__ import annotations

@@ -15,11 +15,11 @@ from fnmatch import fnmatchcase
 INHERITED = (
     "HARDWAY_*",
     "TZ",
-    # The places of programs, and of the packages that the user has unpacked.
+    # Locations of programs, and of the packages that the user has unpacked.
     *("PATH", "CNI_PATH", "HOME", "XDG_CACHE_HOME", "SUDO_UID", "APT_CONFIG"),
-    # A daemon in a new interpreter must run as a forked one does.
+    # A daemon in a new interpreter must behave the same as a forked one.
     *("PYTHON*", "LD_LIBRARY_PATH", "*_NUM_THREADS"),
-    # The CAs for pulls.
+    # The CA certificates for image pulls.
     *("SSL_CERT_FILE", "SSL_CERT_DIR"),
 )
 PROXIES = ("*_PROXY", "*_proxy")
@@ -38,4 +38,4 @@ def clean(*, with_proxies: bool) -> None:
     variables = for_host(os.environ, with_proxies=with_proxies)
     os.environ.clear()
     os.environ.update(variables)
-    tempfile.tempdir = None  # Python remembers the folder that TMPDIR has named
+    tempfile.tempdir = None  # tempfile caches the folder that it read from TMPDIR

@@ -22,7 +22,7 @@ def write_file(root: Path, path: Path, content: bytes, mode: int) -> None:
     If this replaces a key, a backup copy is kept. Raises OSError.
     """
     for folder in (root / part for part in reversed(path.relative_to(root).parents[:-1])):
-        if folder.is_symlink() and folder.readlink().is_absolute():  # from here, it leads to the machine
+        if folder.is_symlink() and folder.readlink().is_absolute():  # it would resolve on the machine
             raise OSError(
                 f"{folder} is an absolute symbolic link; replace it with a relative link or a folder"
             )
@@ -37,7 +37,7 @@ def write_file(root: Path, path: Path, content: bytes, mode: int) -> None:
 
 
 def write_files(root: Path, given: Mapping[str, tuple[bytes, int]]) -> None:
-    """Write a host's files below `root`. Files that are already right are not touched."""
+    """Write a host's files below `root`, skipping those that are already up to date."""
     for name, (content, mode) in given.items():
         write_file(root, root / name.lstrip("/"), content, mode)
 
@@ -50,7 +50,7 @@ def write_unedited(edits: Edits, files: Files, gone: Iterable[str] = ()) -> None
 
 
 def prepare(base: Path, files: Files, units: Iterable[Unit]) -> None:
-    """Write the files and services of a host that is down. Services that left the plan are removed."""
+    """Write the files and services of a stopped host, and remove services that are no longer planned."""
     edits = Edits(base)
     planned = {
         f"{systemd.DIRECTORY}/{unit.name}.service": (services.text(unit).encode(), 0o644) for unit in units
@@ -65,7 +65,7 @@ def prepare(base: Path, files: Files, units: Iterable[Unit]) -> None:
         if not edits.place(path).exists() and not _link(edits, path).is_symlink():
             _link(edits, path).parent.mkdir(parents=True, exist_ok=True)
             _link(edits, path).symlink_to(path)
-    # A service that was made by hand counts as an edit from now on.
+    # A service file that the user wrote counts as an edit from now on.
     by_hand = {
         path: planned[path] for path in planned if path not in written and _is_user_written(edits, path)
     }

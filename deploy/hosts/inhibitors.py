@@ -11,7 +11,7 @@ INHIBITORS = Path("/run/systemd/inhibit")
 
 
 def announce_shutdown() -> None:
-    """Tell the kubelet that the shutdown begins now. Raises OSError."""
+    """Notify the kubelet that the host is shutting down. Raises OSError."""
     SCHEDULED.parent.mkdir(parents=True, exist_ok=True)
     SCHEDULED.write_text("MODE=poweroff\n")
 

@@ -1,12 +1,13 @@
 """Prints this host's actual network state as one line of JSON: `python3 inspection.py REQUEST`.
 
-It reads routes, rules, settings and processes, makes the connections that the request names, and changes
-no setting. `hardway.probes` judges the result. It needs only the standard library, so it starts quickly, and
-ssh can send it to a machine.
+The script reads routes, rules, settings and processes, and attempts the connections listed in the request. It
+does not change any settings. `hardway.probes` evaluates the result. The script needs only the standard
+library, so it starts quickly and can be sent to a machine over ssh.
 
 REQUEST is JSON. `attempts` lists connections, DNS lookups and HTTP requests, each with the fields of
 `Attempt`. `pods` lists the addresses of pods to describe. `network` names a network namespace to enter first.
-With `address`, it refuses a host that lacks this address: the pods there would be those of another cluster.
+If `address` is set, the script fails on a host that does not have this address, because the pods there would
+belong to another cluster.
 """
 
 from __future__ import annotations
@@ -27,8 +28,8 @@ import time
 from pathlib import Path
 from typing import Any, NamedTuple
 
-CONNECT_TIMEOUT = 2.5  # seconds, in which TCP repeats a lost packet at least once
-RESPONSE_TIMEOUT = 10.0  # seconds. The ingress proxy needs 8 to give up on a pod that drops its packets
+CONNECT_TIMEOUT = 2.5  # seconds; long enough for TCP to retransmit a lost packet at least once
+RESPONSE_TIMEOUT = 10.0  # seconds; the ingress proxy takes 8 s to give up on a pod that drops packets
 MAX_RESPONSE = 4096
 DNS_TRIES = 3
 A, AAAA = 1, 28  # the types of DNS records
@@ -43,7 +44,7 @@ SYSCTLS = (
     "net/ipv6/conf/all/forwarding",
     "net/bridge/bridge-nf-call-ip*tables",
 )
-# The outcomes of an attempt. Any other is the text of an error.
+# The outcomes of an attempt. Any other value is an error message.
 OK, REFUSED, TIMED_OUT, NO_SUCH_NAME = "ok", "refused", "timed out", "no such name"
 NOT_TRIED, QUERY_REFUSED = "not tried", "response code 5"
 
@@ -60,20 +61,20 @@ class Attempt(NamedTuple):
     address: str
     port: int
     name: str = ""
-    uid: str = ""  # of a pod that shares the network of its host
+    uid: str = ""  # identifies a hostNetwork pod
     request: str = ""
-    tls_name: str = ""  # the request is sent over TLS, to this server name
+    tls_name: str = ""  # if set, the request is sent over TLS with this server name
 
 
 class Reply(NamedTuple):
     """The result of an `Attempt`. For an HTTP request, `outcome` only says whether the connection worked."""
 
     outcome: str
-    server: str = ""  # the DNS server that was asked, or /etc/hosts
-    name: str = ""  # with the search domain
+    server: str = ""  # the DNS server that was queried, or /etc/hosts
+    name: str = ""  # including the search domain
     address: str = ""
     text: str = ""  # the first bytes of a response, as Latin-1
-    error: str = ""  # why there are none
+    error: str = ""  # why no response was received
     seconds: float = 0.0
 
 
@@ -112,7 +113,7 @@ def _enter(namespace: Path) -> None:
 
 
 def _processes_by_network() -> list[list[Path]]:
-    """Group the folders in /proc by network namespace. The host's own group is the first."""
+    """Group the process folders in /proc by network namespace, with the host's own namespace first."""
     groups = {(OWN / "ns/net").readlink(): [OWN]}
     for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
@@ -169,9 +170,9 @@ def _file_of_pod(processes: list[Path], name: str) -> str:
     """Read a file from /etc in one of the pod's containers. Returns "" if none has the file."""
     for process in reversed(processes):
         with contextlib.suppress(OSError):
-            if (process / "root/etc").samefile("/etc"):  # it is the runtime's, and sees the host's files
+            if (process / "root/etc").samefile("/etc"):  # a runtime process, which sees the host's files
                 continue
-            # The file is the pod's. It may be a link, a pipe or endless.
+            # The pod controls this file, so it may be a symlink, a pipe or infinitely long.
             descriptor = os.open(process / "root/etc" / name, os.O_NOFOLLOW | os.O_NONBLOCK)
             with os.fdopen(descriptor, "rb", buffering=0) as file:
                 if content := file.read(MAX_FILE):
@@ -208,7 +209,7 @@ def _outcome(error: OSError) -> str:
 
 
 def _skip_name(message: bytes, at: int) -> int:
-    """Skip a name in a DNS message. It ends with an empty label, or with a pointer of two bytes."""
+    """Return the offset after a name in a DNS message. A name ends with an empty label or a pointer."""
     while 0 < message[at] < 0xC0:
         at += 1 + message[at]
     return at + (2 if message[at] else 1)
@@ -241,7 +242,7 @@ def _exchange(sock: socket.socket, name: str, kind: int) -> bytes:
 
 
 def _query(server: str, port: int, name: str) -> Reply:
-    """Ask a DNS server for the IPv4 address of a name, or else for its IPv6 address. Raises OSError."""
+    """Query a DNS server for a name's IPv4 address, falling back to its IPv6 address. Raises OSError."""
     for kind in (A, AAAA):
         with _connect(server, port, socket.SOCK_DGRAM) as sock:
             response = _exchange(sock, name, kind)
@@ -253,7 +254,7 @@ def _query(server: str, port: int, name: str) -> Reply:
 
 
 def candidates(name: str, configuration: str) -> list[str]:
-    """List the names that a resolver with this resolv.conf tries, in their order."""
+    """Return the names that a resolver with this resolv.conf would try, in order."""
     if name.endswith("."):
         return [name[:-1]]
     domains = "".join(re.findall(r"(?m)^search\s(.*)", configuration)[-1:]).split()[:32]
@@ -270,7 +271,7 @@ def resolve(name: str, port: int, hosts: str, configuration: str) -> Reply:
             return Reply(OK, "/etc/hosts", name, address)
     servers = re.findall(r"(?m)^nameserver\s+(\d+(?:\.\d+){3}|[\da-f]*:[\da-f:]+)\s", configuration)
     failures = []
-    for server in servers[:3] or ["127.0.0.1"] * bool(configuration):  # that is the library's default
+    for server in servers[:3] or ["127.0.0.1"] * bool(configuration):  # the C library's default
         reply: Reply | None = None
         try:
             for candidate in candidates(name, configuration):
@@ -279,7 +280,7 @@ def resolve(name: str, port: int, hosts: str, configuration: str) -> Reply:
                 reply = reply if reply and answer.outcome == QUERY_REFUSED else answer
                 if reply.outcome == OK:
                     break
-        except OSError as error:  # after a first response, only the server's own upstream has failed
+        except OSError as error:  # if the server has already responded once, only its upstream has failed
             failures.append(Reply(_outcome(error), server, name))
         if reply is not None:
             return reply
@@ -288,7 +289,7 @@ def resolve(name: str, port: int, hosts: str, configuration: str) -> Reply:
 
 def _with_tls(sock: socket.socket, name: str) -> socket.socket:
     """Start TLS without verifying the certificate, like the proxy and the kubelet. Raises OSError."""
-    import ssl  # most inspections do not need it, and it loads slowly
+    import ssl  # slow to import, and most inspections do not need it
 
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
@@ -296,7 +297,7 @@ def _with_tls(sock: socket.socket, name: str) -> socket.socket:
 
 
 def _send(sock: socket.socket, attempt: Attempt) -> Reply:
-    """Send a request, and read the head of its response and the first line of the body."""
+    """Send an HTTP request, and read the response's headers and the first line of its body."""
     start, received, problem = time.monotonic(), b"", ""
     sock.settimeout(RESPONSE_TIMEOUT)
     try:
@@ -315,7 +316,7 @@ def _send(sock: socket.socket, attempt: Attempt) -> Reply:
 
 
 def _attempt(processes: list[Path], attempt: Attempt) -> Reply:
-    """Run a connectivity test in the network namespace of these processes. The thread stays there."""
+    """Enter the network namespace of these processes for good, and run a connectivity test in it."""
     try:
         if processes[0] != OWN:
             _enter(processes[0] / "ns/net")
@@ -354,7 +355,7 @@ def _attempt_all(attempts: list[Attempt], networks: dict[str, list[Path]]) -> li
 
 
 def _iptables(nftables: str | None) -> str | None:
-    """Dump the iptables rules of both backends, as a proxy in a pod may use another one than the host."""
+    """Dump the iptables rules of both backends, because a proxy in a pod may not use the host's backend."""
     texts = []
     for family in ("ip", "ip6"):
         has_tables = {
@@ -393,7 +394,7 @@ def _kernel() -> dict[str, Any]:
 
 
 def inspect(request: dict[str, Any]) -> dict[str, Any]:
-    """Collect the facts of this host. Raises OSError."""
+    """Collect this host's network state and run the requested connectivity tests. Raises OSError."""
     if request["network"]:
         _enter(Path(request["network"]))
     if request["address"] and request["address"] not in _addresses(OWN):
@@ -404,7 +405,7 @@ def inspect(request: dict[str, Any]) -> dict[str, Any]:
     for process in groups[0][1:]:
         with contextlib.suppress(OSError):
             processes.append(_describe_process(process, listeners))
-    # A runtime uses the first of these files.
+    # Container runtimes use the first of these files.
     cni_files = sorted(
         each for each in CNI_FOLDER.glob("*") if each.suffix in (".conf", ".conflist", ".json")
     )

@@ -1,4 +1,4 @@
-"""Decides how a host sees each file system of the machine. Pure but for `entries`, which the caller gives."""
+"""Plans how a host sees each of the machine's file systems. Pure, except for the `entries` callback."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from pathlib import Path
 from componentbase.mountinfo import Mount
 
 ROOT = Path("/")
-# Views of the kernel, and folders that mount something when they are entered. They have no files to read.
+# Kernel pseudo file systems and automount points, which contain no ordinary files.
 WITHOUT_FILES = frozenset(
     {
         "autofs",
@@ -76,9 +76,10 @@ def plan(
 ) -> list[Layer]:
     """Plan the layers that expose `tops` and their submounts, outermost first, except `replaced` paths.
 
-    An overlay shows one file system, without what is mounted on it. A user namespace must not uncover what a
-    mount hides, so there the kernel refuses an overlay of a folder with submounts. If `entries`, a function
-    that lists a folder, is given, such folders and those in `apart` are rebuilt entry by entry.
+    An overlay shows a single file system, without its submounts. A user namespace must not reveal files that
+    a mount hides, so in a user namespace the kernel refuses to overlay a folder that has submounts. If
+    `entries` (a function that lists a folder) is given, such folders and those in `apart` are rebuilt entry
+    by entry.
     """
     shown = {mount.place: mount for mount in visible(mounts)}
     with_mounts = {(mount.parent, folder) for mount in mounts for folder in mount.place.parents}

@@ -1,7 +1,8 @@
-"""The cluster's network: one bridge in an outer namespace, and one veth pair to each host.
+"""Sets up the cluster's network: a bridge in an outer namespace, and a veth pair to each host.
 
-Pure functions write the input of `ip -batch`; `run` passes it to `ip` inside a namespace. The machine's own
-namespace never gets an interface: both ends of each veth pair are created inside the cluster.
+Pure functions generate the input for `ip -batch`, and `run` passes it to `ip` inside a namespace. No
+interface is ever added to the machine's own namespace, because both ends of each veth pair are created inside
+the cluster.
 """
 
 from __future__ import annotations
@@ -20,8 +21,8 @@ from deploy.topology import Host, Network
 from deploy.topology.model import IPV6_SUBNET
 
 BRIDGE = "lab0"
-# Pods' routes pass through the router and leave by the interface they came from. It must not send ICMP
-# redirects for them. Reverse-path filtering would drop packets that kube-proxy rewrites.
+# Pod traffic passes through the router and leaves on the interface it arrived on, so the router must not send
+# ICMP redirects. Reverse-path filtering would drop packets that kube-proxy rewrites.
 ROUTER_SYSCTLS = {
     "net/ipv4/ip_forward": "1",
     "net/ipv4/conf/all/send_redirects": "0",
@@ -37,14 +38,15 @@ HOST_SYSCTLS = {
     "net/ipv4/conf/default/rp_filter": "0",
     "net/ipv4/conf/all/accept_redirects": "0",
     "net/ipv4/conf/default/accept_redirects": "0",
-    # If a pod reaches a pod of its own node through a Service, the response crosses the bridge. The rules
-    # must see it. Without br_netfilter the node routes it instead, and must not tell pods the shorter way.
+    # When a pod reaches another pod on its node through a Service, the response crosses the bridge, and
+    # kube-proxy's rules must see it. Without br_netfilter the node routes the response instead, and must not
+    # redirect pods to the direct path.
     "net/ipv4/conf/all/send_redirects": "0",
     "net/ipv4/conf/default/send_redirects": "0",
     "net/bridge/bridge-nf-call-iptables": "1",
 }
-# Only in a dual-stack cluster. Its addresses are all planned, so no interface needs to wait a second and
-# ask if another has the same (duplicate address detection).
+# Only for dual-stack clusters. All addresses are assigned in advance, so interfaces can skip duplicate
+# address detection, which takes a second.
 IPV6_SYSCTLS = {
     "net/ipv6/conf/all/disable_ipv6": "0",
     "net/ipv6/conf/default/disable_ipv6": "0",
@@ -52,8 +54,9 @@ IPV6_SYSCTLS = {
     "net/ipv6/conf/default/accept_dad": "0",
     "net/bridge/bridge-nf-call-ip6tables": "1",
 }
-# Pods have `route_localnet` if the load balancers are in 127.0.0.0/8. So they would accept frames that a
-# neighbour addresses to their loopback. Packets to a load balancer go to the node, which translates them.
+# Pods have `route_localnet` set if the load balancers are in 127.0.0.0/8, so they would accept frames that a
+# neighbour sends to their loopback address. Packets for a load balancer go to the node, which translates
+# them.
 LOOPBACK_GUARD = """\
 table %s hardway-loopback {
     chain forward {
@@ -69,7 +72,7 @@ NS_GET_NSTYPE = 0xB703  # ioctl_ns(2)
 
 
 class NetworkError(ExpectedError):
-    """The cluster's network could not be set up; the message is that of `ip`."""
+    """The cluster's network could not be set up. The message contains the error from `ip`."""
 
 
 def router_plan(network: Network) -> list[str]:
@@ -121,7 +124,7 @@ def run(namespace: str | Path, plan: Sequence[str], *, force: bool = False) -> N
 
 
 def set_sysctls(values: dict[str, str]) -> None:
-    """Write /proc/sys of the current network namespace. Settings that this kernel lacks are skipped."""
+    """Set sysctls in the current network namespace, skipping those that this kernel does not have."""
     for name, value in values.items():
         path = Path("/proc/sys") / name
         if path.exists():
@@ -148,7 +151,7 @@ def open_router(path: Path, network: Network) -> bool:
 
 
 def _pin_fresh(path: Path, sysctls: dict[str, str]) -> None:
-    """Mount a new network namespace on `path`. A child makes it, so this process stays in its own."""
+    """Mount a new network namespace on `path`. A child creates it, so this process does not enter it."""
     ours, theirs = socket.socketpair()
     pid = os.fork()
     if pid == 0:

@@ -16,7 +16,7 @@ from deploy.plan.units import ETC, PKI
 from deploy.system.namespaces import PROGRAMS
 
 MODULES = {"systemctl": "deploy.systemd.systemctl", "journalctl": "deploy.systemd.journalctl"}
-FOR_UNITS = Path("/run/hardway/sbin")  # those programs that the daemons find too
+FOR_UNITS = Path("/run/hardway/sbin")  # the subset of programs that is also on the daemons' PATH
 LOCAL_BIN = Path("/usr/local/bin")
 NODE_TOOLS = (
     *MODULES,
@@ -48,7 +48,7 @@ exec %s "$@"
 _PAIRS = ("ca", "apiserver", "apiserver-kubelet-client", "apiserver-etcd-client", "front-proxy-client")
 _ETCD_PAIRS = {"server": "server", "peer": "peer", "healthcheck-client": "peer"}
 _USERS = ("admin", "kubelet", "controller-manager", "scheduler")
-# Where kubeadm has a file, and where a host has it.
+# Maps each of kubeadm's standard paths to the corresponding file on a host.
 KUBEADM: Mapping[str, str] = {
     "/var/lib/kubelet/config.yaml": f"{ETC}/kubelet-config.yaml",
     "/var/lib/kube-proxy/config.conf": f"{ETC}/kube-proxy-config.yaml",
@@ -61,7 +61,7 @@ KUBEADM: Mapping[str, str] = {
     **{f"{PKI}/etcd/{theirs}.crt": f"/etc/etcd/{ours}.pem" for theirs, ours in _ETCD_PAIRS.items()},
     **{f"{PKI}/etcd/{theirs}.key": f"/etc/etcd/{ours}-key.pem" for theirs, ours in _ETCD_PAIRS.items()},
 }
-LINKED = Path("/var/lib/hardway/linked")  # it exists once the paths of KUBEADM are the host's own
+LINKED = Path("/var/lib/hardway/linked")  # marker file, created once the KUBEADM paths have been linked
 
 
 def _script(name: str, text: str) -> None:
@@ -97,7 +97,7 @@ def install(*, is_controller: bool, runs_pods: bool) -> None:
 def add_wrappers(sources: Sequence[Path], folder: Path = LOCAL_BIN) -> None:
     """Add wrapper scripts on the default PATH for the tools in `sources`, unless the name is taken.
 
-    A pod that runs `chroot /host` has the PATH of its image. Symlinks would not work, because a `cp` of the
+    A pod that runs `chroot /host` uses its image's PATH. Symlinks would not work, because a `cp` of the
     user's own program would follow them into /run, where it is lost at the next start.
     """
     search = os.pathsep.join(map(str, sources))

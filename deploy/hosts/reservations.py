@@ -1,8 +1,8 @@
-"""Temporary changes to a host that are undone when the client disconnects. `hardway debug` uses them.
+"""Manages temporary changes to a host that are undone when the client disconnects, for `hardway debug`.
 
-A client reserves a name, and keeps its connection open. The kernel closes it when the client exits, even
-after `kill -9`. The supervisor then restores the unit of that name, and runs the client's `undo` command.
-Meanwhile, nobody else can start that unit.
+A client reserves a name and keeps its connection open. The kernel closes the connection when the client
+exits, even after `kill -9`. The supervisor then restores the unit with that name, and runs the client's
+`undo` command. While the reservation lasts, no other client can start that unit.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from deploy.plan.units import Unit
 
 @dataclass(frozen=True)
 class Reservation:
-    """How to undo a client's changes: the `unit` as it ran before, if it did, and an `undo` command."""
+    """Describes how to undo a client's changes: the `unit` to restore, if any, and an `undo` command."""
 
     unit: Unit | None
     undo: Sequence[str]
@@ -49,7 +49,8 @@ class Reservations:
     def hang_up(self, descriptor: int | None = None) -> None:
         """Close the client connection with this descriptor, or all of them if it is None.
 
-        A client sends nothing after its request, so any event on its connection means that it has left.
+        A client sends nothing after its request, so any event on its connection means that it has
+        disconnected.
         """
         for name, connection in list(self._connections.items()):
             if descriptor in (None, connection.fileno()):

@@ -1,4 +1,4 @@
-"""Decides when a dead unit is started again. Pure: the caller passes the time."""
+"""Decides when a unit that has exited is restarted. Pure: the caller passes in the current time."""
 
 from __future__ import annotations
 
@@ -46,9 +46,9 @@ class Life:
     pid: int | None = None
     started: float = 0.0
     restarts: int = 0
-    failures: int = 0  # in a row: without a stable run or a stop between them
+    failures: int = 0  # consecutive failures, reset by a stable run or a stop
     last_exit: str = ""
-    failed: bool = False  # it has failed, and its rules do not restart it
+    failed: bool = False  # the unit has failed, and its restart policy does not restart it
     due: float | None = None
     delay: float = FIRST_DELAY
     stop_deadline: float | None = None
@@ -81,7 +81,7 @@ class Life:
     def become_dead(self, status: int, now: float, rules: Rules = DEFAULT_RULES) -> float | None:
         """Record that the process exited with wait status `status`.
 
-        Returns the seconds until the next start, or None if there is none.
+        Returns the seconds until the next start, or None if the unit will not be restarted.
         """
         if self.pid is None:
             raise ValueError("no process to stop")
@@ -91,7 +91,7 @@ class Life:
         if wanted or end not in systemd.RESTARTS[rules.restart]:
             self.phase, self.failures, self.failed = Phase.STOPPED, 0, not wanted and end != "clean"
             return None
-        if now - self.started >= STABLE:  # it starts again at once, and the next delay is FIRST_DELAY
+        if now - self.started >= STABLE:  # restart immediately; the next delay is FIRST_DELAY
             self.delay, self.failures = 0.0, 0
         if rules.delay is not None:
             self.delay = rules.delay
@@ -99,7 +99,7 @@ class Life:
         return self._wait(now)
 
     def become_unstartable(self, reason: str, now: float) -> float:
-        """Record that no process could be started. Returns the seconds until the next try."""
+        """Record that the unit's process could not be started. Returns the seconds until the next attempt."""
         if self.pid is not None:
             raise ValueError(f"already {self.phase.value} as {self.pid}")
         self.last_exit = reason

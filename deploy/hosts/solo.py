@@ -1,4 +1,4 @@
-"""The topology of lab 00, and its one host, whose daemons the reader starts by hand."""
+"""Defines the topology of lab 00 and its single host, on which the reader starts the daemons by hand."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from deploy.hosts.staticpods import COMM
 
 CLUSTER = "lab00"
 NAME = "solo"
-# In the order of the page's steps.
+# In the order in which the lab starts them.
 DAEMONS = ("kubelet", "etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy")
 INSPECTION = json.dumps({"attempts": [], "pods": [], "network": "", "address": ""})
 INSPECTION_TIMEOUT = 20.0
@@ -26,7 +26,7 @@ DOCUMENT: dict[str, Any] = {
     "network": {"outside": "none"},
     "runtime": "containerd",
     "localRegistry": "none",
-    "outside": "127.0.0.1:6400",  # never opened; but with the usual port, it would seem to be taken
+    "outside": "127.0.0.1:6400",  # never opened, but the default port would be reported as in use
     "hosts": [
         {"name": NAME, "role": "worker", "address": "10.240.0.20", "podCIDR": "10.200.0.0/24"},
         # Every topology must have these two. They are never started.
@@ -56,7 +56,7 @@ class SoloHost(SimulatedHost):
 
     def units(self) -> dict[str, UnitStatus]:
         units = super().units()
-        with contextlib.suppress(Refused, subprocess.TimeoutExpired, ValueError):  # then they are not known
+        with contextlib.suppress(Refused, subprocess.TimeoutExpired, ValueError):  # leave the daemons out
             printed = self.inspect(INSPECTION, INSPECTION_TIMEOUT).strip().rpartition("\n")[2]
             processes = {process["name"]: process for process in json.loads(printed)["processes"]}
             for name in DAEMONS:

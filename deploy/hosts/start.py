@@ -1,4 +1,4 @@
-"""Starts a host: a process that becomes pid 1 of new namespaces, with a file tree of its own (`tree`)."""
+"""Starts a host as a process that is pid 1 in new namespaces and has its own file tree (see `tree`)."""
 
 from __future__ import annotations
 
@@ -36,18 +36,19 @@ STOP_GRACE = 7.0  # seconds for a host's units to exit
 
 
 class HostError(ExpectedError):
-    """A host could not be started; the message says which and why."""
+    """A host could not be started. The message names the host and the cause."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class HostPlan:
     """Everything needed to start one host.
 
-    `files` maps a path on the host to (content, mode). `sockets` are open sockets that its units inherit,
-    keyed by the environment variable that holds the descriptor. Without `own_network` the host uses the
-    network of the process that starts it. `shows` are folders of the machine, by their path on the host, and
-    `shares` are the folders that the user has asked to share. With `initiator`, the host may use the
-    machine's iSCSI initiator. With `own_cgroups` it gets a cgroup namespace, if it can have cgroups at all.
+    `files` maps a path on the host to (content, mode). `sockets` are open sockets that the host's units
+    inherit, keyed by the environment variable that holds the descriptor. If `own_network` is false, the host
+    uses the network of the process that starts it. `shows` maps paths on the host to folders of the machine,
+    and `shares` are the folders that the user has asked to share. If `initiator` is true, the host may use
+    the machine's iSCSI initiator. If `own_cgroups` is true, the host gets a cgroup namespace, provided that
+    cgroups are available.
     """
 
     host: Host
@@ -77,13 +78,14 @@ class HostPlan:
 
 
 def prepare(state: State, plan: HostPlan) -> None:
-    """Make the host's directories and write its files into the upper layer of its /etc."""
+    """Create the host's directories, and write its files into the upper layer of its /etc overlay."""
     base = state.host(plan.host.name)
     for name in (POD_NETWORKS.lstrip("/"), "etc-work", "systemd", "var-lib", "var-log"):
         (base / name).mkdir(parents=True, exist_ok=True)
     store = base / "var-lib/etcd"
     if store.is_dir():
-        store.chmod(0o700)  # restored from a backup, or of the first release, it is open to other users
+        # May be readable by others if restored from a backup or created by the first release.
+        store.chmod(0o700)
     _drop_damaged_cni_results(base)
     files.prepare(base, plan.files, plan.units if plan.has_services else ())
     (base / (MANIFESTS if plan.runs_pods else ETC).lstrip("/")).mkdir(parents=True, exist_ok=True)
@@ -113,7 +115,7 @@ def _mount_tree(state: State, plan: HostPlan, table: int) -> Tree:
         "/etc/cni": base / "etc/cni",
         ETC: base / ETC.lstrip("/"),
         IMAGES: state.images,
-        # The machine's own services must not be visible: a host has only those that were put there.
+        # Hide the machine's own services, so that a host has only the services installed on it.
         systemd.DIRECTORY: base / "systemd",
         INIT_SOCKET: state.socket(plan.host.name),
         **({ROUTER_NETNS: state.router_netns} if plan.sees_router else {}),
@@ -127,7 +129,7 @@ def _mount_tree(state: State, plan: HostPlan, table: int) -> Tree:
     Builder(base, stage, tree, rootless.inside(), say).build(binds, copies)
     if plan.runs_pods:
         _make_node_paths()
-    if not plan.own_network:  # what slirp4netns mounts for its sandbox would cover the router's own /tmp
+    if not plan.own_network:  # otherwise slirp4netns's sandbox mounts would cover the router's own /tmp
         linux.mount("none", "/", flags=linux.MS_REC | linux.MS_SLAVE)
     _install_programs(plan, tree)
     return tree
@@ -136,7 +138,7 @@ def _mount_tree(state: State, plan: HostPlan, table: int) -> Tree:
 def _install_programs(plan: HostPlan, tree: Tree) -> None:
     is_own = tree.keeps_writes(programs.LOCAL_BIN)
     if is_own:
-        programs.remove_wrappers()  # `install` would take them for the real programs
+        programs.remove_wrappers()  # `install` would mistake them for the real programs
     programs.install(is_controller=plan.host.role == "controller", runs_pods=plan.runs_pods)
     if is_own and plan.runs_pods:
         programs.add_wrappers([Path(namespaces.PROGRAMS), *searchpath.folders()])
@@ -162,7 +164,7 @@ def _isolate(state: State, plan: HostPlan, groups: cgroups.Hierarchies, table: i
 def _make_node_paths() -> None:
     """Provide the paths that the kubelet, pod networks and proxies expect on a node.
 
-    The machine's /sys may have a BPF file system. Programs that are pinned there would outlive the host.
+    The host gets its own BPF file system, because programs pinned in the machine's would outlive the host.
     """
     with contextlib.suppress(OSError):
         Path("/lib/modules").mkdir(exist_ok=True)
@@ -173,10 +175,10 @@ def _make_node_paths() -> None:
 
 
 def _hide_unified(groups: cgroups.Hierarchies) -> None:
-    """Hide cgroup version 2 on a machine that has it beside version 1: mount a named hierarchy in its place.
+    """On a machine with both cgroup versions, hide v2 by mounting a named v1 hierarchy over it.
 
-    crun refuses such a machine if the unified hierarchy has any controller, even an unused one, and it wants
-    to make its groups there. The cluster does not need version 2 on such a machine.
+    crun refuses to run on such a machine if the unified hierarchy has any controller, even an unused one, and
+    it tries to create its cgroups there. The cluster does not need cgroup v2 on such a machine.
     """
     named = next((root for root in groups.others if not _is_unified(root)), None)
     unified = next((root for root in groups.others if _is_unified(root)), None)
@@ -214,11 +216,12 @@ def _pid_one(
     table: int,
     lent: Sequence[int],
 ) -> int:
-    """Run the host's pid 1 inside its namespaces. `lent` has the machine's network namespace, for iSCSI."""
+    """Run the host's pid 1 inside its namespaces. `lent` holds the machine's network namespace for iSCSI."""
     keep = {listener.fileno(), report, table, *lent, *(sock.fileno() for sock in plan.sockets.values())}
     _close_all_but(keep)
     os.chdir("/")
-    # Planned services get the proxies that they need. The router and the empty hosts of the labs have none.
+    # Planned services set their own proxy variables. The router and the labs' empty hosts have no such
+    # services, so they inherit the variables.
     environment.clean(with_proxies=not plan.has_services)
     _redirect(state.log(plan.host.name, "supervisor"))
     machine_sysfs = os.open(sysfs.SYS, os.O_PATH)
@@ -230,7 +233,7 @@ def _pid_one(
     if plan.own_network:
         network.set_sysctls(network.HOST_SYSCTLS)
     _raise_limits()
-    _redirect(Path("/var/log/supervisor.log"))  # again, since the first descriptor holds the machine's tree
+    _redirect(Path("/var/log/supervisor.log"))  # reopen, as the first descriptor pins the machine's mounts
     os.write(report, b"ready\n")
     # The parent now connects the network and then sends "go". No daemon starts without a network.
     _wait_for_go(report)
@@ -246,10 +249,10 @@ def _pid_one(
 
 
 def _redirect(log_path: Path) -> None:
-    """Read standard input from /dev/null and write output to the log.
+    """Redirect standard input from /dev/null, and standard output and error to the log.
 
-    Executed programs use the descriptors. Forked daemons need new file objects too, because those of the
-    parent may be of any kind.
+    Executed programs use the file descriptors. Forked daemons also need new file objects, because the
+    parent's `sys.stdout` and `sys.stderr` may have been replaced.
     """
     log = os.open(log_path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
     null = os.open("/dev/null", os.O_RDONLY)
@@ -269,7 +272,7 @@ def _wait_for_go(report: int) -> None:
 
 
 def _child(state: State, plan: HostPlan, report: int, groups: cgroups.Hierarchies) -> NoReturn:
-    """In the intermediate child: enter new namespaces, fork pid 1, report its pid and exit."""
+    """Run the intermediate child process, which creates the namespaces, forks pid 1 and reports its pid."""
     code = 1
     try:
         os.setsid()
@@ -280,9 +283,9 @@ def _child(state: State, plan: HostPlan, report: int, groups: cgroups.Hierarchie
         listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         listener.bind(os.fspath(path))
         path.chmod(0o600)
-        os.chown(path, state.run.stat().st_uid, -1)  # the user of the cluster, who may not be root
+        os.chown(path, state.run.stat().st_uid, -1)  # the cluster's owner, who may not be root
         shared = 0 if plan.own_network else linux.CLONE_NEWNET
-        table = os.open(mountinfo.MOUNTS, os.O_RDONLY | os.O_CLOEXEC)  # it stays that of the machine
+        table = os.open(mountinfo.MOUNTS, os.O_RDONLY | os.O_CLOEXEC)  # keeps showing the machine's mounts
         lent = [os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)] if plan.initiator else []
         linux.unshare(namespaces.HOST_NAMESPACES & ~shared)
         pid = os.fork()
@@ -334,7 +337,7 @@ class StartingHost:
 
 
 def begin(state: State, plan: HostPlan, groups: cgroups.Hierarchies) -> StartingHost:
-    """Fork the host's first process. The caller must have one thread and have imported the daemons."""
+    """Fork the host's first process. The caller must be single-threaded and have imported the daemons."""
     sources.at_import()  # once for all hosts
     prepare(state, plan)
     cgroups.make(groups, state.host_cgroup(plan.host.name))
@@ -359,7 +362,7 @@ def start_hosts(
     on_up: Callable[[str], None] = lambda name: None,
     warn: Callable[[str], None],
 ) -> None:
-    """Start all hosts of `plans` at once. Raises HostError, NetworkError."""
+    """Start all hosts in `plans` in parallel. Raises HostError or NetworkError."""
     plans = [replace(plan, shares=shares.for_host(topology, plan.host)) for plan in plans]
     for plan in plans:
         started.remember(state, topology, plan.host)
@@ -373,7 +376,7 @@ def start_hosts(
             exposed = one.plan.runs_pods and balancers is not None and balancers.is_loopback
             if exposed and (cause := network.guard_loopbacks(pid)):
                 warn(f"warning: pods on {one.plan.host.name} may reach each other's loopback: {cause}")
-    for one in starting:  # only now, since ARP for a missing neighbour is retried only after a second
+    for one in starting:  # after all are connected, because a failed ARP lookup is only retried after 1 s
         one.go()
         on_up(one.plan.host.name)
 

@@ -16,7 +16,7 @@ from deploy.topology import ROUTER, Host, Topology
 from deploy.topology.changes import RULES, changes, values
 
 SUFFIX = ".topology"
-FOLDER = "state-folder"  # this file has the path of the state folder, for `list` and `--name`
+FOLDER = "state-folder"  # a file containing the state folder's path, for `list` and `--name`
 
 
 def _record(state: State, host: Host) -> Path:
@@ -31,7 +31,7 @@ def remember(state: State, topology: Topology, host: Host) -> None:
 
 
 def clusters() -> list[State]:
-    """Return the clusters that were started and not stopped, and that this account may see."""
+    """Return the clusters that have been started but not stopped, and that the current user can access."""
     found = []
     for run in sorted(paths.RUN.glob("*-*")):
         with contextlib.suppress(OSError):
@@ -44,7 +44,7 @@ def clusters() -> list[State]:
 def api_address(run: Path) -> str | None:
     """Return the external API address recorded in a cluster's folder in /run, or None if there is none."""
     with contextlib.suppress(OSError, ValueError, KeyError):
-        # The newest counts: a crash leaves the records of hosts that the next start may not have.
+        # Use the newest record, because a crash can leave records of hosts that no longer exist.
         newest = max(run.glob(f"*{SUFFIX}"), key=lambda record: record.stat().st_mtime_ns)
         return str(json.loads(newest.read_bytes())["outside"][""])
     return None

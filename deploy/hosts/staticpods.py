@@ -1,8 +1,8 @@
-"""Runs the control plane daemons as static pods, laid out as kubeadm does it (`controlPlane: pods`).
+"""Runs the control plane daemons as static pods, with the same layout as kubeadm (`controlPlane: pods`).
 
-The pods get the command lines of the units that they replace, so both forms of the control plane behave the
-same. The kubelet owns the running pods. These functions only read and write its manifest folder, and signal
-the daemons.
+The pods use the command lines of the units that they replace, so both forms of the control plane behave the
+same. The kubelet manages the running pods. These functions only read and write its manifest folder, and
+signal the daemons.
 """
 
 from __future__ import annotations
@@ -26,14 +26,14 @@ from deploy.topology import API_PORT, Host, Topology, TopologyError
 
 MANIFESTS = f"{ETC}/manifests"
 PRIORITY_CLASS, PRIORITY = "system-node-critical", 2_000_001_000
-COMM = 15  # the characters that the kernel keeps of a process's name
+COMM = 15  # the kernel truncates process names to this length
 RESTARTED = "hardway.dev/restarted"
-# The labels that kubeadm gives to controllers. The second keeps them out of load balancers.
+# The labels that kubeadm puts on control plane nodes. The second one excludes them from load balancers.
 NODE_LABELS = {
     "node-role.kubernetes.io/control-plane": "",
     "node.kubernetes.io/exclude-from-external-load-balancers": "",
 }
-# Folders of the host that daemons see, each with the volume's name and whether it is read-only.
+# The host folders that can be mounted into the pods, each with its volume name and whether it is read-only.
 FOLDERS: Mapping[str, tuple[str, bool]] = {
     ETC: ("k8s-config", True),
     "/etc/etcd": ("etcd-certs", True),
@@ -44,10 +44,10 @@ FOLDERS: Mapping[str, tuple[str, bool]] = {
 
 @dataclass(frozen=True)
 class Component:
-    """The pod of one unit: its name, requests, and the port with its health checks.
+    """Describes a unit's static pod: its name, resource requests and health check port.
 
-    `port` 0 means no checks. `local` is true if the port is open only on 127.0.0.1. `ready` adds a readiness
-    probe.
+    A `port` of 0 disables the checks. `local` is true if the port is only open on 127.0.0.1. `ready` adds a
+    readiness probe.
     """
 
     name: str
@@ -56,7 +56,7 @@ class Component:
     scheme: str = "HTTPS"
     local: bool = True
     ready: bool = False
-    router: bool = False  # it changes the cluster's router, for which it needs all privileges
+    router: bool = False  # the daemon configures the cluster's router, so its pod must be privileged
 
 
 COMPONENTS: Mapping[str, Component] = {
@@ -97,7 +97,7 @@ def _folders(unit: Unit) -> list[str]:
 
 
 def _probes(component: Component, host: Host) -> dict[str, Any]:
-    """Make the startup, liveness and readiness probes, with the limits of kubeadm."""
+    """Build a static pod's startup, liveness and readiness probes, with kubeadm's thresholds."""
     if not component.port:
         return {}
 
@@ -116,7 +116,7 @@ def _probes(component: Component, host: Host) -> dict[str, Any]:
 
 
 def manifest(unit: Unit, host: Host, image: str, *, seccomp: bool) -> dict[str, Any]:
-    """Make the static pod of one unit. Raises TopologyError."""
+    """Build the static pod manifest for a unit. Raises TopologyError."""
     component = COMPONENTS[unit.name]
     volumes, mounts = [], []
     for path in _folders(unit):
@@ -156,7 +156,7 @@ def manifest(unit: Unit, host: Host, image: str, *, seccomp: bool) -> dict[str, 
 def manifests(
     topology: Topology, host: Host, image: str, machine: configs.Machine
 ) -> dict[str, tuple[bytes, int]]:
-    """Make the manifests of a host: path -> (content, mode). Raises TopologyError."""
+    """Return a host's static pod manifests as a map from path to (content, mode). Raises TopologyError."""
     found = {}
     for unit in static_units(topology, host):
         document = manifest(unit, host, image, seccomp=machine.seccomp)
@@ -204,7 +204,8 @@ def restart(root: Path, units: Iterable[str], reason: str, image: str = "") -> N
                 document["spec"]["containers"][0]["image"] = image
             text = yaml.safe_dump(document, sort_keys=False)
             files.write_unedited(Edits(root, runs=True), {manifest_path(name): (text.encode(), 0o600)})
-            files.write_file(root, place, text.encode(), 0o600)  # an edited one needs the annotation too
+            # Also annotate a manifest that the user edited.
+            files.write_file(root, place, text.encode(), 0o600)
 
 
 def names(topology: Topology, host: Host) -> tuple[str, ...]:
@@ -222,7 +223,7 @@ def refuse(topology: Topology, host: Host, name: str) -> None:
 
 
 def log_of(state: State, host: Host, unit: str) -> Path | None:
-    """Find the newest log of a unit's container, or None if it has none."""
+    """Return the newest log file of a unit's static pod container, or None if there is none."""
     name = COMPONENTS[unit].name if unit in COMPONENTS else unit
     folder = state.host(host.name) / "var-log" / "pods"
     logs = folder.glob(f"kube-system_{name}-{host.name}_*/{name}/*.log")
@@ -230,10 +231,11 @@ def log_of(state: State, host: Host, unit: str) -> Path | None:
 
 
 def processes(pid: int, units: Iterable[Unit]) -> Iterator[tuple[str, int]]:
-    """List the running daemons of `units` on the host whose pid 1 is `pid`: (unit, process).
+    """Yield (unit name, pid) for each of `units` that is running on the host whose pid 1 is `pid`.
 
-    Pods with `hostNetwork` are in the host's network namespace, which no other host shares. A daemon has
-    the name of its component, or is `python3 -m PACKAGE` if its manifest is from an earlier version.
+    Pods with `hostNetwork` are in the host's network namespace, which no other host shares. A daemon's
+    process is named after its component, or is `python3 -m PACKAGE` if its manifest is from an earlier
+    version.
     """
     packages = {unit.package: unit.name for unit in units}
     programs = {COMPONENTS[name].name[:COMM]: name for name in packages.values()}

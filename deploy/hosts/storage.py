@@ -13,10 +13,10 @@ from componentbase import linux, mountinfo
 MACHINE_NETWORK = Path("/run/hardway/machine.netns")
 NFS_MOUNTS = Path("/sys/fs/nfs")
 SESSIONS = Path("/sys/class/iscsi_session")
-RECORDS = "var-lib/kubelet/plugins/kubernetes.io/iscsi"  # below a host's state: a folder for each session
-FLUSH_SECONDS = 1.5  # with the grace of the units, it fits into that of a host
+RECORDS = "var-lib/kubelet/plugins/kubernetes.io/iscsi"  # in a host's state folder; one folder per session
+FLUSH_SECONDS = 1.5  # together with the units' grace period, this fits within the host's grace period
 LOGOUT_SECONDS = 30.0
-# The kernel takes orders for iSCSI only from the machine's own network, so its daemon cannot run on a host.
+# The kernel only accepts iSCSI commands from the machine's network namespace, so iscsid cannot run on a host.
 ISCSIADM = f"""\
 #!/bin/sh
 PATH=/usr/sbin:/usr/bin:/sbin:/bin
@@ -39,12 +39,12 @@ def lend_initiator(network: int) -> None:
 
 
 def log_out(base: Path) -> None:
-    """Close the iSCSI sessions of a host that has exited. They are the machine's, and would outlive it."""
+    """Close an exited host's iSCSI sessions, which belong to the machine's kernel and would outlive it."""
     for session in list(SESSIONS.glob("session*")):
         with contextlib.suppress(OSError, subprocess.TimeoutExpired):
             iface = (session / "ifacename").read_text().strip()
             if iface.startswith("kubelet-") and (base / RECORDS / iface).is_dir():
-                # iscsiadm wants a record of the session's interface, and only the host has one.
+                # iscsiadm requires a record for the session's interface, which exists only on the host.
                 _iscsiadm("iface", "-I", iface, "-o", "new")
                 try:
                     _iscsiadm("session", "-r", session.name.removeprefix("session"), "--logout")
@@ -67,7 +67,7 @@ def leave_nfs(machine_sysfs: int) -> None:
         return
     if places := [mount.place for mount in mountinfo.read() if mount.kind in ("nfs", "nfs4")]:
         with contextlib.suppress(ProcessLookupError):
-            os.kill(-1, signal.SIGKILL)  # as pid 1: the processes of this host, so that none writes on
+            os.kill(-1, signal.SIGKILL)  # as pid 1, kill this host's processes to stop their writes
         with contextlib.suppress(OSError, subprocess.TimeoutExpired):
             subprocess.Popen(["sync", "--file-system", *places]).wait(FLUSH_SECONDS)
     for switch in NFS_MOUNTS.glob("*/shutdown"):

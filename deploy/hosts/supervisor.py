@@ -1,12 +1,12 @@
-"""pid 1 of a simulated host: starts the units, restarts them when they die, and serves the control socket.
+"""The pid 1 of a simulated host, which starts and restarts the units and serves the control socket.
 
-It has one thread and no event loop, because it forks the daemons. They share the packages that `up` imported,
-so a daemon runs some milliseconds after the fork. `deploy.hosts.restarts` decides when a unit is restarted. A
-unit writes to its log file directly (O_APPEND), so no reader of the log can stall or die; the supervisor only
-rotates the file.
+The supervisor has a single thread and no event loop, because it forks the daemons. They share the packages
+that `up` imported, so a daemon is running within milliseconds of the fork. `deploy.hosts.restarts` decides
+when a unit is restarted. Units write directly to their log files (O_APPEND), so there is no log reader that
+could stall or die. The supervisor only rotates the files.
 
-The host exits when this process exits. So it survives a full disk and a lack of memory or processes: the log
-line is lost, the log is not rotated, the start is tried again later.
+The host exits when this process exits, so the supervisor must survive a full disk and a shortage of memory or
+processes. In those cases it drops the log line, skips the rotation, or retries the start later.
 """
 
 from __future__ import annotations
@@ -56,8 +56,8 @@ def say(text: str) -> None:
 def rotate(path: Path, limit: int = LOG_LIMIT) -> bool:
     """Copy a log to `<path>.1` and truncate it if it exceeds `limit` bytes. Returns True if it did.
 
-    The file itself stays, because its writer holds it open. Lines written between the copy and the truncation
-    are lost. If the copy fails, the log stays as it is and the partial copy is removed.
+    The file is not renamed, because its writer holds it open. Lines written between the copy and the
+    truncation are lost. If the copy fails, the log stays as it is and the partial copy is removed.
     """
     old = path.with_name(path.name + ".1")
     try:
@@ -110,13 +110,13 @@ class Supervisor:
         self.units = {unit.name: unit for unit in units}
         self.given = dict(self.units)
         self.has_files = has_files
-        self.stamps: dict[str, str] = {}  # of the files from which units were loaded
-        self.texts: dict[str, list[str]] = {}  # of those files
+        self.stamps: dict[str, str] = {}  # stamps of the files from which the units were loaded
+        self.texts: dict[str, list[str]] = {}  # the contents of those files
         self.descriptors = descriptors or {}
         self.lives: dict[str, Life] = {unit.name: Life() for unit in units}
         self.fresh: set[str] = set()
         self.code = launch.CodeVersions()
-        # Units as the last explicit start changed them. A restart after a death uses them too.
+        # Units with the overrides from their last explicit start, which also apply to automatic restarts.
         self.changed: dict[str, Unit] = {}
         self.listener = listener
         self.poll = select.poll()
@@ -130,14 +130,14 @@ class Supervisor:
     # -- units from service files ---------------------------------------------------------------------------
 
     def load(self, name: str) -> None:
-        """Read `<name>.service` of this host and its drop-ins. A running process is not affected.
+        """Load `<name>.service` and its drop-ins on this host, without affecting a running process.
 
-        Raises UnitFileError, OSError.
+        Raises UnitFileError or OSError.
         """
         self.stamps[name] = services.stamp(name)
         if name in self.given:
-            # If the files of a planned unit are bad, it must fail until they are repaired. So its old texts
-            # go first. A unit that the user has added keeps the last texts that were good.
+            # A planned unit with invalid files must fail until they are fixed, so discard its old contents
+            # first. A unit that the user has added keeps its last valid contents.
             self.texts.pop(name, None)
             texts = self.texts[name] = services.read(name)
         else:
@@ -178,7 +178,7 @@ class Supervisor:
                 self._set(services.failing(self.units[name], error))
 
     def boot(self) -> None:
-        """Start the units given at creation, then those that `systemctl enable` has added."""
+        """Start the units passed to the constructor, and then those enabled with `systemctl enable`."""
         for name in self.given if self.has_files else ():
             try:
                 self.load(name)
@@ -202,7 +202,7 @@ class Supervisor:
     # -- processes ------------------------------------------------------------------------------------------
 
     def start(self, name: str) -> None:
-        """Start a unit from the sources on disk. If that fails, it is tried again later."""
+        """Start a unit from the sources on disk. A failed start is retried later."""
         is_part_of_up = name in self.given and not self.lives[name].last_exit
         if not is_part_of_up:  # `up` has only just read the sources
             self.code.read_disk()
@@ -234,7 +234,7 @@ class Supervisor:
             os.close(log)
 
     def _become(self, unit: Unit, log: int) -> int:
-        """In the child: close or reset everything that belongs to the supervisor, then run the unit."""
+        """Run the unit in the forked child, after closing or resetting the supervisor's resources."""
         os.setsid()
         for descriptor in (1, 2):
             os.dup2(log, descriptor)
@@ -259,7 +259,7 @@ class Supervisor:
                 os.kill(pid, number)
 
     def stop(self, name: str, number: int = signal.SIGTERM) -> None:
-        """Ask a unit to exit. It is not restarted."""
+        """Signal a unit to exit, and do not restart it."""
         self.lives[name].become_stopping(self.clock(), self.units[name].grace)
         self.send(name, number)
 
@@ -314,14 +314,14 @@ class Supervisor:
             return
         self.changed[name] = reservation.unit
         if self._is_fork(reservation.unit):
-            self._start_process(name)  # with the code that it had, whatever is on disk now
+            self._start_process(name)  # with its previous code, regardless of what is on disk now
         else:
             self.start(name)
 
     # -- time -----------------------------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """Do everything that is due: restart dead units, kill those that exceed their grace, rotate logs."""
+        """Do the work that is due: restart dead units, kill units that are slow to stop, and rotate logs."""
         for name in self.reservations.abandoned():
             self._end_reservation(name)
         now = self.clock()
@@ -357,7 +357,7 @@ class Supervisor:
     # -- commands -------------------------------------------------------------------------------------------
 
     def command(self, request: Mapping[str, Any]) -> dict[str, Any]:
-        """Carry out one command. Errors are returned in the response."""
+        """Execute one control command, and return the response, which includes any error."""
         action = request.get("command")
         if action == "status":
             return self._command_status()
@@ -433,7 +433,7 @@ class Supervisor:
         return {}
 
     def _command_reload(self) -> dict[str, Any]:
-        """Read every service file again. A stopped unit whose file is gone is forgotten."""
+        """Reload all service files, and forget stopped units whose file has been removed."""
         errors = list(services.flaws(but=self.units))
         for name in [name for name in self.units if self.has_files or name not in self.given]:
             try:
@@ -472,7 +472,7 @@ class Supervisor:
         return {"unit": name, **life.to_json(self.clock())}
 
     def serve_one(self) -> None:
-        """Serve one connection. A slow client is dropped after one second: it must not block the host."""
+        """Serve one control connection. A slow client is dropped after 1 s, so it cannot block the host."""
         try:
             connection, _ = self.listener.accept()
         except OSError:
@@ -515,7 +515,7 @@ class Supervisor:
         self.poll.register(self.listener, select.POLLIN)
         self.poll.register(wake_read, select.POLLIN)
         if self.tree:
-            self.poll.register(self.tree.table, select.POLLPRI)  # a mount of the machine has come or gone
+            self.poll.register(self.tree.table, select.POLLPRI)  # the machine's mounts have changed
         self.boot()
         while not self.shutting_down:
             for descriptor, _ in self.poll.poll(self.timeout() * 1000):
@@ -561,7 +561,7 @@ class Supervisor:
         self.shutting_down = True
 
     def _shut_down(self) -> None:
-        """Ask all units to exit. Processes that outlast the grace period die with this process."""
+        """Stop all units. Processes that outlast the grace period are killed when this process exits."""
         say("shutting down")
         self.reservations.hang_up()
         self.tick()

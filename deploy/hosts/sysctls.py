@@ -1,7 +1,8 @@
-"""Gives a node its own copies of the sysctls that a kubelet sets. The copies have no effect.
+"""Gives a node private copies of the sysctls that a kubelet sets. Writing to the copies has no effect.
 
-These settings belong to the machine's kernel, so no host may change them. The copies have the values that
-a real node has after its kubelet's first start. So `protectKernelDefaults` finds what it would find there.
+These settings belong to the machine's kernel, so hosts must not change them. The copies have the values that
+a real node has after its kubelet's first start, so `protectKernelDefaults` behaves as it would on a real
+node.
 """
 
 from __future__ import annotations
@@ -22,8 +23,8 @@ def cover(place: Path, text: str) -> None:
 
 def cover_for_kubelet() -> None:
     """Mount copies over the sysctls that the kubelet sets. Call this inside the host. Raises OSError."""
-    # A pod in a user namespace may mount /proc only if the host has one of which nothing is covered.
-    # That one is hidden below the copies, so that a search through /run does not enter it.
+    # A pod in a user namespace may only mount /proc if the host has a /proc mount with nothing mounted over
+    # it. That mount is hidden beneath the copies, so that a search through /run does not enter it.
     flags = linux.MS_NOSUID | linux.MS_NODEV | linux.MS_NOEXEC
     (COPIES / "proc").mkdir(parents=True)
     linux.mount("proc", COPIES / "proc", "proc", flags)

@@ -1,7 +1,7 @@
-"""Mounts /sys for a host, bare or not. All functions raise OSError.
+"""Mounts /sys for a simulated or bare host. All functions can raise OSError.
 
-A sysfs shows the interfaces of the network namespace that has mounted it. Likewise, a hierarchy of cgroups
-begins at the root of the cgroup namespace that has mounted it. So a host needs new mounts of both.
+A sysfs mount shows the interfaces of the network namespace in which it was mounted. Likewise, a cgroup mount
+is rooted at the cgroup namespace in which it was mounted. A host therefore needs new mounts of both.
 """
 
 from __future__ import annotations
@@ -53,12 +53,12 @@ def read_cgroup_layout() -> CgroupLayout:
 
 
 def mount_cgroups(layout: CgroupLayout) -> None:
-    """Replace /sys/fs/cgroup, so that each hierarchy begins at the host's own group.
+    """Remount /sys/fs/cgroup so that each hierarchy is rooted at the host's own cgroup.
 
-    The caller must be in a new cgroup namespace. In the machine's, a mount of version 2 would reset the
-    options of the whole machine.
+    The caller must be in a new cgroup namespace. In the machine's namespace, mounting cgroup v2 would reset
+    its mount options for the whole machine.
     """
-    while cgroups.ROOT.is_mount():  # runtimes would still find a covered hierarchy in the table of mounts
+    while cgroups.ROOT.is_mount():  # runtimes would still find a covered hierarchy in the mount table
         linux.unmount(cgroups.ROOT, linux.MNT_DETACH)
     if cgroups.ROOT in layout.hierarchies:
         kind, options = layout.hierarchies[cgroups.ROOT]
@@ -82,7 +82,7 @@ def mount_sysfs(machine: Path, table: Sequence[Mount]) -> None:
     linux.mount("sysfs", SYS, "sysfs", QUIET | linux.MS_NOEXEC)
     inner = {mount.place for mount in layers.visible(table) if SYS in mount.place.parents}
     for place in sorted(inner):
-        is_outermost = inner.isdisjoint(place.parents)  # a bind brings the mounts below it along
+        is_outermost = inner.isdisjoint(place.parents)  # a bind mount includes its submounts
         if is_outermost and not place.is_relative_to(INTERFACES):
             with contextlib.suppress(OSError):  # the machine may have unmounted it meanwhile
                 linux.bind(machine / place.relative_to("/"), place)

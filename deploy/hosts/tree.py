@@ -2,19 +2,19 @@
 
     /           overlays: the machine's file systems below, `<state>/hosts/<host>/root` above
     /etc        the same, with `<state>/hosts/<host>/etc` above
-                (but /etc/cni is only the host's: packages close the machine's to all but root;
-                so is /etc/kubernetes: a kubelet must not run the static pods of the machine)
-    ~/.docker   only the host's: a kubelet must not pull with the `docker login` of the machine's user
+                (except /etc/cni, which is private because packages make the machine's root-only,
+                and /etc/kubernetes, because a kubelet must not run the machine's static pods)
+    ~/.docker   private, because a kubelet must not pull with the user's `docker login` credentials
     /opt/cni/bin  on a node: the machine's CNI plugins below, `<state>/hosts/<host>/copies/…` above
     /var/lib    `<state>/hosts/<host>/var-lib`
     /var/log    `<state>/hosts/<host>/var-log`
-    /run, /tmp  empty at every start, as after a reboot; so is /dev/shm
-    /proc       of the host's own PID namespace
+    /run, /tmp  empty at every start, as after a reboot, and so is /dev/shm
+    /proc       shows the host's own PID namespace
     /sys        the machine's kernel, with the host's own interfaces and cgroups (`sysfs`)
     /dev        the machine's devices
 
-The Python environment and the source tree, which the daemons need, keep their paths even below a replaced
-part. The mounts exist only on this host, and the kernel removes them with its last process.
+The daemons need the Python environment and the source tree, so these stay at their paths even below a
+replaced folder. The mounts exist only on this host, and the kernel removes them when its last process exits.
 """
 
 from __future__ import annotations
@@ -37,9 +37,9 @@ from deploy.hosts.layers import ROOT, Layer, Way
 
 REPLACED = ("/var/lib", "/var/log", "/run", "/tmp", "/etc", "/proc", "/dev", "/sys")
 DEV = Path("/dev")
-# The machine's tree, while the host's is put together.
+# The mount point of the machine's tree while the host's tree is being assembled.
 MACHINE = Path("/run/machine")
-# Without root, an overlay cannot copy a folder of the machine's root. These are writable all the same.
+# Without root, an overlay cannot copy up a folder that root owns. These folders are made writable anyway.
 OPENED = ("/usr/local/bin", "/usr/local/sbin", "/var/tmp")
 QUIET = linux.MS_NOSUID | linux.MS_NODEV
 # A remount in a user namespace must keep these flags (mount_namespaces(7), "locked").
@@ -96,9 +96,10 @@ class Tree:
         return os.access(folder, os.W_OK) and folder.stat().st_dev in self.overlays.values()
 
     def refresh(self) -> None:
-        """Show files that the machine has made, replaced or removed since the host last looked for them.
+        """Make the machine's new, replaced and removed files visible on the host.
 
-        An overlay remembers each name that it has looked up. A remount makes it forget those not in use.
+        An overlay caches each name that it has looked up. Remounting it drops the cached names that are not
+        in use.
         """
         for path, device in self.overlays.items():
             with contextlib.suppress(OSError):
@@ -141,7 +142,7 @@ class Builder:
         bound = {Path(path): Bind(bind.source.resolve(), bind.writable) for path, bind in binds.items()}
         self._open_ways([Path.home(), *map(Path, OPENED), *(path.parent for path in bound)])
         planned = self._plan(table)
-        # Inner ones first: the kernel warns of an upper layer inside one that is in use.
+        # Mount inner layers first, because the kernel warns about an upper layer inside one that is in use.
         parts = {layer.path: part for layer in reversed(planned) if (part := self._part(layer))}
         parts[Path("/etc")] = Bind(self._overlay(Path("/etc"), self.base / "etc", self.base / "etc-work"))
         copied = self._copies({**(copies or {}), **self._without_docker_login()})
@@ -154,13 +155,14 @@ class Builder:
             self.tree.overlays[DEV] = DEV.stat().st_dev
         self._attach_parts(parts, {layer.path: layer.mount for layer in planned}, bound)
         for path, part in copied.items():
-            if not layers.is_below(path, bound):  # its mount point would be made in a folder of the machine
+            # The mount point would be created in a folder of the machine.
+            if not layers.is_below(path, bound):
                 with self._optional(path):
                     self._attach_layer(path, part, None)
         linux.unmount(MACHINE, linux.MNT_DETACH)
         MACHINE.rmdir()
         self._hide_hosts()
-        # As on a machine with systemd, pods may ask for mount propagation. None leads back to the machine.
+        # Pods may use mount propagation, as on a machine with systemd. It never reaches the machine.
         linux.mount("none", "/", flags=linux.MS_REC | linux.MS_SHARED)
 
     # -- while the machine's tree is the root -------------------------------------------------------------
@@ -175,7 +177,7 @@ class Builder:
             linux.unmount(self._overlay(ROOT, probe / "upper", probe / "work"))
         except OSError:
             return layers.plan(table, tops, left_out, _entries)
-        if _kernel() < (5, 13):  # it refuses an upper layer that lies inside the lower one
+        if _kernel() < (5, 13):  # older kernels refuse an upper layer inside the lower layer
             return layers.plan(table, tops, left_out, _entries, self.base.parents)
         return layers.plan(table, tops, left_out)
 
@@ -275,7 +277,7 @@ class Builder:
         """Prepare the mounts for /dev. With root it is an in-memory overlay, so new devices appear in it."""
         parts = {DEV: Bind(DEV)}
         with contextlib.suppress(OSError):
-            if not self.in_user_namespace:  # its overlays have no devices; and its root cannot write to /dev
+            if not self.in_user_namespace:  # rootless overlays cannot hold devices, and /dev is not writable
                 devices = self._overlay(Path("/dev"), self._new_folder(), self._new_folder())
                 inner = [mount.place for mount in layers.visible(table) if mount.place.is_relative_to("/dev")]
                 parts |= {place: Bind(place) for place in inner if place.name not in ("shm", "mqueue")}
@@ -352,7 +354,7 @@ def _entries(folder: Path) -> list[Path]:
 
 
 def _make_place(path: Path, source: Path) -> None:
-    """Make an empty directory or file as the target of a bind mount."""
+    """Create an empty directory or file as the target of a bind mount."""
     if os.path.lexists(path):
         return
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -368,7 +370,7 @@ def _attach(path: Path, bind: Bind) -> None:
     linux.bind(source, path)
     if bind.writable:
         return
-    # A later mount of the machine would be writable there.
+    # Stop propagation, because a later mount on the machine would appear here as writable.
     linux.mount("none", path, flags=linux.MS_REC | linux.MS_PRIVATE)
     for mount in layers.visible(mountinfo.read()):
         if mount.writable and mount.place.is_relative_to(path.resolve()):

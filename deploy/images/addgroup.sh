@@ -1,5 +1,5 @@
 #!/bin/sh
-# Debian's busybox has no addgroup. This has the options of the public image: addgroup [-g GID] [-S] [USER] GROUP
+# Debian's busybox lacks addgroup. This script supports the public image's options: addgroup [-g GID] [-S] [USER] GROUP
 fail() { echo "addgroup: $1" >&2; exit 1; }
 has() { busybox cut -d : -f "$2" "/etc/$1" | busybox grep -qxF -e "$3"; } # FILE FIELD VALUE
 

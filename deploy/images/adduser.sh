@@ -1,5 +1,5 @@
 #!/bin/sh
-# Debian's busybox has no adduser. This has the options of the public image, except -k:
+# Debian's busybox lacks adduser. This script supports the public image's options, except -k:
 # adduser [-h DIR] [-g GECOS] [-s SHELL] [-G GROUP] [-u UID] [-S] [-D] [-H] USER [GROUP]
 fail() { echo "adduser: $1" >&2; exit 1; }
 has() { busybox cut -d : -f "$2" "/etc/$1" | busybox grep -qxF -e "$3"; } # FILE FIELD VALUE

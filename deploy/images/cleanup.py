@@ -27,9 +27,10 @@ def _is_id(name: str) -> bool:
 
 
 def retired_names(present: Mapping[str, str], entries: Collection[Entry]) -> set[str]:
-    """Return the names that retired versions still have on a worker (name -> digest), with their IDs. Pure.
+    """Return the names and IDs of the retired versions that are still on a worker. Pure.
 
-    An ID is left out if its image also has a name that is not retired.
+    `present` maps the worker's image names to digests. An ID is omitted if its image also has a name that is
+    not retired.
     """
     names = {name for name, digest in present.items() if (name, digest) in entries}
     still_named = {digest for name, digest in present.items() if name not in names and not _is_id(name)}
@@ -38,7 +39,7 @@ def retired_names(present: Mapping[str, str], entries: Collection[Entry]) -> set
 
 
 def needed_digests(present: Mapping[str, str], needed: set[str]) -> set[str]:
-    """Return the manifest digests of a worker's images that are needed by any of their digests. Pure."""
+    """Return the manifest digests of a worker's images that have any of their digests in `needed`. Pure."""
     return {digest for name, digest in present.items() if needed & {digest, name.rpartition("@")[2]}}
 
 
@@ -72,7 +73,7 @@ class Workers:
     def of_cluster(
         cls, reached: Sequence[HostAccess], kubeconfig: Path, *, are_all: bool, embedded: bool = False
     ) -> Workers:
-        """Describe the workers of the cluster whose API this kubeconfig reaches."""
+        """Build the Workers for the cluster that `kubeconfig` points to."""
         return cls(reached, functools.partial(usage.needed, kubeconfig), are_all, embedded)
 
 
@@ -120,7 +121,7 @@ def _free_on(
 
 
 def free_loaded_after_up(directory: Path, workers: Workers, warn: Callable[[str], None]) -> None:
-    """Take the lock and call `free_loaded`, if there is anything to free."""
+    """Lock the image folder and call `free_loaded`, if there are any replaced or removed images to free."""
     try:
         if retired.read(directory) or stored.replaced(directory):
             with stored.alone(directory, lambda: warn("a load is under way: waiting")):
@@ -130,7 +131,7 @@ def free_loaded_after_up(directory: Path, workers: Workers, warn: Callable[[str]
 
 
 def free_builds(workers: Workers, warn: Callable[[str], None]) -> None:
-    """Free the builds of our daemons that an upgrade or an edit has replaced."""
+    """Remove the daemon images that an upgrade or a source edit has replaced from the workers."""
     needed = functools.cache(workers.needed)
     for worker in workers.reached:
         try:

@@ -28,7 +28,7 @@ class Progress:
         self._bytes = 0
 
     def count(self, number: int, title: str) -> None:
-        """Add `number` bytes that were read from `title`."""
+        """Add `number` to the bytes read from the source named `title`, and update the status line."""
         self._bytes += number
         self.show(f"{title}: {self._bytes / 1e6:.0f} MB")
 

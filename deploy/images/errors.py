@@ -1,4 +1,4 @@
-"""The errors of building and loading images."""
+"""Defines the errors that building and loading images can raise."""
 
 from __future__ import annotations
 
@@ -10,4 +10,4 @@ class LoadError(ExpectedError):
 
 
 class ImageError(ExpectedError):
-    """An image cannot be built; the message says what is missing."""
+    """An image cannot be built. The message says what is missing."""

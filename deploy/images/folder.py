@@ -80,7 +80,7 @@ def with_layer(base: Image, layer: Blob, plan: Plan) -> Image:
         config["history"] = [*config["history"], {"created": oci.EPOCH, "created_by": "hardway load"}]
     if plan.command:
         settings = {key: value for key, value in (config.get("config") or {}).items() if key != "Entrypoint"}
-        settings.pop("StopSignal", None)  # it was for the base's program
+        settings.pop("StopSignal", None)  # it applied to the base image's program
         config["config"] = {**settings, "Cmd": list(plan.command), "WorkingDir": str(plan.to)}
     blobs = (Blob.of(base.blobs[0].descriptor["mediaType"], encoded(config)), *base.layers, layer)
     first, *layers = (dict(blob.descriptor) for blob in blobs)
@@ -89,8 +89,9 @@ def with_layer(base: Image, layer: Blob, plan: Plan) -> Image:
 
 
 def base_archive(name: str, directory: Path, scratch: Path) -> Path:
-    """Return the base image's archive: a loaded one in `directory`, or else a substitute built
-    in `scratch`.
+    """Return the base image's archive from the loaded images in `directory`, or build it in `scratch`.
+
+    Only substitute images can be built.
     """
     reference = full_name(name)
     for archive in stored.current(directory):
@@ -119,9 +120,9 @@ def _check(folder: Path, directory: Path) -> None:
 
 
 def _layer(folder: Path, place: PurePosixPath, kind: str, path: Path) -> Blob:
-    """Write a folder as a layer.
+    """Write a folder's content to `path` as an image layer, and return its blob.
 
-    `place` and its parents get no entries, so they stay as in the base image.
+    The layer has no entries for `place` and its parents, so they stay as they are in the base image.
     """
     try:
         with path.open("w+b") as file:

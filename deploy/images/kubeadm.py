@@ -37,7 +37,7 @@ PROGRAMS = {
     "overlay": "kubeproxy.overlay",
 }
 TOOLS = ("sh", "ip", "bridge", "nft", "conntrack")
-# The image has these if the machine has: guides run etcdctl in etcd's pod, and the proxy can use nftables.
+# Included if the machine has them. Guides run etcdctl in etcd's pod, and the proxy can use nftables instead.
 OPTIONAL_TOOLS = ("etcdctl", "ipvsadm", "iptables", "iptables-restore", "iptables-save")
 XTABLES = f"{python.HOME}/xtables"
 _building = threading.Lock()

@@ -90,7 +90,7 @@ class Loader:
         return failed
 
     def _remove(self, name: str) -> None:
-        """Remove one name, from the workers first, so that the command can be retried if a worker fails."""
+        """Remove an image name, from the workers first, so that a retry is possible if a worker fails."""
         archives = stored.current(self._directory)
         if not any(name in archive.references for archive in archives):
             raise LoadError("it is not loaded; `hardway load --list` shows the names")
@@ -145,7 +145,7 @@ class Loader:
                 deliveries.append(Delivery(archive, self._patient_workers(), self._progress))
                 self._deliver(deliveries[-1])
         except BaseException:
-            # Pods may run an image that a worker has, so a backup needs it.
+            # Keep archives that reached a worker, because pods may be running them and a backup needs them.
             in_use = {each.archive.path for each in deliveries if each.holders}
             for path in set(self._directory.glob(stored.PATTERN)) - before - in_use:
                 path.unlink(missing_ok=True)

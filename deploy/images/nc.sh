@@ -1,6 +1,6 @@
 #!/bin/sh
-# Debian's busybox has a smaller nc than the public image. This adds -z, which only tests whether a port is
-# open, and accepts -k, -n and -v. Only with -z does -v print anything.
+# The nc in Debian's busybox has fewer options than the public image's. This script adds -z, which only tests
+# whether a port is open, and accepts -k, -n and -v. -v only has an effect together with -z.
 scan= verbose=0 listen= keep= options= operands=
 set -f
 while [ $# -gt 0 ]; do

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Debian's busybox has a netstat without -p. This adds that option: a column with the process of each socket.
+# The netstat in Debian's busybox lacks -p. This script adds that option, which shows each socket's process.
 programs=
 for word; do
   shift

@@ -16,7 +16,7 @@ from ociimage.errors import BadImage
 
 FILE_IMPORT_TIMEOUT = 120.0
 LIST_TIMEOUT = 10.0
-IMPORT_CONNECT_TIMEOUT = 60  # containerd has just responded, so only a busy machine makes this wait
+IMPORT_CONNECT_TIMEOUT = 60  # containerd has just responded, so this only matters on a busy machine
 
 
 def ctr(
@@ -132,7 +132,8 @@ class Import:
         self._copy = subprocess.Popen(["cat", "--", *parts], stdout=subprocess.PIPE)
         assert self._copy.stdout is not None
         try:
-            with self._copy.stdout as pipe:  # once `ctr` has exited, nobody reads, and the copy exits too
+            # The copy exits when `ctr` does, because its pipe then has no reader.
+            with self._copy.stdout as pipe:
                 self._process = ctr(
                     self.control,
                     "images",
@@ -156,7 +157,7 @@ class Import:
         assert self._copy is not None
         try:
             counters = Path(f"/proc/{self._copy.pid}/io").read_text().split()
-        except OSError:  # not every kernel counts
+        except OSError:  # not every kernel has I/O accounting
             return "importing"
         share = int(counters[counters.index("wchar:") + 1]) / self._size
         return f"{share:.0%}" if share < 1 else "unpacking"
@@ -202,14 +203,14 @@ def explain(output: str) -> str:
 
 @dataclass
 class Catch:
-    """A goal's probe that imports and pins the previously loaded images that a worker is missing.
+    """A readiness check that imports and pins the previously loaded images that a worker is missing.
 
     The archives are imported from oldest to newest, because the newer one wins if two share an image name.
     """
 
     control: HostAccess
     directory: Path
-    after: Callable[[], bool]  # True once the images of `up` itself have arrived
+    after: Callable[[], bool]  # returns True once the images that `up` builds have been imported
     _running: Import | None = None
 
     def __call__(self) -> str | None:
@@ -227,7 +228,7 @@ class Catch:
             done, self._running = self._running, None
             if problem := done.finish():
                 return f"{done.archive.references[0]}: {problem}"
-        # Asked again after each import: an older archive may have taken a name that belongs to a newer one.
+        # List again after each import, because an older archive may have taken a newer one's name.
         there = present(self.control)
         current = stored.current(self.directory)
         waiting = [archive for archive in current if archive.lacking(there)]

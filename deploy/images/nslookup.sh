@@ -1,6 +1,6 @@
 #!/bin/sh
-# Since version 1.29, busybox's nslookup adds search domains only to a name without a dot. Lessons choose
-# busybox:1.28 to look up `kubernetes.default`. So this script searches as a resolver does (resolv.conf(5)).
+# Since version 1.29, busybox's nslookup only adds search domains to names without a dot. Tutorials use
+# busybox:1.28 to look up `kubernetes.default`, so this script searches like a resolver (resolv.conf(5)).
 set -f
 domains= ndots=1
 while read -r keyword values; do

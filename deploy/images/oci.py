@@ -1,8 +1,7 @@
-"""Writes OCI images without a container tool (image-spec v1.0: layout, index, manifest, config, one tar
-layer).
+"""Writes single-layer OCI images without a container tool (image-spec v1.0: layout, index, manifest, config).
 
-The output is an archive for `ctr images import`. It is reproducible, because times, owners and order are
-fixed. So equal content has an equal digest, and importing it again does nothing.
+The output is an archive for `ctr images import`. It is reproducible, because timestamps, owners and file
+order are fixed. The same content therefore always has the same digest, and importing it again has no effect.
 """
 
 from __future__ import annotations
@@ -139,7 +138,7 @@ def _file_digest(path: Path) -> str:
 
 
 def write_archive(images: Sequence[Image], path: Path) -> list[str]:
-    """Write the images as one OCI archive at `path`, whole or not at all; return the manifests' digests."""
+    """Atomically write the images to one OCI archive at `path`, and return their manifest digests."""
     path.parent.mkdir(parents=True, exist_ok=True)
     layers = [path.with_name(f"{path.name}.layer{number}") for number in range(len(images))]
     atomicfile.remove_leftovers(path)

@@ -1,7 +1,7 @@
-"""Packs one of our daemons with its Python: interpreter, standard library, shared libraries, packages.
+"""Packs a Hardway daemon into an image, with the Python interpreter, libraries and packages that it needs.
 
-An interpreter imports the daemon and lists the loaded modules, so no dependency is guessed. The paths inside
-the image are always below `/usr/lib/hardway`, wherever this machine has its environment.
+A separate interpreter imports the daemon and lists the loaded modules, so no dependency is guessed. The paths
+inside the image are always below `/usr/lib/hardway`, wherever the environment is on this machine.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 HOME = "/usr/lib/hardway"
 VERSION = f"python{sys.version_info.major}.{sys.version_info.minor}"
 STDLIB = f"{HOME}/{sys.platlibdir}/{VERSION}"  # `lib`, or `lib64` on Fedora and openSUSE
-STDLIB_ZIP = f"{HOME}/{sys.platlibdir}/{VERSION.replace('.', '')}.zip"  # Python looks here by itself
+STDLIB_ZIP = f"{HOME}/{sys.platlibdir}/{VERSION.replace('.', '')}.zip"  # on Python's default path
 SITE = f"{HOME}/site"
 # Large parts of the standard library that no daemon imports.
 LEFT_OUT = frozenset(
@@ -48,20 +48,20 @@ LEFT_OUT = frozenset(
 )
 # Extension modules that only Python's own tests or a display need.
 UNUSED = re.compile(r"(_tkinter|_test\w*|_ctypes_test|_xx\w*|xx\w*)\.cpython-")
-# Parts of the standard library that no daemon in a pod needs. Most bring large shared libraries.
+# Parts of the standard library that no daemon in a pod needs. Most of them pull in large shared libraries.
 NOT_IN_PODS = re.compile(rf"{STDLIB}/(distutils/|lib-dynload/(_g?dbm|nis|readline|_curses\w*|_crypt)\.)")
 LIBRARY = re.compile(r"\.so(\.\d+)*$")
 DYNAMIC_LINKER = re.compile(r"ld(64)?[-.]")
 LDD_LINE = re.compile(r"^\s+(.+) \(0x[0-9a-f]+\)$", re.MULTILINE)
 TIMEOUT = 60.0
-# The kernel drops a signal for which a container's first process has no handler. So a daemon that still
-# imports would miss SIGTERM, and stay for the whole grace period. Python runs this before all other code.
+# The kernel drops signals for which a container's first process has no handler, so a daemon that is still
+# importing would miss SIGTERM and linger for the whole grace period. Python runs this before any other code.
 SITECUSTOMIZE = b"""\
 import os, signal
 if os.getpid() == 1:
     signal.signal(signal.SIGTERM, lambda number, frame: os._exit(128 + number))
 """
-# Where this machine has its programs.
+# The search path for this machine's programs.
 SEARCH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 # Runs in a new interpreter and prints the file of every loaded module, even of namespace packages.
 PROBE = """
@@ -75,7 +75,7 @@ print(json.dumps(sorted({getattr(m, "__file__", None) or "" for m in list(sys.mo
 
 
 class PackingError(ImageError):
-    """An image could not be packed; the message says what is missing."""
+    """An image could not be packed. The message says what is missing."""
 
 
 def loaded_files(modules: Sequence[str], root: Path) -> list[Path]:
@@ -121,12 +121,12 @@ def required_names(requirements: Iterable[str]) -> list[str]:
 
 
 def with_requirements(packages: Iterable[Path]) -> list[Path]:
-    """Add all distributions that `packages` belong to and require, recursively.
+    """Return `packages` plus the contents of their distributions and all transitive requirements.
 
-    The requirements are included because much is imported only at its first use. One that is not installed
-    belongs to another platform or Python and is left out.
+    The requirements are included because many modules are only imported on first use. A requirement that is
+    not installed is meant for another platform or Python version, and is skipped.
     """
-    from importlib import metadata  # it loads slowly, and `status` and `why` import this module
+    from importlib import metadata  # slow to import, and `status` and `why` import this module
 
     owners, found = metadata.packages_distributions(), set(packages)
     names = {owner for package in found for owner in owners.get(package.name.partition(".")[0], ())}
@@ -183,7 +183,7 @@ def _stdlib_entries() -> Iterator[Entry]:
 def parse_ldd(output: str) -> list[Path]:
     """Parse the output of `ldd` into library paths, including the dynamic linker.
 
-    A line is `NAME => PATH` or `PATH`. On Arch the linker has two paths, and programs ask for the first.
+    A line is `NAME => PATH` or `PATH`. On Arch the linker has two paths, and programs use the first.
     """
     names = (name for line in LDD_LINE.findall(output) for name in line.split(" => ", 1))
     return [Path(name) for name in names if name.startswith("/")]

@@ -1,7 +1,7 @@
-"""Runs a new image once, before its archive is written.
+"""Tests a new image by running one command in it, before its archive is written.
 
-Our images are packed from this machine's files, and each distribution has another layout. Without this test,
-a missing library would show only as a pod that crashes, minutes later.
+Our images are packed from this machine's files, and each distribution has a different layout. Without this
+test, a missing library would only show up minutes later, as a crashing pod.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from deploy.images.python import PackingError
 from deploy.system import external, unfinished
 
 TIMEOUT = 300.0  # seconds; an emulated processor is slow
-# Every container has this device, and Debian 13's dig aborts without it. A plain file needs no privilege.
+# Every container has this device, and Debian 13's dig aborts without it. A plain file needs no privileges.
 DEV_NULL = Entry("dev/null", 0o666, content=b"")
 
 

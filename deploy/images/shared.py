@@ -1,7 +1,7 @@
-"""Caches image archives in the virtual environment, so that new clusters can copy instead of build them.
+"""Caches image archives in the virtual environment, so that new clusters can copy rather than build them.
 
-The archives contain a copy of the environment, so they are stored in it and deleted with it. Their names
-change with their content.
+The archives contain a copy of the environment, so they are stored in it and deleted with it. An archive's
+name changes whenever its content does.
 """
 
 from __future__ import annotations

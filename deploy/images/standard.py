@@ -25,7 +25,7 @@ WGET = Path(__file__).parent / "wget.sh"
 NSLOOKUP = Path(__file__).parent / "nslookup.sh"
 # Each script adds an applet that Debian's busybox lacks, or replaces one that lacks options.
 SCRIPTS = (NSLOOKUP, WGET, *(WGET.with_stem(name) for name in ("addgroup", "adduser", "nc", "netstat")))
-# These applets start another program. They are links to the shell's copy of busybox, which finds our scripts.
+# These applets run other programs, so they link to the shell's copy of busybox, which finds our scripts.
 LAUNCHERS = ("env", "timeout")
 BUSYBOX_REFERENCES = ("docker.io/library/busybox:latest", "docker.io/library/busybox:1.35")
 # `controllers` is for local volumes and Ingresses, and `webui` for the web page. They use the same
@@ -51,10 +51,10 @@ DAEMONS_MODULES = (
     *("apiserver.app", "cloudcontroller.app", "componentbase.tracing.sdk", "controllers.addons.app"),
     *("controllers.app", "etcdlite.app", "httpx", "metricsserver.app", "pki.selfsigned", "scheduler.app"),
     "clusterdns.coredns",
-    # The apiserver imports these at their first use.
+    # The API server imports these on first use.
     *("componentbase.streams.websocket", "jwt", "nacl.secret"),
 )
-# The programs that the manifests of static pods name, with their packages.
+# The programs that static pod manifests run, mapped to their packages.
 DAEMONS_PROGRAMS = {
     "etcd": "etcdlite",
     "kube-apiserver": "apiserver",
@@ -64,10 +64,10 @@ DAEMONS_PROGRAMS = {
     "metrics-server": "metricsserver",
     "kube-addon-manager": "controllers.addons",
 }
-# The cloud-controller-manager changes the cluster's router with them.
+# The cloud-controller-manager uses these to configure the cluster's router.
 ROUTER_PROGRAMS = ("ip", "nft", "nsenter")
-# It only waits and thereby holds a pod's namespaces. As their pid 1, it must also reap children and obey
-# SIGTERM. `kubeadm upgrade` runs it with -v, as a Job that must complete.
+# The pause container only waits, which keeps a pod's namespaces alive. As their pid 1, it must also reap
+# children and exit on SIGTERM. `kubeadm upgrade` runs it with -v, as a Job that must complete.
 PAUSE_SCRIPT = b"""#!/bin/busybox sh
 [ "$1" != -v ] || { echo pause of Hardway; exit 0; }
 trap 'exit 0' TERM INT
@@ -143,7 +143,7 @@ def busybox_image() -> Image:
 
 
 def pause_image() -> Image:
-    """Assemble the pause image, which holds a pod's namespaces. Lessons use it as an image without `sh`."""
+    """Assemble the pause image, which holds a pod's namespaces. Tutorials use it as a shell-less image."""
     content = busybox().read_bytes()
     return Image(
         references=(PAUSE_IMAGE,),
@@ -159,9 +159,7 @@ def pause_image() -> Image:
 
 
 def dns_reference(root: Path) -> str:
-    """Return the cluster DNS image name, whose tag is a hash of the sources, so that edits
-    cause a rollout.
-    """
+    """Return the cluster DNS image name, tagged with a hash of the sources so that edits cause a rollout."""
     return f"{DNS_REPOSITORY}:{python.fingerprint(DNS_PACKAGES, root)}"
 
 
@@ -171,7 +169,7 @@ def daemons_reference(root: Path) -> str:
 
 
 def basic(directory: Path) -> Archive:
-    """Describe the archive of the pause and busybox images, which share one to save an import per worker."""
+    """Describe the archive that combines the pause and busybox images to save an import per worker."""
     return Archive((PAUSE_IMAGE, *BUSYBOX_REFERENCES), directory / "basic.tar")
 
 
@@ -201,14 +199,14 @@ def find_build(directory: Path, name: str, tag: str) -> Path | None:
 
 
 def build_basic(directory: Path) -> None:
-    """Write the basic archive if it is absent. Raises ImageError, OSError."""
+    """Build the archive of the pause and busybox images unless it exists. Raises ImageError or OSError."""
     archive = basic(directory)
     if not archive.path.exists():
         selftest.write_tested([pause_image(), busybox_image()], archive.path)
 
 
 def build_dns(archive: Archive, root: Path) -> None:
-    """Write the archive of cluster DNS if it is absent. Raises PackingError."""
+    """Build the cluster DNS image's archive unless it exists. Raises PackingError."""
     if not archive.path.exists() and not shared.fetch(archive.path):
         image = python.daemon_image(
             archive.references, "clusterdns", DNS_PACKAGES, root, others=(*DNS_MODULES, *DNS_LAZY_IMPORTS)
@@ -218,9 +216,10 @@ def build_dns(archive: Archive, root: Path) -> None:
 
 
 def build_daemons(archive: Archive, root: Path) -> None:
-    """Write the archive with all daemons if it is absent. Raises PackingError.
+    """Build the archive of the image that contains all daemons, unless it exists. Raises PackingError.
 
-    Its entrypoint is cluster DNS, so that the add-ons can use it too. A second image would cost more time.
+    The image's entrypoint is cluster DNS, so that the add-ons can use it too. A second image would take
+    longer to import.
     """
     if not archive.path.exists() and not shared.fetch(archive.path):
         image = python.daemon_image(

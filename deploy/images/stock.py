@@ -97,7 +97,7 @@ def build(sources: Path) -> None:
             for arguments in (*imports, *pinning.commands(dns.references)):
                 ctr = ["ctr", "--address", socket, "-n", "k8s.io", *arguments]
                 external.run(nodes.after_socket(socket, ctr, tries=600), TIMEOUT, ImageError)
-        # Without the sync, all new workers would copy half of it after a crash.
+        # Without the sync, a crash could leave an incomplete directory that all new workers would copy.
         external.run(["sync", "--file-system", unfinished], TIMEOUT, ImageError)
         unfinished.rename(target)
 
@@ -112,7 +112,7 @@ def _containerd(root: Path, folder: Path) -> Iterator[str]:
         try:
             yield socket
         finally:
-            process.kill()  # its databases are complete after each transaction
+            process.kill()  # safe, because its databases are transactional
 
 
 def main() -> None:

@@ -36,7 +36,7 @@ from ociimage.layout import NAME, REF_NAME, Blob, Image, blob_path, descriptor, 
 from ociimage.reference import parse
 
 PATTERN = "loaded-*.tar"
-SCRATCH = "building-"  # the temporary folders of a load begin with this
+SCRATCH = "building-"  # the name prefix of a load's temporary folders
 
 
 @dataclass(frozen=True)
@@ -46,7 +46,7 @@ class Stored:
     references: tuple[str, ...]
     digest: str
     path: Path
-    pinned: tuple[str, ...] = ()  # its names with a digest
+    pinned: tuple[str, ...] = ()  # the image's digest references
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -54,7 +54,7 @@ class Stored:
         return (*self.references, *self.pinned)
 
     def lacking(self, present: Mapping[str, str]) -> bool:
-        """True if a node with the images `present` (name -> digest) has to import this archive."""
+        """Return True if a node with the images `present` (name -> digest) needs to import this archive."""
         return any(present.get(name) != self.digest for name in self.names)
 
     def pins_without(self, name: str) -> set[str]:
@@ -117,12 +117,12 @@ def keep(image: Image, directory: Path, on_bytes: Callable[[int], None], modifie
     mark = hashlib.sha256("\n".join((digest, *_names(image))).encode()).hexdigest()[:12]
     path = directory / f"loaded-{mark}.tar"
     archive = Stored(image.references, digest, path, _pinned(_names(image)))
-    if modified_ns and path.exists():  # it must not lose its names to the archives that it has replaced
+    if modified_ns and path.exists():  # do not let the archives that it has replaced take its names back
         modified_ns = max(modified_ns, path.stat().st_mtime_ns)
     try:
         for layer in image.layers:
             _share(layer, directory, on_bytes)
-        if not modified_ns:  # what a release has stored is taken as it is
+        if not modified_ns:  # archives stored by an earlier release are accepted unchecked
             _check_diff_ids(image, directory)
         with (
             atomicfile.replacing(path, modified_ns=modified_ns or time_after_all_archives(directory)) as file,
@@ -178,7 +178,7 @@ def _share(layer: Blob, directory: Path, on_bytes: Callable[[int], None]) -> Non
         with tarfile.open(fileobj=file, mode="w") as tar:
             _copy(tar, layer, on_bytes)
             end_of_member = file.tell()
-        file.truncate(end_of_member)  # the end mark of a tar would hide the members that follow
+        file.truncate(end_of_member)  # a tar's end marker would hide the members that follow
 
 
 def _check_diff_ids(image: Image, directory: Path) -> None:
@@ -188,7 +188,7 @@ def _check_diff_ids(image: Image, directory: Path) -> None:
     image with the same name.
     """
     unchecked = _digests_and_diff_ids(image)
-    for path in directory.glob(PATTERN):  # a base image is not decompressed again at each load
+    for path in directory.glob(PATTERN):  # avoids decompressing a base image on every load
         with contextlib.suppress(BadImage):
             other = _images(path)[0]
             if other.digest != image.digest:
@@ -231,7 +231,7 @@ def archives(directory: Path) -> list[Stored]:
     """Return all archives of loaded images, oldest first."""
     found = []
     for path in directory.glob(PATTERN):
-        # No node can have a damaged archive from here. Without the lock, a load may remove one meanwhile.
+        # No node can have imported a damaged archive. Without the lock, a concurrent load may delete one.
         with contextlib.suppress(BadImage, FileNotFoundError):
             found.append((path.stat().st_mtime_ns, path.name, _read(path)))
     return [archive for *_, archive in sorted(found)]
@@ -307,7 +307,7 @@ def remove(directory: Path, name: str) -> None:
 
     The caller holds the lock. Raises like `keep`.
     """
-    for archive in archives(directory):  # also replaced ones, or the name would mean an older image again
+    for archive in archives(directory):  # including replaced ones, or the name would revert to an older image
         if name not in archive.references:
             continue
         removed = {name, *archive.pinned} - archive.pins_without(name)

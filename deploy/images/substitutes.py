@@ -1,7 +1,7 @@
 """Builds offline substitutes for common public images, plus a toolbox and HAProxy, from Debian packages.
 
-All tags of a repository are the same image. A tag that cannot exist upstream is rejected here too, because
-lessons use such tags to demonstrate a failing rollout.
+All tags of a repository resolve to the same image. A tag that cannot exist upstream is rejected here too,
+because tutorials use such tags to demonstrate a failing rollout.
 """
 
 from __future__ import annotations
@@ -34,16 +34,16 @@ GROUP = b"root:x:0:\nwww-data:x:33:\nnginx:x:101:\nnogroup:x:65534:\nnobody:x:65
 
 
 def _common() -> list[Entry]:
-    """Return the entries for shells, curl and busybox.
+    """Return the image entries for the shells, curl and busybox.
 
-    Add them last, since the first entry for a path wins.
+    Add them last, because the first entry for a path wins.
     """
     trusted = [Entry(str(AUTHORITIES), 0o644, source=AUTHORITIES)] if AUTHORITIES.exists() else []
     return [
         Entry("etc/passwd", 0o644, content=PASSWD),
         Entry("etc/group", 0o644, content=GROUP),
         Entry("etc/nsswitch.conf", 0o644, content=b"hosts: files dns\n"),
-        *(Entry(f"bin/{name}", link="busybox") for name in standard.LAUNCHERS),  # `sh` is no busybox here
+        *(Entry(f"bin/{name}", link="busybox") for name in standard.LAUNCHERS),  # `sh` is not busybox here
         *trusted,
         *python.program_entries(OF_THE_MACHINE),
         *standard.busybox_image().entries,
@@ -68,7 +68,7 @@ def _nginx(spare: Path) -> Image:
         Entry("usr/share/nginx/html/index.html", 0o644, source=NGINX / "index.html"),
         Entry("var/log/nginx/access.log", link="/dev/stdout"),
         Entry("var/log/nginx/error.log", link="/dev/stderr"),
-        # Pods with a read-only root mount volumes where the public image writes.
+        # Pods with a read-only root file system mount volumes at the paths that the public image writes to.
         Entry("var/cache/nginx"),
         Entry("var/lib/nginx", link="../cache/nginx"),
         Entry("run"),
@@ -112,7 +112,7 @@ def _haproxy(_: Path) -> Image:
 class Recipe:
     """Describes a substitute image: a regular expression for its tags, and the function that builds it.
 
-    The function receives a fallback folder for packages, in case the user can write nowhere else.
+    The function receives a fallback folder for packages, in case the user cannot write anywhere else.
     """
 
     tags: str
@@ -128,10 +128,10 @@ _BUSYBOX = Recipe(
     lambda _: standard.busybox_image(),
 )
 _PAUSE = Recipe(r"latest|[12]\.0|3\.([0-9]|10)(\.1)?", lambda _: standard.pause_image())
-# The documentation of Kubernetes takes busybox and pause from the project's registry, under all its names.
+# The Kubernetes documentation pulls busybox and pause from the project's registry, under any of these names.
 _KUBERNETES = ("registry.k8s.io", "k8s.gcr.io", "gcr.io/google-containers", "gcr.io/google_containers")
 OTHER_REGISTRIES = tuple(dict.fromkeys(prefix.partition("/")[0] for prefix in _KUBERNETES))
-# The repositories of docker.io are named without their registry, and all others with it.
+# Repositories on docker.io are listed without their registry, and all others include it.
 RECIPES = {
     "library/nginx": Recipe(
         rf"latest|{_NGINX_KIND}|(stable|mainline|{_NGINX_VERSION})(-{_NGINX_KIND})?", _nginx
@@ -177,6 +177,7 @@ def build(repository: str, directory: Path) -> Path:
 
 def proxy_archive(directory: Path) -> standard.Archive:
     """Build the Ingress add-on's HAProxy image if needed, for nodes that cannot pull it.
+
     Raises ImageError.
     """
     archive = standard.Archive((PROXY_REFERENCE,), directory / f"ingress-proxy-{_fingerprint()}.tar")
@@ -200,7 +201,7 @@ def _fingerprint() -> str:
 
 def _write(image: Image, archive: Path) -> None:
     archive.parent.mkdir(parents=True, exist_ok=True)
-    # Two processes may build one image at once, so each keeps its layers in a folder of its own.
+    # Two processes may build the same image at once, so each writes its layers to its own folder.
     with unfinished.folder_in(archive.parent) as folder:
         made = Path(folder) / archive.name
         selftest.write_tested([image], made)

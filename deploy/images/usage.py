@@ -1,7 +1,7 @@
-"""Asks the API which image versions the cluster's pods and workloads still need.
+"""Queries the API server for the image versions that the cluster's pods and workloads still need.
 
-The responses are searched as text, so that every field that can name an image counts: containers of all
-kinds, image volumes, the image IDs in a pod's status, and the arguments of an operator.
+The responses are searched as text, so that every field that can name an image is covered: containers of all
+kinds, image volumes, the image IDs in a pod's status, and an operator's arguments.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class Unknown(Exception):
 
 
 def needed(kubeconfig: Path) -> set[str]:
-    """Return the digests and the daemon image names that are in use. Blocks. Raises Unknown."""
+    """Query the API server for the digests and daemon image names in use (blocking). Raises Unknown."""
     try:
         with contextlib.closing(Api.from_kubeconfig(kubeconfig)) as api:
             workloads = "".join(map(api.text, WORKLOADS))

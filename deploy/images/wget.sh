@@ -1,6 +1,6 @@
 #!/bin/sh
-# Debian's busybox has a wget without a time limit. This adds -T SECONDS and --timeout=SECONDS: the transfer
-# exits when no data has arrived for that long.
+# The wget in Debian's busybox has no timeout. This script adds -T SECONDS and --timeout=SECONDS, which abort
+# the transfer when no data has arrived for that long.
 limit= next=
 for word; do
   shift

@@ -1,21 +1,21 @@
 """Generates the haproxy configuration for the load balancer in front of the API servers.
 
-haproxy forwards TCP to the apiservers that are ready. TLS terminates at the apiserver.
+haproxy forwards TCP connections to the API servers that are ready. TLS terminates at the API server.
 
-A server that reports "not ready" gets no new connections and keeps the old ones: it closes its watches
-itself when it stops. If a server does not respond at all, its connections are closed, so that watches
-move to another one instead of hanging. That takes two checks in a row, because a busy machine may
-delay one. The limit for the TLS handshake of a check is `inter`, and `timeout check` is the one for the
-response. The apiserver responds within 5 seconds, also without etcd. A single server is not checked,
-since there is no other to use.
+A server that reports "not ready" gets no new connections but keeps its existing ones, because it closes its
+watches itself when it stops. If a server does not respond at all, its connections are closed, so that watches
+move to another server instead of hanging. This takes two consecutive failed checks, because a busy machine
+may delay a single one. `inter` is the timeout for a check's TLS handshake, and `timeout check` is the timeout
+for its response. The API server responds within 5 seconds, even without etcd. A single server is not checked,
+because there is no other server to use.
 
 Only failed connections are logged.
 
-Checks use TLS 1.2, which resumes a session without a key exchange. Full handshakes would be a large part
-of the load of an idle cluster.
+Checks use TLS 1.2, which resumes a session without a key exchange. Full handshakes would account for much of
+an idle cluster's load.
 
-On a busy machine, all servers may miss their checks. If none is left, new connections go to any of them: a
-late response is better than none. Such a connection is closed like any other, if its server fails later.
+On a busy machine, all servers may fail their checks. New connections then go to any of them, because a late
+response is better than none. Such a connection is closed like any other if its server fails later.
 """
 
 from __future__ import annotations
@@ -51,8 +51,8 @@ def haproxy_config(topology: Topology, host: Host, *, only: Host | None = None) 
     servers = "\n".join(
         f"    server {controller.name} {controller.address}:{API_PORT}{check}" for controller in controllers
     )
-    # In a local cluster, `up` opens a socket on the machine and hands it down. `haproxy -c` in a shell has
-    # none.
+    # In a local cluster, `up` opens a socket on the machine and passes it to haproxy. That socket does not
+    # exist when you run `haproxy -c` in a shell.
     bind = f".if defined({OUTSIDE_FD_VARIABLE})\n    bind fd@${{{OUTSIDE_FD_VARIABLE}}}\n.endif\n"
     handed = "" if host.machine else bind
     fallback = _fallback([controller.name for controller in controllers]) if check else ""

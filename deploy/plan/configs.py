@@ -36,16 +36,16 @@ CNI_CONF = "/etc/cni/net.d/10-bridge.conflist"
 CNI_LEASES = "/run/cni/networks"
 CNI_BIN = "/opt/cni/bin"  # the plugins on a simulated node, where DaemonSets add theirs
 HOST_ENV = "/etc/hardway/host.env"
-# Files below these folders are for root only, whether they hold secrets or not.
+# Only root can read the files below these folders, whether or not they hold secrets.
 CLOSED = (f"{ETC}/", "/etc/cni/")
-# The most processes of a pod, far more than one needs and far fewer than a machine has.
+# The process limit per pod: far more than a pod needs, and far below the machine's limit.
 POD_PIDS = 4096
 # The kubelet removes a pulled image that no pod has used for this long.
 IMAGE_MAXIMUM_AGE = "24h"
 # Keeps pods without a toleration away from controllers that are nodes.
 CONTROL_PLANE_TAINT = {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}
-# Settings of a kubelet whose disk belongs to the machine too: a full one must not evict pods. Lack of
-# memory must.
+# Settings for a kubelet that shares its disk with the machine. A full disk must not evict pods, but memory
+# pressure still must.
 SHARED_DISK: Mapping[str, Any] = {
     "evictionHard": {
         "nodefs.available": "0%",
@@ -55,7 +55,7 @@ SHARED_DISK: Mapping[str, Any] = {
     },
     "imageGCHighThresholdPercent": 100,
 }
-# The search path for programs on a host, after the folder of its Python.
+# The search path for programs on a host. The folder of the host's Python comes before it.
 SEARCH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
@@ -234,7 +234,7 @@ oom_score = 0
     bin_dir = {cni}
     conf_dir = "/etc/cni/net.d"
 """
-# The handler that every cluster has, unless its topology has one of that name.
+# The runtime handler that every cluster has, unless its topology defines one with the same name.
 _CRUN = """\
     # The handler `crun` of a RuntimeClass: the same shim, another program.
     [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.crun]

@@ -1,6 +1,6 @@
 """Tracks the ownership of state folders, so that a cluster never takes over or deletes a user's files.
 
-A cluster uses only a folder that is new, empty or its own, which the marker file MARK indicates. Folders from
+A cluster only uses a folder that is new, empty, or marked as its own by the file MARK. Folders from
 releases that wrote no marker are recognized by their content, and get a marker on their next use.
 """
 
@@ -25,7 +25,7 @@ RECOVERED = "hardway-recovered.yaml"  # see deploy/bringup/applied.py
 SAVING = "saving"  # the scratch folder of `hardway backup`
 HANDOVER = "handover.json"  # see deploy/bringup/journal.py
 RESTORED = "restored.json"  # see deploy/bringup/recovery.py
-# Every name that a cluster makes directly in its folder. `clean` removes these and no others.
+# Every name that a cluster creates directly in its state folder. `clean` removes only these.
 OWN = frozenset(
     {
         "addons",
@@ -66,12 +66,12 @@ RELEASED: Mapping[str, tuple[str, ...]] = {
     "pki": (
         *(f"{user}{ending}" for user in KEY_NAMES for ending in (".pem", "-key.pem", ".kubeconfig")),
         "encryption-config.yaml",
-        "commands.kubeconfig",  # any command of today adds it
+        "commands.kubeconfig",  # any command of the current version adds it
     ),
     "smoke": ("unbound.kubeconfig",),
 }
 KEPT_TOPOLOGY = b"# Written by `hardway`"
-LOST_AND_FOUND = "lost+found"  # an empty disk has it
+LOST_AND_FOUND = "lost+found"  # present on an otherwise empty file system
 
 
 class NotOurs(ValueError):
@@ -138,7 +138,7 @@ def _released(root: Path) -> Mark | None:
     """Infer the marker for an unmarked folder that an older release used. Returns None for other folders."""
     doubtful, others = tuple(_doubtful(root)), set(_names(root)) - OWN
     if not _has_keys(root) and not any(map(_is_host, root.glob("hosts/*"))):
-        # Such as after `load` alone. Keys with these names could be anybody's.
+        # For example, only `load` has been run. Keys with these names could belong to anyone.
         return None if doubtful or others or "pki" in _names(root) else Mark()
     mixed = others or any(name.startswith(("hosts", "images")) for name in doubtful)
     return Mark(foreign=doubtful if mixed else (), machines=(root / "environment").is_dir())
@@ -179,7 +179,7 @@ def examine(root: Path) -> Mark:
 
 
 def is_state(root: Path) -> bool:
-    """True if a cluster has used this folder."""
+    """Return True if a cluster has used this folder as its state folder."""
     try:
         return (root / MARK).exists() or (bool(_names(root)) and _released(root) is not None)
     except OSError:
@@ -230,7 +230,7 @@ def remove(path: Path) -> None:
 def _removable(root: Path, mark: Mark) -> Iterator[Path]:
     for name in _names(root):
         if name == "topology.yaml" and _is_doubtful(root / name):
-            continue  # the user has put it there, so that commands find it
+            continue  # the user put it there so that commands find it
         is_leftover = fnmatch(name, f".{MARK}.*") or atomicfile.target_of(name) in OWN
         if is_leftover or (name in OWN and name not in mark.foreign):
             if any(path.startswith(f"{name}/") for path in mark.foreign):
@@ -250,7 +250,7 @@ def empty(root: Path) -> list[str]:
         return []
     paths = list(_removable(root, mark))
     refuse_mounts(*paths)
-    # With the mark, an interrupted removal can go on. A full disk must be emptied without it.
+    # The marker lets an interrupted removal resume. On a full disk, continue without it.
     with contextlib.suppress(OSError):
         _write(root, replace(mark, machines=False))
     for path in paths:
@@ -264,7 +264,7 @@ def empty(root: Path) -> list[str]:
         return []
     try:
         root.rmdir()
-    except OSError as error:  # it is a disk of its own, or its parent is not the user's
+    except OSError as error:  # it is a mount point, or the user cannot write to its parent
         if error.errno not in (errno.EBUSY, errno.ENOTEMPTY, errno.EACCES):
             raise
     return []

@@ -14,8 +14,8 @@ ADDON = "25-runtime-classes"
 SCRIPTS = "/etc/containerd/handlers"
 RUNC_SHIM = "io.containerd.runc.v2"
 _TABLE = 'plugins."io.containerd.grpc.v1.cri".containerd.runtimes'
-# runc's shim waits for one process for each container. runsc has that only if it does not know of the pod.
-# The shim also needs runc's words for a container that has exited, or it never lets go of it.
+# runc's shim expects one process per container, which runsc only provides if it does not know about the pod.
+# The shim also needs runc's exact error message for an exited container, or it never releases the container.
 _GVISOR = r"""hide='s/([{,]")io[.]kubernetes[.]cri[.](container-type|sandbox-id)":/\1hardway.\2":/g' last=
 for word; do
     if [ "$last" = --bundle ]; then
@@ -31,15 +31,13 @@ done
 
 
 def scripts(handlers: Mapping[str, Handler]) -> dict[str, str]:
-    """Return the wrapper scripts, keyed by path, that add each runtime's flags, which the shim
-    cannot pass.
-    """
+    """Return wrapper scripts, keyed by path, that add the runtime flags that the shim cannot pass."""
     return {f"{SCRIPTS}/{name}": _script(handler) for name, handler in handlers.items() if handler.program}
 
 
 def _script(handler: Handler) -> str:
     is_gvisor = PurePosixPath(handler.program).name == "runsc"
-    # Its own network stack would take the pod's address away from the next container.
+    # gVisor's own network stack would take the pod's address away from the next container.
     command = shlex.join([handler.program, *(["--network=host"] if is_gvisor else []), *handler.flags])
     before = _GVISOR.replace("COMMAND", command) if is_gvisor else ""
     return f'#!/bin/sh\n{before}exec {command} "$@"\n'

@@ -13,13 +13,13 @@ from deploy.plan import folder
 from pki.layout import Part
 
 RESTORING = "restoring"  # the scratch folder of `hardway restore`
-READY = "ready"  # in that folder: a completely restored cluster
-_MEMBER = "var-lib/*/member"  # after a restore, the data directory often has another name than `etcd`
+READY = "ready"  # a subfolder of RESTORING that holds a fully restored cluster
+_MEMBER = "var-lib/*/member"  # after a restore, the data directory is often not called `etcd`
 _ENCRYPTION = "encryption-config.yaml"
 
 
 class Lost(ValueError):
-    """The cluster must not start, because its state is incomplete. The message says what to do."""
+    """The cluster must not start, because its state is incomplete. The message explains how to recover."""
 
 
 def has_members(root: Path) -> bool:
@@ -28,15 +28,15 @@ def has_members(root: Path) -> bool:
 
 
 def check_keys(root: Path, parts: Collection[Part] = tuple(Part)) -> None:
-    """Raise Lost if a restore was interrupted or the encryption key is gone.
+    """Raise Lost if a restore was interrupted or the encryption key is missing.
 
-    Call before generating `parts`.
+    Call this before generating the PKI `parts`.
     """
     had_up = any(root.glob("pki/*.kubeconfig"))
     if (root / RESTORING / READY).exists():
         raise Lost(f"a restore into {root} was interrupted: run `hardway up` to finish it")
     if (root / RESTORING).exists() and not had_up:
-        if folder.examine(root).machines:  # they have a part of the backup, and nothing else
+        if folder.examine(root).machines:  # the machines hold only part of the backup
             raise Lost(f"a restore into {root} was interrupted: run `hardway clean`, and restore again")
         raise Lost(f"a restore into {root} was interrupted: run `hardway restore --replace FILE`")
     if Part.ENCRYPTION not in parts or (root / "pki" / _ENCRYPTION).exists():
@@ -64,8 +64,8 @@ def check_members(root: Path, controllers: Sequence[str]) -> None:
 
 
 def etcd_is_gone(root: Path) -> bool:
-    """Return True if etcd has run here but no host has its data.
+    """Return True if etcd has run in this cluster, but its data is no longer on any host.
 
-    Hosts must still start, to allow a restore.
+    The hosts must still start in that case, so that a backup can be restored.
     """
     return any(root.glob("hosts/*/var-log/etcdlite.log")) and not has_members(root)

@@ -13,7 +13,7 @@ from typing import Any
 from deploy.topology import API_PORT, TopologyError, loopback_of
 
 Document = dict[str, Any]
-# The first address of each role in the router's network, and the highest number of its hosts.
+# Each role's first address in the router's network, and its maximum number of hosts.
 FIRST_ADDRESS = {"controller": 10, "worker": 20}
 MAX_HOSTS = {"controller": 9, "worker": 200}
 
@@ -60,7 +60,7 @@ def sized(document: Mapping[str, Any], controllers: int | None, workers: int | N
 
 
 def with_host(document: Mapping[str, Any], role: str, name: str = "") -> Document:
-    """Add a host of a role, called `name` or by the next free number. Raises TopologyError."""
+    """Add a host with this role to the topology, named `name` or numbered. Raises TopologyError."""
     if name and any(host["name"] == name for host in document["hosts"]):
         raise TopologyError(f"host {name} already exists; if it is down, run `hardway up` to start it")
     found = next(_free(document, role), None)

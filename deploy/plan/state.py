@@ -22,7 +22,7 @@ from deploy import ExpectedError
 from deploy.plan import folder
 
 RUN = Path("/run/hardway")
-# On a host: the folder of images, and the socket of its pid 1, which has the name INIT.
+# Paths on a host: the image folder and pid 1's socket. INIT is the process name of pid 1.
 IMAGES = "/run/hardway/images"
 INIT_SOCKET = "/run/hardway/init.sock"
 INIT = "hardway-init"
@@ -39,8 +39,7 @@ def _digest(path: Path) -> str:
 
 
 def running_from(root: Path) -> str | None:
-    """Return the ID of the cluster whose hosts are running from this state folder, or None if none is
-    visible.
+    """Return the ID of the cluster that is running from this state folder, or None if none is visible.
 
     The ID is read from the hosts' mount tables: each host mounts the folder's images and a socket in
     `RUN/<id>`.
@@ -62,7 +61,8 @@ class State:
 
     name: str
     root: Path
-    given: Path = field(init=False, repr=False, compare=False)  # releases made the id from this path
+    # Earlier releases derived the ID from this path.
+    given: Path = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         bad = FORBIDDEN & set(str(self.root))
@@ -81,10 +81,10 @@ class State:
         return next(known, None) or running_from(self.root) or f"{self.name}-{_digest(self.root)}"
 
     def make(self) -> None:
-        """Make the directories that every cluster needs. Only the owner can enter.
+        """Create the directories that every cluster needs, accessible only to their owner.
 
-        They contain keys, the Secrets of pods, and all other files of the hosts. Raises ValueError if the
-        folder has foreign content, or if a cluster that this command cannot change runs from it.
+        They contain keys, the pods' Secrets, and all other files of the hosts. Raises ValueError if the state
+        folder contains unrelated files, or is in use by a cluster that this command cannot change.
         """
         name = self.id.rpartition("-")[0]
         if name != self.name and running_from(self.root):
@@ -98,9 +98,7 @@ class State:
         self.images.mkdir(exist_ok=True)
 
     def refuse_running(self) -> None:
-        """Raise ValueError if any hosts, such as those of a rootless cluster, are running from
-        this folder.
-        """
+        """Raise ValueError if any hosts, such as a rootless cluster's, are running from this folder."""
         if running_from(self.root):
             raise ValueError(
                 f"{self.root} is in use by hosts that this command cannot reach: run `hardway down` as the "
@@ -118,10 +116,10 @@ class State:
 
     @property
     def lock_file(self) -> Path:
-        """The lock that lets only one process change the cluster.
+        """The path of the lock file that ensures that only one process changes the cluster at a time.
 
-        It is beside `run`, not in it: `down` removes `run` while it holds the lock. Its name has only the
-        folder's part of the id.
+        The file is next to `run` rather than inside it, because `down` removes `run` while holding the lock.
+        Its name contains only the part of the ID that is derived from the state folder.
         """
         return RUN / f"{self.id.rpartition('-')[2]}.lock"
 
@@ -142,7 +140,7 @@ class State:
     def exported_kubeconfig(self) -> Path:
         """The kubeconfig exported for the user.
 
-        Commands must not use it, since its context may be any cluster.
+        Hardway's commands must not use it, because its current context may point to any cluster.
         """
         return self.root / "pki" / "admin.kubeconfig"
 
@@ -174,7 +172,7 @@ class State:
             os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
             yield descriptor
         finally:
-            if self._is_lock_file(descriptor):  # after `forget`, the name may be another holder's
+            if self._is_lock_file(descriptor):  # after `forget`, the path may be another process's lock
                 self.lock_file.unlink(missing_ok=True)
             os.close(descriptor)
 
@@ -189,7 +187,7 @@ class State:
             RUN.mkdir(mode=0o755, exist_ok=True)
             return os.open(self.lock_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         except (FileExistsError, FileNotFoundError):
-            # Another cluster's `down` may just have removed the empty folder. Either call can notice that.
+            # Another cluster's `down` may have just removed the empty folder, which can fail either call.
             if retries == 0:
                 raise
             return self._open_lock_file(retries - 1)
@@ -207,7 +205,7 @@ class State:
                 ) from None
             if self._is_lock_file(descriptor):
                 return descriptor
-            # The previous holder removed the file, so this lock is on a file without a name. Try again.
+            # The previous holder deleted the file, so this lock is on an unlinked file. Try again.
             os.close(descriptor)
 
     def forget(self) -> None:

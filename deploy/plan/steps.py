@@ -1,7 +1,7 @@
-"""The steps from bare hosts to a cluster, in the order of the labs. Pure.
+"""Defines the steps that turn empty hosts into a cluster, in the order of the labs. Pure.
 
-`hardway up` takes all of them at once. `hardway lab NN` takes those before lab NN. A file or unit that
-belongs to no step is an error, so `up` cannot do anything that the labs do not explain.
+`hardway up` runs all the steps at once. `hardway lab NN` runs the steps before lab NN. Every file and unit
+must belong to a step, so `up` cannot do anything that the labs do not explain.
 """
 
 from __future__ import annotations

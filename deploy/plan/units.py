@@ -26,7 +26,7 @@ CLOUD_CONFIG = f"{ETC}/cloud-config.yaml"
 ROUTER_NETNS = "/run/hardway/router.netns"
 OUTSIDE_FD_VARIABLE = "HARDWAY_OUTSIDE_FD"
 AUDIT_POLICY = f"{ETC}/audit-policy.yaml"
-# These run with `--v=2`, which shows what they decide and is quiet at rest.
+# These run with `--v=2`, which logs their decisions but is quiet while the cluster is idle.
 VERBOSE_UNITS = frozenset(
     {"apiserver", "controllers", "scheduler", "cloudcontroller", "kubelet", "kubeproxy"}
 )
@@ -38,7 +38,7 @@ ETCDCTL = (
     "--cacert=/etc/etcd/ca.pem",
     *("--cert=/etc/etcd/server.pem", "--key=/etc/etcd/server-key.pem"),
 )
-# The cipher suites of TLS 1.2 that also authenticate what they encrypt. Those of 1.3 all do.
+# The TLS 1.2 cipher suites with authenticated encryption. All TLS 1.3 suites have it.
 TLS_SUITES = tuple(
     f"TLS_ECDHE_{key}_WITH_AES_{size}"
     for key in ("ECDSA", "RSA")
@@ -60,8 +60,8 @@ class Rules:
     requires: tuple[str, ...] = ()
 
 
-# Add-ons renew their Leases less often than the scheduler, so that an idle cluster does less. A leader still
-# has 8 s to repeat a failed renewal. The period is a multiple of 2 s, so etcd commits all renewals together.
+# Add-ons renew their Leases less often than the scheduler, to reduce an idle cluster's load. A leader still
+# has 8 s to retry a failed renewal. The period is a multiple of 2 s, so etcd commits all renewals together.
 ADDON_ELECTION = {
     "leader-elect-lease-duration": "18s",
     "leader-elect-renew-deadline": "16s",
@@ -322,7 +322,7 @@ def policy_agent(topology: Topology, host: Host) -> PolicyAgentUnit:
     """Return the name and metrics port of the unit that enforces NetworkPolicies on a node."""
     if topology.change_of(host, "kubeproxy").exec is not None:
         return PolicyAgentUnit(NETWORK_POLICY, wellknown.POLICY_METRICS_PORT)
-    if not topology.network.has_proxy:  # the agent runs alone, under the name that releases have given it
+    if not topology.network.has_proxy:  # the agent runs alone, under its unit name from earlier releases
         return PolicyAgentUnit("kubeproxy", wellknown.POLICY_METRICS_PORT)
     return PolicyAgentUnit("kubeproxy", wellknown.PROXY_METRICS_PORT)
 
@@ -341,7 +341,7 @@ def _overlay(topology: Topology, host: Host) -> Unit:
 
 
 def _haproxy(topology: Topology, host: Host) -> Unit:
-    # `-db` keeps haproxy in the foreground, as the supervisor needs it.
+    # `-db` keeps haproxy in the foreground, as the supervisor requires.
     return Unit(name="haproxy", program="haproxy", arguments=("-db", "-f", "/etc/haproxy/haproxy.cfg"))
 
 

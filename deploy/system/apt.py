@@ -1,4 +1,4 @@
-"""Installs Debian packages only if nothing would be upgraded or removed, and no service added."""
+"""Installs Debian packages, provided that this does not upgrade or remove anything, or add a service."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from deploy.system.debs import DebError
 INSTALL = ("install", "--no-install-recommends")
 # A line of `apt-get --simulate`. The version in brackets is the one that is installed.
 CHANGE = re.compile(r"^(Inst|Remv|Purg) ([^\s:]+)\S*( \[)?", re.MULTILINE)
-# The scripts of a package call these if it has a service.
+# A package's maintainer scripts call one of these commands if it has a service.
 SERVICE = re.compile(rb"deb-systemd-(helper|invoke)|(invoke|update)-rc\.d|systemctl\b[^\n]*\b(enable|start)")
 LOCK_SECONDS = 300  # a new machine is often busy with its own updates
 
@@ -53,7 +53,7 @@ def objection(names: Sequence[str], archives: Path) -> str:
         debs.run_download([*debs.APT, *download, *INSTALL, *names])
         files = debs.files_in(archives)
         others = [name for name in added if name not in names]
-        if unseen := [name for name in others if name not in files]:  # apt copies none of a `file:` source
+        if unseen := [name for name in others if name not in files]:  # apt does not copy `file:` packages
             return f"it is not known whether {', '.join(unseen)} would add a service"
         services = [name for name in others if _has_service(files[name])]
     except DebError as error:
@@ -66,10 +66,10 @@ def _has_service(package: Path) -> bool:
 
 
 def add(names: Sequence[str]) -> dict[str, str]:
-    """Install the packages that only add files, as root. Returns the reason for each package left out."""
+    """Install, as root, the packages that only add files. Returns the reason for each skipped package."""
     with tempfile.TemporaryDirectory(prefix="hardway-") as folder:
         archives = Path(folder)
-        archives.chmod(0o755)  # apt downloads as a user of its own
+        archives.chmod(0o755)  # apt downloads as an unprivileged user
         (archives / "partial").mkdir()
         refused: dict[str, str] = {}
         if objection(names, archives):
@@ -82,7 +82,7 @@ def add(names: Sequence[str]) -> dict[str, str]:
 
 def _install(names: Sequence[str], archives: Path) -> int:
     options = ["-o", f"Dir::Cache::archives={archives}", "-o", f"DPkg::Lock::Timeout={LOCK_SECONDS}"]
-    # Ubuntu's needrestart would restart services of the machine afterwards.
+    # Otherwise Ubuntu's needrestart would restart the machine's services afterwards.
     environment = {**os.environ, "DEBIAN_FRONTEND": "noninteractive", "NEEDRESTART_SUSPEND": "1"}
     command = ["apt-get", "--quiet", "--yes", "--no-remove", *options, *INSTALL, *names]
     return terminal.run_quietly(command, environment)

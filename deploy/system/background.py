@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from componentbase import linux
 
-LIMIT = 4000  # bytes of a result or an error; they fit into a pipe that nobody reads yet
+LIMIT = 4000  # maximum bytes of a result or error, so that it fits in the pipe's buffer
 
 
 @dataclass
@@ -42,9 +42,10 @@ class Background:
         return self
 
     def lacking(self, timeout: float = 0.0) -> str | None:
-        """Wait up to `timeout` seconds.
+        """Wait up to `timeout` seconds for the child process to finish.
 
-        Return None if the action succeeded, or else a status or error message.
+        Returns None if the action succeeded, or else a message that says that it is unfinished or why it
+        failed.
         """
         if self.pid == 0:
             return self.error

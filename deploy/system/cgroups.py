@@ -1,7 +1,7 @@
-"""One cgroup per host, `/hardway/<cluster>/<host>`, in every hierarchy of cgroup version 1 or 2.
+"""Manages one cgroup per host, `/hardway/<cluster>/<host>`, in every cgroup v1 or v2 hierarchy.
 
-They account for the memory and CPU of a host, and are the root of its cgroup namespace. They also list the
-processes that are left of a cluster if all other records of it are lost.
+A host's cgroup accounts for its memory and CPU usage, and is the root of its cgroup namespace. The cgroups
+also identify a cluster's remaining processes if all other records of the cluster are lost.
 """
 
 from __future__ import annotations
@@ -17,10 +17,11 @@ from componentbase import cgroupversion, linux
 from deploy.system import polling
 
 ROOT = cgroupversion.MOUNT
-# The group of the daemons. Version 2 allows processes in leaves only; the pods' groups are its siblings.
+# The daemons' cgroup. cgroup v2 only allows processes in leaves, so the pods' cgroups are its siblings.
 DAEMONS = "system"
-LIMITS = ("cpu", "memory", "pids")  # the controllers that the limits of pods need
-# In a container, the group for the processes that were at its top. Docker's own images use this name too.
+LIMITS = ("cpu", "memory", "pids")  # the controllers required for pod resource limits
+# The cgroup that receives the processes from a container's root cgroup. Docker's own images use this name
+# too.
 EVACUATED = "init"
 CLUSTERS = "hardway"  # the parent cgroup of all clusters
 SHARES_OF_A_PROCESS = 1024
@@ -28,10 +29,10 @@ SHARES_OF_A_PROCESS = 1024
 
 @dataclass(frozen=True)
 class Hierarchies:
-    """The cgroup mounts of this machine that a cluster uses.
+    """The machine's cgroup mounts that a cluster uses.
 
-    `roots` have controllers. `others` have none (named hierarchies of version 1, version 2 beside version 1),
-    but container runtimes make their groups there too.
+    The hierarchies in `roots` have controllers. Those in `others` do not (named v1 hierarchies, and v2 on a
+    hybrid system), but container runtimes create their cgroups there too.
     """
 
     version: int
@@ -45,11 +46,11 @@ class Hierarchies:
 
 
 def parse_mounts(mounts: str) -> Hierarchies:
-    """Find the hierarchies in the text of /proc/self/mounts.
+    """Parse the cgroup hierarchies from the contents of /proc/self/mounts.
 
-    On version 1, a version 2 mount (the "hybrid" layout) has no controllers. On version 2, the hierarchies of
-    version 1 are left out, as runtimes do. They belong to other programs: a VPN client routes processes by
-    their `net_cls` group, so a host must stay in the group in which it was started.
+    On a cgroup v1 system, a v2 mount (the "hybrid" layout) has no controllers. On a v2 system, v1 hierarchies
+    are ignored, as container runtimes ignore them. They belong to other programs: a VPN client may route
+    processes by their `net_cls` cgroup, so a host must stay in the cgroup in which it was started.
     """
     if cgroupversion.detect(mounts) == 2:
         return Hierarchies(2, (ROOT,))
@@ -101,11 +102,11 @@ def _evacuate(root: Path) -> None:
     """
     if not (root / "cgroup.type").exists():
         return
-    for _ in range(100):  # they may fork meanwhile
+    for _ in range(100):  # processes may fork while they are being moved
         if not (pids := _words(root / "cgroup.procs")):
             return
         (root / EVACUATED).mkdir(exist_ok=True)
-        for pid in set(pids) - {"0"}:  # 0 is a process of another PID namespace
+        for pid in set(pids) - {"0"}:  # 0 stands for a process in another PID namespace
             with contextlib.suppress(ProcessLookupError):
                 (root / EVACUATED / "cgroup.procs").write_text(pid)
     raise OSError(f"{root} has processes that cannot be moved, so no group below it can have limits")
@@ -115,7 +116,7 @@ def _enable_controllers(directory: Path) -> None:
     """Enable all of this cgroup's controllers for its children (cgroup v2)."""
     names = (directory / "cgroup.controllers").read_text().split()
     for name in names:
-        # Some cannot be enabled (cpu with real-time tasks). The others still must be.
+        # Some controllers cannot be enabled (cpu with real-time tasks), but the others must still be.
         with contextlib.suppress(OSError):
             (directory / "cgroup.subtree_control").write_text(f"+{name}")
 
@@ -159,7 +160,7 @@ def update_weights(hierarchies: Hierarchies) -> None:
     """
     for root in hierarchies.roots:
         top = root / CLUSTERS
-        with contextlib.suppress(OSError):  # another cluster goes down, and then updates the weights itself
+        with contextlib.suppress(OSError):  # another cluster is stopping, and will update the weights
             hosts = Counter(file.parents[1] for file in top.glob("*/*/cpu.shares"))
             for cluster, count in hosts.items():
                 (cluster / "cpu.shares").write_text(str(count * SHARES_OF_A_PROCESS))
@@ -168,7 +169,7 @@ def update_weights(hierarchies: Hierarchies) -> None:
 
 
 def join(hierarchies: Hierarchies, path: str) -> None:
-    """Move the calling process into the daemons' group below `path`. Its future children start there."""
+    """Move this process into the daemons' cgroup below `path`, so that its children start there too."""
     _occupy(hierarchies, f"{path}/{DAEMONS}")
 
 
@@ -180,16 +181,16 @@ def delegate(hierarchies: Hierarchies, path: str) -> None:
 
 
 def unshare_at(hierarchies: Hierarchies, path: str) -> None:
-    """Move the calling process into the group `path`, and make that the root of a new cgroup namespace."""
+    """Move this process into the cgroup `path`, and make it the root of a new cgroup namespace."""
     for root in hierarchies.everywhere:
-        # After a crash of its host, the group is still delegated, and so accepts no process.
+        # After a host crash, the cgroup still has controllers enabled, so it cannot accept processes.
         _disable_controllers(root / path.lstrip("/"))
     _occupy(hierarchies, path)
     linux.unshare(linux.CLONE_NEWCGROUP)
 
 
 def _occupy(hierarchies: Hierarchies, path: str) -> None:
-    """Make the group `path` in every hierarchy, and move the calling process into it."""
+    """Create the cgroup `path` in every hierarchy, and move this process into it."""
     for root in hierarchies.everywhere:
         (directory := root / path.lstrip("/")).mkdir(parents=True, exist_ok=True)
         if hierarchies.version == 1:
@@ -200,7 +201,7 @@ def _occupy(hierarchies: Hierarchies, path: str) -> None:
 def processes(hierarchies: Hierarchies, path: str) -> set[int]:
     """Return the PIDs of all processes in the cgroup `path` and its descendants.
 
-    Processes in another PID namespace, which cgroup v2 lists as 0, are left out.
+    Processes in another PID namespace, which cgroup v2 lists as 0, are omitted.
     """
     found: set[int] = set()
     for root in hierarchies.everywhere:
@@ -211,13 +212,13 @@ def processes(hierarchies: Hierarchies, path: str) -> set[int]:
 
 
 def is_empty(hierarchies: Hierarchies, path: str) -> bool:
-    """True if the group `path` exists, and no process is at or below it."""
+    """Return True if the cgroup `path` exists, and neither it nor its descendants contain a process."""
     exists = any(os.access(root / path.lstrip("/"), os.R_OK) for root in hierarchies.roots)
     return exists and not processes(hierarchies, path)
 
 
 def kill(hierarchies: Hierarchies, path: str) -> int:
-    """Send SIGKILL to all processes at or below `path`; return their number."""
+    """Send SIGKILL to all processes in the cgroup `path` and its descendants, and return their count."""
     found = processes(hierarchies, path)
     for pid in found:
         with contextlib.suppress(ProcessLookupError):
@@ -227,10 +228,10 @@ def kill(hierarchies: Hierarchies, path: str) -> int:
 
 
 def thaw(hierarchies: Hierarchies, path: str) -> None:
-    """Thaw all groups at or below `path`.
+    """Thaw the cgroup `path` and all its descendants.
 
-    In version 1 a frozen process does not die of SIGKILL, and neither does the pid 1 of its namespace. A
-    container runtime that is killed while it freezes a container leaves the group frozen.
+    In cgroup v1, SIGKILL does not terminate a frozen process, or the pid 1 of its namespace. A container
+    runtime that is killed while it is freezing a container leaves the cgroup frozen.
     """
     for root in hierarchies.roots:
         for directory, _, _ in os.walk(root / path.lstrip("/")):
@@ -252,9 +253,9 @@ def _remove_tree(directory: Path) -> bool:
 
 
 def remove(hierarchies: Hierarchies, path: str, *, timeout: float = 10.0) -> list[str]:
-    """Remove the group `path` everywhere, and its parent if that is empty.
+    """Remove the cgroup `path` from every hierarchy, and its parent too if that becomes empty.
 
-    Waits up to `timeout` seconds for dying processes. Returns the groups that could not be removed.
+    Waits up to `timeout` seconds for processes to exit. Returns the cgroups that could not be removed.
     """
     left = [root / path.lstrip("/") for root in hierarchies.everywhere]
     for _ in polling.attempts(timeout, 0.02):

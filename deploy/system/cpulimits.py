@@ -42,11 +42,11 @@ def freezer_file(hierarchies: Hierarchies, path: str) -> Path | None:
 
 
 def is_frozen(file: Path) -> bool:
-    """True if the group is frozen, or being frozen. Raises OSError."""
+    """Return True if the cgroup is frozen or freezing, according to its freezer file. Raises OSError."""
     return file.read_text().strip() not in ("THAWED", "0")
 
 
 def set_frozen(file: Path, frozen: bool) -> None:
-    """Freeze or thaw the group and all below it. Raises OSError."""
+    """Freeze or thaw a cgroup and its descendants by writing to its freezer file. Raises OSError."""
     words = ("0", "1") if file.name == "cgroup.freeze" else ("THAWED", "FROZEN")
     file.write_text(words[frozen])

@@ -107,9 +107,9 @@ def libraries_in(depends: str) -> list[str]:
 
 @contextlib.contextmanager
 def cached_lists() -> Iterator[None]:
-    """Let the runs of apt in the block share a cache of its lists.
+    """Make the apt commands run inside the block share a cache of the package lists.
 
-    Container images turn apt's own cache off. Each run would then take seconds to parse the lists.
+    Container images disable apt's own cache, so each command would otherwise take seconds to parse the lists.
     """
     with tempfile.TemporaryDirectory(prefix="hardway-") as folder:
         token = _cache_options.set(("-o", f"Dir::Cache::srcpkgcache={folder}/lists.bin"))
@@ -120,7 +120,7 @@ def cached_lists() -> Iterator[None]:
 
 
 def run(command: Sequence[str | Path], given: bytes = b"", timeout: float | None = TIMEOUT) -> bytes:
-    """Run a command, and return its output. Raises DebError with its first error."""
+    """Run a command and return its output. Raises DebError with the command's first error message."""
     if command[0] in ("apt-get", "apt-cache"):
         command = [command[0], *_cache_options.get(), *command[1:]]
     environment = {**os.environ, "LC_ALL": "C"}
@@ -194,7 +194,7 @@ def publish(made: Path, target: Path) -> None:
     for file in made.rglob("*"):
         if file.is_file() and not file.is_symlink():
             with file.open("rb") as opened:
-                os.fsync(opened.fileno())  # after a crash, every cluster would get half a file
+                os.fsync(opened.fileno())  # otherwise a crash could leave a truncated file in the cache
     try:
         made.rename(target)
     except OSError:
@@ -208,7 +208,7 @@ def _download(names: Sequence[str], places: Sequence[Path]) -> dict[str, Path]:
         made = folder / "archives"
         (made / "partial").mkdir(parents=True)
         apt = [*APT, "-o", f"Dir::Cache::archives={made}"]
-        if STATUS.exists():  # another apt may change it meanwhile
+        if STATUS.exists():  # use a copy, because another apt may change it
             apt += ["-o", f"Dir::State::status={shutil.copy(STATUS, folder)}"]
         if Path("/proc/self/uid_map").read_text(encoding="ascii").split()[2] == "1":
             apt += ["-o", "APT::Sandbox::User=root"]  # a rootless cluster has no second user
@@ -233,15 +233,13 @@ def _download(names: Sequence[str], places: Sequence[Path]) -> dict[str, Path]:
 
 
 def _with_new_lists(apt: Sequence[str], fetch: Sequence[str], lists: Path) -> None:
-    """Retry a download with private apt lists, since the machine's may be stale and only root can update
-    them.
-    """
+    """Retry a download with private apt lists, as the machine's may be stale and need root to update."""
     (lists / "partial").mkdir(parents=True)
     own = [*apt, "-o", f"Dir::State::lists={lists}", "-o", "Dir::Cache::srcpkgcache="]
     try:
         run_download([*own, "update", "--error-on=any"])
     except DebError:
-        if not any(lists.glob("*_Packages*")):  # else the broken source may be one that we do not need
+        if not any(lists.glob("*_Packages*")):  # otherwise the broken source may be one that we do not need
             raise
     run_download([*own, *fetch])
 

@@ -35,10 +35,11 @@ def run(
     shorten: Callable[[str], str] = all_lines,
     **options: Any,
 ) -> str:
-    """Run a program and return its output. `options` are those of `subprocess.run`.
+    """Run a program and return its output. `options` are passed to `subprocess.run`.
 
-    If the program fails or times out, `error` is raised. Its message has `name`, or else the program,
-    and what `shorten` keeps of the error output. OSError is raised if the program cannot be started.
+    If the program fails or times out, `error` is raised. The message contains `name` (by default the
+    program's name) and the error output as shortened by `shorten`. OSError is raised if the program cannot be
+    started.
     """
     name = name or Path(command[0]).name
     try:

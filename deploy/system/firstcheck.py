@@ -27,7 +27,7 @@ def obstacle() -> str:
 
 
 def main() -> int:
-    # A topology may put its hosts on other machines.
+    # A custom topology may place its hosts on other machines.
     if not os.environ.get("HARDWAY_TOPOLOGY") and (reason := obstacle()):
         print(f"No cluster can run here: {reason}.", file=sys.stderr)
         print(

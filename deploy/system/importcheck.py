@@ -11,7 +11,7 @@ from pathlib import Path
 from deploy.system import sources
 
 TIMEOUT = 120.0
-# The program of that interpreter. It imports nothing of ours by itself, since any of it may be broken.
+# The script that the new interpreter runs. It does not use any of our code, because any of it may be broken.
 PROGRAM = """
 import gc, importlib.util, os, sys, traceback
 gc.disable()

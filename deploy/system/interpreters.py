@@ -1,4 +1,4 @@
-"""Compares the speed of Python interpreters. One built without optimisation slows every daemon down."""
+"""Compares the speed of Python interpreters, because an unoptimised build slows down every daemon."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 SYSTEM_PYTHONS = (Path("/usr/bin/python3"), Path("/usr/local/bin/python3"))
-MIN_SPEEDUP = 1.25  # smaller differences may be chance
+MIN_SPEEDUP = 1.25  # smaller differences may be noise
 
-# Prints the CPU seconds of some calls and objects. Fails in an interpreter that cannot have our environment.
+# Prints the CPU seconds that a small benchmark takes. Fails if the interpreter cannot host our environment.
 _PROGRAM = """
 import ensurepip, sys, time, venv
 

@@ -1,4 +1,4 @@
-"""Identifies the user who ran `sudo`, and gives that user the files that root creates in their folders."""
+"""Identifies the user who ran `sudo`, and hands them the files that root creates in their folders."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def _has_id(uid: int) -> bool:
 def home() -> Path:
     """Return the home directory of the invoking user, even under sudo.
 
-    The path is relative if there is none.
+    If the user has no home directory, the returned path is relative.
     """
     user = sudoer()
     return user.home if user and user.home else Path(os.path.expanduser("~"))  # noqa: PTH111 - never raises
@@ -96,9 +96,7 @@ def running_as(user: Account) -> dict[str, Any]:
 
 
 def make_folders(path: Path) -> None:
-    """Create a folder and its parents, as the sudo user if permitted and otherwise as root.
-    Raises OSError.
-    """
+    """Create a folder and its parents, as the sudo user if permitted or else as root. Raises OSError."""
     with contextlib.suppress(PermissionError), acting():
         path.mkdir(parents=True, exist_ok=True)
     path.mkdir(parents=True, exist_ok=True)
@@ -107,7 +105,7 @@ def make_folders(path: Path) -> None:
 def give(paths: Iterable[Path], user: Account) -> None:
     """Change the owner of the root-owned files among `paths` to `user`, without following symbolic links."""
     for path in paths:
-        with contextlib.suppress(OSError):  # it is gone, or its file system has no owners
+        with contextlib.suppress(OSError):  # it was deleted, or its file system has no owners
             if path.lstat().st_uid == 0:
                 os.lchown(path, user.uid, user.gid)
 

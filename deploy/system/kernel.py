@@ -46,7 +46,5 @@ def load_bridge_filter() -> None:
 
 
 def has_ipv6() -> bool:
-    """Return True if the kernel supports IPv6. It may be disabled on the machine, since each
-    host enables it.
-    """
+    """Return True if the kernel supports IPv6, even if it is disabled, since each host enables it itself."""
     return Path("/proc/sys/net/ipv6").exists()

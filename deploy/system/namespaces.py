@@ -27,10 +27,10 @@ HOST_NAMESPACES = CLONE_NEWNS | CLONE_NEWUTS | CLONE_NEWIPC | CLONE_NEWPID | CLO
 
 
 def enter_network(path: str | Path) -> None:
-    """Leave the present network namespace for the one at `path`. The process may be unable to return.
+    """Enter the network namespace at `path`. The process may be unable to return to its current one.
 
-    A process that is root only in a user namespace cannot go back to the machine's network. Use `socket_in`
-    or a child process to keep the caller where it is.
+    A process that is only root in a user namespace cannot go back to the machine's network. To keep the
+    caller in its namespace, use `socket_in` or a child process.
     """
     join(path, CLONE_NEWNET)
 
@@ -94,16 +94,16 @@ def has_own_cgroups(pid: int) -> bool:
     """
     try:
         return not Path(f"/proc/{pid}/ns/cgroup").samefile("/proc/self/ns/cgroup")
-    except OSError:  # the attempt to enter its other namespaces reports the cause
+    except OSError:  # entering the host's other namespaces will report the cause
         return False
 
 
 def enter(pid: int, *, processes: bool = True) -> None:
     """Join the namespaces of the host whose pid 1 is `pid`.
 
-    With `processes`, later children are in its PID namespace, and the caller can no longer start threads
-    (clone(2): EINVAL when the namespace for children differs). Callers that execute a program without forking
-    pass False.
+    If `processes` is true, later children are created in the host's PID namespace, and the caller can no
+    longer start threads (clone(2) fails with EINVAL if the namespace for children differs). Callers that
+    execute a program without forking pass False.
     """
     kinds = ["mnt", "uts", "ipc", "net"]
     if processes:

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from deploy.system import apt, debs, packages, pinned, searchpath
 
-Version = tuple[int, ...]  # the major and the minor number, or () for a program that is missing or broken
+Version = tuple[int, ...]  # major and minor version, or () if the program is missing or broken
 
 
 @dataclass(frozen=True)
@@ -30,8 +30,8 @@ class Program:
     path: str  # in the package
 
 
-# These builds of Debian 13 need only glibc 2.34, which Debian 12 and Ubuntu 22.04 have.
-# This containerd works with their runc 1.1.
+# These Debian 13 builds only need glibc 2.34, which Debian 12 and Ubuntu 22.04 provide. This containerd works
+# with the runc 1.1 of those releases.
 CONTAINERD = Program("containerd", (1, 7), pinned.CONTAINERD, "usr/bin/containerd")
 KUBECTL_OF_DEBIAN = Program("kubectl", (1, 32), pinned.CLIENT_OF_DEBIAN, "usr/bin/kubectl")
 KUBECTL = Program("kubectl", (1, 34), pinned.CLIENT, "bin/kubectl")
@@ -71,7 +71,7 @@ def bring_etcd_for_tests(step: Callable[[str], None]) -> str:
 
 
 def _add(program: Program, step: Callable[[str], None]) -> str:
-    """Fetch a program, and put its package first in the search path. Returns the warning for a failure."""
+    """Download a program, and put its package first in the search path. Returns a warning on failure."""
     step(f"fetching {program.name}")
     try:
         tree, place = _fetch(program)
@@ -89,7 +89,7 @@ def _add(program: Program, step: Callable[[str], None]) -> str:
 def _fetch(program: Program) -> tuple[Path, Path]:
     """Download a program. Returns its unpacked directory and the entry of `debs.folders` it belongs to."""
     if program == CONTAINERD and packages.version_in(apt.candidate(program.name)) >= program.version:
-        tree = debs.fetched(program.name)  # the distribution's own fits best, and may be newer
+        tree = debs.fetched(program.name)  # the distribution's build fits best, and may be newer
         return tree, tree.parent
     tree = pinned.fetch(program.source)
     return tree, next(place for place in debs.folders() if tree.is_relative_to(pinned.home(place)))

@@ -22,9 +22,9 @@ WHOLE_LOGS = (1, 7)  # older versions of containerd can lose the last lines of a
 
 
 def search_path(path: str) -> str:
-    """Return PATH with our unpacked programs, and with the folders that an ordinary user's PATH lacks.
+    """Return `path` extended with our unpacked programs and the sbin folders that a user's PATH lacks.
 
-    The programs of other installations of Hardway are left out.
+    Folders that belong to other installations of Hardway are removed.
     """
     parts = path.split(os.pathsep) if path else ["/usr/local/bin", "/usr/bin", "/bin"]
     parts = [part for part in parts if not installed.is_another_installation(part)]
@@ -33,7 +33,7 @@ def search_path(path: str) -> str:
 
 
 def extend_path() -> None:
-    """Let this process and its children find the unpacked programs."""
+    """Extend PATH so that this process and its children can find the unpacked programs."""
     os.environ["PATH"] = search_path(os.environ.get("PATH", ""))
 
 
@@ -47,7 +47,7 @@ class Way(enum.Enum):
 
     EITHER = enum.auto()
     INSTALL = enum.auto()  # its programs only work from their installed paths
-    UNPACK = enum.auto()  # installed, it would start a service or change how the machine boots
+    UNPACK = enum.auto()  # installing it would start a service or change how the machine boots
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,7 @@
-"""Downloads, checks and unpacks the pinned packages. Nothing is installed, and no root is needed.
+"""Downloads, verifies and unpacks the pinned packages, without installing them or requiring root.
 
-`HARDWAY_CONDA_CHANNEL` is the URL of a mirror of conda-forge. `HARDWAY_DEBIAN_MIRROR` is the URL of Debian's
-archive, by default the one that the machine's apt uses.
+`HARDWAY_CONDA_CHANNEL` is the URL of a conda-forge mirror. `HARDWAY_DEBIAN_MIRROR` is the URL of the Debian
+archive, and defaults to the one that the machine's apt uses.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from ociimage.errors import BadImage
 if TYPE_CHECKING:
     import httpx
 
-MAX_MEBIBYTES = 1024  # of one download
+MAX_MEBIBYTES = 1024  # the size limit for one download
 CONNECT_SECONDS = 10
 CONDA_MACHINE = "x86_64"
 CONDA_SUBDIR = "linux-64"
@@ -40,7 +40,7 @@ NO_CONNECTION = "set HTTPS_PROXY to use an HTTP proxy, or HARDWAY_CONDA_CHANNEL 
 
 @dataclass(frozen=True)
 class Conda:
-    """A package of conda-forge for x86-64. The channel never replaces a file."""
+    """A pinned conda-forge package for x86-64. The channel never replaces a published file."""
 
     file: str
     sha256: str
@@ -56,14 +56,14 @@ class Conda:
 
 @dataclass(frozen=True)
 class Debian13:
-    """Packages of Debian 13 for the machine's architecture, as patterns of apt.
+    """Pinned Debian 13 packages for the machine's architecture, given as apt patterns.
 
-    Debian replaces a package when it corrects it, so a pin names the upstream version and leaves the revision
-    open. apt checks each file by its SHA-256 in the signed index.
+    Debian replaces a package when it publishes a fix, so a pin names the upstream version and leaves the
+    revision open. apt verifies each file against its SHA-256 in the signed index.
     """
 
     packages: tuple[str, ...]
-    keep: str  # the pattern of the files to unpack, among these packages and their dependencies
+    keep: str  # a glob that selects the .deb files to unpack, among these and their dependencies
     codename: ClassVar[str] = "trixie"
 
     def unpack(self, scratch: Path, root: Path) -> None:
@@ -125,7 +125,7 @@ def fetch(source: Source) -> Path:
             made = scratch / "package"
             made.mkdir()
             with tempfile.TemporaryDirectory(prefix="hardway-") as downloads:
-                Path(downloads).chmod(0o755)  # apt downloads as a user of its own
+                Path(downloads).chmod(0o755)  # apt downloads as an unprivileged user
                 source.unpack(Path(downloads), made / "root")
             debs.publish(made, scratch.with_name(folder.name))
     except (OSError, debs.DebError, BadImage) as error:
@@ -143,9 +143,9 @@ def _from_conda(source: Conda, scratch: Path, root: Path) -> None:
         streams.uncompressed(compressed, source.file) as content,
         tarfile.open(fileobj=content, mode="r|") as tar,
     ):
-        tar.extraction_filter = lambda member, _: member  # the hash has proved that it is the pinned file
+        tar.extraction_filter = lambda member, _: member  # safe: the file matches its pinned hash
         for member in tar:
-            # Root would give the files to the account that has built the package.
+            # Otherwise root would make the package builder's account the owner of the files.
             member.uid, member.gid = os.geteuid(), os.getegid()
             member.mode &= 0o755
             tar.extract(member, root, numeric_owner=True)
@@ -153,12 +153,12 @@ def _from_conda(source: Conda, scratch: Path, root: Path) -> None:
 
 @contextlib.contextmanager
 def _compressed_tar(source: Conda, archive: Path) -> Iterator[IO[bytes]]:
-    """Open the compressed tar that has the files of a downloaded package."""
+    """Open the compressed tar archive that contains a downloaded conda package's files."""
     if source.format == "tar.bz2":
         with archive.open("rb") as compressed:
             yield compressed
         return
-    # The package is a zip file with two compressed tars: one has its description, and one its files.
+    # The package is a zip file with two compressed tars: one for its metadata and one for its files.
     with zipfile.ZipFile(archive) as package, package.open(f"pkg-{archive.stem}.tar.zst") as member:
         yield member
 
@@ -185,7 +185,7 @@ def _client() -> httpx.Client:
     context.load_default_certs()
     if bundle := installed.ca_bundle():  # the OpenSSL of conda's Python does not look there
         context.load_verify_locations(bundle)
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Python 3.13 refuses the CAs of many proxies with it
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # this flag (Python 3.13) rejects many proxies' CAs
     return httpx.Client(
         transport=proxies.BlockingByEnvironment(context, proxies.with_all_proxy(os.environ)),
         timeout=httpx.Timeout(debs.SILENCE_SECONDS, connect=CONNECT_SECONDS),
@@ -220,7 +220,7 @@ def _apt_configuration(scratch: Path, codename: str) -> Path:
         (scratch / name).mkdir(parents=True)
     (scratch / "status").touch()
     keys = Path("/") if Path("/", KEYRING).exists() else debs.fetched("debian-archive-keyring")
-    keyring = scratch / "debian.gpg"  # the list of sources cannot quote a path
+    keyring = scratch / "debian.gpg"  # sources.list cannot quote a path
     keyring.write_bytes((keys / KEYRING).read_bytes())
     (scratch / "sources.list").write_text(f"deb {debian_mirror()} {codename} main\n")
     folders = {
@@ -244,7 +244,7 @@ def debian_mirror() -> str:
         return mirror
     system = platform.freedesktop_os_release()
     filters = [["Label: Debian"]]
-    if system.get("ID") == "debian":  # on a new machine apt has no lists yet, and so it knows no labels
+    if system.get("ID") == "debian":  # a new machine has no apt lists yet, and so no labels
         filters.append(["--no-release-info", f"Release: {system.get('VERSION_CODENAME')}", "Component: main"])
     for each in filters:
         if known := debs.run(["apt-get", "indextargets", "--format", "$(REPO_URI)", *each]).split():

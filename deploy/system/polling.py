@@ -24,7 +24,7 @@ def wait(is_done: Callable[[], object], timeout: float, interval: float) -> bool
 
 
 def retry(action: Callable[[], T], error: type[Exception], timeout: float, interval: float) -> T:
-    """Repeat an action while it raises `error`, and return its result. The last error is raised again."""
+    """Retry an action while it raises `error`, and return its result. On timeout, raise the last error."""
     for _ in attempts(timeout, interval):
         try:
             return action()

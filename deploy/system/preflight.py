@@ -17,7 +17,7 @@ NO_NAMESPACES = (
 LINKS = "link add bridge0 type bridge\nlink add near type veth peer name far\nlink set near master bridge0\n"
 DUMMY = "link add probe type dummy\n"
 TUNNEL = "link add probe type vxlan id 1 dstport 4789\n"
-# One of each kind of expression in the rules of kube-proxy. Each kind is a module of its own.
+# One expression of each kind that kube-proxy's rules use. Each kind is a separate kernel module.
 RULES = """table ip probe {
   chain out { type nat hook postrouting priority 100; fib daddr type local numgen random mod 2 0 masquerade; }
   chain in { type filter hook input priority 0; ct state new reject; }
@@ -96,9 +96,7 @@ def rules() -> str:
 
 
 def virtual_server(scheduler: str) -> str:
-    """Check that an IPVS virtual server with this scheduler can be added, in a temporary
-    network namespace.
-    """
+    """Check that an IPVS virtual server with this scheduler can be added, in a temporary namespace."""
     return _in_a_network(["ipvsadm", "-A", "-t", "192.0.2.1:80", "-s", scheduler], "")
 
 

@@ -24,12 +24,12 @@ _shown: list[ctypes.Array[ctypes.c_char]] = []  # the kernel reads this memory a
 
 
 def show(words: Sequence[str]) -> None:
-    """Give this process another command line. A kernel without checkpoint support changes only the name."""
+    """Set the command line shown for this process. Without checkpoint support, only the name changes."""
     linux.set_process_name(words[0])
     text = b"".join(os.fsencode(word) + b"\0" for word in words)
     _shown.append(ctypes.create_string_buffer(text, len(text) + 1))
     start = ctypes.addressof(_shown[-1])
-    # The call sets all addresses at once. The others stay: they are fields of /proc/self/stat (proc(5)).
+    # The call sets all addresses at once, so read the unchanged ones from /proc/self/stat (proc(5)).
     fields = dict(enumerate(Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split(), start=3))
     before, stack, after = (
         [int(fields[at]) for at in part] for part in ((26, 27, 45, 46, 47), (28,), (50, 51))

@@ -1,7 +1,7 @@
 """`hardway install-packages`: provides the programs that are missing or too old.
 
-`python -m deploy.system.provide` does apt's share of that work ahead. `make up` runs it while pip installs
-the libraries, so it needs only the standard library.
+`python -m deploy.system.provide` does the part of that work that uses apt in advance. `make up` runs it while
+pip is installing the libraries, so it uses only the standard library.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ def provide(*, for_tests: Sequence[Package] = (), for_hosts: bool = True) -> int
 
 
 def provide_ahead() -> None:
-    """Provide the packages that come from apt in advance.
+    """Install or unpack the packages that come from apt, ahead of `provide`.
 
     `provide` later retries and reports any failures.
     """
@@ -63,7 +63,7 @@ def provide_ahead() -> None:
         return
     with terminal.step("Debian packages") as tell, debs.cached_lists():
         newer.bring(newer.CONTAINERD, tell)
-        # The distribution's kubectl is only the fallback for ours, whose download needs libraries.
+        # The distribution's kubectl is only a fallback for ours, and downloading ours needs libraries.
         _from_apt([package for package in missing() if package != KUBECTL], tell)
         tell("downloading packages for later use")
         _download_for_later(tests=False, for_hosts=True)
@@ -115,7 +115,7 @@ def _from_apt(wanted: Sequence[Package], tell: Callable[[str], None]) -> dict[Pa
         wanted = [each for each in wanted if each not in names or names[each] in refused]
     to_unpack = [package for package in wanted if package.way is not Way.INSTALL]
     if len(to_unpack) > 1:
-        # Each run of apt takes seconds to read its lists. If this one fails, each package is tried alone.
+        # Each apt run takes seconds to read its lists. If this run fails, each package is tried separately.
         tell("downloading packages")
         debs.download_wanted([package.name for package in to_unpack])
     for package in to_unpack:

@@ -1,15 +1,15 @@
 """Runs a cluster for a non-root user, inside a user namespace.
 
-    user, mount, PID, IPC    the cluster's own: the user is root in it, and /run is its own
-    network                  the machine's: the balancer listens on its loopback like any other program
-    cgroups                  none: nothing is delegated, so nothing is limited
+    user, mount, PID, IPC    private to the cluster: the user is root in them, and /run is private
+    network                  shared with the machine: the balancer listens on loopback like any other program
+    cgroups                  none: no cgroup is delegated, so there are no resource limits
 
 The first process, the *holder*, is pid 1 of the PID namespace. When it exits, all processes in the cluster
-die. Each command of the user enters the holder's namespaces and runs there as root. The holder exits with the
-last host.
+die. Each command that the user runs enters the holder's namespaces and runs there as root. The holder exits
+when the last host has stopped.
 
-A running cluster is found by the lock on `<state>/rootless.lock`: the kernel names the process that holds it
-(fcntl(2), F_GETLK). A pid in a file would be wrong after a crash.
+A running cluster is found through the lock on `<state>/rootless.lock`, because the kernel reports which
+process holds it (fcntl(2), F_GETLK). A PID file would be stale after a crash.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from deploy.plan import folder
 from deploy.system import external, polling
 
 LOCK = "rootless.lock"
-WHO = "HARDWAY_ROOTLESS"  # set inside the cluster: the user's id outside
+WHO = "HARDWAY_ROOTLESS"  # set inside the cluster to the user's UID on the machine
 START_TIMEOUT = 20.0
 RUN = Path("/run")
 RESOLV_CONF = Path("/etc/resolv.conf")  # with systemd-resolved or NetworkManager, a link into /run
@@ -42,9 +42,9 @@ MAX_LINKS = 40
 # struct flock of 64-bit Linux: type, whence, start, length, process.
 _FLOCK = struct.Struct("hhqqi4x")
 
-_made_outside: list[socket.socket] = []  # by this command, before it entered the cluster
+_made_outside: list[socket.socket] = []  # created by this command before it entered the cluster
 
-# Settings that forbid user namespaces: file, forbidding value, remedy.
+# Sysctls that can forbid user namespaces: the file, the value that forbids them, and the fix.
 SETTINGS = (
     ("/proc/sys/kernel/unprivileged_userns_clone", "0", "kernel.unprivileged_userns_clone=1"),
     ("/proc/sys/user/max_user_namespaces", "0", "user.max_user_namespaces=15000"),
@@ -96,7 +96,7 @@ def _read(path: str) -> str | None:
 
 def forbidden() -> str | None:
     """Return the reason why this machine cannot run a rootless cluster, or None if it can."""
-    # read first: in a user namespace without a map, both are those of nobody
+    # Read these first, because in a user namespace without an ID map both are those of `nobody`.
     uid, gid = os.geteuid(), os.getegid()
     pid = os.fork()
     if pid == 0:
@@ -144,14 +144,14 @@ def _ranges() -> tuple[Ranges, Ranges] | None:
 
 
 def _write_maps(uid: int, gid: int) -> None:
-    """Map root of the namespace to the user. No other ids exist in it."""
+    """Map the user namespace's root to the given UID and GID, and map no other IDs."""
     Path("/proc/self/uid_map").write_text(f"0 {uid} 1\n")
     Path("/proc/self/setgroups").write_text("deny")
     Path("/proc/self/gid_map").write_text(f"0 {gid} 1\n")
 
 
 def _map_ranges(pid: int, ranges: tuple[Ranges, Ranges]) -> None:
-    """Map root of the namespace to the user, and further ids to the user's ranges."""
+    """Map the user namespace's root to the user, and the other IDs to the user's subordinate ranges."""
     own = (os.getuid(), os.getgid())
     for program, me, more in zip(("newuidmap", "newgidmap"), own, ranges, strict=True):
         numbers = [0, me, 1, 1, more.start, more.count]
@@ -180,9 +180,9 @@ class Handle:
 
     @contextlib.contextmanager
     def using(self) -> Iterator[int]:
-        """Use the cluster: start the holder if needed, and keep it alive meanwhile.
+        """Start the holder process if needed, keep it alive during the block, and yield its PID.
 
-        The last user of a local cluster without hosts stops it. Raises RootlessError.
+        The last command to leave the block stops the holder if no hosts are running. Raises RootlessError.
         """
         folder.claim(self.state)
         descriptor = os.open(self.path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -210,7 +210,7 @@ class Handle:
             polling.wait(lambda: not Path(f"/proc/{pid}").exists(), START_TIMEOUT, 0.01)
 
     def _start(self) -> int:
-        """Fork the holder; return its pid."""
+        """Fork the process that holds the cluster's namespaces, and return its PID."""
         ranges = _ranges()
         reading, writing = os.pipe()
         going, go = os.pipe()
@@ -239,7 +239,7 @@ class Handle:
 
 
 def _is_running(pid: str) -> bool:
-    """True if a process runs. A zombie does not."""
+    """Return True if the process exists and is not a zombie."""
     about = _read(f"/proc/{pid}/stat")
     return about is not None and about.rpartition(")")[2].split()[0] not in ("Z", "X")
 
@@ -299,7 +299,7 @@ def _hold(lock: Path, report: int) -> None:
         linux.mount("none", "/", flags=linux.MS_REC | linux.MS_SLAVE)
         linux.mount("proc", "/proc", "proc", linux.MS_NOSUID | linux.MS_NODEV | linux.MS_NOEXEC)
         _cover_run([RESOLV_CONF, lock.parent, ROOT, Path(sys.prefix), Path(sys.base_prefix), Path.cwd()])
-        # Before the lock is taken: closing any descriptor of a file releases the process' locks on it.
+        # Do this before locking, because closing any descriptor of a file releases the process's locks.
         for number in map(int, os.listdir("/proc/self/fd")):  # noqa: PTH208 - numbers, not paths
             if number > 2 and number != report:
                 with contextlib.suppress(OSError):

@@ -91,7 +91,7 @@ def _programs(tree: Path) -> Iterator[tuple[str, Path]]:
         for program in sorted((tree / part).glob("*")):
             if program.is_file() and program.resolve().is_relative_to(tree.resolve()):
                 yield program.name, program
-                if "tables-nft" in program.name:  # dpkg would choose it among the alternatives
+                if "tables-nft" in program.name:  # dpkg would select this variant as the default
                     yield program.name.replace("-nft", ""), program
     for folder in installed.CNI_FOLDERS:
         if installed.has_cni_plugins(plugins := tree / folder.lstrip("/")):

@@ -60,10 +60,10 @@ def take_snapshot(root: Path = ROOT, earlier: Snapshot | None = None) -> Snapsho
         for entry in _source_files(package):
             name = entry.path.removeprefix(f"{root}/")
             version = earlier.get(name) if earlier else None
-            with contextlib.suppress(OSError):  # an editor is just replacing it
+            with contextlib.suppress(OSError):  # an editor is replacing the file
                 stamp = (entry.stat().st_ctime_ns, entry.stat().st_size)
                 if version is None or version.stamp != stamp:
-                    with io.FileIO(entry.path) as file:  # `up` waits for a thousand of these
+                    with io.FileIO(entry.path) as file:  # cheap to open; `up` reads a thousand files
                         version = Version(stamp, zlib.crc32(file.readall()))
                 snapshot[name] = version
     return snapshot
@@ -88,7 +88,8 @@ def changed_files(old: Snapshot, new: Snapshot) -> list[str]:
 def drop_stale_bytecode(names: Iterable[str], root: Path = ROOT) -> None:
     """Remove cached bytecode that is older than its source.
 
-    Python compares only the size and whole seconds, so it would miss the second of two quick saves.
+    Python only compares the size and the mtime in whole seconds, so it would miss the second of two quick
+    saves.
     """
     for name in names:
         source = root / name
@@ -117,7 +118,7 @@ def imports_in(text: str, package: str) -> Iterator[str]:
     for listed in PLAIN_IMPORT.findall(text):
         yield from re.findall(r"[\w.]+", listed)
     for origin, listed in FROM_IMPORT.findall(text):
-        with contextlib.suppress(ImportError):  # it has too many dots
+        with contextlib.suppress(ImportError):  # a relative import with too many dots
             module = importlib.util.resolve_name(origin, package)
             yield module
             yield from (f"{module}.{name}" for name in re.findall(r"\w+", listed))
@@ -162,6 +163,6 @@ class ImportGraph:
         parent = module.rpartition(".")[0]
         imported = {parent} if parent else set()
         for name, package in ((f"{path}.py", parent), (f"{path}/__init__.py", module)):
-            with contextlib.suppress(OSError):  # it is a library, a name inside a module, or removed
+            with contextlib.suppress(OSError):  # a library, a name inside a module, or a deleted file
                 imported.update(imports_in((self._root / name).read_text(errors="replace"), package))
         return imported

@@ -32,7 +32,7 @@ def timed(seconds: float, text: str) -> str:
 def show(text: str) -> None:
     """Replace the progress line.
 
-    The text is cut to the terminal's width, since only one row can be erased.
+    The text is truncated to the terminal's width, because only one row can be erased.
     """
     if is_interactive():
         width = shutil.get_terminal_size().columns - 1
@@ -46,7 +46,7 @@ def clear() -> None:
 def _take_line() -> bool:
     """Try to lock the progress line, so that two processes do not overwrite each other's progress."""
     try:
-        fcntl.lockf(sys.stdout, fcntl.LOCK_EX | fcntl.LOCK_NB)  # it ends with this process
+        fcntl.lockf(sys.stdout, fcntl.LOCK_EX | fcntl.LOCK_NB)  # released when this process exits
     except BlockingIOError:
         return False
     except OSError:
@@ -90,7 +90,7 @@ def run_quietly(command: Sequence[str], environment: Mapping[str, str] | None = 
     done = subprocess.run(
         command,
         env=environment,
-        stdin=subprocess.DEVNULL,  # nobody would see its question
+        stdin=subprocess.DEVNULL,  # a prompt would be invisible
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         errors="replace",

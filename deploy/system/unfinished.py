@@ -1,4 +1,4 @@
-"""Makes the temporary folders of downloads and images, and removes those that a killed command has left."""
+"""Creates temporary folders for downloads and images, and removes those left behind by killed commands."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ import time
 from pathlib import Path
 
 PREFIX = "unfinished-"
-MARKER = ".made-by-hardway"  # a folder without this file is not ours, whatever its name is
-# Other checkouts and releases share the cache, and may be at work in a younger folder.
+MARKER = ".made-by-hardway"  # a folder without this file is not ours, whatever its name
+# Other checkouts and releases share the cache, and may still be using a more recent folder.
 ABANDONED_AFTER = 24 * 3600  # seconds
 
 

@@ -1,6 +1,6 @@
-"""The service files of every daemon, and the code that runs them on hosts of the cluster.
+"""Contains the service files of all daemons, and the code that runs them on the cluster's hosts.
 
-The `.service` files work on real machines as they are. On a simulated host, `unitfile` parses them and
+The `.service` files work unchanged on real machines. On a simulated host, `unitfile` parses them and
 `systemctl` starts and stops them.
 """
 
@@ -14,7 +14,7 @@ HERE = Path(__file__).parent
 DIRECTORY = "/etc/systemd/system"
 WANTS = f"{DIRECTORY}/multi-user.target.wants"
 NAME = re.compile(r"[a-z][a-z0-9-]*")
-# The daemons that ours stand for. Processes have these names, and units have them as aliases.
+# The upstream daemons that ours replace. These are also the process names, and aliases for the units.
 REAL_NAMES = {
     "etcdlite": "etcd",
     "apiserver": "kube-apiserver",
@@ -26,7 +26,7 @@ REAL_NAMES = {
     "kubeproxy": "kube-proxy",
 }
 OUR_NAMES = {real: ours for ours, real in REAL_NAMES.items()}
-# The values of Restart=, and the ends of a process after which each starts it again (systemd.service(5)).
+# Maps each value of Restart= to the kinds of exit after which the process is restarted (systemd.service(5)).
 RESTARTS = {
     "always": ("clean", "code", "signal"),
     "no": (),

@@ -26,7 +26,7 @@ SUPERVISOR = "supervisor"
 POLL = 0.25
 TIMELESS = 100  # lines at the end of a log
 INFO = 6
-# The start of a line: ours and containerd's, then that of Go's klog, which has no year.
+# Timestamps at the start of a line: ours and containerd's, and then Go's klog format, which has no year.
 ISO_TIME = re.compile(r'(?:time="|\{.*?"ts":")?(\d{4}-\d\d-\d\d[T ][\d:]{8}(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?)')
 KLOG_TIME = re.compile(r"[IWEF](\d\d)(\d\d) ([\d:]{8}\.\d+)")
 KLOG_JSON_TIME = re.compile(r'\{"ts":(\d{13}(?:\.\d+)?),')  # in milliseconds
@@ -164,7 +164,7 @@ class Log:
 
     def _entry(self, text: str, when: float) -> Entry:
         self.time = when
-        if not text.startswith((" ", "\t")):  # else it goes on with the line before
+        if not text.startswith((" ", "\t")):  # an indented line continues the previous entry
             self.priority = next((number for number, start in LEVELS if start.match(text)), INFO)
         return Entry(when, self.unit, self.priority, text)
 
@@ -247,7 +247,7 @@ def _with_spans_attached(argv: Sequence[str]) -> list[str]:
 
 
 def run(argv: Sequence[str]) -> int:
-    """Print the entries that a command line asks for."""
+    """Run journalctl with these arguments, and print the matching log entries."""
     asked = parser().parse_args(_with_spans_attached(argv))
     units, since = units_for(asked.unit), max(asked.since, _boot() if asked.boot else 0.0)
     logs = [Log(unit) for unit in (SUPERVISOR, *units) if units]

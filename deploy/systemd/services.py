@@ -14,10 +14,10 @@ from deploy import systemd
 from deploy.plan.units import Unit
 from deploy.systemd import render, unitfile
 
-# As in the kubelet's package for kubeadm.
+# The same as in the kubelet package that kubeadm uses.
 KUBELET_DEFAULTS = "/etc/default/kubelet"
 KUBELET_EXTRA = "$KUBELET_EXTRA_ARGS"
-OUR_DELAY = 1.0  # RestartSec= of our own units. It is for systemd, and a simulated host backs off instead
+OUR_DELAY = 1.0  # RestartSec= of our own units; only systemd uses it, and a simulated host backs off
 
 
 def text(unit: Unit) -> str:
@@ -27,7 +27,7 @@ def text(unit: Unit) -> str:
     lines = [" ".join(words[:at]), *words[at:]]
     if unit.name != "kubelet":
         return render.service(unit.name, lines)
-    # The path of the cgroup depends on that of the state, which may be moved.
+    # The cgroup's path depends on the state folder's path, which may change.
     lines = [
         "--cgroup-root=${CGROUP_ROOT}" if line.startswith("--cgroup-root=/hardway/") else line
         for line in lines
@@ -36,9 +36,9 @@ def text(unit: Unit) -> str:
 
 
 def lab_service_file(name: str) -> str | None:
-    """Return the labs' service file for a unit, or None.
+    """Return the labs' service file for a unit, or None if there is none.
 
-    Using that file counts as running the planned unit.
+    A host that uses this file is treated as running the planned unit.
     """
     file = systemd.HERE / f"{name}.service"
     return file.read_text() if file.exists() else None

@@ -1,7 +1,8 @@
-"""`systemctl` on a simulated host. It has the usual commands and options of systemctl(1).
+"""Implements `systemctl` on a simulated host, with the common commands and options of systemctl(1).
 
-It asks the host's supervisor, over the socket at /run/hardway/init.sock, to start and stop units. Enabling a
-unit makes a link in multi-user.target.wants, as with systemd. Other commands and options are refused by name.
+It starts and stops units through the host's supervisor, over the socket at /run/hardway/init.sock. Enabling a
+unit creates a link in multi-user.target.wants, as with systemd. Other commands and options are rejected with
+an error that names them.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ POLL = 0.05
 
 
 class RetryingControl(Control):
-    """A supervisor client that retries unanswered commands, which is safe because all can be repeated."""
+    """A supervisor client that retries unanswered commands, which is safe because all are idempotent."""
 
     def call(self, command: str, **arguments: Any) -> dict[str, Any]:
         """Send a command, retrying for up to RESPONSE_TIMEOUT seconds. Raises HostDown or Refused."""
@@ -39,7 +40,7 @@ class RetryingControl(Control):
 
 
 class UsageError(ValueError):
-    """The command line is not supported here."""
+    """The systemctl command line is invalid or unsupported, or the command failed."""
 
 
 def _unit(text: str) -> str:
@@ -66,7 +67,7 @@ def start(control: Control, name: str) -> None:
 def _with_dependents(control: Control, name: str) -> list[str]:
     """Return a service followed by all running services that require it, directly or indirectly."""
     found, lives = [name], _states(control)
-    for each in found:  # it grows meanwhile
+    for each in found:  # the list grows during the loop
         requiring = (other for other, life in lives.items() if each in life.get("requires", ()))
         found += [other for other in requiring if other not in found and lives[other]["state"] != "stopped"]
     return found
@@ -93,7 +94,7 @@ def _wait_stopped(control: Control, name: str) -> None:
 
 
 def restart(control: Control, name: str) -> None:
-    """Stop a service if it runs, then start it. Those that require it restart too."""
+    """Stop a service if it is running, and then start it. Services that require it are restarted too."""
     names = _with_dependents(control, name)
     for restarted in names:
         code.check_before_restart(control, restarted)
@@ -123,7 +124,7 @@ def disable(control: Control, name: str) -> None:
 
 
 def try_restart(control: Control, name: str) -> None:
-    """Restart a service if it runs."""
+    """Restart a service if it is running."""
     if _states(control).get(name, {}).get("state", "stopped") != "stopped":
         restart(control, name)
 
@@ -146,26 +147,26 @@ def _say(asked: argparse.Namespace, *lines: str) -> None:
 
 
 def is_active(units: Sequence[Service], asked: argparse.Namespace) -> int:
-    """Print the state of each unit. Returns 0 if one is active, else 3."""
+    """Print the state of each unit. Returns 0 if any unit is active, or 3 otherwise."""
     _say(asked, *(unit.states[0] for unit in units))
     return 0 if any(unit.states[0] == "active" for unit in units) else 3
 
 
 def is_failed(units: Sequence[Service], asked: argparse.Namespace) -> int:
-    """Print the state of each unit. Returns 0 if one has failed, else 1."""
+    """Print the state of each unit. Returns 0 if any unit has failed, or 1 otherwise."""
     is_active(units, asked)
     return 0 if any(unit.states[0] == "failed" for unit in units) else 1
 
 
 def is_enabled(units: Sequence[Service], asked: argparse.Namespace) -> int:
-    """Print whether each unit starts with the host. Returns 0 if one does."""
+    """Print whether each unit is enabled. Returns 0 if any unit is."""
     words = [unit.enabled if unit.exists else "not-found" for unit in units]
     _say(asked, *words)
     return 0 if "enabled" in words else 4 if "not-found" in words else 1
 
 
 def status(units: Sequence[Service], asked: argparse.Namespace) -> int:
-    """Print each unit with its process and the end of its log. Returns 0 if all run, else 3."""
+    """Print each unit's status and last log lines. Returns 0 if all units are active, or 3 otherwise."""
     for number, unit in enumerate(units):
         if not unit.exists:
             print(f"Unit {unit.name}.service could not be found.")
@@ -176,7 +177,7 @@ def status(units: Sequence[Service], asked: argparse.Namespace) -> int:
 
 
 def cat(units: Sequence[Service], asked: argparse.Namespace) -> int:
-    """Print the files of each unit."""
+    """Print each unit's service file and drop-ins."""
     for unit in units:
         if not unit.files:
             raise UsageError(f"No files found for {unit.name}.service.")
@@ -201,7 +202,7 @@ def properties(units: Sequence[Service], asked: argparse.Namespace) -> int:
 
 
 def list_units(units: Sequence[Service], asked: argparse.Namespace) -> int:
-    """Print a line for each unit. Those that are stopped appear only on request."""
+    """Print a table of the units. Inactive units are only shown with `--all` or `--state`."""
     states = set(",".join([*asked.state, *(["failed"] if asked.failed else [])]).split(",")) - {""}
     rows = [
         (
@@ -253,7 +254,7 @@ COMMANDS = (*VERBS, *QUESTIONS, "kill", "daemon-reload", "daemon-reexec")
 
 
 class Parser(argparse.ArgumentParser):
-    """Raises UsageError instead of exiting."""
+    """An argument parser that raises UsageError instead of exiting."""
 
     def error(self, message: str) -> NoReturn:
         raise UsageError(message)
@@ -311,7 +312,7 @@ def _signal(text: str) -> int:
 
 
 def run(control: Control, argv: Sequence[str]) -> int:
-    """Run one command line. Raises UsageError, HostDown, Refused, OSError."""
+    """Run systemctl with these arguments. Raises UsageError, HostDown, Refused or OSError."""
     asked = _parse(argv)
     command = asked.command
     if command in ("daemon-reload", "daemon-reexec"):
@@ -337,7 +338,7 @@ def run(control: Control, argv: Sequence[str]) -> int:
 
 
 def main() -> int:
-    """Run the command line of this process."""
+    """Run systemctl with this process's arguments, and return the exit code."""
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     try:
         return run(RetryingControl(socket.gethostname(), Path(INIT_SOCKET)), sys.argv[1:])

@@ -1,8 +1,8 @@
-"""Parses systemd service files: text -> Unit. Pure.
+"""Parses the text of systemd service files into Units. Pure.
 
-The same files work on real machines, so every setting is systemd's own (systemd.service(5)). USED are the
-settings that a simulated host applies. IDLE are those that have no effect on a simulated host. Any other
-setting is refused by name.
+The same files work on real machines, so every setting is a standard systemd setting (systemd.service(5)).
+USED lists the settings that a simulated host applies, and IDLE lists those that it accepts but ignores. Any
+other setting is rejected with an error that names it.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ ENV = "/usr/bin/env"
 PYTHON = (ENV, "python", "-m")
 VARIABLE = re.compile(r"\$\{(\w+)\}|\$\$")
 SPECIFIER = re.compile(r"%([%A-Za-z0-9])")
-# The specifiers of systemd.unit(5), for a system service that is no template.
+# The specifiers from systemd.unit(5), with their values for a system service that is not a template.
 FIXED_SPECIFIERS = {
     "%": "%",
     "i": "",
@@ -56,8 +56,8 @@ SECONDS: dict[str, float] = {
 }
 DURATION = re.compile(r"(\d{1,9}(?:\.\d+)?) *([a-z]*) *")
 TYPES = ("simple", "exec", "idle", "notify", "oneshot")
-# These have no effect on a simulated host: documentation, boot order, and accounting and limits that its
-# hosts do not have.
+# These have no effect on a simulated host: documentation, boot order, and the accounting and limits that
+# simulated hosts do not have.
 IDLE = {
     "Unit": {"Description", "Documentation", "After", "Wants", "Before", "StartLimitIntervalSec"},
     "Service": {
@@ -79,7 +79,7 @@ Read = Callable[[str], str]
 
 
 class UnitFileError(ValueError):
-    """A service file that simulated hosts do not support; the message names the file and the setting."""
+    """A service file is invalid or unsupported on simulated hosts. The message names the file and setting."""
 
 
 def settings(name: str, text: str) -> Iterator[tuple[str, str, str]]:
@@ -129,7 +129,7 @@ def environment_file(text: str) -> dict[str, str]:
 
 
 def expand(name: str, word: str, environment: Mapping[str, str]) -> str:
-    """Replace `${NAME}` by its value. Raises UnitFileError if it is not set; systemd would leave it out."""
+    """Expand each `${NAME}` in a word. Unlike systemd, raise UnitFileError if a variable is not set."""
 
     def value(match: re.Match[str]) -> str:
         if match[1] is None:
@@ -209,7 +209,7 @@ def _rules(name: str, values: Mapping[str, Sequence[str]], environment: Mapping[
 def _program(name: str, command: str, environment: Mapping[str, str]) -> tuple[str, tuple[str, ...]]:
     words: list[str] = []
     for word in _words(f"{name}.service: ExecStart", command):
-        if re.fullmatch(r"\$\w+", word):  # it gives any number of words
+        if re.fullmatch(r"\$\w+", word):  # `$NAME` expands to any number of words
             words += _words(f"{name}.service: {word}", environment.get(word[1:], ""))
         else:
             words.append(expand(name, word, environment))
@@ -223,7 +223,7 @@ def gather(name: str, texts: Sequence[str]) -> dict[str, list[str]]:
     lists: dict[str, list[str]] = defaultdict(list)
     for each in texts:
         for _, key, value in settings(name, each):
-            lists[key] = [*lists[key], value] if value else []  # an empty value empties the list
+            lists[key] = [*lists[key], value] if value else []  # an empty value resets the list
     _choice(name, "StandardOutput", lists["StandardOutput"], [f"append:/var/log/{name}.log"])
     _choice(name, "Type", lists["Type"], TYPES)
     _choice(name, "Restart", lists["Restart"], list(systemd.RESTARTS))
@@ -276,7 +276,7 @@ def environment_of(name: str, value: str, read: Read) -> dict[str, str]:
 def command_line(unit: Unit) -> tuple[str, ...]:
     """Return the ExecStart= command line for a unit's service file.
 
-    Programs are looked up in the PATH of the host's environment file, because their place differs between
+    Programs are looked up in the PATH of the host's environment file, because their location differs between
     machines.
     """
     if unit.package is not None:

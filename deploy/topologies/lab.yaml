@@ -1,6 +1,6 @@
 # The cluster of "Kubernetes the hard way" on one machine: three controllers, three workers, one load balancer.
 # Every host is a set of namespaces. A bridge in an outer network namespace connects them. The machine's own network sees
-# only `outside`, the address of the load balancer. docs/topology.md has all fields.
+# only `outside`, the address of the load balancer. docs/topology.md describes all fields.
 name: lab
 outside: 127.0.0.1:6443
 
@@ -10,34 +10,34 @@ network:
   nodeMaskSize: 24
   services: 10.32.0.0/24
   # ipFamily: dual              # hosts, pods and Services get IPv6 too
-  loadBalancers: auto           # addresses for LoadBalancers, open on this machine: 127.240.1.0/27, or others for other names
+  loadBalancers: auto           # LoadBalancer addresses, reachable from this machine: 127.240.1.0/27 for the name `lab`
   clusterDNS: 10.32.0.10
   clusterDomain: cluster.local
   proxyMode: nftables           # or iptables, ipvs, userspace; none: you install a proxy
   podNetwork: routes            # between nodes; overlay: in UDP packets (VXLAN); none: you install a network
-  outside: machine              # pods and hosts reach the same as this machine; none closes egress
-  # outsideAllow: [loopback, linkLocal]  # also its loopback services, and 169.254.0.0/16 (cloud metadata)
+  outside: machine              # pods and hosts can reach whatever this machine can; none disables egress
+  # outsideAllow: [loopback, linkLocal]  # also allow the machine's loopback services and 169.254.0.0/16 (cloud metadata)
 
-# Add-ons to leave out, for example to install CoreDNS or metrics-server:
+# Add-ons to disable, for example so that you can install CoreDNS or metrics-server:
 # addons: {dns: false, storage: false, metrics: false, ingress: false, webui: false}
 
-# Ports of nodes that open on this machine, such as the hostPort of an Ingress controller:
+# Host ports to publish on this machine, such as the hostPort of an Ingress controller:
 # hostPorts: [{port: 80, listenPort: 8080}]
 
-runtime: auto                   # containerd, or embedded: only runc, without containerd or without root
+runtime: auto                   # containerd, or embedded, which needs only runc and works without root
 
-# What runs etcd and the daemons of the controllers: units, processes started by the host, or pods, static pods of a
-# kubelet, as kubeadm has them. Then controllers are nodes too.
+# How etcd and the control plane daemons run: `units` are processes started by the host, and `pods` are static pods,
+# as with kubeadm. With `pods`, the controllers are nodes too.
 controlPlane: units
 
-# Mirrors, CAs and plain HTTP of image registries:
+# Mirrors, CAs and plain HTTP settings for image registries:
 # registries:
 #   docker.io: {mirrors: ["https://mirror.example.org"]}
 #   registry.example.org: {ca: /etc/ssl/example-ca.pem}
 #   "registry.example.org:5000": {plainHTTP: true}
 
 # The port of the cluster's own registry: `docker push localhost:5000/app:1`, then `image: localhost:5000/app:1`.
-localRegistry: auto             # 5000, or another for another name; or a port; or none
+localRegistry: auto             # 5000 for the name `lab`, or else derived from the name; or a port; or none
 
 hosts:
   - {name: controller-0, role: controller, address: 10.240.0.10}
@@ -53,5 +53,5 @@ hosts:
 #   etcdlite: {exec: /usr/bin/etcd}
 #   controllers: {flags: {node-monitor-grace-period: 16s}}
 
-# Fields of the kubelets' KubeletConfiguration, which override those of the cluster:
+# Fields of the kubelets' KubeletConfiguration, which override the cluster's defaults:
 # kubelet: {shutdownGracePeriod: 10s, shutdownGracePeriodCriticalPods: 3s}

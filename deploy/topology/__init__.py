@@ -1,11 +1,10 @@
-"""The description of a cluster, read from one YAML file.
+"""Describes a cluster's topology, which is read from one YAML file.
 
-fields.py      each field's type, default and meaning
-model.py       the values that the other packages use
-reading.py     from a file to those values, with the rules between fields
-origin.py      where the copy in a state folder came from
-changes.py     how a changed field reaches a running cluster
-reference.py   the page docs/topology.md
+fields.py      declares each field's type, default and meaning
+model.py       defines the classes that the other packages use
+reading.py     reads a file into those classes, and checks the rules that span several fields
+origin.py      records where the copy in a state folder came from
+changes.py     declares how a changed field is applied to a running cluster
 """
 
 from deploy.topology.model import (

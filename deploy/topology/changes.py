@@ -1,4 +1,4 @@
-"""Declares, for each topology field, which commands apply a change of it to a running cluster.
+"""Declares, for each topology field, which commands are needed to apply a change to a running cluster.
 
 Each host records the values that it started with (`deploy.hosts.started`), and `up` compares them with the
 topology file.
@@ -16,7 +16,7 @@ from deploy.topology.model import Host, Topology, UnitOverride
 
 
 class Needs(enum.Enum):
-    """The commands that apply a change."""
+    """The commands that the user must run to apply a topology change."""
 
     UP = "`hardway up`"
     RESTART = "`hardway down` and `hardway up`"
@@ -55,7 +55,7 @@ def _controllers(topology: Topology, host: Host) -> str:
 
 
 def _ipv6(topology: Topology, host: Host) -> dict[str, object]:
-    """Return the IPv6 ranges.
+    """Return the cluster's IPv6 ranges.
 
     They cannot be removed later, because nodes and Services use their addresses.
     """
@@ -71,7 +71,7 @@ RULES: Mapping[str, Rule] = {
     "hosts": Rule(Needs.NEW_CLUSTER, _controllers, live="a new worker", rest="the controllers"),
     "hosts[].name": Rule(
         Needs.RESTART
-    ),  # the host of the old name is still up, and `up` looks for such hosts
+    ),  # the host is still running under its old name, and `up` detects such hosts
     "hosts[].role": Rule(Needs.NEW_CLUSTER, lambda topology, host: host.role),
     "hosts[].address": Rule(Needs.RESTART, lambda topology, host: host.address),
     "hosts[].machine": Rule(Needs.NEW_CLUSTER, lambda topology, host: host.machine),
@@ -118,7 +118,7 @@ RULES: Mapping[str, Rule] = {
 }
 NEW_CLUSTER_ADVICE = "revert that change, or start a new cluster in another state folder"
 Values = Mapping[str, Mapping[str, str]]
-"""The text of each value, by its field and by its key in that field. A single value has the key ""."""
+"""Maps each topology field to its values as text, by key. A field with a single value uses the key ""."""
 
 
 class Change(NamedTuple):
@@ -136,7 +136,7 @@ class Change(NamedTuple):
                 f"{self.where}: the cluster is up with {self.before}, {asked}; this change needs "
                 f"{self.needs.value}"
             )
-        # It does not offer `clean`, since that would delete the cluster's data.
+        # Do not suggest `clean`, because that would delete the cluster's data.
         return f"{self.where}: the cluster was created with {self.before}, {asked}; {NEW_CLUSTER_ADVICE}"
 
 

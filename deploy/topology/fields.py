@@ -1,6 +1,6 @@
-"""The fields of a topology file, each with its type, default and meaning. Pure.
+"""Declares the fields of a topology file, each with its type, default and meaning. Pure.
 
-`reading` reads files by this declaration, and `reference` writes docs/topology.md from it.
+`reading` parses files according to this declaration, and docs/topology.md is generated from it.
 """
 
 from __future__ import annotations
@@ -27,17 +27,17 @@ from apimachinery.userfiles.shapes import (
 from componentbase import wellknown
 from kubeproxy.config import SCHEDULERS, USUAL_SCHEDULER
 
-# In each of these six, the first choice is the default.
+# In each of these six tuples, the first choice is the default.
 RUNTIMES = ("auto", "containerd", "embedded")
 CONTROL_PLANES = ("units", "pods")
 PROXY_MODES = ("nftables", "iptables", "ipvs", "userspace", "none")
 POD_NETWORKS = ("routes", "overlay", "none")  # how traffic travels between pods on different nodes
 IP_FAMILIES = ("ipv4", "dual")  # as kind calls them
 OUTSIDE = ("machine", "none")
-GUARDED = ("loopback", "linkLocal", "iscsi")  # closed unless `network.outsideAllow` lists them
+GUARDED = ("loopback", "linkLocal", "iscsi")  # blocked unless `network.outsideAllow` lists them
 USUAL_PODS = ipaddress.IPv4Network("10.200.0.0/16")
 USUAL_SERVICES = ipaddress.IPv4Network("10.32.0.0/24")
-# The roles of hosts, with the units that such a host can have.
+# Maps each host role to the units that a host with that role can run.
 UNITS: Mapping[str, tuple[str, ...]] = {
     "controller": (
         "etcdlite",
@@ -51,7 +51,7 @@ UNITS: Mapping[str, tuple[str, ...]] = {
     "worker": ("containerd", "kubelet", "kubeproxy", "networkpolicy", "overlay"),
     "balancer": ("haproxy",),
 }
-# The name of a local cluster's host is also that of its port on the bridge. IFNAMSIZ allows 15 characters.
+# In a local cluster, a host's name is also the name of its bridge port, and IFNAMSIZ allows 15 characters.
 SHORT_NAME = re.compile(r"[a-z]([a-z0-9-]{0,13}[a-z0-9])?")
 # `system:node:NAME` is the common name of a certificate, which has at most 64 characters.
 HOST_NAME = re.compile(r"[a-z]([a-z0-9-]{0,50}[a-z0-9])?")
@@ -59,7 +59,7 @@ DOMAIN = re.compile(r"[A-Za-z0-9][A-Za-z0-9.-]{0,252}")
 # An image registry as it is written in image names, and the URL of a mirror.
 REGISTRY = re.compile(r"[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?")
 MIRROR = re.compile(r"https?://[A-Za-z0-9.-]+(:[0-9]{1,5})?(/[A-Za-z0-9._/-]*)?")
-# The login of a machine: ssh://USER@ADDRESS:PORT. User and port may be absent. None begins like an option.
+# A machine's login, ssh://USER@ADDRESS:PORT. User and port are optional. No part may start with a dash.
 MACHINE = re.compile(r"ssh://(?:(\w[\w.-]*)@)?(\w[\w.-]*)(?::([0-9]{1,5}))?", re.ASCII)
 ENDPOINT = re.compile(r"[A-Za-z0-9][A-Za-z0-9.-]*:[0-9]{1,5}")
 FLAG_NAME = re.compile(r"-{0,2}\w[\w.-]*", re.ASCII)

@@ -23,14 +23,14 @@ from pki.layout import ClusterNames
 ROUTER = "router"
 API_PORT = wellknown.API_PORT
 DEFAULT_NAME = "lab"
-# The MTU of pods in an overlay: that of the local cluster's cables, less the headers of a tunnel.
+# The MTU of pods on an overlay network: the MTU of the cluster's links, minus the tunnel headers.
 OVERLAY_MTU = 1500 - 50
-IPV6_SUBNET = 64  # the prefix length of a link: that of the hosts, and that of one node's pods
-SERVERS = {"docker.io": "registry-1.docker.io"}  # where a server is not called as in the names of its images
+IPV6_SUBNET = 64  # the prefix length of the hosts' subnet, and of each node's pod subnet
+SERVERS = {"docker.io": "registry-1.docker.io"}  # registries whose server has a different name
 
 
 class TopologyError(ValueError):
-    """The topology is not valid; the message names the field."""
+    """The topology is invalid. The message names the field."""
 
 
 @dataclass(frozen=True)
@@ -71,9 +71,9 @@ class Network:
     ipvs_scheduler: str = USUAL_SCHEDULER
     pod_network: str = POD_NETWORKS[0]
     load_balancers: ipaddress.IPv4Network | None = None  # addresses for Services of type LoadBalancer
-    # what pods and hosts can reach outside the local cluster: the same as the machine, or none
+    # What pods and hosts can reach outside the local cluster: whatever the machine can, or nothing.
     outside: str = OUTSIDE[0]
-    outside_allow: tuple[str, ...] = ()  # of GUARDED
+    outside_allow: tuple[str, ...] = ()  # values from GUARDED
     ipv6: IPv6Ranges | None = None
 
     @property
@@ -94,7 +94,7 @@ class Network:
         if self.ipv6 is None:
             return (address,)
         offset = int(ipaddress.IPv4Address(address)) - int(self.router.network.network_address)
-        # Its decimal digits are read as hexadecimal ones, so that people see the same number in both.
+        # Read the decimal digits as hexadecimal, so that both addresses visibly end in the same number.
         return address, str(self.ipv6.hosts[int(str(offset), 16)])
 
     @property
@@ -104,7 +104,7 @@ class Network:
 
     @property
     def lends_initiator(self) -> bool:
-        """True if hosts may use the machine's iSCSI initiator. It reaches what the machine reaches."""
+        """True if hosts may use the machine's iSCSI initiator, which can reach whatever the machine can."""
         return self.is_open and "iscsi" in self.outside_allow
 
     @property
@@ -119,23 +119,23 @@ class Network:
 
     @property
     def is_overlay(self) -> bool:
-        """True if packets for pods of other nodes go through a tunnel."""
+        """True if traffic to pods on other nodes goes through a tunnel."""
         return self.pod_network == "overlay"
 
     @property
     def pod_mtu(self) -> int | None:
-        """The MTU of pods' interfaces, None for the kernel's default."""
+        """The MTU of the pods' interfaces, or None for the kernel's default."""
         return OVERLAY_MTU if self.is_overlay else None
 
     @property
     def service_ip(self) -> str:
-        """The address of the Service `kubernetes`: the first of the service range."""
+        """The address of the `kubernetes` Service, which is the first address in the Service range."""
         return str(self.services[1])
 
 
 @dataclass(frozen=True)
 class UnitOverride:
-    """Changes to one unit: another program, and flags that are set (string) or dropped (None)."""
+    """Overrides for one unit: a replacement program, and flags to set (a string) or drop (None)."""
 
     exec: str | None = None
     flags: Mapping[str, str | None] = field(default_factory=dict)
@@ -160,7 +160,7 @@ class Registry:
 
     @property
     def urls(self) -> tuple[str, ...]:
-        """The URLs of the mirrors, then that of the registry. Each appears once."""
+        """The mirrors' URLs followed by the registry's own URL, without duplicates."""
         return tuple(dict.fromkeys((*self.mirrors, self.server)))
 
 
@@ -214,16 +214,16 @@ class Topology:
     units: Mapping[str, UnitOverride]
     kubelet: Mapping[str, Any] = field(default_factory=dict)  # fields of KubeletConfiguration
     runtime: str = RUNTIMES[0]  # `deploy.access.runtimes` decides what `auto` means on a machine
-    handlers: Mapping[str, Handler] = field(default_factory=dict)  # by the names of their RuntimeClasses
+    handlers: Mapping[str, Handler] = field(default_factory=dict)  # keyed by RuntimeClass name
     registries: Mapping[str, Registry] = field(default_factory=dict)
     shares: tuple[Share, ...] = ()
     host_ports: tuple[HostPort, ...] = ()
-    local_registry: int | None = None  # its port at localhost
-    control_plane: str = CONTROL_PLANES[0]  # pid 1 runs the controllers' daemons, or kubelets do
+    local_registry: int | None = None  # the local registry's port on localhost
+    control_plane: str = CONTROL_PLANES[0]  # whether pid 1 or a kubelet runs the control plane
     tracing: bool = False
-    tracing_endpoint: str = ""  # without one, each host has a collector of ours
+    tracing_endpoint: str = ""  # if empty, each host runs our own collector
     left_out: frozenset[str] = frozenset()  # the fields of `addons` that are false
-    is_bare: bool = False  # it describes bare hosts (`deploy.bare`), and comes from no file
+    is_bare: bool = False  # true if it describes bare hosts (`deploy.bare`) rather than a topology file
 
     @property
     def local_registry_name(self) -> str:
@@ -232,7 +232,7 @@ class Topology:
 
     @property
     def has_static_pods(self) -> bool:
-        """True if the daemons of the controllers are static pods."""
+        """True if the control plane daemons run as static pods."""
         return self.control_plane == "pods"
 
     def change_of(self, host: Host, unit: str) -> UnitOverride:
@@ -241,12 +241,12 @@ class Topology:
         return UnitOverride(own.exec or general.exec, {**general.flags, **own.flags})
 
     def runs_pods(self, host: Host) -> bool:
-        """True if the host is a node of the cluster: a worker, and with static pods also a controller."""
+        """Return True if the host is a node: a worker, or a controller if the cluster uses static pods."""
         return host.role == "worker" or (host.role == "controller" and self.has_static_pods)
 
     @property
     def nodes(self) -> tuple[Host, ...]:
-        """The hosts that run pods, in the order of the file."""
+        """The hosts that run pods, in the order of the topology file."""
         return tuple(host for host in self.hosts if self.runs_pods(host))
 
     def by_role(self, role: str) -> tuple[Host, ...]:
@@ -263,7 +263,7 @@ class Topology:
 
     @property
     def on_machines(self) -> bool:
-        """True if the hosts are machines of their own, false if they are simulated here."""
+        """True if the hosts are separate machines, and False if they are simulated on this one."""
         return any(host.machine for host in self.hosts)
 
     @property

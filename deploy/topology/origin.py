@@ -49,6 +49,6 @@ def read(copy: Path) -> Origin:
         raise TopologyError(f"{copy}: its last line is damaged") from None
     if version != FORMAT:
         raise TopologyError(f"{copy} was written by a later version of Hardway (format {version})")
-    # A renamed checkout has taken both the state folder and the original along.
+    # If the checkout was renamed, the state folder and the original file have moved together.
     has_moved = not os.path.lexists(file) and os.path.lexists(beside)
     return Origin(beside if has_moved else file, is_named)

@@ -44,15 +44,15 @@ from deploy.topology.model import (
 )
 
 OUTSIDE_VARIABLE = "HARDWAY_OUTSIDE"
-# The port of the local registry in a cluster with the default name, and those from which other names get one.
+# The local registry's port for the default cluster name, and the range from which other names get a port.
 REGISTRY_PORT, REGISTRY_PORTS = 5000, range(12000, 15000)
 TOPOLOGIES = Path(__file__).parent.parent / "topologies"
 LEGACY_HEADER = b"# Written by `hardway`; "  # later files name their format here
 
 
 Fields = Mapping[str, Any]
-"""The values of a record of `fields`."""
-# A share cannot take the place of these folders of a host, and cannot lie in those of NOT_SHARED.
+"""The parsed values of one Record from the `fields` module."""
+# A share cannot be mounted over these folders of a host, or anywhere inside those in NOT_SHARED.
 RESERVED_PATHS = (
     *("/", "/etc", "/etc/cni", "/etc/systemd", "/etc/systemd/system", "/run", "/tmp", "/usr"),
     *("/var", "/var/lib", "/var/log"),
@@ -76,7 +76,7 @@ NOT_ON_MACHINES: Mapping[str, Callable[[Topology], object]] = {
     "shares": lambda found: found.shares,
     "localRegistry": lambda found: found.local_registry,
 }
-# Settings that have only IPv4.
+# Settings that only support IPv4.
 NOT_IN_DUAL_STACK: Mapping[str, Callable[[Topology], object]] = {
     "network.proxyMode: ipvs": lambda found: found.network.proxy_mode == "ipvs",
     "network.proxyMode: userspace": lambda found: found.network.proxy_mode == "userspace",
@@ -219,7 +219,7 @@ def _ipv6(given: Fields, hosts: Sequence[Host]) -> IPv6Ranges:
     ranges = IPv6Ranges(**given)
     if ranges.hosts.prefixlen != IPV6_SUBNET:
         raise Invalid("network.ipv6.hosts", f"must be a /{IPV6_SUBNET}")
-    # The real controller-manager takes no more than 2 ** 16 ranges of nodes.
+    # The real controller manager supports at most 2 ** 16 node ranges.
     longest = IPV6_SUBNET - (len(hosts) - 1).bit_length()
     if not IPV6_SUBNET - 16 <= ranges.pods.prefixlen <= longest:
         raise Invalid("network.ipv6.pods", f"must be from /48 to /{longest}, so that each host can get a /64")
@@ -394,15 +394,15 @@ def parse(document: object, base: Path = Path()) -> Topology:
 
 
 def closed_by(topology: Topology, word: str) -> Topology:
-    """Apply `word`, the value of $HARDWAY_OUTSIDE: `none` closes egress. Raises TopologyError."""
+    """Apply the value of $HARDWAY_OUTSIDE to a topology: `none` disables egress. Raises TopologyError."""
     if word not in ("", "none"):
         raise TopologyError(f"{OUTSIDE_VARIABLE}: must be none or empty, not {word!r}")
     return replace(topology, network=replace(topology.network, outside="none")) if word else topology
 
 
 def load(path: Path) -> Topology:
-    """Read a topology file. $HARDWAY_OUTSIDE=none closes egress, whatever the file says.
+    """Read a topology file. $HARDWAY_OUTSIDE=none disables egress, regardless of the file's setting.
 
-    Raises TopologyError (with file, line and field), OSError.
+    Raises TopologyError, which names the file, line and field, or OSError.
     """
     return closed_by(opened(path)[0], os.environ.get(OUTSIDE_VARIABLE, ""))

@@ -1,5 +1,5 @@
 #!/bin/sh
-# As in the public image, the scripts of /docker-entrypoint.d run before nginx, in the order of their numbers.
+# As in the public image, the scripts in /docker-entrypoint.d run before nginx, in numerical order.
 set -e
 if [ "${1:-}" = nginx ]; then
   scripts=$(find -L /docker-entrypoint.d -type f | sort -V)

@@ -1,5 +1,5 @@
 #!/bin/sh
-# A rootless cluster may have only one user. nginx cannot change to another then, so all names mean root.
+# A rootless cluster may have only one UID. nginx then cannot switch users, so map all names to root.
 if [ "$(awk '{users += $3} END {print users}' /proc/self/uid_map)" = 1 ]; then
   sed -i -E 's/^([^:]*:x):[0-9]+:[0-9]+:/\1:0:0:/' /etc/passwd
   sed -i -E 's/^([^:]*:x):[0-9]+:/\1:0:/' /etc/group

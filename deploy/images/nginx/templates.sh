@@ -1,6 +1,6 @@
 #!/bin/sh
-# Turns each template into a configuration file. $NAME and ${NAME} get the values of the container's
-# variables. Other names stay, since nginx has variables of its own.
+# Turns each template into a configuration file, replacing $NAME and ${NAME} with the container's environment
+# variables. Other names are left unchanged, because nginx has variables of its own.
 set -e
 source=${NGINX_ENVSUBST_TEMPLATE_DIR:-/etc/nginx/templates}
 suffix=${NGINX_ENVSUBST_TEMPLATE_SUFFIX:-.template}
