@@ -39,31 +39,29 @@ GRACE = 0.5  # seconds that running pulls get to finish when the gateway exits; 
 
 
 def declare_flags() -> flags.Flags:
-    declared = flags.Flags("gateway", "Between a local cluster and its machine.", version=version.GIT_VERSION)
+    declared = flags.Flags("gateway", "Connects a local cluster to its machine.", version=version.GIT_VERSION)
     declared.string("netns", "", "The network namespace of the cluster's router.")
-    declared.string("dns-listen", "", "Where hosts of the cluster ask for names; empty for nowhere.")
-    declared.string("resolv-conf", "/etc/resolv.conf", "Where the machine's name servers are read from.")
-    declared.string("machine-name", "", "A name for the machine itself.")
-    declared.string("machine-address", "", "Its address; without one, that from which it reaches the world.")
+    declared.string("dns-listen", "", "The address on which to serve DNS to hosts; empty to disable.")
+    declared.string("resolv-conf", "/etc/resolv.conf", "The file that lists the machine's name servers.")
+    declared.string("machine-name", "", "The DNS name that resolves to the machine.")
+    declared.string("machine-address", "", "The address for --machine-name. Default: the outbound address.")
     declared.strings("proxies", [], "Proxies on the machine's loopback (address:port).")
-    declared.string("proxy-listen", "", "The router's address, where they are offered.")
-    declared.string("proxy-clients", "", "Who may use them.")
-    declared.string("kubeconfig", "", "How to reach the API, for Services that open on the machine.")
-    declared.string("node-address", "127.0.0.1", "Where NodePorts open on the machine.")
-    declared.string(
-        "load-balancers", "", "The addresses of load balancers, if the router has routes to them."
-    )
-    declared.strings("host-ports", [], "Ports of hosts to open (protocol:address:port:host's address:port).")
-    declared.string("report", "", "A file that says what is open, and where.")
+    declared.string("proxy-listen", "", "The router address on which hosts can reach the proxies.")
+    declared.string("proxy-clients", "", "The address range that may use the proxies.")
+    declared.string("kubeconfig", "", "The kubeconfig for watching the Services to expose on the machine.")
+    declared.string("node-address", "127.0.0.1", "The address on the machine at which to expose NodePorts.")
+    declared.string("load-balancers", "", "The load balancer address range, if the router has routes to it.")
+    declared.strings("host-ports", [], "Host ports to expose (protocol:address:port:host's address:port).")
+    declared.string("report", "", "The file in which to list the open port forwards.")
     declared.string(
         "hosts", "", "The addresses of the cluster's hosts, which may pull images from the gateway."
     )
-    declared.integer("registry-port", 0, "The port of the local registry at localhost; 0 for none.")
-    declared.string("hosts-ipv6", "", "The hosts' subnet of IPv6, for Services that have only that family.")
-    declared.string("registry-listen", "", "Where hosts pull from the local registry.")
-    declared.string("stand-ins-listen", "", "Where hosts pull the substitutes for public images.")
+    declared.integer("registry-port", 0, "The local registry's port on localhost; 0 to disable.")
+    declared.string("hosts-ipv6", "", "The hosts' IPv6 subnet, used for IPv6-only Services.")
+    declared.string("registry-listen", "", "The address at which hosts pull from the local registry.")
+    declared.string("stand-ins-listen", "", "The address at which hosts pull substitutes for public images.")
     declared.strings(
-        "stand-ins-unless", [], "URLs of the real registry. No substitute images while one is reached."
+        "stand-ins-unless", [], "Upstream registry URLs. Substitute images are served only if all are down."
     )
     declared.integer("v", 0, "Log verbosity.", short="v")
     return declared

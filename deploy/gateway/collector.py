@@ -67,7 +67,7 @@ class Collector:
             if not await self.maybe_collect():
                 return
         except (Unknown, ValueError) as error:
-            log.warning("replaced images stay in the local registry for now: %s", error)
+            log.warning("cannot remove replaced images from the local registry yet: %s", error)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(PERIOD):
                 await self._pushes.finished.wait()

@@ -54,7 +54,7 @@ async def publish(client: RestClient, host: str) -> None:
         except StatusError as error:
             if not is_conflict(error):
                 raise
-            log.info("%s/%s stays as it is: %s", NAMESPACE, NAME, error)
+            log.info("%s/%s was left unchanged: %s", NAMESPACE, NAME, error)
 
 
 class Hosting:

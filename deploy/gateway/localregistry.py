@@ -118,7 +118,7 @@ class LocalRegistry:
                 why = (
                     "is used by another program" if error.errno == errno.EADDRINUSE else f"({error.strerror})"
                 )
-                self._tell(f"port {self._port} {why}: set another as `localRegistry` in the topology")
+                self._tell(f"port {self._port} {why}: set a different `localRegistry` in the topology")
                 on_open(False)
             await asyncio.sleep(pause.next())
 
@@ -132,7 +132,7 @@ class LocalRegistry:
             head += await (reader.readuntil(END) if head.isalpha() else reader.read(relay.CHUNK))
         try:
             if stranger or not head[:1].isalpha():
-                raise Refusal(403, stranger or "this registry has no TLS")
+                raise Refusal(403, stranger or "this registry does not support TLS")
             request = _alone(head)
             far = await self._connect()
         except Refusal as refusal:

@@ -195,7 +195,7 @@ def _proxies(environment: Mapping[str, str]) -> dict[str, str]:
         try:
             _proxy_address(url)
         except ValueError:
-            raise ValueError(f"{name}: is not the URL of a proxy") from None
+            raise ValueError(f"{name} is not a valid proxy URL") from None
     return found
 
 

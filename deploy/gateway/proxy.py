@@ -19,7 +19,7 @@ async def serve(cluster: ClusterNetwork, listen: str, clients: IPv4Network, prox
     async def hand_on(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         peer = writer.get_extra_info("peername")[0]
         if IPv4Address(peer) not in clients:
-            log.warning("refused: proxies are for hosts", extra={"client": peer})
+            log.warning("connection refused: only hosts may use the proxy", extra={"client": peer})
             writer.close()
             return
         try:

@@ -33,7 +33,7 @@ def application(clients: IPv4Network, handler: Callable[[Request], Awaitable[ASG
         request = Request(scope)
         try:
             if request.client is None or IPv4Address(request.client.host) not in clients:
-                raise Refusal(403, "this registry is for the hosts of the cluster")
+                raise Refusal(403, "only the cluster's hosts may pull from this registry")
             if request.method not in ("GET", "HEAD"):
                 raise Refusal(405, "images cannot be pushed from inside the cluster")
             response = await handler(request)

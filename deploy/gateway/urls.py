@@ -96,7 +96,7 @@ def find(state: State, service: str, why_not: Callable[[], str]) -> Row:
         if row is not None and not row["problem"] and row["pods"] and listens(*row["socket"]):
             return row
     if row is None:
-        raise NotReachable(f"service {service} does not open on this machine: {why_not()}")
+        raise NotReachable(f"service {service} is not reachable from this machine: {why_not()}")
     raise NotReachable(f"service {service}, {row['url']}: {row['problem'] or 'no pod behind it is ready'}")
 
 
@@ -121,4 +121,4 @@ def why_not_open(admin: Path, service: str) -> str:
     if kind in ("LoadBalancer", "NodePort"):
         return "it has no address yet; `hardway logs router gateway` may say why"
     patch = f'kubectl -n {namespace} patch service {name} -p \'{{"spec": {{"type": "LoadBalancer"}}}}\''
-    return f"its type is {kind}, which is for pods. This opens it: {patch}"
+    return f"its type is {kind}, which is only reachable inside the cluster. To expose it, run: {patch}"

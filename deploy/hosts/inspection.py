@@ -90,7 +90,7 @@ def _output(*argv: str) -> str | None:
 def _ip(*words: str) -> Any:
     text = _output("ip", "-json", *words)
     if text is None:
-        sys.exit(f"`ip {' '.join(words)}` has failed")
+        sys.exit(f"`ip {' '.join(words)}` failed")
     return json.loads(text or "[]")
 
 

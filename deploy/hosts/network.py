@@ -173,7 +173,7 @@ def _pin_fresh(path: Path, sysctls: dict[str, str]) -> None:
         try:
             said = ours.recv(1000)
             if said != b"made":
-                raise NetworkError(f"no network namespace: {said.decode(errors='replace')}")
+                raise NetworkError(f"cannot create a network namespace: {said.decode(errors='replace')}")
             linux.mount(f"/proc/{pid}/ns/net", path, flags=linux.MS_BIND)
         finally:
             ours.close()

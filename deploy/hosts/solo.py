@@ -47,7 +47,7 @@ def refuse_inspection(command: str, cluster: topology.Topology) -> None:
     if is_its_topology(cluster) and command == "smoke":
         raise ValueError(
             f"{command}: lab 00 has only the host {NAME}, whose daemons you start yourself. "
-            f"`hardway lab check 00` examines them, and `kubectl describe` on {NAME} explains an object"
+            f"`hardway lab check 00` checks them, and `kubectl describe` on {NAME} shows an object's state"
         )
 
 

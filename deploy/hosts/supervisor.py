@@ -146,7 +146,7 @@ class Supervisor:
         self.texts[name] = texts
         self.lives.setdefault(name, Life())
         if self.units[name].rules.type == "notify":
-            say(f"{name}: Type=notify has no effect here: the unit has started when its process has")
+            say(f"{name}: Type=notify has no effect here: a unit counts as started once its process runs")
 
     def _start_required(self, name: str, waiting: tuple[str, ...] = ()) -> None:
         """Recursively start the stopped units that this unit requires. Raises UnitFileError, OSError."""
@@ -216,7 +216,7 @@ class Supervisor:
             pid, offset = self._fork(self.changed.get(name, self.units[name]))
         except OSError as error:
             wait = self.lives[name].become_unstartable(f"not started: {error.strerror}", self.clock())
-            say(f"{name}: not started ({error}), tried again in {wait:.1f} s")
+            say(f"{name}: failed to start ({error}), retrying in {wait:.1f} s")
             return
         self.lives[name].become_running(pid, self.clock())
         say(f"{name}: started as {pid}, logs from byte {offset}")  # journalctl reads this

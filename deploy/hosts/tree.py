@@ -260,7 +260,7 @@ class Builder:
         try:
             yield
         except OSError as error:
-            self.say(f"{path} is not on this host: {error.strerror}")
+            self.say(f"{path} is not available on this host: {error.strerror}")
 
     def _skeleton(self, path: Path) -> Path:
         """Create a folder with the symlinks of `path`, and an empty mount point for each other entry."""
@@ -324,7 +324,7 @@ class Builder:
         except OSError as error:
             if origin is None:
                 raise
-            self.say(f"{path} of the machine is not on this host: {error.strerror}")
+            self.say(f"the machine's {path} is not available on this host: {error.strerror}")
             return
         if part.writable:
             self.tree.overlays[path] = path.stat().st_dev

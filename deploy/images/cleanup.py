@@ -96,11 +96,11 @@ def free_loaded(directory: Path, workers: Workers, warn: Callable[[str], None]) 
                 remaining |= _free_on(worker, entries, loaded, needed)
             except (HostDown, nodes.Silent) as error:
                 remaining |= entries
-                warn(f"warning: replaced images stay on {worker.host} for now: {error}")
+                warn(f"warning: cannot remove replaced images from {worker.host} yet: {error}")
         retired.write(directory, remaining)
     except FAILURES as error:
         if workers.reached or not isinstance(error, usage.Unknown):  # a cluster that is down has no API
-            warn(f"warning: replaced images stay for now: {error}")
+            warn(f"warning: cannot remove replaced images yet: {error}")
 
 
 def _free_on(
@@ -124,10 +124,10 @@ def free_loaded_after_up(directory: Path, workers: Workers, warn: Callable[[str]
     """Lock the image folder and call `free_loaded`, if there are any replaced or removed images to free."""
     try:
         if retired.read(directory) or stored.replaced(directory):
-            with stored.alone(directory, lambda: warn("a load is under way: waiting")):
+            with stored.alone(directory, lambda: warn("waiting for a running load to finish")):
                 free_loaded(directory, workers, warn)
     except FAILURES as error:
-        warn(f"warning: replaced images stay for now: {error}")
+        warn(f"warning: cannot remove replaced images yet: {error}")
 
 
 def free_builds(workers: Workers, warn: Callable[[str], None]) -> None:
@@ -141,4 +141,4 @@ def free_builds(workers: Workers, warn: Callable[[str], None]) -> None:
             if unused_builds(present, current) and (names := unused_builds(present, current | needed())):
                 nodes.remove(worker, sorted(names))
         except FAILURES as error:
-            warn(f"warning: replaced images stay on {worker.host} for now: {error}")
+            warn(f"warning: cannot remove replaced images from {worker.host} yet: {error}")

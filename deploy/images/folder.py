@@ -47,7 +47,7 @@ def planned(base: str | None, to: str | None, command: str | None) -> Plan | Non
     except ValueError as error:
         raise LoadError(f"--command: {error}") from error
     if command is not None and not words:
-        raise LoadError("--command: it is empty")
+        raise LoadError("--command must not be empty")
     return Plan(base, place, words)
 
 
@@ -59,7 +59,7 @@ def entries(folder: Path, place: PurePosixPath) -> Iterator[Entry]:
     for path in sorted(path for path in folder.iterdir() if path.name != ".git"):
         mode, inside = path.lstat().st_mode, place / path.name
         if path.name.startswith(".wh."):
-            raise LoadError(f"{path}: in an image, a name that begins with .wh. deletes a file")
+            raise LoadError(f"{path}: file names cannot begin with .wh., the prefix for deleted files")
         if stat.S_ISLNK(mode):
             yield Entry(str(inside), link=str(path.readlink()))
         elif stat.S_ISREG(mode):
@@ -68,7 +68,7 @@ def entries(folder: Path, place: PurePosixPath) -> Iterator[Entry]:
             yield Entry(str(inside))
             yield from entries(path, inside)
         else:
-            raise LoadError(f"{path} is neither a file, a folder nor a link")
+            raise LoadError(f"{path} is not a regular file, a folder or a symbolic link")
 
 
 def with_layer(base: Image, layer: Blob, plan: Plan) -> Image:
@@ -112,7 +112,7 @@ def base_archive(name: str, directory: Path, scratch: Path) -> Path:
 
 def _check(folder: Path, directory: Path) -> None:
     if not folder.is_dir():
-        raise LoadError("--base is for a folder, and this is none")
+        raise LoadError("--base requires a folder, but this path is not a folder")
     if directory.resolve().is_relative_to(folder.resolve()):
         raise LoadError("the folder contains the cluster's state, with its keys: choose a folder inside it")
     if (folder / ".dockerignore").exists():
@@ -132,7 +132,7 @@ def _layer(folder: Path, place: PurePosixPath, kind: str, path: Path) -> Blob:
             digest = hashlib.file_digest(file, "sha256").hexdigest()
     except OSError as error:
         full = error.errno in (errno.ENOSPC, errno.EDQUOT)
-        raise LoadError(f"the disk of {path.parents[1]} is full" if full else str(error)) from error
+        raise LoadError(f"the disk with {path.parents[1]} is full" if full else str(error)) from error
     return Blob(descriptor(kind, f"sha256:{digest}", size), lambda: path.open("rb"))
 
 

@@ -19,7 +19,7 @@ from ociimage.errors import BadImage
 from ociimage.layout import Image, read_images
 from ociimage.reference import full_name, parse
 
-LATEST = "for this tag nodes ask a registry first, unless the pod has imagePullPolicy: IfNotPresent"
+LATEST = "nodes pull this tag from a registry first, unless the pod sets imagePullPolicy: IfNotPresent"
 
 
 def named(images: Sequence[Image], name: str | None) -> list[Image]:
@@ -29,7 +29,7 @@ def named(images: Sequence[Image], name: str | None) -> list[Image]:
     """
     if name is not None:
         if len(images) != 1:
-            raise LoadError(f"--as: there are {len(images)} images in there, one name is not enough")
+            raise LoadError(f"--as: cannot give one name to the {len(images)} images in this source")
         images = [replace(images[0], references=(full_name(name),))]
     for image in images:
         if not image.references:
@@ -38,7 +38,7 @@ def named(images: Sequence[Image], name: str | None) -> list[Image]:
             try:
                 parse(reference)
             except BadImage as error:
-                raise LoadError(f"{reference!r} is no name of an image: {error}") from error
+                raise LoadError(f"{reference!r} is not a valid image name: {error}") from error
     return [replace(image, pins=image.pins or (image.digest,)) for image in images]
 
 
@@ -73,7 +73,7 @@ class Loader:
     @contextlib.contextmanager
     def _changing(self) -> Iterator[None]:
         """Lock the archives during the block, and then free the versions that were replaced or removed."""
-        with stored.alone(self._directory, lambda: self._progress.step("another load is under way: waiting")):
+        with stored.alone(self._directory, lambda: self._progress.step("waiting for another load to finish")):
             yield
             cleanup.free_loaded(self._directory, self._workers, self._progress.step)
 
@@ -104,7 +104,7 @@ class Loader:
     def run(self, wanted: Sequence[str], name: str | None, plan: folder.Plan | None = None) -> int:
         """Load the images, or build one from a folder with `plan`. Returns 1 if any load failed, else 0."""
         if name is not None and len(wanted) != 1:
-            raise LoadError("--as: it names one image, there are several")
+            raise LoadError("--as: cannot give one name to several images")
         failed = 0
         with self._changing():
             for source in wanted:

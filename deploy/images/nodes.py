@@ -102,7 +102,7 @@ def run_ctr(control: HostAccess, *arguments: str, timeout: float = LIST_TIMEOUT)
     except subprocess.TimeoutExpired:
         process.kill()
         process.communicate()
-        raise Silent("containerd does not respond") from None
+        raise Silent("containerd is not responding") from None
     if process.returncode != 0:
         raise Silent(f"containerd: {output.strip()[-200:]}")
     return output
@@ -196,7 +196,7 @@ def explain(output: str) -> str:
     """Extract the cause of a failed import from the output of `ctr`."""
     if "no space left on device" in output:
         return "its disk is full"
-    return (output.strip().splitlines() or ["the import exited without a word"])[-1].removeprefix("ctr: ")[
+    return (output.strip().splitlines() or ["the import failed with no output"])[-1].removeprefix("ctr: ")[
         -300:
     ]
 
@@ -215,7 +215,7 @@ class Catch:
 
     def __call__(self) -> str | None:
         if not self.after():
-            return "other images come first"
+            return "waiting for the standard images"
         try:
             return self._advance()
         except (HostDown, Silent, OSError, BadImage) as error:

@@ -202,7 +202,7 @@ def libraries(binaries: Sequence[Path], *, needed_from: Sequence[Path] | None = 
     done = subprocess.run(command, env=environment, capture_output=True, timeout=TIMEOUT, check=False)
     output = os.fsdecode(done.stdout)
     if needed_from is not None and (absent := re.findall(r"(\S+) => not found", output)):
-        raise PackingError(f"library {absent[0]} is not on this machine")
+        raise PackingError(f"library {absent[0]} is not installed on this machine")
     return sorted(set(parse_ldd(output)))
 
 
@@ -342,7 +342,7 @@ def program_entries(names: Iterable[str]) -> list[Entry]:
         elif origin := searchpath.origin(name):
             unpacked += unpacked_entries(origin[0], {f"bin/{name}": origin[1]})
         else:
-            raise PackingError(f"program {name} is absent: run `hardway install-packages`")
+            raise PackingError(f"program {name} is not installed: run `hardway install-packages`")
     entries = [Entry(f"/bin/{name}", 0o755, source=path) for name, path in found.items()]
     return [*entries, *_library_entries(list(found.values()), set()), *unpacked]
 

@@ -33,7 +33,7 @@ def write_tested(images: Sequence[Image], archive: Path) -> None:
         unshare = _unshare_command(archive.parent)
     except _CannotTest as reason:
         names = ", ".join(image.references[0] for image in images)
-        print(f"warning: the self-test of {names} is left out: {reason}", file=sys.stderr)
+        print(f"warning: the self-test of {names} was skipped: {reason}", file=sys.stderr)
     else:
         for image in images:
             with unfinished.folder_in(archive.parent) as root:
@@ -61,7 +61,7 @@ def _unpack(image: Image, root: str) -> None:
     for entry in oci.with_parents([*image.entries, DEV_NULL]):
         path = Path(root, entry.path.lstrip("/"))
         if not path.parent.resolve().is_relative_to(Path(root).resolve()):
-            raise PackingError(f"image {image.references[0]}: {entry.path} leads out of the image")
+            raise PackingError(f"image {image.references[0]}: {entry.path} points outside the image")
         if entry.link is not None:
             path.symlink_to(entry.link)
             continue
@@ -79,5 +79,5 @@ def _unpack(image: Image, root: str) -> None:
 def _run_test(image: Image, chroot: Sequence[str]) -> None:
     # There is no /proc, where the dynamic linker would look up the folder that `$ORIGIN` stands for.
     environment = {**image.environment, "LD_ORIGIN_PATH": str(Path(image.test[0]).parent)}
-    failure = f"image {image.references[0]} does not run as it was packed on this machine"
+    failure = f"image {image.references[0]} was built on this machine, but does not run"
     external.run([*chroot, *image.test], TIMEOUT, PackingError, failure, env=environment)

@@ -103,7 +103,7 @@ def _spooled(
         file.seek(0)
     except OSError as error:
         if error.errno in (errno.ENOSPC, errno.EDQUOT):
-            raise LoadError(f"the disk of {directory} is full") from error
+            raise LoadError(f"the disk with {directory} is full") from error
         raise
     return file
 
@@ -129,9 +129,9 @@ def _saved(
             return _output(command, user, directory, on_bytes, stack)
         except ToolError as error:
             said.append(f"  {tool.name} as {user.name}: {error}" if user else f"  {tool.name}: {error}")
-    reasons = "\n".join(said) or "  neither docker, podman nor containerd is installed"
+    reasons = "\n".join(said) or "  none of docker, podman or containerd is installed"
     if Path(name).is_dir():
-        raise LoadError(f"this folder is no OCI layout. To put its files on a base image, add: {EXAMPLE}")
+        raise LoadError(f"this folder is not an OCI layout. To put its files on a base image, add: {EXAMPLE}")
     raise LoadError(f"there is no such archive or layout, and no such image on this machine:\n{reasons}")
 
 

@@ -109,7 +109,7 @@ def _busybox_entries(binary: Path) -> list[Entry]:
     done = subprocess.run([str(binary), "--list"], capture_output=True, text=True, timeout=10, check=True)
     content = binary.read_bytes()
     if b"/ld-linux" in content or b"/ld-musl" in content:
-        raise ImageError(f"{binary} is linked dynamically: install package busybox-static")
+        raise ImageError(f"{binary} is dynamically linked: install the package busybox-static")
     entries = [Entry("bin/busybox", 0o755, content=content)]
     entries += [Entry("bin/sh", 0o755, content=shell_of(content)), Entry("bin/ash", link="sh")]
     entries += [Entry(f"bin/{name}", link="sh") for name in LAUNCHERS]

@@ -132,7 +132,9 @@ def keep(image: Image, directory: Path, on_bytes: Callable[[int], None], modifie
     except OSError as error:
         if error.errno in (errno.ENOSPC, errno.EDQUOT):
             size = sum(int(blob.descriptor["size"]) for blob in image.blobs) / 1e6
-            raise LoadError(f"the disk of {directory} is full: {image.title} needs {size:.0f} MB") from error
+            raise LoadError(
+                f"the disk with {directory} is full: {image.title} needs {size:.0f} MB"
+            ) from error
         raise
     return archive
 
@@ -224,7 +226,7 @@ def _copy(tar: tarfile.TarFile, blob: Blob, on_bytes: Callable[[int], None]) -> 
                 raise LoadError(f"layer {digest[:19]} is truncated") from error
             raise
         if f"sha256:{checked.hash.hexdigest()}" != digest or file.read(1):
-            raise LoadError(f"layer {digest[:19]} is damaged: its content has another digest")
+            raise LoadError(f"layer {digest[:19]} is damaged: its content does not match its digest")
 
 
 def archives(directory: Path) -> list[Stored]:

@@ -40,5 +40,5 @@ def needed(kubeconfig: Path) -> set[str]:
             workloads = "".join(map(api.text, WORKLOADS))
             revisions = "".join(map(api.text, REVISIONS))
     except (Unreachable, APIError, KubeconfigError, OSError) as error:
-        raise Unknown(f"the API does not tell which images are in use: {error}") from error
+        raise Unknown(f"cannot query the API server for the images in use: {error}") from error
     return {*DIGEST.findall(workloads), *DIGEST.findall(revisions), *OUR_IMAGE.findall(workloads)}

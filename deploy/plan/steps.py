@@ -101,7 +101,7 @@ STEPS: tuple[Step, ...] = (
 
 def _only(found: Sequence[Step], what: str) -> Step:
     if len(found) != 1:
-        raise StepError(f"{what} belongs to {len(found)} steps of the bring-up, must be one")
+        raise StepError(f"{what} belongs to {len(found)} bring-up steps, but must belong to exactly one")
     return found[0]
 
 

@@ -54,7 +54,7 @@ def objection(names: Sequence[str], archives: Path) -> str:
         files = debs.files_in(archives)
         others = [name for name in added if name not in names]
         if unseen := [name for name in others if name not in files]:  # apt does not copy `file:` packages
-            return f"it is not known whether {', '.join(unseen)} would add a service"
+            return f"cannot determine whether {', '.join(unseen)} would add a service"
         services = [name for name in others if _has_service(files[name])]
     except DebError as error:
         return str(error)

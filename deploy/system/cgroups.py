@@ -109,7 +109,7 @@ def _evacuate(root: Path) -> None:
         for pid in set(pids) - {"0"}:  # 0 stands for a process in another PID namespace
             with contextlib.suppress(ProcessLookupError):
                 (root / EVACUATED / "cgroup.procs").write_text(pid)
-    raise OSError(f"{root} has processes that cannot be moved, so no group below it can have limits")
+    raise OSError(f"{root} has processes that cannot be moved, so its child cgroups cannot have limits")
 
 
 def _enable_controllers(directory: Path) -> None:

@@ -49,7 +49,7 @@ def unpacked(*names: str, spare: Path | None = None) -> Path:
     """
     for name in names:
         if not NAME.fullmatch(name):
-            raise DebError(f"{name!r} is not the name of a Debian package")
+            raise DebError(f"{name!r} is not a valid Debian package name")
     places = folders(spare)
     try:
         files = _downloaded(names, places)
@@ -129,7 +129,7 @@ def run(command: Sequence[str | Path], given: bytes = b"", timeout: float | None
             command, input=given, env=environment, capture_output=True, timeout=timeout, check=False
         )
     except FileNotFoundError:
-        raise DebError(f"this machine has no {command[0]}") from None
+        raise DebError(f"{command[0]} is not installed on this machine") from None
     except subprocess.TimeoutExpired:
         raise DebError(f"{command[0]} did not exit within {timeout:.0f} s") from None
     if done.returncode != 0:
@@ -225,7 +225,7 @@ def _download(names: Sequence[str], places: Sequence[Path]) -> dict[str, Path]:
         except DebError:
             _with_new_lists(apt, fetch, folder / "lists")
         if absent := set(names) - files_in(made).keys():
-            raise DebError(f"apt-get has no file for {', '.join(sorted(absent))}")
+            raise DebError(f"apt-get did not download {', '.join(sorted(absent))}")
         shutil.rmtree(made / "partial")
         target = folder.with_name(f"download-{_digest(names)}")
         publish(made, target)

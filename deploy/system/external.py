@@ -47,7 +47,7 @@ def run(
             command, input=stdin, capture_output=True, errors="replace", timeout=timeout, **options
         )
     except subprocess.TimeoutExpired:
-        raise error(f"{name}: it did not exit within {timeout:g} s") from None
+        raise error(f"{name}: did not exit within {timeout:g} s") from None
     if done.returncode != 0:
         cause = shorten(done.stderr.strip()).removeprefix(f"{name}: ")
         raise error(f"{name}: {cause or f'exit code {done.returncode}'}")

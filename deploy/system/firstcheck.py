@@ -29,7 +29,7 @@ def obstacle() -> str:
 def main() -> int:
     # A custom topology may place its hosts on other machines.
     if not os.environ.get("HARDWAY_TOPOLOGY") and (reason := obstacle()):
-        print(f"No cluster can run here: {reason}.", file=sys.stderr)
+        print(f"Cannot run a cluster on this machine: {reason}.", file=sys.stderr)
         print(
             "You can still run the Kubernetes API with controllers, a scheduler and simulated nodes:\n",
             file=sys.stderr,

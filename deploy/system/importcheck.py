@@ -60,4 +60,4 @@ def check(package: str, changed: Sequence[str], root: Path) -> None:
         raise BrokenCode(f"the import of {package} did not finish in {TIMEOUT:.0f} s") from None
     if result.returncode != 0:
         cause = (result.stdout or result.stderr).rstrip() or f"exit code {result.returncode}"
-        raise BrokenCode(f"the code of {package} does not import, so the daemon stays as it is:\n{cause}")
+        raise BrokenCode(f"cannot import {package}, so the daemon was left unchanged:\n{cause}")

@@ -28,7 +28,7 @@ def modprobe(*arguments: str) -> str:
             ["modprobe", *arguments], capture_output=True, text=True, timeout=TIMEOUT, check=False
         )
     except (OSError, subprocess.SubprocessError):
-        return "this machine has no working modprobe"
+        return "modprobe is missing or does not work on this machine"
     return "" if done.returncode == 0 else " ".join(done.stderr.split()) or "modprobe failed"
 
 

@@ -211,7 +211,7 @@ def _download(url: str, sha256: str, file: Path) -> None:
         remedy = UNKNOWN_CA if "CERTIFICATE_VERIFY_FAILED" in str(error) else NO_CONNECTION
         raise FetchError(f"{url}: {error}; {remedy}") from error
     if digest.hexdigest() != sha256:
-        raise FetchError(f"{url} has the SHA-256 {digest.hexdigest()}, not {sha256}")
+        raise FetchError(f"{url} has SHA-256 {digest.hexdigest()}, but {sha256} was expected")
 
 
 def _apt_configuration(scratch: Path, codename: str) -> Path:

@@ -75,17 +75,17 @@ def _download_for_later(*, tests: bool, for_hosts: bool) -> str:
     Returns a warning for the first failure, or "".
     """
     if cause := debs.download_wanted():
-        return f"the local registry, nginx and the toolbox need a download at their first use: {cause}"
+        return f"the local registry, nginx and the toolbox will need a download on first use: {cause}"
     if tests and not debs.is_available_offline(["systemd"]) and (cause := debs.download_wanted(["systemd"])):
-        return f"the tests of unit files lack systemd-analyze: {cause}"
+        return f"the unit file tests will lack systemd-analyze: {cause}"
     if not for_hosts:
         return ""
     if (names := absent_for_bare_hosts()) and (cause := debs.download_wanted(names)):
-        return f"bare hosts need a download at their first start: {cause}"
+        return f"bare hosts will need a download when they first start: {cause}"
     if (names := absent_tools_for_bare_hosts()) and (cause := debs.download_wanted(names)):
         return f"bare hosts will lack {', '.join(names)}: {cause}"
     if tests and (cause := debs.download_wanted([CONTAINERD.name])):
-        return f"the tests of machines and upgrades lack the distribution's containerd: {cause}"
+        return f"the machine and upgrade tests will lack the distribution's containerd: {cause}"
     return ""
 
 

@@ -118,7 +118,7 @@ def forbidden() -> str | None:
     advice = " and ".join(remedies) or (
         "no known setting explains this; a container or a security module may be the cause"
     )
-    return f"the kernel forbids user namespaces to users without root ({os.strerror(code)}): {advice}"
+    return f"the kernel forbids user namespaces for non-root users ({os.strerror(code)}): {advice}"
 
 
 def parse_ranges(text: str, user: str, uid: int) -> Ranges | None:
@@ -355,7 +355,7 @@ def _run_inside(holder: int, action: Callable[[], int]) -> int:
             linux.control(linux.PR_SET_PDEATHSIG, signal.SIGKILL)  # for `exit_with_caller`
             return forwarder.fork(action)
     except OSError as error:
-        print(f"hardway: the rootless cluster cannot be entered: {error}", file=sys.stderr)
+        print(f"hardway: cannot enter the rootless cluster: {error}", file=sys.stderr)
         return 1
 
 

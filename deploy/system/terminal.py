@@ -107,7 +107,7 @@ def main(title: str, *command: str) -> None:
     try:
         with step(title):
             if run_quietly(command) != 0:
-                sys.exit(f"set-up failed at the step: {title}")
+                sys.exit(f"setup failed at step: {title}")
     except KeyboardInterrupt:
         sys.exit(128 + signal.SIGINT)
 

@@ -1,4 +1,4 @@
-"""`journalctl` on a simulated host. The journal is the units' logs, with the lines of pid 1 about them."""
+"""`journalctl` on a simulated host. Shows the units' logs, merged with pid 1's messages about them."""
 
 from __future__ import annotations
 

@@ -46,7 +46,7 @@ class UsageError(ValueError):
 def _unit(text: str) -> str:
     name = text.removesuffix(".service")
     if not is_name(name):
-        raise UsageError(f"{text}: not the name of a service")
+        raise UsageError(f"{text}: not a valid service name")
     return services.resolve(name)
 
 
@@ -195,7 +195,7 @@ def properties(units: Sequence[Service], asked: argparse.Namespace) -> int:
         for name in ",".join(asked.property or known).split(","):
             if name not in known:
                 raise UsageError(
-                    f"property {name} is not supported on a simulated host (there are {', '.join(known)})"
+                    f"property {name} is not supported on a simulated host (supported: {', '.join(known)})"
                 )
             print(known[name] if asked.value else f"{name}={known[name]}")
     return 0
@@ -279,7 +279,7 @@ def _parse(argv: Sequence[str]) -> argparse.Namespace:
     ]
     if asked.command not in COMMANDS:
         raise UsageError(
-            f"command {asked.command} is not supported on a simulated host (there are {', '.join(COMMANDS)})"
+            f"command {asked.command} is not supported on a simulated host (supported: {', '.join(COMMANDS)})"
         )
     unknown = [word for word in unknown if word.startswith("-")]
     if unknown or (asked.now and asked.command not in ("enable", "disable")):
@@ -319,7 +319,7 @@ def run(control: Control, argv: Sequence[str]) -> int:
         control.call("reload")
         return 0
     if not asked.names and command not in ("status", "list-units", "list-unit-files", "reset-failed"):
-        raise UsageError(f"{command}: which service?")
+        raise UsageError(f"{command}: a service name is required")
     units = _named(control, asked.names or ["*"])
     for unit in units:
         if unit.has_changed and command in ("start", "restart", "status", "cat"):

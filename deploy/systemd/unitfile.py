@@ -196,7 +196,7 @@ def _rules(name: str, values: Mapping[str, Sequence[str]], environment: Mapping[
     required = [each for each in " ".join(values["Requires"]).split() if not each.endswith(".target")]
     for each in required:
         if not systemd.is_name(each.removesuffix(".service")):
-            raise UnitFileError(f"{name}.service: Requires={each}: a simulated host has only services")
+            raise UnitFileError(f"{name}.service: Requires={each}: a simulated host only supports services")
     return Rules(
         type=kind,
         restart=_choice(name, "Restart", values["Restart"], restarts),

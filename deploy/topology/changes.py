@@ -130,10 +130,10 @@ class Change(NamedTuple):
     needs: Needs
 
     def __str__(self) -> str:
-        asked = f"the topology asks for {self.after}"
+        asked = f"but the topology specifies {self.after}"
         if self.needs is not Needs.NEW_CLUSTER:
             return (
-                f"{self.where}: the cluster is up with {self.before}, {asked}; this change needs "
+                f"{self.where}: the cluster is running with {self.before}, {asked}; this change needs "
                 f"{self.needs.value}"
             )
         # Do not suggest `clean`, because that would delete the cluster's data.

@@ -139,11 +139,11 @@ UNIT = Record(
 UNIT_CHANGES = MapOf(UNIT, Choice(sorted(name for names in UNITS.values() for name in names)), "UNIT")
 HOST = Record(
     Field("name", Text("a lower-case label of at most 52 characters", HOST_NAME),
-          meaning="The name of the host and of its node. In a local cluster it has at most 15 characters."),
+          meaning="The name of the host and of its node. At most 15 characters in a local cluster."),
     Field("role", Choice(tuple(UNITS)),
           meaning="What the host runs. A cluster has one balancer, and at least one controller."),
     Field("address", ADDRESS, None, usually="that in `machine`",
-          meaning="Its address, in the network of `network.router`."),
+          meaning="The host's address, within the subnet of `network.router`."),
     Field("machine", Parsed("ssh://USER@ADDRESS:PORT", _machine), "", optional=True,
           meaning="The ssh login of a [machine of your own](machines.md). Set it on all hosts or on none. "
               "`ssh://`, the user and the port are optional. If you use a host name or an ssh alias, "
@@ -182,7 +182,7 @@ NETWORK = Record(
     Field("clusterDomain", Text("a domain name", DOMAIN), wellknown.CLUSTER_DOMAIN,
           meaning="The DNS domain of Services and pods."),
     Field("loadBalancers", _range_or("auto", "none"), "none", optional=True,
-          meaning="Addresses for Services of type LoadBalancer. `auto` takes a range of this machine's "
+          meaning="Addresses for Services of type LoadBalancer. `auto` selects a range on this machine's "
           "loopback that depends on `name`: 127.240.1.0/27 for `lab`."),
     Field("proxyMode", Choice(PROXY_MODES), PROXY_MODES[0],
           meaning="How kube-proxy forwards Service traffic. Use `none` to install [your own "
@@ -193,7 +193,7 @@ NETWORK = Record(
           meaning="How traffic travels between pods on different nodes. `overlay` encapsulates it in UDP "
               "(VXLAN). Use `none` to install [your own pod network](nodes.md#add-ons-of-your-own)."),
     Field("outside", Choice(OUTSIDE), OUTSIDE[0],
-          meaning="What pods and hosts reach outside the cluster: the same as this machine, or nothing. "
+          meaning="What pods and hosts can reach outside the cluster: whatever this machine can, or nothing. "
           "`HARDWAY_OUTSIDE=none` turns egress off, whatever the file says."),
     Field("outsideAllow", ListOf(Choice(GUARDED)), (),
           meaning="Also allow access to the machine's loopback services, 169.254.0.0/16 (cloud metadata), "
@@ -228,7 +228,7 @@ HOST_PORT = Record(
     Field("port", Whole(1, 65535),
           meaning="The port of the host, such as the `hostPort` of a pod."),
     Field("protocol", Choice(("TCP", "UDP")), "TCP",
-          meaning="Its protocol."),
+          meaning="The port's protocol."),
     Field("host", Text("the name of a host", HOST_NAME), "", optional=True,
           usually="the first node that accepts the connection",
           meaning="The host to forward to. Required for UDP."),
@@ -257,7 +257,7 @@ TOPOLOGY = Record(
               "own](nodes.md#add-ons-of-your-own)."),
     Field("outside", Parsed("address:port", _address_and_port), None,
           usually="`127.0.0.1:6443`; on machines, port 6443 of the balancer",
-          meaning="Where this machine reaches the API. The address may be `localhost`."),
+          meaning="The address at which this machine reaches the API server. It may use `localhost`."),
     Field("runtime", Choice(RUNTIMES), RUNTIMES[0],
           meaning="The container runtime. `auto` selects containerd if Hardway runs as root and its "
               "packages are installed, and otherwise `embedded`."),
@@ -266,7 +266,7 @@ TOPOLOGY = Record(
     Field("controlPlane", Choice(CONTROL_PLANES), CONTROL_PLANES[0],
           meaning="`pods` runs the control plane daemons as static pods, as kubeadm does."),
     Field("tracing", Switch(), False,
-          meaning="[Trace](observability.md#traces) each write request of a user through all daemons."),
+          meaning="[Trace](observability.md#traces) each of a user's write requests through all daemons."),
     Field("tracingEndpoint", Text("host:port", ENDPOINT), "", optional=True,
           usually="a collector on each host",
           meaning="The address at which the hosts reach your own OTLP/gRPC receiver. Requires `tracing`."),

@@ -148,10 +148,10 @@ def _check_place(where: str, host: Host, network: Network) -> None:
     if address == network.router.ip or not (anywhere or address in subnet):
         hint = "; with network.podNetwork: overlay, machines can be in other networks" if host.machine else ""
         raise Invalid(
-            f"{where}.address", f"{address} must be a free address of {subnet} (network.router){hint}"
+            f"{where}.address", f"{address} must be a free address in {subnet} (network.router){hint}"
         )
     if address in network.pods or address in network.services:
-        raise Invalid(f"{where}.address", f"{address} is in the range of pods or services")
+        raise Invalid(f"{where}.address", f"{address} is in the pod or Service range")
     if host.pod_cidr is not None:
         cidr = ipaddress.IPv4Network(host.pod_cidr)
         if not cidr.subnet_of(network.pods) or cidr.prefixlen != network.node_mask_size:
@@ -269,7 +269,7 @@ def _handlers(given: Mapping[str, Fields], runtime: str) -> dict[str, Handler]:
     for name, entry in given.items():
         where = f"runtimeClasses.{name}"
         if runtime == "embedded":
-            raise Invalid(where, "needs containerd, and `runtime` is embedded")
+            raise Invalid(where, "needs containerd, but `runtime` is embedded")
         if name == "runc":
             raise Invalid(where, "is the default handler; choose another name")
         if bool(entry["program"]) == bool(entry["shim"]):

@@ -124,7 +124,7 @@ def test_ssh_is_unpacked_with_the_package_that_has_its_key_generator() -> None:
 def test_errors_name_the_cause(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(DebError, match=r"package absent: .*Unable to locate package absent"):
         debs.unpacked("absent")
-    with pytest.raises(DebError, match="not the name of a Debian package"):
+    with pytest.raises(DebError, match="not a valid Debian package name"):
         debs.unpacked("--purge")
     shutil.rmtree(repository)
     assert "Failed to fetch" in debs.download_wanted()
@@ -214,7 +214,7 @@ def test_a_package_that_cannot_be_looked_at_is_not_installed(
 ) -> None:
     (tmp_path / "etc/sources.list").write_text(f"deb [trusted=yes] file:{repository} ./\n")
     apt.update()
-    assert apt.add(["client"]) == {"client": "it is not known whether daemon would add a service"}
+    assert apt.add(["client"]) == {"client": "cannot determine whether daemon would add a service"}
     assert installed == []
 
 

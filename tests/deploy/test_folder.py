@@ -74,16 +74,16 @@ def test_a_loaded_base_and_a_command(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("words", "pipe", "said"),
     [
-        (("site",), "", "no OCI layout. To put its files on a base image, add: --as site:1 --base nginx"),
+        (("site",), "", "not an OCI layout. To put its files on a base image, add: --as site:1 --base nginx"),
         ((*SITE, "--base", "nginx"), "", "a folder needs --base and --to"),
         (("site", *PLAIN[3:]), "", "give it one with --as"),
         ((*PLAIN, "--base", "python:3"), "", "python:3 is not loaded"),
         ((*PLAIN, "--to", "www"), "", "must begin with /"),
         ((*PLAIN, "--command", "echo 'a"), "", "--command: No closing quotation"),
-        (("absent", *PLAIN[1:]), "", "--base is for a folder"),
+        (("absent", *PLAIN[1:]), "", "--base requires a folder"),
         ((".", *PLAIN[1:]), "", "contains the cluster's state"),
         (PLAIN, "pipe", "site/pipe is neither a file"),
-        (PLAIN, ".wh.bin", "deletes a file"),
+        (PLAIN, ".wh.bin", "the prefix for deleted files"),
         (PLAIN, ".dockerignore", ".dockerignore is not supported"),
     ],
 )

@@ -279,7 +279,7 @@ def test_the_router_sees_the_resolver_and_the_accounts_only_if_it_needs_them(
         ({"socket": ["TCP", "127.0.0.1", 81]}, "no pod behind it is ready"),
         ({"pods": 0}, "no pod behind it is ready"),
         ({"problem": "port in use"}, "url: port in use"),
-        ({"service": "default/other"}, "does not open on this machine: it is a ClusterIP"),
+        ({"service": "default/other"}, "is not reachable from this machine: it is a ClusterIP"),
     ],
 )
 def test_a_service_is_opened_only_when_it_works(

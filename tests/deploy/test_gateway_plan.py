@@ -113,5 +113,5 @@ def test_what_is_allowed_is_kept_when_the_way_is_closed() -> None:
 
 
 def test_a_proxy_that_is_none_is_named_without_its_password() -> None:
-    with pytest.raises(ValueError, match=r"^HTTPS_PROXY: is not the URL of a proxy$"):
+    with pytest.raises(ValueError, match=r"^HTTPS_PROXY is not a valid proxy URL$"):
         plan.proxy_environment(topology(), {"HTTPS_PROXY": "http://ann:sesame@proxy:port"})

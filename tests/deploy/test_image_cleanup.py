@@ -116,7 +116,7 @@ def test_a_failed_removal_is_a_warning_and_is_repeated(
     old = cluster.load("old")
     (tmp_path / "one.no-remove").touch()
     new = cluster.load("new")
-    assert "warning: replaced images stay on one for now" in capsys.readouterr().out
+    assert "warning: cannot remove replaced images from one yet" in capsys.readouterr().out
     assert (cluster.versions("one"), cluster.versions("two")) == ({old, new}, {new})
     (tmp_path / "one.no-remove").unlink()
     (tmp_path / "one.json").write_text(json.dumps({archives.NAME: new, "sha256:id-old": old}))  # half done

@@ -122,10 +122,10 @@ def test_an_unpacked_program_brings_the_libraries_of_its_package(
     assert (found["bin/made-up"], found["usr/lib/x-linux-gnu/libown.so"]) == (program, library)
     assert found["/bin/sh"] == Path("/bin/sh").resolve() and "/lib/libc.so.6" in found
     ldd.write_text("\tlibgone.so => not found\n")
-    with pytest.raises(PackingError, match=r"library libgone\.so is not on this machine"):
+    with pytest.raises(PackingError, match=r"library libgone\.so is not installed on this machine"):
         python.program_entries(["made-up"])
     assert ldd.with_suffix(".call").read_text().split("|")[1] == str(library.parent)
-    with pytest.raises(PackingError, match="program no-such-program is absent"):
+    with pytest.raises(PackingError, match="program no-such-program is not installed"):
         python.program_entries(["no-such-program"])
 
 

@@ -20,7 +20,7 @@ from deploy.images.errors import LoadError
         ((None, None, "run"), "needs --base and --to"),
         (("nginx", "a", None), "must begin with /"),
         (("nginx", "/a/..", None), "must begin with /"),
-        (("nginx", "/a", " "), "it is empty"),
+        (("nginx", "/a", " "), "must not be empty"),
     ],
 )
 def test_incomplete_flags_for_a_folder_are_refused(flags: Any, message: str) -> None:

@@ -36,7 +36,7 @@ def test_an_image_that_lacks_a_file_is_refused(tmp_path: Path, missing: str, cau
 
 def test_no_file_is_written_through_a_link_to_the_machine(tmp_path: Path) -> None:
     entries = [Entry("etc", link=str(tmp_path)), Entry("etc/passwd", content=b"")]
-    with pytest.raises(ImageError, match="leads out of the image"):
+    with pytest.raises(ImageError, match="points outside the image"):
         selftest.write_tested([Image(references=("shell:1",), entries=entries)], tmp_path / "shell.tar")
     assert list(tmp_path.iterdir()) == []
 
@@ -50,4 +50,4 @@ def test_a_test_that_cannot_run_is_reported(
     monkeypatch.setenv("PATH", str(tmp_path))
     selftest.write_tested([Image(references=("empty:1",), entries=[])], tmp_path / "empty.tar")
     assert (tmp_path / "empty.tar").exists()
-    assert "self-test of empty:1 is left out: unshare: not permitted" in capsys.readouterr().err
+    assert "self-test of empty:1 was skipped: unshare: not permitted" in capsys.readouterr().err

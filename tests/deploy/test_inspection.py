@@ -69,7 +69,7 @@ def test_a_host_has_its_listeners_and_its_first_pod_network(host: PrivateMachine
     with pytest.raises(SystemExit, match=f"does not have the address {POD}"):
         inspect(address=POD)
     host.install("ip", "exit 1")
-    with pytest.raises(SystemExit, match="`ip address` has failed"):
+    with pytest.raises(SystemExit, match="`ip address` failed"):
         inspect()
 
 

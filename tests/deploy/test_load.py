@@ -362,7 +362,7 @@ def test_an_image_comes_from_the_tool_that_has_it(
 ) -> None:
     programs = Path(os.environ["PATH"])
     assert load(images, "web:1") == 1
-    assert "neither docker, podman nor containerd is installed" in capsys.readouterr().out
+    assert "none of docker, podman or containerd is installed" in capsys.readouterr().out
     archive = archives.oci(tmp_path / "web.tar", "localhost/web:1")
     tool(programs, "docker", "echo 'No such image: web:1' >&2; exit 1")
     assert load(images, "web:1") == 1

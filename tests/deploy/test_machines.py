@@ -465,7 +465,7 @@ def test_with_the_overlay_machines_can_be_in_several_networks() -> None:
             assert units["overlay"]["node-ip"] == host.address
             assert units["podnetwork"]["tunnels"] == "vxlan0"
     inside = {**away, "address": "10.200.3.4"}
-    with pytest.raises(TopologyError, match=r"10\.200\.3\.4 is in the range of pods or services"):
+    with pytest.raises(TopologyError, match=r"10\.200\.3\.4 is in the pod or Service range"):
         topology.parse({**document, "network": network, "hosts": [*HOSTS[:2], inside, HOSTS[3]]})
 
 

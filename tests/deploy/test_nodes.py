@@ -145,7 +145,7 @@ def test_a_worker_that_comes_later_catches_up(
     (tmp_path / "late.json").write_text(json.dumps({two: expected[two]}))
     arrived: list[bool] = []
     catch = nodes.Catch(Worker("late", tmp_path / "late"), tmp_path / "images", lambda: bool(arrived))
-    assert catch() == "other images come first"
+    assert catch() == "waiting for the standard images"
     arrived.append(True)
     while catch() is not None:
         pass

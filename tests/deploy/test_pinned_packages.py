@@ -51,7 +51,7 @@ def test_the_files_of_a_package_are_the_users_and_not_set_user_id(package: Conda
 @pytest.mark.parametrize(
     ("problem", "words"),
     [
-        ("checksum", "has the SHA-256"),
+        ("checksum", "has SHA-256"),
         ("name", "status 404"),
         ("size", "is larger than 0 MiB"),
         ("processor", "is not pinned for riscv64"),

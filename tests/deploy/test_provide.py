@@ -91,11 +91,11 @@ def test_what_is_unpacked_later_is_downloaded_once(
 @pytest.mark.parametrize(
     ("name", "warning"),
     [
-        ("nginx", "the local registry, nginx and the toolbox need a download"),
-        ("systemd", "the tests of unit files lack systemd-analyze"),
-        ("gettext-base", "bare hosts need a download at their first start"),
+        ("nginx", "the local registry, nginx and the toolbox will need a download"),
+        ("systemd", "the unit file tests will lack systemd-analyze"),
+        ("gettext-base", "bare hosts will need a download when they first start"),
         ("psmisc", "bare hosts will lack psmisc"),
-        ("containerd", "the tests of machines and upgrades lack"),
+        ("containerd", "the machine and upgrade tests will lack"),
     ],
 )
 def test_a_download_for_later_that_fails_is_only_a_warning(

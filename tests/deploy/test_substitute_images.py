@@ -80,7 +80,7 @@ def test_errors_name_the_cause(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
         substitutes.build("library/redis", tmp_path)
     dig = debs.unpacked("bind9-dnsutils", "netcat-openbsd") / "usr/bin/dig"
     (tmp_path / "dig").write_bytes(dig.read_bytes().replace(b"libc.so.6\0", b"libc.so.9\0"))
-    with pytest.raises(python.PackingError, match=r"library \S+ is not on this machine"):
+    with pytest.raises(python.PackingError, match=r"library \S+ is not installed on this machine"):
         python.libraries([tmp_path / "dig"], needed_from=[])
     monkeypatch.setattr(debs, "unpacked", absent)
     with pytest.raises(ImageError, match="cannot build nginx: package nginx: no network"):

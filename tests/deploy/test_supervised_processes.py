@@ -179,7 +179,7 @@ def test_a_unit_that_cannot_run_exits(host: Host, failing: Unit, last_exit: str)
 def test_a_unit_without_a_log_is_tried_again(host: Host, capfd: pytest.CaptureFixture[str]) -> None:
     Path("/var/log/a.log").mkdir()
     host.boot(unit("a"))
-    assert "a: not started ([Errno 21]" in capfd.readouterr().out
+    assert "a: failed to start ([Errno 21]" in capfd.readouterr().out
     Path("/var/log/a.log").rmdir()
     host.wait(1)
     assert host.states() == {"a": "running"}
@@ -220,7 +220,7 @@ def test_a_boot_starts_enabled_services_after_those_that_they_require(
     assert [line.split(":")[0] for line in said if "started as" in line] == ["disk", "db", "web"]
     assert [line for line in said if "started as" not in line] == [
         "orphan: cannot be started: Failed to start orphan.service: Unit absent.service not found.",
-        "db: Type=notify has no effect here: the unit has started when its process has",
+        "db: Type=notify has no effect here: a unit counts as started once its process runs",
     ]
     assert "absent.service not found" in host.ask("start", "orphan")["error"]
 

@@ -180,7 +180,7 @@ def test_the_requests_to_the_supervisor(table: Table, line: str, asked: str) -> 
         ("show -p Color web", "property Color is not supported"),
         ("kill -s SOON web", "unknown signal"),
         ("start --now web", "option --now of start"),
-        ("start", "which service"),
+        ("start", "a service name is required"),
     ],
 )
 def test_a_command_that_fails_says_why(table: Table, line: str, refusal: str) -> None:

@@ -27,7 +27,7 @@ def test_success_is_one_line_and_the_warnings() -> None:
 def test_a_failure_shows_all_output() -> None:
     done = step("echo noise; echo cause >&2; exit 3")
     assert (done.returncode, done.stdout) == (1, "")
-    assert done.stderr == "noise\ncause\nset-up failed at the step: libraries\n"
+    assert done.stderr == "noise\ncause\nsetup failed at step: libraries\n"
 
 
 def test_a_second_step_leaves_the_changing_line_to_the_first() -> None:

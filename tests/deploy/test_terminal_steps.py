@@ -79,6 +79,6 @@ def test_a_command_shows_its_warnings_or_after_a_failure_everything(
 
 def test_set_up_stops_at_a_failed_step(capsys: Capture) -> None:
     terminal.main("first", "true")
-    with pytest.raises(SystemExit, match=r"failed at the step: second$"):
+    with pytest.raises(SystemExit, match=r"failed at step: second$"):
         terminal.main("second", "false")
     assert re.fullmatch(r" +\d+\.\d\d s  first\n", capsys.readouterr().out)

@@ -63,7 +63,7 @@ def network(**fields: Any) -> Callable[[dict[str, Any]], object]:
         (host(2, address="10.240.0.300"), r"hosts\[2\].address: '10.240.0.300' is not an IPv4 address"),
         (
             host(2, address="10.9.0.3"),
-            r"hosts\[2\].address: 10.9.0.3 must be a free address of 10.240.0.0/24",
+            r"hosts\[2\].address: 10.9.0.3 must be a free address in 10.240.0.0/24",
         ),
         (host(2, address="10.240.0.1"), r"hosts\[2\].address: 10.240.0.1 must be a free address"),
         (host(2, address="10.240.0.10"), r"hosts\[2\].address: 10.240.0.10 appears twice"),

@@ -171,7 +171,7 @@ def test_the_refusal_names_the_value_once_with_its_remedy(state: State) -> None:
     with pytest.raises(UpError) as refusal:
         BringUp(Up(after, state), Reporter()).refuse_changes(after.hosts)
     assert str(refusal.value) == (
-        "units.apiserver.flags.v: the cluster is up with none, the topology asks for 4; "
+        "units.apiserver.flags.v: the cluster is running with none, but the topology specifies 4; "
         "this change needs `hardway down` and `hardway up`"
     )
 

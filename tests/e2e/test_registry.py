@@ -24,6 +24,6 @@ def test_a_tool_finds_the_registry_and_a_pod_runs_what_it_pushed(cluster: Cluste
         assert cluster.kubectl("exec", "pushed", "--", "sh", "-c", "echo $APP") == "pushed\n"
         ask = r"(printf 'GET /v2/ HTTP/1.0\r\n\r\n'; sleep 2) | nc 10.240.0.1 5000"
         said = cluster.kubectl("exec", "pushed", "--", "sh", "-c", ask)
-        assert " 403 " in said and "this registry is for the hosts of the cluster" in said
+        assert " 403 " in said and "only the cluster's hosts may pull from this registry" in said
     finally:
         cluster.kubectl("delete", "pod", "pushed", "--now", "--wait=false")

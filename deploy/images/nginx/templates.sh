@@ -23,7 +23,7 @@ fill_in() {
 
 [ -d "$source" ] || exit 0
 if [ ! -w "$target" ]; then
-  echo "The templates of $source are not used: $target is not writable" >&2
+  echo "Skipping the templates in $source: $target is not writable" >&2
   exit 0
 fi
 find -L "$source" -type f -name "*$suffix" | while read -r template; do

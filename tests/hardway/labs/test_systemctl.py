@@ -109,8 +109,8 @@ def test_one_bad_file_does_not_keep_the_others_down_at_boot(host: Quiet, folder:
     [
         (("mask", "thing"), "command mask is not supported"),
         (("start", "--no-block", "thing"), "option --no-block of start"),
-        (("start",), "which service"),
-        (("start", "../etc/passwd"), "not the name of a service"),
+        (("start",), "a service name is required"),
+        (("start", "../etc/passwd"), "not a valid service name"),
         (("enable", "nowhere"), "does not exist"),
     ],
 )

@@ -55,5 +55,5 @@ def test_a_metrics_server_that_is_left_out_stays_off(tmp_path: Path, monkeypatch
 
 def test_a_start_that_takes_too_long_is_an_error_of_the_fault(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(subprocess, "run", Mock(side_effect=subprocess.TimeoutExpired("python", 1)))
-    with pytest.raises(FaultError, match="power on worker-0: it did not exit within 120 s"):
+    with pytest.raises(FaultError, match="power on worker-0: did not exit within 120 s"):
         hosts.power_on(Mock(**{"is_up.return_value": False}), ["worker-0"])
