@@ -15,7 +15,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 from componentbase import proxies, tlsutil
 from deploy.bare import layout
 from deploy.gateway import online, relay
-from deploy.gateway.localregistry import OF_THE_CONNECTION, PULL_TIMEOUT
+from deploy.gateway.localregistry import CONNECTION_HEADERS, PULL_TIMEOUT
 from deploy.gateway.plan import OWN_REPOSITORIES
 from deploy.gateway.pulls import Refusal
 from deploy.gateway.resolver import Resolver
@@ -54,7 +54,7 @@ class RealRegistries:
         """
         url = httpx.URL(f"https://{request.url.hostname}", raw_path=request.scope["raw_path"])
         url = url.copy_with(query=request.scope["query_string"] or None)
-        asked = {name: value for name, value in request.headers.items() if name not in OF_THE_CONNECTION}
+        asked = {name: value for name, value in request.headers.items() if name not in CONNECTION_HEADERS}
         asked.setdefault("accept-encoding", "identity")
         async with contextlib.AsyncExitStack() as stack:
             transport = proxies.ByEnvironment(self._trusted, proxies.with_all_proxy(os.environ))
@@ -67,7 +67,7 @@ class RealRegistries:
             still_open = stack.pop_all()
 
         async def forward(scope: Scope, receive: Receive, send: Send) -> None:
-            fields = {name: value for name, value in far.headers.items() if name not in OF_THE_CONNECTION}
+            fields = {name: value for name, value in far.headers.items() if name not in CONNECTION_HEADERS}
             async with still_open:
                 await StreamingResponse(far.aiter_raw(), far.status_code, fields)(scope, receive, send)
 

@@ -132,7 +132,7 @@ def _cgroups(topology: Topology) -> Finding:
     if error := preflight.cgroup(found):
         advice = "if this is a container, restart it: a program has switched its cgroup to threaded mode"
         return check("cgroups", False, f"a process cannot join a new group: {error}", advice)
-    if absent := cgroups.lacking(found):
+    if absent := cgroups.missing_controllers(found):
         detail = f"no controller for {', '.join(absent)}: those pod limits are not enforced"
         advice = f"boot with cgroup_enable={absent[0]}; for a container, let the machine delegate it"
         return check("cgroups", False, detail, advice, fatal=False)

@@ -11,7 +11,7 @@ from deploy.topology import Topology
 TUN = "/dev/net/tun"
 
 
-def lacking() -> str | None:
+def unavailable_reason() -> str | None:
     """Return the reason why this machine cannot provide egress, or None if it can."""
     if not SLIRP.present():
         return f"package {SLIRP.name} is not installed"
@@ -27,7 +27,7 @@ def settled(topology: Topology) -> tuple[Topology, str]:
 
     Returns the resulting topology and the reason why egress was disabled, or "" if it was not.
     """
-    why = lacking() if topology.network.is_open else None
+    why = unavailable_reason() if topology.network.is_open else None
     if why is None:
         return topology, ""
     return replace(topology, network=replace(topology.network, outside="none")), why

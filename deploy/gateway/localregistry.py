@@ -38,7 +38,7 @@ END = b"\r\n\r\n"
 HEAD_TIMEOUT = 10.0
 PULL_TIMEOUT = 60.0  # seconds for each step of a pull
 PASSED_ON = ("host", "accept", "range", "if-range", "if-none-match")
-OF_THE_CONNECTION = ("connection", "date", "keep-alive", "transfer-encoding")
+CONNECTION_HEADERS = ("connection", "date", "keep-alive", "transfer-encoding")
 
 
 def listen(port: int) -> list[socket.socket]:
@@ -71,7 +71,7 @@ def _refused(request: bytes, refusal: Refusal) -> bytes:
     return f"HTTP/1.1 {status} {reason}\r\n{fields}\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
 
 
-def _alone(head: bytes) -> bytes:
+def _as_single_request(head: bytes) -> bytes:
     """Check a request head with the port guard, and set `Connection: close` in it. Raises Refusal. Pure.
 
     Closing the connection ensures that no later request bypasses the guard.
@@ -102,7 +102,7 @@ class LocalRegistry:
             async with contextlib.AsyncExitStack() as servers:
                 for sock in await self._sockets(on_open):
                     await servers.enter_async_context(relay.serving(sock, self._from_the_machine))
-                self._tell("")
+                self._report_problem("")
                 on_open(True)
                 await asyncio.Event().wait()
         finally:
@@ -118,7 +118,9 @@ class LocalRegistry:
                 why = (
                     "is used by another program" if error.errno == errno.EADDRINUSE else f"({error.strerror})"
                 )
-                self._tell(f"port {self._port} {why}: set a different `localRegistry` in the topology")
+                self._report_problem(
+                    f"port {self._port} {why}: set a different `localRegistry` in the topology"
+                )
                 on_open(False)
             await asyncio.sleep(pause.next())
 
@@ -133,7 +135,7 @@ class LocalRegistry:
         try:
             if stranger or not head[:1].isalpha():
                 raise Refusal(403, stranger or "this registry does not support TLS")
-            request = _alone(head)
+            request = _as_single_request(head)
             far = await self._connect()
         except Refusal as refusal:
             writer.write(_refused(head, refusal))
@@ -155,7 +157,9 @@ class LocalRegistry:
                 httpx.AsyncClient(transport=transport, timeout=PULL_TIMEOUT, trust_env=False) as client,
                 client.stream(request.method, url, headers=asked) as far,
             ):
-                fields = {name: value for name, value in far.headers.items() if name not in OF_THE_CONNECTION}
+                fields = {
+                    name: value for name, value in far.headers.items() if name not in CONNECTION_HEADERS
+                }
                 await StreamingResponse(far.aiter_raw(), far.status_code, fields)(scope, receive, send)
 
         return forward
@@ -164,13 +168,13 @@ class LocalRegistry:
         try:
             streams = await self._process.connect()
         except NotPrepared as error:
-            self._tell(f"it cannot start: {error}")
+            self._report_problem(f"it cannot start: {error}")
             raise Refusal(503, f"the local registry cannot start: {error}") from error
         if self._problem and self._problem.startswith("it cannot start"):
-            self._tell("")
+            self._report_problem("")
         return streams
 
-    def _tell(self, problem: str) -> None:
+    def _report_problem(self, problem: str) -> None:
         if problem == self._problem:
             return
         self._problem = problem

@@ -35,7 +35,7 @@ def planned(state: State, topology: Topology, environment: Mapping[str, str]) ->
     """Build the HostPlan that starts the router, and record the settings it was built from."""
     resolv_conf, pki = RESOLV_CONF.resolve(), state.root / "pki"
     pki.mkdir(mode=0o700, exist_ok=True)
-    (state.run / STARTED_FOR).write_text(_asked(topology))
+    (state.run / STARTED_FOR).write_text(_settings_text(topology))
     shown = {plan.PKI_FOLDER: pki}
     if topology.network.is_open and resolv_conf.parent.is_dir():  # the symlink may be dangling
         shown[plan.RESOLV_FOLDER] = resolv_conf.parent
@@ -48,7 +48,7 @@ def planned(state: State, topology: Topology, environment: Mapping[str, str]) ->
 def package_folders() -> dict[str, Path]:
     """Return the machine's folders that a host needs in order to download and unpack Debian packages."""
     needed = tree.hidden([PACKAGES, RESOLV_CONF.resolve().parent, *debs.folders()])
-    return {str(path): path for path in needed if _is_part(path)}
+    return {str(path): path for path in needed if _can_be_mounted(path)}
 
 
 def _with_owners(router: HostPlan, environment: Mapping[str, str]) -> HostPlan:
@@ -65,7 +65,7 @@ def _with_owners(router: HostPlan, environment: Mapping[str, str]) -> HostPlan:
     return replace(router, units=units, sockets={plan.ACCOUNTS_VARIABLE: asking})
 
 
-def _is_part(path: Path) -> bool:
+def _can_be_mounted(path: Path) -> bool:
     """Return True if `path` is readable and is not itself one of the folders that hosts replace."""
     return os.access(path, os.R_OK | os.X_OK) and str(path) not in tree.REPLACED
 
@@ -89,7 +89,7 @@ def start_egress(state: State, topology: Topology) -> None:
         raise network.NetworkError(f"nft: {cause}")
 
 
-def _asked(topology: Topology) -> str:
+def _settings_text(topology: Topology) -> str:
     """Serialize the topology's router settings to a string, for detecting changes."""
     units = plan.units(topology, {}, "")
     lines = [" ".join((unit.name, *unit.argv)) for unit in units]
@@ -104,7 +104,7 @@ def stop_if_changed(state: State, topology: Topology) -> bool:
         raised_for = (state.run / STARTED_FOR).read_text()
     except FileNotFoundError:
         raised_for = ""
-    if raised_for == _asked(topology):
+    if raised_for == _settings_text(topology):
         return False
     hosts.stop_hosts(state, [ROUTER])
     return True

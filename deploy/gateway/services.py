@@ -152,7 +152,7 @@ def _through_nodes(
     )
 
 
-def _of_port(
+def _forwards_for_port(
     service: Service, port: ServicePort, to_nodes: PortForward, settings: Settings
 ) -> Iterator[tuple[Front, PortForward]]:
     spec, protocol = service["spec"], port.get("protocol", "TCP")
@@ -209,7 +209,7 @@ def forwards(
             if is_reachable and port.get("protocol") != "SCTP":
                 endpoints = list(_serving(behind.get(o.key(service), ()), port, family))
                 to_nodes = _through_nodes(service, port, endpoints, addresses[family])
-                for front, forward in _of_port(service, port, to_nodes, settings):
+                for front, forward in _forwards_for_port(service, port, to_nodes, settings):
                     found.setdefault(front, forward)
     return found
 

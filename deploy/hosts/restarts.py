@@ -53,14 +53,14 @@ class Life:
     delay: float = FIRST_DELAY
     stop_deadline: float | None = None
 
-    def become_running(self, pid: int, now: float) -> None:
+    def mark_running(self, pid: int, now: float) -> None:
         """Record that process `pid` was started at `now` (monotonic seconds)."""
         if self.phase in (Phase.RUNNING, Phase.STOPPING):
             raise ValueError(f"already {self.phase.value} as {self.pid}")
         self.phase, self.pid, self.started, self.due = Phase.RUNNING, pid, now, None
         self.stop_deadline, self.failed = None, False
 
-    def become_held(self, now: float) -> None:
+    def mark_held(self, now: float) -> None:
         """Delay the unit's first start until it is released, for at most HOLD seconds."""
         if self.phase is not Phase.STOPPED:
             raise ValueError(f"already {self.phase.value}")
@@ -71,14 +71,14 @@ class Life:
         if self.phase is Phase.WAITING and not self.last_exit:
             self.due = now
 
-    def become_stopping(self, now: float, grace: float) -> None:
+    def mark_stopping(self, now: float, grace: float) -> None:
         """Record that the unit was asked to exit within `grace` seconds from `now`."""
         if self.phase is Phase.WAITING:
             self.phase, self.due, self.failures = Phase.STOPPED, None, 0
         elif self.phase is Phase.RUNNING:
             self.phase, self.stop_deadline = Phase.STOPPING, now + grace
 
-    def become_dead(self, status: int, now: float, rules: Rules = DEFAULT_RULES) -> float | None:
+    def mark_exited(self, status: int, now: float, rules: Rules = DEFAULT_RULES) -> float | None:
         """Record that the process exited with wait status `status`.
 
         Returns the seconds until the next start, or None if the unit will not be restarted.
@@ -98,7 +98,7 @@ class Life:
         self.restarts += 1
         return self._wait(now)
 
-    def become_unstartable(self, reason: str, now: float) -> float:
+    def mark_start_failed(self, reason: str, now: float) -> float:
         """Record that the unit's process could not be started. Returns the seconds until the next attempt."""
         if self.pid is not None:
             raise ValueError(f"already {self.phase.value} as {self.pid}")

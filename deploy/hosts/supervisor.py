@@ -186,7 +186,7 @@ class Supervisor:
                 self.units[name] = services.failing(self.given[name], error)
         for name in self.given:
             if self.units[name].held:
-                self.lives[name].become_held(self.clock())
+                self.lives[name].mark_held(self.clock())
             else:
                 self.start(name)
         for name in (*self.given, *sorted(link.stem for link in Path(systemd.WANTS).glob("*.service"))):
@@ -215,10 +215,10 @@ class Supervisor:
         try:
             pid, offset = self._fork(self.changed.get(name, self.units[name]))
         except OSError as error:
-            wait = self.lives[name].become_unstartable(f"not started: {error.strerror}", self.clock())
+            wait = self.lives[name].mark_start_failed(f"not started: {error.strerror}", self.clock())
             say(f"{name}: failed to start ({error}), retrying in {wait:.1f} s")
             return
-        self.lives[name].become_running(pid, self.clock())
+        self.lives[name].mark_running(pid, self.clock())
         say(f"{name}: started as {pid}, logs from byte {offset}")  # journalctl reads this
 
     def _fork(self, unit: Unit) -> tuple[int, int]:
@@ -260,7 +260,7 @@ class Supervisor:
 
     def stop(self, name: str, number: int = signal.SIGTERM) -> None:
         """Signal a unit to exit, and do not restart it."""
-        self.lives[name].become_stopping(self.clock(), self.units[name].grace)
+        self.lives[name].mark_stopping(self.clock(), self.units[name].grace)
         self.send(name, number)
 
     def reap(self) -> None:
@@ -277,7 +277,7 @@ class Supervisor:
             if name is None:
                 continue
             life = self.lives[name]
-            wait = life.become_dead(status, self.clock(), self.units[name].rules)
+            wait = life.mark_exited(status, self.clock(), self.units[name].rules)
             if wait is None:
                 say(f"{name}: stopped ({life.last_exit})")
             else:
@@ -434,7 +434,7 @@ class Supervisor:
 
     def _command_reload(self) -> dict[str, Any]:
         """Reload all service files, and forget stopped units whose file has been removed."""
-        errors = list(services.flaws(but=self.units))
+        errors = list(services.file_errors(but=self.units))
         for name in [name for name in self.units if self.has_files or name not in self.given]:
             try:
                 self.load(name)

@@ -135,7 +135,7 @@ class Delivery:
 
     def _begin(self, worker: HostAccess) -> None:
         there = nodes.present(worker)
-        if self.archive.lacking(there):
+        if self.archive.needs_import(there):
             self._running.append(Import(worker, self.archive, there).start())
         else:
             self._note_holder(worker, "has it already")

@@ -231,7 +231,7 @@ class Catch:
         # List again after each import, because an older archive may have taken a newer one's name.
         there = present(self.control)
         current = stored.current(self.directory)
-        waiting = [archive for archive in current if archive.lacking(there)]
+        waiting = [archive for archive in current if archive.needs_import(there)]
         if not waiting:
             pin_loaded(self.control, current)
             return None

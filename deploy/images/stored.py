@@ -53,7 +53,7 @@ class Stored:
         """All names of the image on a worker: its tags and its digest references."""
         return (*self.references, *self.pinned)
 
-    def lacking(self, present: Mapping[str, str]) -> bool:
+    def needs_import(self, present: Mapping[str, str]) -> bool:
         """Return True if a node with the images `present` (name -> digest) needs to import this archive."""
         return any(present.get(name) != self.digest for name in self.names)
 

@@ -24,7 +24,7 @@ NGINX = Path(__file__).parent / "nginx"
 PROXY_REFERENCE = f"{ownimages.REGISTRY}/{ownimages.PROXY}"
 AUTHORITIES = Path("/etc/ssl/certs/ca-certificates.crt")
 # The shell of Debian's busybox prefers its own `nc` and `nslookup` to those on the PATH.
-OF_THE_MACHINE = ("sh", "bash", "curl")
+MACHINE_PROGRAMS = ("sh", "bash", "curl")
 PASSWD = b"""root:x:0:0:root:/root:/bin/sh
 www-data:x:33:33::/var/www:/bin/false
 nginx:x:101:101::/:/bin/false
@@ -45,7 +45,7 @@ def _common() -> list[Entry]:
         Entry("etc/nsswitch.conf", 0o644, content=b"hosts: files dns\n"),
         *(Entry(f"bin/{name}", link="busybox") for name in standard.LAUNCHERS),  # `sh` is not busybox here
         *trusted,
-        *python.program_entries(OF_THE_MACHINE),
+        *python.program_entries(MACHINE_PROGRAMS),
         *standard.busybox_image().entries,
     ]
 

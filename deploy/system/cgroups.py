@@ -77,7 +77,7 @@ def find() -> Hierarchies:
     return Hierarchies(found.version, *writable)
 
 
-def lacking(hierarchies: Hierarchies) -> list[str]:
+def missing_controllers(hierarchies: Hierarchies) -> list[str]:
     """Return the controllers in `LIMITS` that are not available on this machine or in its container."""
     if hierarchies.version == 2:
         there = [name for root in hierarchies.roots for name in _words(root / "cgroup.controllers")]

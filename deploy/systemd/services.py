@@ -74,7 +74,7 @@ def read(name: str) -> list[str]:
     return [_read(path) for path in files(name)]
 
 
-def flaws(but: Container[str]) -> Iterator[str]:
+def file_errors(but: Container[str]) -> Iterator[str]:
     """Yield an error message for each invalid or unsupported service file, except for the units in `but`.
 
     Variables are not expanded, because they may not exist yet.

@@ -32,16 +32,16 @@ class Host:
     def __init__(self, host: str, time: Time, lasts: float, mended: float) -> None:
         self.host, self.time, self.lasts, self.mended = host, time, lasts, time.now + mended
         self.life, self.asked = Life(), 0
-        self.life.become_running(1, time.now)
+        self.life.mark_running(1, time.now)
 
     def units(self) -> dict[str, UnitStatus]:
         self.asked += 1
         life, now = self.life, self.time.now
         while True:
             if life.phase is Phase.RUNNING and life.started < min(self.mended, now - self.lasts):
-                life.become_dead(2 << 8, life.started + self.lasts)
+                life.mark_exited(2 << 8, life.started + self.lasts)
             elif life.due is not None and life.due <= now:
-                life.become_running(1, life.due)
+                life.mark_running(1, life.due)
             else:
                 return {"store": from_supervisor("store", life.to_json(now))}
 

@@ -118,7 +118,7 @@ def test_an_environment_file_is_read_at_each_start(host: Quiet, base: Path) -> N
     run(host, "restart", "kubelet")
     assert "tuning does not exist" in host.started[-1].argv[-1]
     file.write_text("KUBELET_EXTRA_ARGS=--b=2\n")
-    host.lives["kubelet"].become_dead(256, 0.0)
+    host.lives["kubelet"].mark_exited(256, 0.0)
     host.tick()
     assert (host.started[-1].package, host.started[-1].argv) == ("kubelet", ("--v=1", "--b=2"))
 
@@ -178,7 +178,7 @@ def test_the_file_decides_about_a_restart(
 ) -> None:
     add(base, "thing", text)
     host.command({"command": "start", "unit": "thing"})
-    assert host.lives["thing"].become_dead(status, 1.0, host.units["thing"].rules) == wait
+    assert host.lives["thing"].mark_exited(status, 1.0, host.units["thing"].rules) == wait
     assert (run(host, "is-failed", "thing") == 0) == failed
     assert (run(host, "reset-failed"), run(host, "is-failed", "thing")) == (0, 1)
 

@@ -413,7 +413,7 @@ def test_a_node_needs_what_it_has_not_or_has_otherwise() -> None:
         (stored.Stored(("a:1",), "sha256:22", Path()), True),
         (stored.Stored(("a:1", "a:2"), "sha256:11", Path()), True),
     ):
-        assert archive.lacking(present) is lacking
+        assert archive.needs_import(present) is lacking
     assert nodes.explain("unpacking\nctr: write /x: no space left on device: unknown\n") == "its disk is full"
 
 

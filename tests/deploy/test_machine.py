@@ -110,8 +110,10 @@ def test_the_bridges_of_the_machine_stay_as_they_were(
 
 def test_a_missing_controller_is_found(tmp_path: Path) -> None:
     (tmp_path / "cgroup.controllers").write_text("cpuset cpu io pids\n")
-    assert cgroups.lacking(cgroups.Hierarchies(2, (tmp_path,))) == ["memory"]
-    assert cgroups.lacking(cgroups.Hierarchies(1, (Path("/x/cpu,cpuacct"), Path("/x/memory")))) == ["pids"]
+    assert cgroups.missing_controllers(cgroups.Hierarchies(2, (tmp_path,))) == ["memory"]
+    assert cgroups.missing_controllers(
+        cgroups.Hierarchies(1, (Path("/x/cpu,cpuacct"), Path("/x/memory")))
+    ) == ["pids"]
 
 
 def test_a_rootless_cluster_keeps_what_links_into_run_need(tmp_path: Path) -> None:

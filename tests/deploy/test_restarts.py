@@ -11,18 +11,18 @@ from deploy.hosts.restarts import LONGEST_DELAY, STABLE, Life, Phase, describe_e
 
 def running(at: float = 0.0) -> Life:
     life = Life()
-    life.become_running(10, at)
+    life.mark_running(10, at)
     return life
 
 
 def die(life: Life, now: float, status: int = 9) -> float | None:
-    return life.become_dead(status, now)
+    return life.mark_exited(status, now)
 
 
 def test_a_death_is_followed_by_a_start_soon_then_later() -> None:
     life, now, waits = Life(), 0.0, []
     for _ in range(9):
-        life.become_running(10, now)
+        life.mark_running(10, now)
         wait = die(life, now + 0.01)
         assert wait is not None
         waits.append(wait)
@@ -34,16 +34,16 @@ def test_a_death_is_followed_by_a_start_soon_then_later() -> None:
 
 def test_a_long_life_forgives() -> None:
     life = Life(delay=3.2)
-    life.become_running(10, 0.0)
+    life.mark_running(10, 0.0)
     assert die(life, STABLE) == 0.0
     assert (life.phase, life.next_event()) == (Phase.WAITING, STABLE)
-    life.become_running(11, STABLE)
+    life.mark_running(11, STABLE)
     assert die(life, STABLE + 1) == 0.1
 
 
 def test_a_stop_is_kept() -> None:
     life = running()
-    life.become_stopping(5.0, grace=3.0)
+    life.mark_stopping(5.0, grace=3.0)
     assert (life.phase, life.next_event()) == (Phase.STOPPING, 8.0)
     assert die(life, 6.0, 0) is None
     assert (life.phase, life.next_event(), life.last_exit) == (Phase.STOPPED, None, "exit code 0")
@@ -52,27 +52,27 @@ def test_a_stop_is_kept() -> None:
 def test_stopping_one_that_waits_for_its_start() -> None:
     life = running()
     die(life, 1.0)
-    life.become_stopping(1.05, grace=3.0)
+    life.mark_stopping(1.05, grace=3.0)
     assert (life.phase, life.next_event()) == (Phase.STOPPED, None)
 
 
 def test_stopping_twice_or_when_stopped_changes_nothing() -> None:
     life = Life()
-    life.become_stopping(1.0, 3.0)
+    life.mark_stopping(1.0, 3.0)
     assert life.phase is Phase.STOPPED
     life = running()
-    life.become_stopping(1.0, 3.0)
-    life.become_stopping(2.0, 3.0)
+    life.mark_stopping(1.0, 3.0)
+    life.mark_stopping(2.0, 3.0)
     assert life.next_event() == 4.0
 
 
 def test_illegal_moves_raise_and_change_nothing() -> None:
     life = running()
     with pytest.raises(ValueError, match="already running as 10"):
-        life.become_running(11, 1.0)
+        life.mark_running(11, 1.0)
     assert life.pid == 10
     with pytest.raises(ValueError, match="no process"):
-        Life().become_dead(0, 1.0)
+        Life().mark_exited(0, 1.0)
 
 
 @pytest.mark.parametrize(
@@ -90,8 +90,8 @@ def test_exit_in_words(status: int, text: str) -> None:
 
 def test_only_a_held_unit_is_released() -> None:
     held, dead = Life(), Life()
-    held.become_held(0.0)
-    delay = dead.become_unstartable("no memory", 1.0)
+    held.mark_held(0.0)
+    delay = dead.mark_start_failed("no memory", 1.0)
     for life in (held, dead):
         life.release(1.0)
     assert (held.next_event(), dead.next_event()) == (1.0, 1.0 + delay)

@@ -66,7 +66,7 @@ def boot(hosts: StubHosts, cluster: LiveCluster) -> Running:
         files.prepare(hosts.state.host(host.name), plan.files(host, doctor.machine()), plan.units(host))
     hosts.start(SMALL, *(host.name for host in SMALL.hosts))
     hosts.start(SMALL, ROUTER, units=["gateway"])
-    (hosts.state.run / router.STARTED_FOR).write_text(router._asked(SMALL))
+    (hosts.state.run / router.STARTED_FOR).write_text(router._settings_text(SMALL))
     for host in SMALL.hosts:
         started.remember(hosts.state, SMALL, host)
     for number, host in enumerate(SMALL.nodes):

@@ -43,7 +43,7 @@ def test_a_unit_is_as_before_when_its_client_has_gone(
     monkeypatch.setattr(Unit, "log", os.devnull)
     monkeypatch.setattr(os, "fork", lambda: 4321)
     monkeypatch.setattr(
-        Supervisor, "send", lambda self, name, number: self.lives[name].pid and life.become_dead(0, 0)
+        Supervisor, "send", lambda self, name, number: self.lives[name].pid and life.mark_exited(0, 0)
     )
     monkeypatch.chdir(tmp_path)
     with socket.create_server("socket", family=socket.AF_UNIX) as listener:

@@ -23,11 +23,11 @@ class Quiet(Supervisor):
 
     def start(self, name: str) -> None:
         self.started.append(self.units[name])
-        self.lives[name].become_running(1000 + len(self.started), 0.0)
+        self.lives[name].mark_running(1000 + len(self.started), 0.0)
 
     def send(self, name: str, number: int) -> None:
         """Stop the process at once."""
-        self.lives[name].become_dead(0, 0.0)
+        self.lives[name].mark_exited(0, 0.0)
 
 
 class Direct:
