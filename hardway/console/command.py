@@ -30,8 +30,9 @@ from kubeclient.rest import RestClient
 
 @dataclass(frozen=True, kw_only=True)
 class Subject:
-    """The cluster that the console shows, and the objects used to access it. `admin` is the
-    admin kubeconfig.
+    """The cluster that the console shows, and the objects used to access it.
+
+    `admin` is the path of the administrator's kubeconfig.
     """
 
     topology: Topology
@@ -43,8 +44,9 @@ class Subject:
 
 
 def console(subject: Subject, port: int, prometheus_file: Path | None) -> int:
-    """Serve the console until SIGINT or SIGTERM. Raises OSError if the port is in use or there
-    is no cluster.
+    """Serve the console until SIGINT or SIGTERM.
+
+    Raises OSError if the port is in use or the cluster does not exist.
     """
     subject.admin.stat()
     return tasks.run(lambda: _serve(subject, port, prometheus_file))

@@ -22,8 +22,9 @@ class FaultInjector(Protocol):
         """
 
     def active(self) -> Sequence[Data]:
-        """Return the active faults, each as {"id", "fault", "target", "until"}. "until" is a Unix time or
-        None.
+        """Return the active faults, each as {"id", "fault", "target", "until"}.
+
+        "until" is the Unix time at which the fault expires, or None.
         """
 
     def inject(self, fault: str, target: str, seconds: float, settings: Mapping[str, str]) -> None:

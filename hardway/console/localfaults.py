@@ -17,7 +17,8 @@ from hardway.console.faults import Data, Refused
 
 # CatalogueError, TargetError and TopologyError are ValueErrors.
 EXPECTED = (ValueError, FaultError, HostDown, SupervisorRefused, OSError)
-OPTIONAL_DURATION = ("kill", "balancer")  # they happen once; with a duration, the daemon stays down that long
+# One-off faults; with a duration, the daemon stays down for that long.
+OPTIONAL_DURATION = ("kill", "balancer")
 
 
 @dataclass(frozen=True)
@@ -49,7 +50,7 @@ class LocalFaults:
                 ],
             }
             for entry in FAULTS.values()
-            if entry.target != CLUSTER  # the form chooses one host
+            if entry.target != CLUSTER  # the form can only select a single host
         ]
 
     def _targets(self, entry: Entry) -> list[str]:

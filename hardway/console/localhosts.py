@@ -44,8 +44,6 @@ class LocalHosts:
         show([task.result() for task in asked])
 
     def _ask(self, host: Host, context: ssl.SSLContext) -> etcdmember.Member:
-        """Query an etcd member's status from the router's network, so a partitioned member appears
-        unreachable.
-        """
+        """Query an etcd member's status from the router's network, so that partitions show as unreachable."""
         connect = partial(namespaces.dial, self.state.router_netns, host.address, ETCD_PORT, TIMEOUT)
         return etcdmember.ask(host.name, connect, host.address, context)

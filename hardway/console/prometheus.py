@@ -74,7 +74,8 @@ def write_configuration(file: Path, port: int) -> None:
                 f"{file} already exists, and was not written for this console; choose another file"
             )
         return
-    # Two lists, because Prometheus keeps the last pods while the API is down, and must still get the hosts.
+    # Use two target lists, so that Prometheus still gets the hosts while the API server is down. It keeps the
+    # last known list of pods during that time.
     sources = [{"url": f"{discovery}/{part}", "refresh_interval": "15s"} for part in ("hosts", "dns")]
     document = {
         "global": {"scrape_interval": "15s", "evaluation_interval": "15s"},
@@ -100,7 +101,8 @@ class Scrapes:
             for name, job in JOBS.items()
             if job.unit in access(host).log_names()
         }
-        # Some daemons make a new certificate at each start. The host's loopback identifies them instead.
+        # Some daemons generate a new certificate on every start, so it is not verified. Connecting through
+        # the host's loopback interface identifies the daemon instead.
         self._tls = tls_context(kubeconfig.load(admin))
         self._tls.check_hostname = False
         self._tls.verify_mode = ssl.CERT_NONE
@@ -119,7 +121,7 @@ class Scrapes:
 
     def _target(self, request: Request, instance: str, job: str) -> dict[str, object]:
         labels = {"cluster": self._cluster, "job": job, "instance": instance}
-        if job == "cadvisor":  # the rules join the containers of a node by this label
+        if job == "cadvisor":  # the mixins' rules join on this label to group containers by node
             labels["node"] = instance
         labels["__metrics_path__"] = f"/metrics/{instance}/{job}"
         return {"targets": [request.url.netloc], "labels": labels}

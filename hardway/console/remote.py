@@ -27,7 +27,7 @@ from hardway.console.faults import Data, Refused
 from hardway.console.watcher import Show
 from hardway.probes.units import HostUnits
 
-RETRY_INTERVAL = 5.0  # seconds until a machine is tried again
+RETRY_INTERVAL = 5.0  # seconds to wait before reconnecting to a machine
 ASK = (*ETCDCTL, "--command-timeout=2s", "endpoint", "status", "-w", "json")
 KILL = "kill"
 
@@ -41,15 +41,11 @@ class MachineHosts:
         self._members: dict[str, Member] = {}
 
     def host(self, host: Host) -> HostUnits:
-        """Return the last reported state of a machine's units, which is empty until the machine has
-        responded.
-        """
+        """Return the last reported state of a machine's units, which is empty until its first report."""
         return self._hosts[host.name]
 
     async def members(self, show: Show) -> None:
-        """Monitor all machines until cancelled, calling `show` with the etcd members' status
-        on each update.
-        """
+        """Monitor all machines until cancelled, and pass each etcd status update to `show`."""
         async with asyncio.TaskGroup() as group:
             for host in self._topology.hosts:
                 step = partial(self._watch, host, show)

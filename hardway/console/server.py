@@ -1,7 +1,7 @@
 """The console's web server, which serves static files, streams updates, and injects and undoes faults.
 
-There is no login, and anyone who can open the page can break the cluster. So the server listens only on
-loopback, and `componentbase.portguard` checks every request.
+There is no login, and anyone who can open the page can break the cluster. The server therefore listens only
+on loopback, and `componentbase.portguard` checks every request.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ HEADERS = {
     "Referrer-Policy": "no-referrer",
 }
 PACE = 0.25
-"""The minimum seconds between two messages to a browser. Changes within that time are combined."""
+"""The minimum interval between messages to a browser, in seconds. Changes within it are combined."""
 HEARTBEAT = 15.0
 MAX_BODY = 4096
 MAX_SECONDS = 3600.0

@@ -86,9 +86,7 @@ class Sources:
         self.picture.show("cluster", {"name": topology.name})
 
     async def run(self) -> None:
-        """Collect the console's data until cancelled, with a task for each source so that none blocks
-        another.
-        """
+        """Collect the console's data until cancelled, with a task per source so that none blocks another."""
         steps = {
             "hosts": self._poll_hosts,
             "API": self._poll_api,
@@ -107,9 +105,7 @@ class Sources:
                 )
 
     async def _poll_hosts(self) -> None:
-        """Query all hosts in parallel, so that a hung host does not delay the others, and publish the
-        results.
-        """
+        """Query all hosts and publish the results. Queries run in parallel, because a host may hang."""
         async with asyncio.TaskGroup() as group:
             asked = [
                 group.create_task(asyncio.to_thread(self._watcher.host, host), name=f"ask {host.name}")

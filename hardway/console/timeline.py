@@ -17,7 +17,7 @@ WINDOW = 600.0
 """The length of the timeline, in seconds."""
 MAX_SPANS = 400
 RATE_INTERVAL = 0.5
-"""The minimum seconds over which a rate is measured, since a busy machine delivers observations in bursts."""
+"""The shortest interval for measuring a rate, in seconds. A busy machine delivers samples in bursts."""
 
 
 @dataclass(slots=True)
@@ -77,14 +77,11 @@ class Timeline:
         )
 
     def api(self, now: float, error: str) -> None:
-        """Record on the timeline whether the API server is unreachable, which a non-empty
-        `error` indicates.
-        """
+        """Record on the timeline whether the API server is reachable. A non-empty `error` means it is not."""
         self._follow(now, "api", {("api", "API unreachable")} if error else set())
 
     def faults(self, now: float, active: Sequence[Data], injected: str = "") -> None:
-        """Record the active faults on the timeline. `injected` is the name and target of a fault just
-        injected.
+        """Record the active faults on the timeline. `injected` names a newly injected fault and its target.
 
         A fault without a duration, such as a kill, is never active, so it is recorded as an instantaneous
         event.

@@ -15,7 +15,7 @@ Data = dict[str, Any]
 MAX_EVENTS = 80
 """The number of events that the page shows."""
 MAX_PODS = 1000
-"""The number of pods that the page shows. It says so if there are more."""
+"""The maximum number of pods that the page shows. The page displays a notice if there are more."""
 
 
 def member(found: Member) -> Data:
@@ -29,7 +29,7 @@ def member(found: Member) -> Data:
 
 def lost_quorum(members: Sequence[Member], hosts: Sequence[HostUnits]) -> str:
     """Return a message with the cause and the fix if etcd has lost quorum, and otherwise ""."""
-    # A member that fails the handshake has responded, so nothing is known of the quorum.
+    # A member that fails the TLS handshake did respond, so the failure says nothing about quorum.
     refusals = (
         certificates.refused(each.host, "etcd", each.error)
         for each in members
@@ -40,9 +40,7 @@ def lost_quorum(members: Sequence[Member], hosts: Sequence[HostUnits]) -> str:
 
 
 def host(seen: HostUnits) -> Data:
-    """Summarize a host and its units for the console. A host that is neither `up` nor
-    `unreachable` is off.
-    """
+    """Summarize a host and its units for the console. If neither `up` nor `unreachable` is set, it is off."""
     units = [
         {"name": name, "state": unit.state, "restarts": unit.restarts} for name, unit in seen.units.items()
     ]

@@ -19,4 +19,4 @@ class Watcher(Protocol):
         """Return the units of a host. This may block."""
 
     async def members(self, show: Show) -> None:
-        """Call `show` with the status of all etcd members, at least once. The caller calls this in a loop."""
+        """Call `show` at least once with the status of all etcd members. The console calls this in a loop."""

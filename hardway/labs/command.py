@@ -24,13 +24,14 @@ from hardway.labs.prepare import Prepare
 from hardway.labs.text import Lab
 
 PREPARE_TIMEOUT = 180.0
-BUILDING = [entry.name for entry in course.PARTS[course.BUILD][2:]]  # each builds on all before it
-BUILD_SKIPPED = "/etc/hardway/build-skipped"  # lab 12 leaves no work, so its check reads this empty file
-MEMBERS = 3  # of etcd, in the text of the labs
+BUILDING = [entry.name for entry in course.PARTS[course.BUILD][2:]]  # each depends on all earlier labs
+# Lab 12 leaves nothing behind, so its check looks for this empty file.
+BUILD_SKIPPED = "/etc/hardway/build-skipped"
+MEMBERS = 3  # the number of etcd members that the lab pages assume
 
 
 def options(lab: argparse.ArgumentParser) -> None:
-    """Declare the actions of `lab`, which `run` executes, except for `list`."""
+    """Add the arguments of `hardway lab` to its parser. `run` implements the actions, except for `list`."""
     lab.description = (
         "`lab env` prints the shell code that gives the labs a state folder of their own. "
         "`lab 08` does the work of the labs before 08. `lab check 08` names the first step up to 08 that "
@@ -60,12 +61,12 @@ def options(lab: argparse.ArgumentParser) -> None:
 
 
 def _labs_built_before(lab: Lab) -> int:
-    """Count the labs of the part Build that come before this one."""
+    """Return the number of labs in the Build part that come before this lab."""
     return lab.number if lab.part == course.BUILD else len(course.PARTS[course.BUILD])
 
 
 def folder(state: State) -> Path:
-    """The directory of the cluster's keys and certificates, readable by its owner only."""
+    """Create and return the directory for the cluster's keys and certificates, private to its owner."""
     ownstate.refuse_foreign(state.root)
     state.make()
     path = state.root / "pki"
@@ -75,7 +76,7 @@ def folder(state: State) -> Path:
 
 
 def _refuse_taken_address(topology: Topology, state: State) -> None:
-    """Only one cluster can listen on the API's address. Raises ValueError."""
+    """Raise ValueError if another cluster is already listening on this cluster's API address."""
     address = ":".join(map(str, topology.outside))
     balancer = topology.by_role("balancer")[0]
     if Plan(topology, state).control(balancer).is_up() or doctor.port_free(*topology.outside):
@@ -89,7 +90,7 @@ def _refuse_taken_address(topology: Topology, state: State) -> None:
 
 
 def prepare(topology: Topology, state: State, lab: Lab, topology_file: Path | None = None) -> int:
-    """Do the work of the labs before this one; return the exit code. Raises ValueError."""
+    """Complete all the labs that this lab depends on, and return the exit code. Raises ValueError."""
     ownstate.refuse_change(state.root)
     members = len(topology.by_role("controller"))
     built = _labs_built_before(lab)
@@ -116,7 +117,7 @@ def prepare(topology: Topology, state: State, lab: Lab, topology_file: Path | No
 
 
 def lab_without_hosts(word: str) -> Lab | None:
-    """Return the lab that a word names, if it does not need the cluster of the labs."""
+    """Return the lab that a command-line argument names if it needs no lab hosts, and otherwise None."""
     if len(course.named(word)) != 1:
         return None
     lab = text.find(word)
@@ -124,13 +125,13 @@ def lab_without_hosts(word: str) -> Lab | None:
 
 
 def prepare_without_hosts(lab: Lab) -> int:
-    """Make the reader's copy of the source, if the lab needs one; return the exit code."""
+    """Create a copy of the source for the reader if the lab needs one, and return the exit code."""
     ready = f"Ready for lab {lab.label}: {lab.path}"
     if not lab.changes_code:
         print(ready)
         return 0
     copy = sourcecopy.make()
-    if user := invoker.sudoer():  # whose editor must be able to save
+    if user := invoker.sudoer():  # the user's editor must be able to save the files
         invoker.give([*copy.root.rglob("*"), copy.root], user)
     print(ready)
     print(f"Enter your copy of the source with:\n\n    source {shlex.quote(str(copy.activate))}")
@@ -143,7 +144,8 @@ def start_hosts(topology: Topology, state: State) -> int:
     _refuse_taken_address(topology, state)
     with state.lock():
         state.make()
-        # The reader builds these hosts and removes them by hand, so only the reader's file lists them.
+        # The reader adds and removes these hosts by hand, so only the reader's topology file should list
+        # them.
         applied.forget(state.root)
         plan = Plan(topology, state, steps=())
         with imagegoals.building(plan) as images:
@@ -154,7 +156,7 @@ def start_hosts(topology: Topology, state: State) -> int:
 def run_labs(
     topology: Topology, state: State, labs: Sequence[Lab], topology_file: Path, patience: float
 ) -> int:
-    """Run labs and print the table; return the exit code."""
+    """Run the commands of the given labs, print a summary table, and return the exit code."""
     on_hosts = [lab for lab in labs if lab.needs_hosts]
     if on_hosts:
         ownstate.refuse_change(state.root)
@@ -184,7 +186,7 @@ def run(topology: Topology, state: State, topology_file: Path, given: argparse.N
         return start_hosts(topology, state)
     if what == "run":
         named = [lab for word in words for lab in text.select(word)] or labs
-        # The order is that of the course, since a lab may delete the cluster that earlier ones need.
+        # Run the labs in course order, because a lab may delete the cluster that earlier labs need.
         others = [lab for lab in labs[1:] if lab in named]
         if labs[onehour.NUMBER] in named and onehour.run(labs[onehour.NUMBER], given.patience) != 0:
             return 1

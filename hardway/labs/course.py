@@ -1,10 +1,10 @@
-"""Lists the labs in the order of the course. Pure.
+"""Defines the labs and their order in the course. Does no I/O.
 
-This list makes the index, the sidebar, each page's "Next" and `hardway lab list`. After a change, run
-`python -m docs.course`.
+The index, the sidebar, each page's "Next" link and `hardway lab list` are generated from this list. After
+changing it, run `python -m docs.course`.
 
-A lab of the part Build is named by its number, and its page is `NN-title.md`. Any other is named by one
-word, and its page is `PART-NAME.md`.
+A lab in the Build part is named by its number, and its page is `NN-title.md`. Every other lab has a one-word
+name, and its page is `PART-NAME.md`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ BUILD, USE, OPERATE, WRITE = "build", "use", "operate", "write"
 
 @dataclass(frozen=True)
 class Entry:
-    """Identifies one lab. Its `numbers` are names from earlier releases, which commands must still accept."""
+    """A lab in the course. `numbers` are its names in earlier releases, which commands still accept."""
 
     name: str
     numbers: tuple[int, ...] = ()

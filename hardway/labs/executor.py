@@ -27,11 +27,11 @@ POLL = 0.5
 # The last two let `lab_program` download from a mirror.
 KEPT_VARIABLES = ("LANG", "TERM", "HARDWAY_OUTSIDE", "HARDWAY_CONDA_CHANNEL", "SSL_CERT_FILE")
 IN_ONE_TERMINAL = (course.USE, course.OPERATE)  # the labs of other parts each get new shells
-# The address in the labs' text, that of deploy/topologies/lab.yaml. It is replaced by the address of this
-# cluster.
+# The API address that appears in the lab pages, from deploy/topologies/lab.yaml. It is replaced with this
+# cluster's address.
 OUTSIDE = "127.0.0.1:6443"
-# The labs use the exported kubeconfig, which the reader may have switched to another cluster. What we type
-# ourselves gets the commands' own file instead.
+# The labs use the exported kubeconfig, in which the reader may have switched to another cluster. The commands
+# that we run use Hardway's internal kubeconfig instead.
 EXPORTED_KUBECONFIG = "$(hardway kubeconfig)"
 OWN_KUBECONFIG = f'$(dirname "{EXPORTED_KUBECONFIG}")/{COMMANDS_KUBECONFIG}'
 OWN_ENTER = f"{ownstate.ENTER}; KUBECONFIG=${{KUBECONFIG%/*}}/{COMMANDS_KUBECONFIG}"
@@ -176,7 +176,7 @@ def perform(terminal: Terminal, command: Command, host: str) -> str | None:
 
 def faults(terminal: Terminal, lab: Lab, record: Record) -> Iterator[Fault]:
     """Run a lab's commands and yield a Fault for each command that fails or prints unexpected output."""
-    if lab.part == course.USE:  # these pages suit any cluster, so they leave the choice to the reader
+    if lab.part == course.USE:  # these labs work on any cluster, so their pages do not select one
         terminal.type(WORKSTATION, ownstate.ENTER)
     for command in lab.commands:
         if command.manual:

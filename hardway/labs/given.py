@@ -14,7 +14,7 @@ from deploy.plan import configs, steps
 from deploy.plan.units import unit_names
 from deploy.topology import Host
 
-if TYPE_CHECKING:  # `status` and `why` import this module, and make no plan
+if TYPE_CHECKING:  # `status` and `why` import this module, but do not need a Plan
     from deploy.bringup.plan import Files, Plan
 
 FOLDER = "/etc/hardway/given"
@@ -35,9 +35,7 @@ def conflist(plan: Plan, pod_range: str, machine: configs.Machine) -> str:
 
 
 def files(plan: Plan, host: Host, machine: configs.Machine) -> Files:
-    """Return the ready-made lab files for a host, keyed by path. They can be generated without
-    certificates.
-    """
+    """Return the ready-made lab files for a host, keyed by path. They do not depend on any certificate."""
     texts = {
         path: (text, configs.mode(path))
         for path, text in configs.files_for(plan.topology, host, machine).items()

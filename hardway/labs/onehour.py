@@ -1,6 +1,6 @@
-"""Lab 00: `hardway lab 00`, `lab check 00` and `lab run 00`. They use only the host of `solo`.
+"""Implements `hardway lab 00`, `lab check 00` and `lab run 00`, on the single host that `solo` sets up.
 
-The page is the one place that says which daemons the reader starts, and with which flags.
+The lab page is the only source for which daemons the reader starts, and with which flags.
 """
 
 from __future__ import annotations
@@ -32,14 +32,14 @@ from hardway.labs.check.walk import next_step, patiently, problems_of
 from hardway.labs.text import Lab
 
 NUMBER = 0
-TOOLS = ("etcdctl", "curl", "openssl", "kubectl")  # the page needs them, and a cluster does not
+TOOLS = ("etcdctl", "curl", "openssl", "kubectl")  # the lab page needs these, although a cluster does not
 
 Processes = dict[str, tuple[int, Sequence[str]]]
-"""The process id and the arguments of daemons, by their names."""
+"""Maps the name of each running daemon to its process ID and command-line arguments."""
 
 
 def is_named(arguments: argparse.Namespace) -> bool:
-    """True for a call of `hardway lab` that names this lab and no other."""
+    """Return True if the arguments of `hardway lab` select lab 00 and no other lab."""
     takes_numbers = arguments.action in ("check", "run")
     words = arguments.numbers if takes_numbers else [arguments.action, *arguments.numbers]
     ends = [end for word in words for end in word.split("-")]
@@ -47,7 +47,7 @@ def is_named(arguments: argparse.Namespace) -> bool:
 
 
 def command(arguments: argparse.Namespace) -> int:
-    """Run such a call; return the exit code."""
+    """Start, check or run lab 00, as the arguments specify, and return the exit code."""
     if arguments.name not in (None, solo.CLUSTER):
         raise ValueError(f"lab 00: its cluster is always called {solo.CLUSTER}: leave out --name")
     lab = text.load()[NUMBER]
@@ -59,7 +59,10 @@ def command(arguments: argparse.Namespace) -> int:
 
 
 def _become_root() -> None:
-    """It may run the command again by sudo, in place of this process. Raises Denied, ValueError."""
+    """Re-execute the command with sudo, unless it is already running as root.
+
+    Raises ValueError if it is running on a lab host, and Denied if root is not available.
+    """
     if Path(INIT_SOCKET).exists():
         raise ValueError("lab 00: type this on the workstation, not on a host. `exit` leaves the host")
     if os.geteuid() != 0:
@@ -70,9 +73,10 @@ def _become_root() -> None:
 
 
 def state_for(chosen: Path | None) -> State:
-    """The state of the lab's cluster. Raises ValueError for a chosen folder of another cluster.
+    """Return the State for lab 00's cluster. Raises ValueError if the folder is used for something else.
 
-    $HARDWAY_STATE usually means the cluster of `up`, or of the later labs. Then it does not count.
+    $HARDWAY_STATE is ignored unless it points to a lab 00 cluster, because it usually selects the cluster of
+    `hardway up` or of the later labs.
     """
     exported = os.environ.get("HARDWAY_STATE")
     if chosen is None and exported and applied.name_of(Path(exported)) == solo.CLUSTER:
@@ -87,7 +91,7 @@ def state_for(chosen: Path | None) -> State:
 
 
 def begin(state: State, lab: Lab) -> int:
-    """Start the host if it is down. In a terminal, go on as a shell on that host."""
+    """Start the lab 00 host if it is down. In a terminal, replace this process with a shell on that host."""
     if absent := [tool for tool in TOOLS if not shutil.which(tool)]:
         raise ValueError(
             f"lab 00: {', '.join(absent)} not found. openssl is a package of your system, "
@@ -110,7 +114,7 @@ def _become_a_shell(enter: Sequence[str]) -> NoReturn:
     print(f"You are now on the host {solo.NAME}. `exit` leaves it, and `hardway lab 00` brings you back.")
     sys.stdout.flush()
     privileges.give_back()
-    # The page is written for bash. A KUBECONFIG of the reader could name a file that the page overwrites.
+    # The lab page assumes bash. The reader's KUBECONFIG could point to a file that the lab would overwrite.
     dropped = ("HARDWAY_TOPOLOGY", "KUBECONFIG")
     variables = {name: value for name, value in os.environ.items() if name not in dropped} | {"SHELL": "bash"}
     os.execve(sys.executable, [sys.executable, "-P", "-m", "hardway", *enter], variables)
@@ -121,7 +125,7 @@ def _become_a_shell(enter: Sequence[str]) -> NoReturn:
 
 @dataclass(frozen=True)
 class DaemonStart:
-    """A command of the page that starts a daemon in the background. `line` is that of its block."""
+    """A command in the lab page that starts a daemon in the background, with its code block's line number."""
 
     line: int
     command: str
@@ -136,7 +140,7 @@ class DaemonStart:
 
 
 def daemon_starts(lab: Lab) -> list[DaemonStart]:
-    """The starts in the order of the page. Pure."""
+    """Return the commands in a lab page that start a daemon, in page order."""
     starts = []
     for block in lab.commands:
         for line in block.text.replace("\\\n", " ").splitlines():
@@ -147,9 +151,10 @@ def daemon_starts(lab: Lab) -> list[DaemonStart]:
 
 
 def reached(starts: Sequence[DaemonStart], ever_started: set[str]) -> dict[str, DaemonStart]:
-    """Choose for each daemon that was ever started the command that would start it now. Pure.
+    """Return the command that restarts each daemon in `ever_started`, given how far the reader has got.
 
-    The page starts some daemons twice. The second start counts when no new daemon comes before it.
+    The page starts some daemons twice. The second command applies only once the reader has started every
+    daemon that comes before it.
     """
     latest: dict[str, DaemonStart] = {}
     has_gap = False
@@ -169,8 +174,8 @@ def _restart(start: DaemonStart, pid: int) -> str:
 
 
 def _running(root: Path) -> Processes:
-    """The lab's daemons that run on the host with this file tree."""
-    by_short_name = {name[:15]: name for name in solo.DAEMONS}  # the kernel keeps only so many characters
+    """Return the lab's daemons that are running on the host whose root directory is `root`."""
+    by_short_name = {name[:15]: name for name in solo.DAEMONS}  # the kernel truncates process names
     found: Processes = {}
     for pid in sorted(int(process.name) for process in root.glob("proc/[0-9]*")):
         with contextlib.suppress(OSError):
@@ -182,7 +187,10 @@ def _running(root: Path) -> Processes:
 
 @dataclass
 class Check:
-    """Goes through the page's starts of daemons and its marks, in their order. Here each `done` must hold."""
+    """Checks lab 00 by evaluating its daemon start commands and its markers in page order.
+
+    Unlike in the other labs, every `done` marker must pass.
+    """
 
     state: State
     lab: Lab
@@ -202,7 +210,10 @@ class Check:
         return reached(daemon_starts(self.lab), {*logged, *self.running()})
 
     def _dead(self, before: int) -> Verdict | None:
-        """Name all dead daemons and their commands, if the page starts one of them up to this line."""
+        """Return a verdict that lists the exited daemons and the commands to restart them, or None.
+
+        It is None unless the page starts the first of these daemons at or before line `before`.
+        """
         running = self.running()
         dead = [start for name, start in self._reached().items() if name not in running]
         due = {start.daemon for start in daemon_starts(self.lab) if start.line <= before}
@@ -224,7 +235,7 @@ class Check:
             return self._dead(start.line) or Verdict(step, never, is_next=True)
         pid, arguments = running[start.daemon]
         first = next(each for each in starts if each.daemon == start.daemon)
-        # A second start is known by the flag that it adds.
+        # The second start command can be recognized by the flag that it adds.
         if lacking := _flag_names(start.flags) - _flag_names([*first.flags, *arguments]):
             problem = Problem(f"{start.daemon} still runs without {min(lacking)}", _restart(start, pid))
             return Verdict(step, [problem], is_next="kube-scheduler" not in running)
@@ -235,7 +246,7 @@ class Check:
             return next_step(mark) if any(self.examine(mark)) else None
 
         def examine(mark: Mark) -> Observations:
-            if dead := self._dead(mark.line):  # it may die while we wait for it
+            if dead := self._dead(mark.line):  # a daemon may exit while we are waiting for it
                 yield from dead.problems
             else:
                 yield from self.examine(mark)
@@ -245,7 +256,7 @@ class Check:
         return None
 
     def _hints(self, before: int) -> Iterator[str]:
-        """Name the daemons whose flags differ from the page's."""
+        """Yield a hint for each running daemon whose flags differ from those on the lab page."""
         latest = {start.daemon: start for start in daemon_starts(self.lab) if start.line <= before}
         for name, (pid, arguments) in self.running().items():
             flags = tuple(argument for argument in arguments if argument.startswith("--"))
@@ -254,7 +265,7 @@ class Check:
 
 
 def check(state: State, lab: Lab, patience: float = 1.0) -> int:
-    """Print the verdict; return the exit code."""
+    """Check the reader's progress in lab 00, print the result, and return the exit code."""
     plan = solo.plan_of(state)
     if not plan.control(solo.HOST).is_up():
         down = Problem(f"the host {solo.NAME} is not up", "`hardway lab 00` starts it")
@@ -269,7 +280,10 @@ def check(state: State, lab: Lab, patience: float = 1.0) -> int:
 
 
 class Terminal(executor.Terminal):
-    """The reader's shells. The page names its cluster, and a name does not go with a topology file."""
+    """The simulated reader's shells for lab 00.
+
+    HARDWAY_TOPOLOGY is unset, because the page uses `--name`, which cannot be combined with a topology file.
+    """
 
     def __init__(self, state: State, patience: float = 1.0) -> None:
         super().__init__(solo.topology_file(state), solo.TOPOLOGY, state, patience=patience)
@@ -279,7 +293,10 @@ class Terminal(executor.Terminal):
 
 
 def run(lab: Lab, patience: float) -> int:
-    """Type the whole page, with a temporary state folder: the reader may be in the middle of this lab."""
+    """Run every command on lab 00's page, and return the exit code.
+
+    This uses a temporary state folder, because the reader may be in the middle of the same lab.
+    """
     _become_root()
     with tempfile.TemporaryDirectory(prefix="hardway-") as folder, interrupts.on_stop_signals():
         state = State(solo.CLUSTER, Path(folder, solo.CLUSTER))

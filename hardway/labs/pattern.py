@@ -50,9 +50,7 @@ def lines_of(text: str) -> list[str]:
 
 
 def line_matches(expected: str, found: str) -> bool:
-    """Return True if a line of output matches a line of the pattern. Both must be normalized
-    by `lines_of`.
-    """
+    """Return True if an output line matches a pattern line. Both must be normalized with `lines_of`."""
     pieces: list[str] = []
     end = 0
     for token in TOKEN.finditer(expected):

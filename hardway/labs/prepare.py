@@ -111,8 +111,7 @@ class Prepare:
                 self.report.step(f"{host.name}: {', '.join(unit.name for unit in units)}")
 
     def _without_keys_in_use(self, host: Host, machine: configs.Machine) -> Files:
-        """Return the files to write to a host, but skip the encryption config if the reader's version is in
-        use.
+        """Return the files to write to a host, without the encryption config if the reader's own is in use.
 
         The API server may already have encrypted Secrets with a key that exists only in the reader's file.
         """

@@ -83,7 +83,7 @@ def functions() -> str:
     """Return shell code for `eval` that defines the labs' helper functions and variables, on any cluster."""
     programs = shlex.quote(str(Path(sys.executable).parent))
     path = f'[ "${{PATH%%:*}}" = {programs} ] || export PATH={programs}:"$PATH"'
-    # The pages name files through these two, since the reader's terminal may be in any folder.
+    # The lab pages refer to files through these variables, because the reader may be in any directory.
     labs = f"LABS={shlex.quote(str(text.DIRECTORY))}"
     deploy = f"DEPLOY={shlex.quote(str(ROOT / 'deploy'))}"
     return f"{path}\n{labs}\n{deploy}{FUNCTIONS}"

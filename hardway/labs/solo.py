@@ -51,9 +51,7 @@ class SoloStart(Start):
     """Starts the lab 00 host with only its identity files, its pod network and containerd."""
 
     def _check_data(self) -> None:
-        """Skip the check for etcd data on the controllers, because the reader runs etcd on the
-        worker here.
-        """
+        """Skip the check for etcd data on the controllers, because in lab 00 etcd runs on the worker."""
 
     def host_plan(self, host: Host, machine: configs.Machine) -> HostPlan:
         rendered = configs.files_for(TOPOLOGY, host, machine)
@@ -82,18 +80,19 @@ def is_in(state: State) -> bool:
 
 
 def start(state: State) -> None:
-    """Start the host if it is down, and install its programs and images. Raises UpError, Busy
-    or HostError.
+    """Start the lab 00 host if it is down, and install its programs and images.
+
+    Raises UpError, Busy or HostError.
     """
     plan, report = plan_of(state), Reporter()
     with state.lock():
-        clusters.write(state.root, DOCUMENT)  # from which `shell`, `down` and `clean` know the cluster
+        clusters.write(state.root, DOCUMENT)  # `shell`, `down` and `clean` read the topology from there
         state.make()
         if not plan.control(HOST).is_up():
             starting = SoloStart(plan, report)
             starting.preflight([HOST])
             starting.fork([HOST])
-        # This folder comes first in the PATH. A later one may have the real etcd.
+        # This folder comes first in the PATH, because a later folder may contain the real etcd.
         programs = {f"{PROGRAMS}/{name}": (launcher(name).encode(), 0o755) for name in DAEMONS}
         write_files(plan.root(HOST), programs)
         _import_images(plan)

@@ -20,7 +20,7 @@ import hardway
 from deploy import ROOT
 from deploy.system import external, sources
 
-# What a checkout has beside the product's packages. An installed package has only a part of it.
+# The parts of a checkout to copy besides the Python packages. An installed package has only some of them.
 EXTRAS = ("tests", "bench", "docs", "pyproject.toml")
 CLEAN_TIMEOUT = 300.0
 
@@ -56,7 +56,7 @@ class SourceCopy:
     def remove(self) -> None:
         """Delete the copy's cluster and then the copy. Raises OSError if the cluster cannot be deleted."""
         if self.state.exists():
-            # The original code does that, since the copy's may be broken.
+            # Run the original code, because the reader may have broken the copy.
             command = [sys.executable, "-m", "hardway", "clean"]
             environment = {**os.environ, **self.variables(), "PYTHONPATH": str(ROOT)}
             failure = f"the cluster in {self.state} was not removed"

@@ -1,4 +1,4 @@
-"""Parses the Markdown of a lab: its commands, their hosts and the expected output. Pure.
+"""Parses a lab's Markdown page into its commands, their hosts and their expected output.
 
 The info string of a command block begins with `sh` and the host:
 
@@ -13,8 +13,8 @@ The info string of a command block begins with `sh` and the host:
 
 The line above a block names the host for readers of the rendered text, as in `**workstation**`.
 
-A block `text expected` shows the output of one real run. If other runs differ, a comment directly below the
-block has the pattern with which they are compared (pattern.py). Readers do not see it:
+A `text expected` block shows the output of one real run. If the output varies between runs, a comment
+directly below the block gives the pattern to compare it with (see pattern.py). Readers do not see it:
 
     <!-- pattern
     pod/web-<word> created

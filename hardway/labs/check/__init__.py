@@ -1,1 +1,1 @@
-"""`hardway lab check` follows a lab's page, and names the first step that is not done or does not work."""
+"""Implements `hardway lab check`, which reports the first step of a lab that is not done or does not work."""

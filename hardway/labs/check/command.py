@@ -1,4 +1,4 @@
-"""Checks a lab on its cluster, and prints the verdict. Lab 00 has a host of its own (`onehour`)."""
+"""Checks the reader's progress in a lab and prints the result. Lab 00 is checked by `onehour` instead."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ from hardway.labs.text import Lab
 
 
 def report(lab: Lab, lines: list[str]) -> int:
-    """Print what a check has found, and return the exit code."""
+    """Print the result of a lab check, and return the exit code: 1 if `lines` reports any problem."""
     print("\n".join(lines) or f"Lab {lab.label}: everything is as it must be.")
     return 1 if lines else 0
 
 
 def sentences(plan: Plan, lab: Lab, topology_file: Path, patience: float = 1.0) -> list[str]:
-    """Check a lab. Returns the lines for the reader, and none if the lab is complete."""
+    """Check a lab and return the lines to print, or an empty list if the lab is complete."""
     if lab.name == "01":
         examined = doctor.examine(plan.topology, plan.state.root, cluster_up=True)
         if lacking := [f"{one.topic}: {one}" for one in examined if not one.ok and one.fatal]:
@@ -50,7 +50,7 @@ def sentences(plan: Plan, lab: Lab, topology_file: Path, patience: float = 1.0) 
 
 
 def _hosts_that_are_down(plan: Plan) -> list[str]:
-    """Name the hosts that have run before. That they are down says nothing of the reader's work."""
+    """Return the names of the hosts that were started before but are now down, and so cannot be checked."""
     made = [host for host in plan.topology.hosts if plan.state.host(host.name).exists()]
     return [host.name for host in made if not plan.control(host).is_up()]
 
@@ -68,7 +68,7 @@ def _of_a_later_lab(work: Work, lab: Lab, walk: Walk) -> list[str]:
         verdict = walk.by_progress()
         return verdict.lines() if verdict else []
     last = [mark for mark in walk.page if mark.kind == DONE][-1:]
-    # Without the API, most marks fail, and the lab would seem not to be begun.
+    # Without the API server most checks fail, which would look as if the lab had not been started.
     if (reasons := _why_no_api(work, lab)) and not all(map(walk.is_done, last)):
         return [f"Lab {lab.name} cannot be checked: {reasons[0]}", *reasons[1:]]
     verdict = walk.by_progress()
@@ -88,7 +88,10 @@ def _why_no_api(work: Work, lab: Lab) -> list[str]:
 
 
 def after_run(plan: Plan, lab: Lab, topology_file: Path) -> list[str]:
-    """Check a lab that `lab run` has typed. Here a file or flag that differs from `up`'s is a fault."""
+    """Check a lab after `lab run` has executed its commands, and return the problems found.
+
+    A file or flag that differs from what `hardway up` would use counts as a problem here, not just as a hint.
+    """
     # A page that runs the check itself may clean up afterwards.
     checks_itself = any(f"hardway lab check {lab.name}" in block.text for block in lab.commands)
     lines = [] if checks_itself or lab.changes_code else sentences(plan, lab, topology_file)

@@ -1,8 +1,8 @@
-"""Runs the commands of the marks `done` and `check`.
+"""Runs the shell commands in a lab page's `done` and `check` markers.
 
-A command is bash, and its exit code counts. It must change nothing, and may wait only to confirm that a state
-lasts. It has the functions of `hardway lab env`, those below, and a kubectl for the checked cluster. The
-page's variables are not set.
+Each command runs in bash and passes if it exits with 0. It must not change anything, and may wait only to
+confirm that a state persists. It can use the functions from `hardway lab env`, the functions below, and a
+kubectl that points at the cluster being checked. Shell variables that the page defines are not set.
 """
 
 from __future__ import annotations
@@ -32,17 +32,17 @@ last_write() {  # VERBS RESOURCES [NAME]: prints the time of a user's last such 
 }
 """
 SHOWN_WIDTH = 220
-FINDING = "found: "  # begins a line that reports a state, as opposed to an error
+FINDING = "found: "  # prefix of an output line that reports a state rather than an error
 
 
 def enter(terminal: executor.Terminal, state: State) -> None:
-    """Give the workstation's shell what the commands can use. Raises SessionLost."""
+    """Define the helper functions and KUBECONFIG in the workstation's shell. Raises SessionLost."""
     kubeconfig = f"export KUBECONFIG={shlex.quote(str(state.kubeconfig))}"
     terminal.type(WORKSTATION, shell.functions() + FUNCTIONS + kubeconfig)
 
 
 def examine(terminal: executor.Terminal, mark: Mark, host: str = WORKSTATION) -> Observations:
-    """Run a mark's command once. A hidden one runs on `host`."""
+    """Run a marker's command once and yield the result. A command that readers do not see runs on `host`."""
     if mark.block is None:
         yield _hidden(terminal, mark, host)
         return

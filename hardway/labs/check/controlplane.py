@@ -1,4 +1,4 @@
-"""Checks whether etcd, the API servers and their clients do their jobs."""
+"""Lab checks for etcd, the API servers, and the control plane components that use them."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ BEGIN_ANEW = (
 
 
 def members(work: Work, *names: str) -> Observations:
-    """Check that these members of etcd have a leader, and serve only clients with a certificate."""
+    """Check that the named etcd members have a leader and accept only clients with a certificate."""
     state, hosts = work.plan.state, work.hosts_of("etcdlite")
     is_unused = not any(state.log(host.name, "apiserver").exists() for host in hosts)
     for host in (host for host in hosts if host.name in names):
@@ -45,7 +45,10 @@ def members(work: Work, *names: str) -> Observations:
 
 
 def _etcd_service(work: Work, host: Host) -> Problem | None:
-    """Call a member as its clients will, and then without a certificate."""
+    """Check that an etcd member serves clients with a certificate, and rejects clients without one.
+
+    Also checks its data directory and advertised URLs. Returns the first problem, or None.
+    """
     pki, access, name = work.plan.inventory.path, work.access(host), f"{host.name}: the etcd member"
     client, stranger = (ssl.create_default_context(cafile=pki("etcd-ca.pem")) for _ in range(2))
     client.load_cert_chain(pki("apiserver-etcd-client.pem"), pki("apiserver-etcd-client-key.pem"))
@@ -65,7 +68,7 @@ def _etcd_service(work: Work, host: Host) -> Problem | None:
 
 
 def _ask(work: Work, host: Host, path: str, user: str = "admin-inside") -> probes.Reply:
-    """Send GET to the API server of one host, with a user's kubeconfig."""
+    """Send a GET request to the API server on `host`, authenticated with the given user's kubeconfig."""
     context = tls_context(kubeconfig.load(work.plan.inventory.path(f"{user}.kubeconfig")))
     return probes.ask_in(work.access(host), host.address, API_PORT, path, context, TIMEOUT)
 
@@ -90,13 +93,13 @@ def _not_serving(work: Work, host: Host) -> Problem | None:
 
 
 def first_apiserver(work: Work, only: str) -> Observations:
-    """Check that the first API server serves you, unless the next step has replaced it."""
+    """Check that the first API server responds, unless the next lab step has already replaced it."""
     for host in work.hosts_of("apiserver", only):
         yield None if daemons.is_enabled(work, host, "apiserver") else _not_serving(work, host)
 
 
 def apiservers(work: Work) -> Observations:
-    """Check that each API server serves you, refuses Secrets to the scheduler, and has the encryption key."""
+    """Check that each API server is ready, denies the scheduler access to Secrets, and encrypts them."""
     for host in work.hosts_of("apiserver"):
         flags = [argument.partition("=")[0] for argument in daemons.arguments(work, host, "apiserver")]
         if problem := _not_serving(work, host):
@@ -110,7 +113,7 @@ def apiservers(work: Work) -> Observations:
 
 
 def balancer(work: Work) -> Observations:
-    """Check that the balancer connects the workstation and the hosts to an API server."""
+    """Check that both the workstation and the hosts can reach an API server through the load balancer."""
     work.api.get("/readyz")
     address = work.plan.topology.by_role("balancer")[0].address
     lacking = probes.http_problem(
@@ -120,7 +123,7 @@ def balancer(work: Work) -> Observations:
 
 
 def leader(work: Work, unit: str, lease: str) -> Observations:
-    """Check that one of a daemon's copies renews its Lease."""
+    """Check that one of the daemon's replicas holds and renews its leader election Lease."""
     leadership = leases.by_name(work.api.get(leases.LEADER_LEASES), work.api.date).get(lease)
     if leadership and leadership.is_held:
         return
@@ -140,7 +143,7 @@ def _stored(work: Work, wanted: Mapping[str, Any]) -> Any:
 
 
 def applied(work: Work, addon: str) -> Observations:
-    """Check that the objects of a given manifest exist."""
+    """Check that every object in an add-on's manifest exists in the cluster."""
     hosts = work.hosts_of("addonmanager")
     is_managed = any(daemons.is_enabled(work, host, "addonmanager") for host in hosts)
     for wanted in work.plan.addon(addon):
@@ -151,7 +154,7 @@ def applied(work: Work, addon: str) -> Observations:
 
 
 def managed(work: Work) -> Observations:
-    """Check that each add-on manager has all manifests. It would delete the objects of a missing one."""
+    """Check that each add-on manager has every manifest, because it deletes the objects of a missing one."""
     for host in work.hosts_of("addonmanager"):
         for path in (f"/etc/kubernetes/addons/{addon}.yaml" for addon in ADDONS):
             absent = Problem(f"{host.name}: {path} is absent", "Paste its block again", is_absent=True)
@@ -159,7 +162,7 @@ def managed(work: Work) -> Observations:
 
 
 def metrics(work: Work) -> Observations:
-    """Check that the API server passes a request on to the metrics server."""
+    """Check that the API server forwards requests for the metrics API to the metrics server."""
     try:
         work.api.get("/apis/metrics.k8s.io/v1beta1/nodes")
     except APIError as error:
@@ -168,7 +171,7 @@ def metrics(work: Work) -> Observations:
 
 
 def differences(work: Work, addon: str) -> Iterator[str]:
-    """Say how the stored objects of a manifest differ from it."""
+    """Yield a message for each object in an add-on's manifest that differs from the object in the cluster."""
     for wanted in work.plan.addon(addon):
         found = _stored(work, wanted)
         if found and (difference := lacks(wanted, found)):

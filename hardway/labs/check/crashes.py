@@ -1,6 +1,7 @@
-"""Quotes the logs of daemons that have died.
+"""Reports crashed daemons, with the most relevant line from each daemon's log.
 
-`python -m hardway.labs.check.crashes` prints those of $HARDWAY_STATE, for the shell's function `retry`.
+The labs' shell function `retry` runs `python -m hardway.labs.check.crashes` to print the crashed daemons of
+the cluster in $HARDWAY_STATE.
 """
 
 from __future__ import annotations
@@ -19,12 +20,12 @@ from hardway.probes.daemons import LOG_END, last_complaint
 
 
 def has_died(unit: UnitStatus) -> bool:
-    """True if a unit has failed for good, or keeps crashing."""
+    """Return True if a unit has failed permanently or is in a crash loop."""
     return unit.failed or unit.is_crashing
 
 
 def last_words(state: State, host: str, unit: str) -> str:
-    """Quote the line of a daemon's log that says best what is wrong."""
+    """Return a sentence that quotes the line in a daemon's log that is most likely to explain its failure."""
     line = ""
     with contextlib.suppress(OSError):
         line = last_complaint(logs.last_lines(state.log(host, unit), LOG_END))

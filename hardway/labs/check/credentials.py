@@ -1,7 +1,8 @@
-"""Examines the certificates, kubeconfigs and keys of labs 03 to 05.
+"""Checks the certificates, kubeconfigs and keys that the reader creates in labs 03 to 05.
 
-No daemon runs yet that could refuse them. So each is read as its daemon will read it, and judged by what it
-proves. No message shows a key.
+At that point no daemon is running that could reject a bad file. Each file is therefore parsed the way its
+daemon will parse it, and checked for the identity and permissions that it grants. Messages never include key
+material.
 """
 
 from __future__ import annotations
@@ -39,14 +40,17 @@ GROUPS_WITH_RIGHTS = {MASTERS, "system:nodes"}
 
 
 def _all_files(inventory: Inventory) -> list[str]:
-    """List the files that the reader makes, each key before its certificate."""
+    """Return the names of the PKI files that the reader creates, with each key before its certificate."""
     stems = [*layout.AUTHORITIES, *(leaf.stem for leaf in layout.leaves(inventory.names)), "service-account"]
     pairs = [file for stem in stems for file in (f"{stem}-key.pem", f"{stem}.pem")]
     return [*pairs, *(file for file, *_ in layout.kubeconfigs(inventory.names)), ENCRYPTION]
 
 
 def made(work: Work, *patterns: str) -> Observations:
-    """Check that the workstation's files with these names are usable. A certificate includes its key."""
+    """Check that the workstation's PKI files that match `patterns` exist and are valid.
+
+    A pattern that matches a certificate also selects its private key.
+    """
     inventory = work.plan.inventory
     for name in _all_files(inventory):
         if not any(fnmatchcase(name.replace("-key.pem", ".pem"), pattern) for pattern in patterns):
@@ -71,7 +75,7 @@ def _how_to_remake(name: str) -> str:
 
 
 def sent(work: Work, pattern: str) -> Observations:
-    """Check that the hosts have usable copies of the files with such names."""
+    """Check that each host has valid copies of its PKI files that match `pattern`."""
     inventory = work.plan.inventory
     fix = "Send it again, and restart each daemon that has read a wrong one"
     for host in work.plan.topology.hosts:
@@ -89,7 +93,7 @@ def sent(work: Work, pattern: str) -> Observations:
 
 
 def same_key(work: Work) -> Observations:
-    """Check that each API server could read a Secret that another has written."""
+    """Check that each API server can decrypt the Secrets that the other API servers encrypt."""
     loaded = {
         host.name: _encryption_of_secrets(work.file(host, f"/etc/kubernetes/{ENCRYPTION}"))
         for host in work.hosts_of("apiserver")
@@ -114,7 +118,10 @@ def _mode_flaw(name: str, file: Path) -> str | None:
 
 
 def _flaw(inventory: Inventory, name: str, file: Path, root: Path = Path("/")) -> str | None:
-    """Say why `file` cannot serve as the PKI's file `name`, or return None. `root` is its host's tree."""
+    """Return the reason why `file` is not valid as the PKI file `name`, or None if it is valid.
+
+    `root` is the root directory of the host that has the file.
+    """
     judges: dict[str, Callable[[Inventory, str, Path], str | None]] = {
         ENCRYPTION: _encryption_flaw,
         PUBLIC_KEY: _public_key_flaw,
@@ -171,10 +178,10 @@ def _leaf_flaw(inventory: Inventory, stem: str, certificate: x509.Certificate) -
 
 
 def _subject_flaw(leaf: Leaf, subject: x509.Name) -> str | None:
-    """Compare the parts of a subject on which permissions depend."""
+    """Return a message if the subject has the wrong user name or privileged groups, and otherwise None."""
     profile = leaf.profile
     if leaf.authority == layout.ETCD_CA or Usage.CLIENT not in profile.usages:
-        return None  # etcd lets in all whom its authority has signed, and a server is known by its names
+        return None  # etcd accepts any client that its CA signed, and servers are identified by their SANs
     users = [each.value for each in subject.get_attributes_for_oid(NameOID.COMMON_NAME)]
     groups = {each.value for each in subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)}
     has_its_groups = groups & GROUPS_WITH_RIGHTS == set(profile.organizations) & GROUPS_WITH_RIGHTS
@@ -185,7 +192,7 @@ def _subject_flaw(leaf: Leaf, subject: x509.Name) -> str | None:
 
 
 def _load_kubeconfig(root: Path, file: Path) -> kubeconfig.Kubeconfig:
-    """Read a kubeconfig as a daemon on its host does. The files that it names are below `root`."""
+    """Load a kubeconfig as a daemon on its host would, resolving absolute file paths under `root`."""
     document = kubeconfig.read_all(file)
     for part, field in FIELDS_WITH_FILES:
         for entry in document.get(f"{part}s") or ():
@@ -200,7 +207,7 @@ def _kubeconfig_flaw(root: Path, inventory: Inventory, name: str, file: Path) ->
     found = _load_kubeconfig(root, file)
     is_exported = name == layout.EXPORTED_KUBECONFIG
     if is_exported and len(kubeconfig.read_all(file).get("contexts") or ()) > 1:
-        found = kubeconfig.load(file, inventory.names.name)  # the reader may have switched to another
+        found = kubeconfig.load(file, inventory.names.name)  # the reader may have switched contexts
     by_name = f"https://{'localhost' if is_exported else 'balancer'}:{server.rpartition(':')[2]}"
     if found.server.rstrip("/") not in (server, by_name):
         return f"server is {found.server}, must be {server}"
@@ -225,7 +232,7 @@ def _certificates(pem: bytes | None) -> list[x509.Certificate]:
 
 
 def _encryption_of_secrets(file: Path) -> Transformer:
-    from apiserver import encryptionconfig  # it imports all kinds, which would slow down every command
+    from apiserver import encryptionconfig  # imported here, because loading all API kinds is slow
 
     return encryptionconfig.load(str(file)).of("secrets")
 

@@ -1,4 +1,4 @@
-"""Examines the reader's daemons: whether each runs, and why not."""
+"""Checks that the reader's daemons are running, and explains why if they are not."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def is_enabled(work: Work, host: Host, unit: str) -> bool:
 
 
 def daemon(work: Work, unit: str, only: str = "") -> Observations:
-    """Check that a daemon runs on its hosts, and would come back after a reboot."""
+    """Check that a daemon is running on its hosts, and is enabled so that it starts after a reboot."""
     for host in work.hosts_of(unit, only):
         if problem := not_running(work, host, unit):
             yield problem
@@ -37,13 +37,13 @@ def daemon(work: Work, unit: str, only: str = "") -> Observations:
 
 
 def not_running(work: Work, host: Host, unit: str) -> Problem | None:
-    """Say why a daemon is not working on a host, or return None."""
+    """Return a Problem that explains why a daemon is not running on a host, or None if it is running."""
     state, name = work.access(host).units().get(unit), f"{host.name}: {unit}"
     if state and state.is_running and _has_a_socket(work.file(host, f"/proc/{state.pid}")):
         return None
     if state and has_died(state):
         text = f"{name} has exited ({state.last_exit}). {last_words(work.plan.state, host.name, unit)}"
-        # Earlier exits prove nothing of a process that is starting: the reader may have removed their cause.
+        # If the process is starting again, the reader may already have fixed the cause of its earlier exits.
         may_pass = state.is_running
         fix = f"Remove the cause, then type {restart(host, unit)}"
         return Problem(text, fix, may_pass=may_pass, unit=unit)
@@ -56,12 +56,15 @@ def not_running(work: Work, host: Host, unit: str) -> Problem | None:
 
 
 def _has_a_socket(process: Path) -> bool:
-    """Tell whether a process uses TCP. A daemon that refuses its flags or files never gets so far."""
+    """Return True if the process with this /proc directory has an open TCP socket.
+
+    A daemon with invalid flags or files exits before it opens one.
+    """
     sockets: set[str] = set()
     for table in ("tcp", "tcp6"):
         with contextlib.suppress(OSError):
             rows = (process / "net" / table).read_text().splitlines()[1:]
-            sockets.update(f"socket:[{row.split()[9]}]" for row in rows)  # the column has the inode
+            sockets.update(f"socket:[{row.split()[9]}]" for row in rows)  # this column is the inode
     for descriptor in process.glob("fd/*"):
         with contextlib.suppress(OSError):
             if str(descriptor.readlink()) in sockets:
@@ -70,7 +73,7 @@ def _has_a_socket(process: Path) -> bool:
 
 
 def arguments(work: Work, host: Host, unit: str) -> tuple[str, ...]:
-    """Read the arguments of a daemon. There are none if it does not run, or if `up` has forked it."""
+    """Return a daemon's command-line arguments, or () if it is not running or `hardway up` started it."""
     state = work.access(host).units().get(unit)
     if not state or not state.pid or ownstate.is_made_by_up(work.plan.state.root):
         return ()
@@ -81,7 +84,7 @@ def arguments(work: Work, host: Host, unit: str) -> tuple[str, ...]:
 
 
 def differences(work: Work, name: str, only: str = "") -> Iterator[str]:
-    """Name the daemons whose service file is the lab's, and that run with other flags."""
+    """Yield a hint for each host where the daemon's service file is correct but its running flags differ."""
     for host in work.hosts_of(name, only):
         file = work.file(host, f"{systemd.DIRECTORY}/{name}.service")
         running = arguments(work, host, name)
@@ -98,7 +101,7 @@ def differences(work: Work, name: str, only: str = "") -> Iterator[str]:
 
 
 def out_of_service(work: Work) -> Iterator[str]:
-    """Name the hosts that are down, and the daemons that have died or are stopped though enabled."""
+    """Yield a message for each host that is down, and each daemon that crashed or is enabled but stopped."""
     for host in work.plan.topology.hosts:
         try:
             for unit, state in work.access(host).units().items():

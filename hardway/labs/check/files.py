@@ -1,6 +1,6 @@
-"""Examines the hosts, and the configuration and service files on them.
+"""Checks the lab hosts, and the configuration and service files on them.
 
-A file must be there. If its text differs from the page's, that is only a hint.
+A missing file fails the check. A file whose content differs from the lab page only produces a hint.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ START_HOSTS = "`hardway lab hosts` starts the hosts, with all your work"
 
 
 def hosts(work: Work) -> Observations:
-    """Check that each host is up, and has the variables that service files read."""
+    """Check that each host is up and has the environment file that the service files read."""
     for host in work.plan.topology.hosts:
         if not work.plan.control(host).is_up():
             yield Problem(f"host {host.name} is not up", START_HOSTS, is_absent=True)
@@ -35,7 +35,7 @@ def hosts(work: Work) -> Observations:
 
 
 def names(work: Work) -> Observations:
-    """Check that each host finds all others, and `localhost`, by name."""
+    """Check that each host's /etc/hosts has the correct address for every host and for `localhost`."""
     wanted = {host.name: host.address for host in work.plan.topology.hosts} | {"localhost": "127.0.0.1"}
     for host in work.plan.topology.hosts:
         file = work.file(host, "/etc/hosts")
@@ -52,7 +52,7 @@ def names(work: Work) -> Observations:
 
 
 def addresses(text: str) -> dict[str, str]:
-    """Read the IPv4 address of each name from the text of /etc/hosts. The first entry wins. Pure."""
+    """Parse the content of /etc/hosts into a mapping from name to IPv4 address. The first entry wins."""
     found: dict[str, str] = {}
     for line in text.splitlines():
         words = line.partition("#")[0].lower().split()
@@ -63,7 +63,7 @@ def addresses(text: str) -> dict[str, str]:
 
 
 def _places(work: Work, name: str, only: str) -> Iterator[tuple[Host, str, str]]:
-    """List the host, the path and the finished text of each file with this name."""
+    """Yield the host, path and expected final content for every copy of the file called `name`."""
     if name.endswith(".service"):
         unit = name.removesuffix(".service")
         for host in work.hosts_of(unit, only):
@@ -82,7 +82,7 @@ def _copy_again(host: Host, path: str) -> str:
 
 
 def file(work: Work, name: str, only: str = "") -> Observations:
-    """Check that a file is on its hosts, and that systemd can read it if it is a service."""
+    """Check that a file exists on its hosts and, if it is a service file, that systemd can parse it."""
     for host, path, _ in _places(work, name, only):
         found = work.file(host, path)
         if not found.is_file():
@@ -105,13 +105,13 @@ def _service_flaw(work: Work, host: Host, path: str) -> str | None:
 
 
 def differences(work: Work, lab: Lab, name: str, only: str = "") -> Iterator[str]:
-    """Say how a file differs from the text that the lab types or gives."""
+    """Yield a hint for each host whose copy of the file differs from the content that the lab specifies."""
     typed = dict(TYPED.findall("".join(block.text for block in lab.commands)))
     for host, path, finished in _places(work, name, only):
         if not work.file(host, path).is_file():
             continue
         found = work.file(host, path).read_text(encoding="utf-8-sig", errors="replace")
-        # Lab 07 types a short service file first, and replaces it later.
+        # In lab 07 the reader writes a short service file first, and replaces it later.
         expected = _nearest(found, [typed.get(path, finished), finished])
         if difference := text_difference(expected, found):
             fix = "Paste its block again" if expected == typed.get(path) else _copy_again(host, path)
@@ -129,7 +129,7 @@ def _nearest(found: str, texts: list[str]) -> str:
 
 
 def text_difference(expected: str, found: str) -> str | None:
-    """Describe the first line in which two texts differ, apart from comments. Pure."""
+    """Describe the first line that differs between two texts, ignoring comments, or return None."""
     ours, theirs = _settings(expected), _settings(found)
     for change, our_index, _, their_index, _ in difflib.SequenceMatcher(None, ours, theirs).get_opcodes():
         if change == "delete":

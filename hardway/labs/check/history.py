@@ -1,6 +1,7 @@
-"""Replays logs to find out what happened while the reader worked on a task. Pure.
+"""Analyzes logs to find out what happened while the reader worked on a lab task. Does no I/O.
 
-Some tasks forbid an outage or demand an order, which the final state of the cluster cannot show.
+Some tasks forbid an outage or require a certain order of steps, which the final state of the cluster cannot
+show.
 """
 
 from __future__ import annotations
@@ -43,9 +44,9 @@ def loss_of_last_ready_pod(watch: Iterable[str]) -> str | None:
 
 
 def most_pings_lost_in_a_row(log: Iterable[str], since: str) -> int:
-    """Find the longest gap between two replies in the output of ping, after the time `since`.
+    """Return the largest number of consecutive pings that were lost after the time `since`.
 
-    Each line begins with its time in UTC, as `kubectl logs --timestamps` prints it.
+    `log` is the output of ping, with the UTC timestamps that `kubectl logs --timestamps` adds.
     """
     replies = (PING_REPLY.match(line) for line in log)
     numbers = [int(reply[2]) for reply in replies if reply and reply[1] > since]
@@ -64,7 +65,7 @@ class Change(enum.Enum):
 
 @dataclass(frozen=True)
 class DaemonEvent:
-    """One change of a daemon. `time` is the timestamp of the log line. Only a start has a `version`."""
+    """A daemon's change of state. `time` is the log timestamp, and `version` is set only for starts."""
 
     time: str
     host: str
@@ -74,7 +75,7 @@ class DaemonEvent:
 
 
 def daemon_events(host: str, unit: str, log: Iterable[str]) -> Iterator[DaemonEvent]:
-    """Parse the lines of a daemon's log, and the lines about that daemon in its supervisor's log."""
+    """Yield a daemon's start, serving and stop events, parsed from its own log or its supervisor's log."""
     stopped = re.compile(rf" supervisor {unit}: (stopped|died) | shutting down signal=")
     for line in log:
         time = line.partition(" ")[0]
@@ -121,7 +122,7 @@ def rollback_problem(events: Iterable[DaemonEvent], controllers: int, target: Ve
     """Describe the first outage or wrong order in the latest rollback to `target`, or return None.
 
     A rollback begins at the last moment when the whole control plane was running a newer version. It ends
-    when all API servers are serving `target`. So a reader can upgrade again and make a new attempt.
+    when all API servers are serving `target`. This lets a reader upgrade again and retry the rollback.
     """
     daemons, is_rolling_back = _Daemons(), False
     problem: str | None = "the logs do not show that the whole control plane was upgraded"

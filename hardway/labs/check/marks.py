@@ -1,19 +1,20 @@
-"""Reads the marks with which a page tells `lab check` what its steps do.
+"""Parses the markers in a lab page that tell `hardway lab check` how to verify each step.
 
-A step is a section with the heading `## `. A mark is a comment of one line, which readers do not see:
+A step is a section with a `## ` heading. A marker is a one-line HTML comment, so readers do not see it:
 
-    <!-- done: COMMAND -->               succeeds once the step is done. A later step may undo that
+    <!-- done: COMMAND -->               succeeds once the step is done, though a later step may undo it
     <!-- check: COMMAND  # SENTENCE -->  must succeed from here to the end of the lab
-    <!-- check-once: ... -->             a check of something that only the reader can change, such as a spec
-    <!-- result: NAME ARGUMENT; ... -->  a check in Python (results.py), such as of what a step has built
-    <!-- interrupts: NAME ... -->        daemons or objects that are away until the step has ended
+    <!-- check-once: ... -->             checks something that only the reader can change, such as a spec
+    <!-- result: NAME ARGUMENT; ... -->  runs a Python check from results.py, e.g. of what the step built
+    <!-- interrupts: NAME ... -->        names daemons or objects that are unavailable during the step
 
-The sentence says what is wrong if the command fails. `done` may have one too. A block with `check="..."`
-(text.py) is a check that readers see. commands.py says what a command can use.
+SENTENCE is the message to show if the command fails, and is optional for `done`. A code block with
+`check="..."` (see text.py) is a check that is visible to readers. commands.py describes the environment in
+which the commands run.
 
-A `check` that fails is repeated for a minute. A `check-once` is repeated only if its command has printed
-something other than kubectl's NotFound or a single line `found: ...`, because that may be the error of an API
-server that is still starting. Checks run in the order of the page, so put a `check-once` before the checks
+A failing `check` is retried for a minute. A failing `check-once` is retried only if its command printed
+something other than kubectl's NotFound or a single `found: ...` line, because other output may be an error
+from an API server that is still starting. Checks run in page order, so put a `check-once` before the checks
 that wait.
 """
 
@@ -32,7 +33,7 @@ END = " -->"
 
 @dataclass(frozen=True)
 class Step:
-    """Names a section of a page. `line` is that of its heading."""
+    """A section of a lab page. `line` is the line number of its heading."""
 
     lab: Lab
     title: str
@@ -41,7 +42,7 @@ class Step:
 
 @dataclass(frozen=True)
 class Mark:
-    """Holds one mark. Only a check that readers see has a `block`."""
+    """A parsed marker from a lab page. `block` is set only for a check that is visible to readers."""
 
     step: Step
     line: int
@@ -53,7 +54,7 @@ class Mark:
 
 
 def steps(lab: Lab) -> list[Step]:
-    """List the steps of a page. The text above the first heading counts as one."""
+    """Return the steps of a lab page. The text above the first `## ` heading counts as a step."""
     found, is_in_block = [Step(lab, lab.title, 1)], False
     for number, line in enumerate(lab.path.read_text().splitlines(), 1):
         if FENCE.match(line):
@@ -64,12 +65,12 @@ def steps(lab: Lab) -> list[Step]:
 
 
 def step_at(lab: Lab, line: int) -> Step:
-    """Find the step that has this line of the page."""
+    """Return the step that contains the given line of the lab page."""
     return [step for step in steps(lab) if step.line <= line][-1]
 
 
 def of(lab: Lab) -> list[Mark]:
-    """List the marks of a page, in its order. Raises LabError."""
+    """Return the markers of a lab page, in page order. Raises LabError if a marker is malformed."""
     found = [
         Mark(step_at(lab, block.line), block.line, CHECK, block.text, block.check, block)
         for block in lab.commands

@@ -1,6 +1,6 @@
-"""Checks whether the workers run pods, and whether those can be reached.
+"""Lab checks that the worker nodes can run pods, and that those pods are reachable.
 
-The check starts one small web server on each node, and deletes it at its end.
+The check starts a small web server pod on each node, and deletes these pods when it finishes.
 """
 
 from __future__ import annotations
@@ -30,13 +30,13 @@ from ociimage import ownimages
 
 PODS = "/api/v1/namespaces/kube-system/pods"
 PORT = 8080
-POD_SECONDS = 900  # ends a pod whose check was killed
+POD_SECONDS = 900  # deadline that stops the pod if the check is killed before it can clean up
 UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
 STARTING = ("ContainerCreating", "PodInitializing")
 
 
 def images(work: Work, archive_name: str) -> Observations:
-    """Check that each worker has the images of an archive: `basic` or `clusterdns`."""
+    """Check that each worker has imported the images from the archive `basic` or `clusterdns`."""
     is_basic = archive_name == "basic"
     archive = standard.basic(work.plan.state.images) if is_basic else work.plan.daemons_image
     building = Building(archive_name, Background("", lambda: None), archive)
@@ -63,7 +63,7 @@ def _specs(work: Work) -> dict[str, Any]:
 
 
 def registered(work: Work) -> Observations:
-    """Check that each worker has a Node, with a range for its pods."""
+    """Check that each worker has registered a Node, and that the Node has a pod CIDR."""
     specs = _specs(work)
     for host in work.plan.topology.nodes:
         if host.name not in specs:
@@ -74,18 +74,18 @@ def registered(work: Work) -> Observations:
 
 
 def _inspected(work: Work, host: Host, judge: Callable[[HostFacts], Finding | None]) -> Problem | None:
-    """Judge a setting of a host, as `hardway why` does."""
+    """Run one of the checks of `hardway why` against a host's settings, and return the problem or None."""
     try:
         finding = judge(inspect(work.plan.topology, work.plan.state, host, chooser=work.chooser))
     except NotInspected:
-        return None  # an earlier version has started it. The check's pods still try its network
+        return None  # an older version started this host; the test pods still exercise its network
     return Problem(str(finding), finding.fix) if finding else None
 
 
 def pod_ranges(work: Work) -> Observations:
-    """Check that each worker gives its pods addresses of its own range.
+    """Check that each worker's CNI configuration assigns pod addresses from that node's pod CIDR.
 
-    This comes before any pod of the check, since the first pod fixes the address of the bridge.
+    This must run before the check creates any test pod, because the first pod sets the bridge's address.
     """
     specs = _specs(work)
     for host in work.plan.topology.nodes:
@@ -109,18 +109,18 @@ def ready(work: Work) -> Observations:
 
 
 def confirmed(work: Work) -> Observations:
-    """Check that the cloud controller manager has taken its taint off each node."""
+    """Check that the cloud controller manager has removed the `uninitialized` taint from every node."""
     for name, spec in _specs(work).items():
         if any(taint["key"] == UNINITIALIZED for taint in spec.get("taints") or ()):
             yield Problem(f"{name} still has the taint {UNINITIALIZED}", may_pass=True)
 
 
 def _own_pod(work: Work, host: Host) -> Any:
-    """Read the check's pod on a node. The first call creates it."""
+    """Return the test pod on a node, creating it on the first call."""
     if host.name not in work.pods:
         if not work.has_bridge(host):
             work.without_bridge.add(host)
-        # As process 1, the server itself would ignore SIGTERM.
+        # httpd would ignore SIGTERM if it ran as PID 1.
         script = f"trap exit TERM; httpd -f -p {PORT} -h /etc & wait"
         spec = {
             "nodeName": host.name,
@@ -135,7 +135,7 @@ def _own_pod(work: Work, host: Host) -> Any:
 
 
 def pods_start(work: Work) -> Observations:
-    """Start a pod on each node."""
+    """Check that a test pod starts and gets an IP address on each node."""
     for host in work.plan.topology.nodes:
         pod = _own_pod(work, host)
         if pod["status"].get("phase") == "Running" and pod["status"].get("podIP"):
@@ -147,7 +147,7 @@ def pods_start(work: Work) -> Observations:
 
 
 def logs(work: Work) -> Observations:
-    """Read the log of a pod on each node."""
+    """Check that the API server can return the log of the test pod on each node."""
     for node, path in work.pods.items():
         try:
             work.api.text(f"{path}/log")
@@ -156,7 +156,7 @@ def logs(work: Work) -> Observations:
 
 
 def routes(work: Work) -> Observations:
-    """Call the pod of each node from another node."""
+    """Check that each node's test pod is reachable from another node."""
     hosts = work.plan.topology.nodes
     for host in (*hosts, router_host(work.plan.topology)):
         yield _inspected(work, host, network.forwarding)
@@ -168,7 +168,7 @@ def routes(work: Work) -> Observations:
 
 
 def services(work: Work) -> Observations:
-    """Call the Service `kubernetes` from each node."""
+    """Check that each node can reach the `kubernetes` Service at its cluster IP."""
     address = str(work.plan.topology.network.services[1])
     for host in work.plan.topology.nodes:
         yield _inspected(work, host, network.bridge_filter)
@@ -178,7 +178,7 @@ def services(work: Work) -> Observations:
 
 
 def dns(work: Work) -> Observations:
-    """Look up the name of a Service from each node."""
+    """Check that each node can resolve the `kubernetes` Service through the cluster's DNS server."""
     settings = work.plan.topology.network
     name = f"kubernetes.default.svc.{settings.cluster_domain}"
     for host in work.plan.topology.nodes:
@@ -188,7 +188,7 @@ def dns(work: Work) -> Observations:
 
 
 def pods(work: Work, *selectors: str) -> Observations:
-    """Check that none of the reader's pods with these labels fails. They need not exist."""
+    """Check that no pod that matches these label selectors is failing. Passes if there are no such pods."""
     nodes = _specs(work)
     fix = "Delete what the step has made, and paste its block again"
     for selector in selectors:
@@ -203,7 +203,7 @@ def pods(work: Work, *selectors: str) -> Observations:
 
 
 def _failure(pod: Any) -> str:
-    """Say why a container of a pod cannot start, or has exited again after a restart."""
+    """Return why one of a pod's containers cannot start or keeps exiting, or "" if all are fine."""
     for status in pod["status"].get("containerStatuses") or ():
         waiting, ended = status["state"].get("waiting"), status["state"].get("terminated")
         if waiting and waiting.get("reason") not in STARTING:

@@ -49,7 +49,7 @@ PROBES: dict[str, Callable[..., Observations]] = {
 
 
 def examine(work: Work, mark: Mark) -> Observations:
-    """Run the probe of a mark once."""
+    """Run the check that a `result` marker names once, and yield its observations."""
     name, *arguments = mark.text.split()
     try:
         yield from PROBES[name](work, *arguments)
@@ -60,7 +60,10 @@ def examine(work: Work, mark: Mark) -> Observations:
 
 
 def differences(work: Work, mark: Mark) -> list[str]:
-    """Say how the files, flags or objects of a mark differ from the lab's, as far as they can be read."""
+    """Return hints on how the files, flags or objects that a marker names differ from the lab's version.
+
+    Returns an empty list if they cannot be read.
+    """
     name, *arguments = mark.text.split()
     with contextlib.suppress(Unreachable, APIError, *HOST_ERRORS):
         if name == "file":

@@ -1,4 +1,4 @@
-"""Checks those demands of the labs' closing tasks that need more than a line of shell."""
+"""Checks for the task at the end of a lab, for requirements that are too complex for a shell one-liner."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from hardway.labs.check import history
 from hardway.labs.check.verdict import Observations, Problem
 from hardway.labs.check.work import Work
 
-WATCHER = "watcher"  # the service on the first controller that the lab "drain" starts
+WATCHER = "watcher"  # a service that the "drain" lab starts on the first controller
 SUPERVISOR = "supervisor"
 CSI_VOLUMES = "/var/lib/csi-volumes"
 
 
 def _log(work: Work, host: str, unit: str) -> Iterator[str]:
-    """Read the lines of a unit's log, including the part that was rotated away."""
+    """Yield the lines of a unit's log, starting with the rotated log file if there is one."""
     path = work.plan.state.log(host, unit)
     for file in (path.with_name(f"{path.name}.1"), path):
         if file.exists():
@@ -39,7 +39,10 @@ def always_ready(work: Work, app: str) -> Observations:
 
 
 def drained(work: Work, node: str, deployment: str) -> Observations:
-    """Check that a node has no pod left from the time when a Deployment was created, except DaemonSets'."""
+    """Check that a node was drained of all pods that are not newer than the given Deployment.
+
+    DaemonSet pods and static pods are ignored.
+    """
     found = work.api.get(f"/apis/apps/v1/namespaces/default/deployments/{deployment}")
     for pod in work.api.get(f"/api/v1/pods?fieldSelector=spec.nodeName={node}")["items"]:
         metadata = pod["metadata"]
@@ -51,7 +54,7 @@ def drained(work: Work, node: str, deployment: str) -> Observations:
 
 
 def rolled_back(work: Work, version: str) -> Observations:
-    """Check in the daemons' logs that the rollback to a version had the right order, and no outage."""
+    """Check in the daemons' logs that the rollback to `version` used the right order and caused no outage."""
     events: list[history.DaemonEvent] = []
     for unit in (*history.CONTROL_PLANE, "kubelet"):
         for host in work.hosts_of(unit):
@@ -74,7 +77,7 @@ def pings_answered(work: Work, pod: str, tolerated: str) -> Observations:
 
 
 def volume_grown(work: Work, name: str, size: str) -> Observations:
-    """Check that a claim asks for at least `size`, and that the CSI driver has grown its volume to that."""
+    """Check that a PVC requests at least `size`, and that the CSI driver has expanded its volume to match."""
     claim = work.api.get(f"/api/v1/namespaces/default/persistentvolumeclaims/{name}")
     requested = quantity.parse(claim["spec"]["resources"]["requests"]["storage"]).value()
     if requested < quantity.parse(size).value():
@@ -88,7 +91,7 @@ def volume_grown(work: Work, name: str, size: str) -> Observations:
 
 
 def scenario_tests(work: Work, name: str, *expectations: str) -> Observations:
-    """Check that the last run of the reader's chaos scenario has judged these expectations on the cluster."""
+    """Check that the last run of the reader's chaos scenario tested these expectations on the cluster."""
     file = work.plan.state.root / "pki" / f"{name}.yaml"
     result, fix = file.with_suffix(".result"), f"Run `experiment {name}` again"
     try:

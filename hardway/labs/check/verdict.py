@@ -1,4 +1,4 @@
-"""Describes what the check has found, and puts it into words. Pure."""
+"""Data types for the results of `hardway lab check`, and their formatting for the reader. Does no I/O."""
 
 from __future__ import annotations
 
@@ -16,25 +16,28 @@ SHOWN_HINTS = 3
 
 @dataclass(frozen=True)
 class Problem(Finding):
-    """A finding of a lab's check. `unit` is a daemon whose service file may be the cause."""
+    """A problem found by a lab check. `unit` names a daemon whose service file may be the cause."""
 
     topic: str = field(default="lab", init=False)
-    host: str = field(default="", init=False)  # the text names the host
-    is_absent: bool = False  # nothing is broken: the thing has not been made
-    may_pass: bool = False  # a daemon may only need more time
-    away: str = ""  # the daemon that is stopped, or the object that is absent, for the mark `interrupts`
+    host: str = field(default="", init=False)  # the message already names the host
+    is_absent: bool = False  # the reader has not created it yet, so nothing is broken
+    may_pass: bool = False  # may clear up without the reader's help, so the check is retried
+    away: str = ""  # the stopped daemon or missing object, to match against `interrupts` markers
 
     def __str__(self) -> str:
         return f"{self.text}. {self.fix}" if self.fix else self.text
 
 
 Observations = Iterator[Problem | None]
-"""One entry for each thing that was examined. None stands for a thing that is right."""
+"""The results of a check, with one entry per item examined: a Problem, or None if the item is correct."""
 
 
 @dataclass(frozen=True)
 class Verdict:
-    """Names the step at which the reader must go on. With `is_next`, it has only not been done yet."""
+    """The lab step at which the reader should continue, and the problems found there.
+
+    `is_next` is True if nothing is broken and the reader just has not done the step yet.
+    """
 
     step: Step
     problems: Sequence[Problem] = ()
@@ -43,7 +46,7 @@ class Verdict:
     is_begun: bool = True
 
     def lines(self) -> list[str]:
-        """Return what the reader sees. The first line has the step and its first problem."""
+        """Return the lines to print. The first line names the step and its first problem."""
         lab = self.step.lab
         if self.is_begun:
             progress = "is not complete"
@@ -52,7 +55,7 @@ class Verdict:
         else:
             progress = "is not begun"
         heading = f'Lab {lab.name} {progress}. {"Next step" if self.is_next else "Step"} "{self.step.title}"'
-        if self.is_next:  # the page is the fix, and a short cut would skip its lesson
+        if self.is_next:  # omit the fix, because a shortcut would skip the lesson on the page
             said = [problem.text for problem in self.problems[:1]]
         else:
             said = [str(problem) for problem in self.problems]
@@ -64,5 +67,5 @@ class Verdict:
 
 
 def on(host: str, script: str) -> str:
-    """Write a command for a host as the reader types it. `hardway lab env` defines the function."""
+    """Format a shell command for a host as a call of the `on` function from `hardway lab env`."""
     return f"`on {host} {shlex.quote(script)}`"

@@ -1,4 +1,4 @@
-"""Goes through the marks of pages in their order, and finds the step at which the reader must go on."""
+"""Evaluates a lab's markers in page order to find the step at which the reader should continue."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ def patiently(
 
 
 def problems_of(observed: Iterable[Problem | None]) -> list[Problem]:
-    """Return the problems among the observations. Those that time cannot fix come first."""
+    """Return the problems among the observations, starting with those that waiting cannot fix."""
     return sorted(filter(None, observed), key=lambda problem: problem.may_pass)
 
 
 def next_step(mark: Mark, problems: Sequence[Problem] = (), hints: Sequence[str] = ()) -> Verdict:
-    """Send the reader to the step of a mark that shows no work yet."""
+    """Return a verdict that directs the reader to this marker's step, which they have not done yet."""
     lab = mark.step.lab
     is_first = mark == marks.of(lab)[0] and mark.step == marks.step_at(lab, lab.commands[0].line)
     if mark.sentence:
@@ -47,9 +47,10 @@ def next_step(mark: Mark, problems: Sequence[Problem] = (), hints: Sequence[str]
 
 @dataclass
 class Walk:
-    """Judges one lab, whose marks are `page`.
+    """Evaluates the markers of one lab, given in `page`, to find the first step that is not complete.
 
-    `examine` observes what a mark asks for. `differences` says how a result's files differ from the page's.
+    `examine` runs a marker's check. `differences` returns hints on how the files that a `result` marker names
+    differ from the lab page.
     """
 
     page: Sequence[Mark]
@@ -61,7 +62,10 @@ class Walk:
         return not any(self.examine(mark))
 
     def by_progress(self) -> Verdict | None:
-        """Judge a lab that builds nothing. The last `done` that is true says how far the reader is."""
+        """Check a lab that does not build the cluster, and return None if it is complete.
+
+        The last `done` marker that passes shows how far the reader has got. Only checks up to there are run.
+        """
         due: Mark | None = None
         reached = self.page[-1].line if self.page else 0
         for mark in reversed([mark for mark in self.page if mark.kind == DONE]):
@@ -78,7 +82,10 @@ class Walk:
         return next_step(due) if due else None
 
     def by_results(self, earlier: Sequence[Mark]) -> Verdict | None:
-        """Judge a lab that builds the cluster, after the results among the marks of the `earlier` labs."""
+        """Check a lab that builds the cluster, starting with the `result` markers of the `earlier` labs.
+
+        Returns None if all checks pass.
+        """
         wanted = [mark for mark in earlier if mark.kind == RESULT]
         wanted += [mark for mark in self.page if mark.kind in (RESULT, CHECK)]
         for position, mark in enumerate(wanted):
@@ -97,7 +104,7 @@ class Walk:
         return [each for each in self.page[: self.page.index(mark)] if each.kind == DONE]
 
     def _interrupting(self, problem: Problem) -> Mark | None:
-        """Find a step that the reader has reached, and that takes away what is missing."""
+        """Return the `interrupts` marker of an already reached step that explains the problem, or None."""
         for mark in self.page:
             is_named = mark.kind == INTERRUPTS and problem.away in mark.text.split()
             if is_named and self.is_done(self._done_marks_before(mark)[-1]):
@@ -105,7 +112,10 @@ class Walk:
         return None
 
     def _not_made(self, mark: Mark, problems: Sequence[Problem]) -> Verdict:
-        """Name the next step. An experiment, which leaves no result, may come before the result's own."""
+        """Return a verdict that names the next step to do, when the marker's result does not exist yet.
+
+        That may be an earlier step that is only an experiment and leaves no result behind.
+        """
         experiments = self._done_marks_before(mark) if mark in self.page else []
         for experiment in experiments:
             if experiment.step != mark.step and not self.is_done(experiment):
@@ -114,13 +124,13 @@ class Walk:
         return next_step(mark, problems)
 
     def _failed(self, examined: Sequence[Mark], problems: Sequence[Problem]) -> Verdict:
-        """Name the step that fails. Files that differ are its hints, the latest first."""
+        """Return a verdict for the failing step, with hints about files that differ, latest first."""
         step, first = examined[-1].step, problems[0]
-        if first.is_absent or first.away:  # no file can explain that
+        if first.is_absent or first.away:  # a difference in a file cannot be the cause
             return Verdict(step, problems)
         hints = {mark: self.differences(mark) for mark in reversed(examined) if mark.kind == RESULT}
         for mark, differences in hints.items():
-            # One step may write a service, and a later one start it.
+            # The step that wrote the service file may be earlier than the step that starts the service.
             if differences and mark.text == f"file {first.unit}.service":
                 step = mark.step
         distinct = dict.fromkeys(hint for differences in hints.values() for hint in differences)

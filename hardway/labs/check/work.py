@@ -1,4 +1,4 @@
-"""Gives the probes of one check their access to the reader's cluster."""
+"""Provides the lab checks with access to the reader's cluster, and removes their test pods afterwards."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ from hardway.probes.network import POD_BRIDGE
 
 @dataclass
 class Work:
-    """Holds the cluster that is checked, and what the check must remove from it again."""
+    """The cluster that `hardway lab check` is checking, and the test resources to clean up afterwards."""
 
     plan: Plan
     chooser: Callable[[Topology, State, Host], LocalHost] = local_access_to
-    pods: dict[str, str] = field(default_factory=dict)  # the API paths of the check's pods, by node
-    without_bridge: set[Host] = field(default_factory=set)  # the nodes whose first pod is the check's
+    pods: dict[str, str] = field(default_factory=dict)  # the API path of each node's test pod
+    without_bridge: set[Host] = field(default_factory=set)  # nodes on which the test pod was the first pod
 
     @cached_property
     def api(self) -> Api:
@@ -39,21 +39,21 @@ class Work:
         return doctor.machine()
 
     def access(self, host: Host) -> LocalHost:
-        """Return the access to a host that is up. Raises HOST_ERRORS."""
+        """Return an object for accessing a host. Raises one of HOST_ERRORS if the host is not up."""
         access = self.chooser(self.plan.topology, self.plan.state, host)
         access.init_pid()
         return access
 
     def file(self, host: Host, path: str) -> Path:
-        """Locate a file of a host. Raises HOST_ERRORS."""
+        """Return the local path at which a host's file can be read. Raises one of HOST_ERRORS."""
         return self.access(host).root / path.lstrip("/")
 
     def network(self, host: Host) -> str:
-        """Locate the network namespace of a host. Raises HOST_ERRORS."""
+        """Return the path of a host's network namespace. Raises one of HOST_ERRORS."""
         return f"/proc/{self.access(host).init_pid()}/ns/net"
 
     def hosts_of(self, unit: str, only: str = "") -> list[Host]:
-        """List the hosts on which a daemon belongs, or `only` the one with this name."""
+        """Return the hosts that should run the daemon `unit`. If `only` is set, return just that host."""
         topology = self.plan.topology
         hosts = [host for host in topology.hosts if unit in unit_names(topology, host)]
         return [host for host in hosts if only in ("", host.name)]
@@ -62,9 +62,10 @@ class Work:
         return f"{POD_BRIDGE}:" in Path(f"/proc/{self.access(host).init_pid()}/net/dev").read_text()
 
     def _remove_bridge(self, host: Host) -> None:
-        """Remove the bridge that the check's pod has caused, unless the node has another pod by now.
+        """Remove the bridge that was created for the test pod, unless the node now has other pods.
 
-        The bridge keeps the range of its first pod, and the reader may still change that range.
+        The bridge keeps the address range that it was created with, and the reader may still change the
+        range.
         """
         pods = self.api.get(f"/api/v1/pods?fieldSelector=spec.nodeName={host.name}")["items"]
         own = self.pods.get(host.name, "").rpartition("/")[2]
@@ -72,7 +73,7 @@ class Work:
             self.access(host).run(["ip", "link", "delete", POD_BRIDGE], timeout=10)
 
     def close(self) -> None:
-        """Delete the check's pods. If that fails, their deadline ends them."""
+        """Delete the test pods. If that fails, their `activeDeadlineSeconds` eventually stops them."""
         for host in self.without_bridge:
             with contextlib.suppress(Unreachable, APIError, TimeoutExpired, *HOST_ERRORS):
                 self._remove_bridge(host)

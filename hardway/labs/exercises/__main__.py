@@ -24,7 +24,8 @@ def begin(exercise: Exercise, lab: text.Lab) -> None:
     copy = SourceCopy(ROOT)
     if not copy.activate.exists():
         copy.write_activate()
-        # This command saves the code that imports (`lastgood`), before the learner's first typo.
+        # Running any command saves a working copy of the code (see `lastgood`) before the learner can break
+        # it.
         with contextlib.suppress(subprocess.TimeoutExpired):
             subprocess.run(importpath.command("hardway", "version"), capture_output=True, timeout=60)
     print(f"Ready for lab {lab.label}: {lab.path}\nWrite these functions:\n")
@@ -42,14 +43,14 @@ def passes_cases(exercise: Exercise, lab: text.Lab) -> bool:
         print(f"{stage}: FAILED\n\n{grading.describe(failure, lab.path.read_text())}")
         if failure.has_breakpoint and sys.stdin.isatty():
             print("\nThis input runs again, up to your breakpoint.")
-            with contextlib.suppress(Exception):  # it has been shown
+            with contextlib.suppress(Exception):  # the error has already been printed
                 failure.case.run()
         return False
     return True
 
 
 def passes_simulation(exercise: Exercise) -> bool:
-    # A cluster needs the code of the other exercises too, and their cases explain a mistake far better.
+    # The cluster also runs the other exercises' code, and their test cases explain a mistake much better.
     for other in EXERCISES.values():
         if other is exercise or not workspace.has_begun(ROOT, other):
             continue

@@ -83,17 +83,13 @@ def combinations(check: Callable[..., None], **choices: Iterable[object]) -> Ite
 
 
 def sequences(items: Sequence[T], longest: int, *, shortest: int = 0) -> list[list[T]]:
-    """Return all lists of these items from length `shortest` to `longest`, in every order and
-    with repeats.
-    """
+    """Return all lists of `shortest` to `longest` of these items, in any order and with repetition."""
     lengths = range(shortest, longest + 1)
     return [list(chosen) for length in lengths for chosen in itertools.product(items, repeat=length)]
 
 
 def multisets(items: Sequence[T], longest: int, *, shortest: int = 0) -> list[list[T]]:
-    """Return all lists of these items from length `shortest` to `longest`, in the given order,
-    with repeats.
-    """
+    """Return all lists of `shortest` to `longest` of these items, in the given order and with repetition."""
     lengths = range(shortest, longest + 1)
     choose = itertools.combinations_with_replacement
     return [list(chosen) for length in lengths for chosen in choose(items, length)]

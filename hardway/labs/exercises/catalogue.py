@@ -13,14 +13,14 @@ from hardway.labs import course
 
 @dataclass(frozen=True)
 class Exercise:
-    lab: int  # its released number, under which a learner's copy records it
+    lab: int  # the lab's released number, which identifies it in a learner's copy
     grader: str  # a module in `graders`
     functions: Mapping[str, Sequence[str]]  # by file
-    is_raft: bool = False  # Raft is also simulated alone, and the cluster gets an unreliable network
+    is_raft: bool = False  # also run the standalone Raft simulation, and make the network unreliable
 
     @property
     def name(self) -> str:
-        """Return the name of its lab."""
+        """Return the name of the exercise's lab."""
         return course.named(str(self.lab))[0].name
 
 
@@ -107,6 +107,6 @@ EXERCISES = {
 
 
 def named(word: str) -> Exercise | None:
-    """Return the exercise that a word of a command names, or None."""
+    """Return the exercise that a command-line argument names, or None."""
     names = [entry.name for entry in course.named(word)]
     return next((exercise for exercise in EXERCISES.values() if names == [exercise.name]), None)

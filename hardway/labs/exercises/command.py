@@ -42,6 +42,6 @@ def _continue_in(root: Path, action: str, lab: int) -> NoReturn:
 
     Learners keep copies from older versions, so these arguments must not change.
     """
-    # The order in a set of strings is part of a simulation's history.
+    # Fix the hash seed, because the iteration order of string sets affects a simulation.
     variables = importpath.environment() | {"PYTHONPATH": str(root), "PYTHONHASHSEED": "0"}
     os.execve(sys.executable, importpath.command("hardway.labs.exercises", action, str(lab)), variables)

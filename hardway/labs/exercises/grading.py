@@ -26,7 +26,7 @@ from hardway.labs.exercises.cases import BrokenRule, Case, case
 from hardway.labs.exercises.catalogue import Exercise
 
 STAGES = {"plain cases": "plain_cases", "edge cases": "edge_cases"}  # with the grader's function for each
-CASE_SECONDS = 2.0  # of CPU time, so that a busy machine fails no case
+CASE_SECONDS = 2.0  # CPU time, so that a busy machine does not cause a failure
 IMPORT_SECONDS = 20.0  # without cached bytecode, hundreds of modules are compiled
 WALL_FACTOR = 10
 MORE_MEMORY = 2 << 30
@@ -106,7 +106,7 @@ def _attempt(tried: Case, seconds: float) -> Failure | None:
     except KeyboardInterrupt:
         raise
     except BaseException as error:  # `sys.exit(0)` must not count as a pass
-        traceback.clear_frames(error.__traceback__)  # they may hold all memory
+        traceback.clear_frames(error.__traceback__)  # the frames may hold most of the allowed memory
         return Failure(tried, error, printed.getvalue()[-SHOWN_OUTPUT:], has_breakpoint)
     finally:
         sys.breakpointhook = hook
@@ -151,9 +151,7 @@ def _watchdog(seconds: float) -> Iterator[Callable[[], None]]:
 
 @contextlib.contextmanager
 def _memory_limit() -> Iterator[None]:
-    """Limit this process's memory, so that runaway code gets a MemoryError before it slows
-    down the machine.
-    """
+    """Limit this process's memory, so that runaway code gets a MemoryError instead of slowing the machine."""
     soft, hard = resource.getrlimit(resource.RLIMIT_AS)
     if soft == resource.RLIM_INFINITY:
         pages = int(Path("/proc/self/statm").read_text().split()[0])

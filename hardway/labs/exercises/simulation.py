@@ -23,12 +23,11 @@ from hardway.labs.exercises.catalogue import Exercise
 from hardway.labs.exercises.graders import raftsimulation
 
 SEED = 1
-RAFT_SECONDS = 20.0  # of CPU time for one seed of Raft alone
+RAFT_SECONDS = 20.0  # CPU time limit for one seed of the standalone Raft simulation
 
 
 def _network_faults(start: float) -> list[Step]:
-    """Return fault steps that delay and drop packets, and repeatedly partition the etcd leader from its
-    peers.
+    """Return fault steps that delay and drop packets, and repeatedly cut the etcd leader off from its peers.
 
     Clients can still reach the partitioned leader, so it appends entries that its successor must overwrite.
     """
@@ -74,8 +73,9 @@ def _story(exercise: Exercise) -> Plan:
 
 
 def find_problem(exercise: Exercise) -> str | None:
-    """Run the simulation and describe the first failed check, or return None. Logs are kept
-    only on failure.
+    """Run the simulation and describe the first failed check, or return None if all checks pass.
+
+    The daemons' logs are kept only on failure.
     """
     if exercise.is_raft and (failure := grading.first_failure(raftsimulation.cases(), RAFT_SECONDS)):
         return grading.describe(failure, page="")

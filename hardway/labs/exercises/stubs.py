@@ -38,7 +38,7 @@ def empty_function(source: bytes, name: str, lab: str) -> bytes:
         kept = first.end_lineno or first.lineno
     else:
         kept = first.lineno - 1
-        while lines[kept - 1].lstrip().startswith(b"#"):  # it belongs to the solution
+        while lines[kept - 1].lstrip().startswith(b"#"):  # this comment is part of the solution
             kept -= 1
     line_end = "\r\n" if lines[kept - 1].endswith(b"\r\n") else "\n"
     stub = " " * first.col_offset + f'raise NotImplementedError("lab {lab}: write {name}"){line_end}'

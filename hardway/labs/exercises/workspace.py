@@ -4,8 +4,8 @@ Invariants:
 
 - A copy is created atomically, and only in a new or empty folder. No command removes it.
 - A function is emptied only if the learner has not changed it, and only after its file has been committed.
-- `.exercises/NN` says that an exercise has begun. It is in the commit that empties the functions, so it stays
-  true when the learner reverts that commit or changes the branch.
+- `.exercises/NN` records that an exercise was started. It is in the commit that empties the functions, so it
+  stays accurate when the learner reverts that commit or switches branches.
 - `.exercises/NN.result` has the result of its last check, as text for `lab list`. Git ignores it.
 """
 
@@ -93,7 +93,7 @@ def create(root: Path) -> None:
         _git(draft, "add", "--all")
         _git(draft, "commit", "--quiet", "--message=Copy the source of Hardway")
         _git(draft, "tag", ORIGINAL)
-        draft.rename(root)  # this fails if the folder has got a file meanwhile
+        draft.rename(root)  # fails if a file has appeared in the folder in the meantime
 
 
 def begin(root: Path, exercise: Exercise) -> None:
@@ -126,7 +126,7 @@ def _emptied(root: Path, file: str, exercise: Exercise) -> bytes:
             found = stubs.lines_of(source, name)
         except (SyntaxError, LookupError) as error:
             raise ValueError(f"lab {exercise.name}: repair {file} first: {error}") from None
-        # After an interrupted start, it may be empty already.
+        # If an earlier attempt was interrupted, the function may already be a stub.
         ours = (original, stubs.empty_function(original, name, exercise.name))
         if all(found != stubs.lines_of(version, name) for version in ours):
             raise ValueError(
@@ -146,7 +146,7 @@ def _git(root: Path, *arguments: str) -> bytes:
         raise OSError("lab: the exercises keep your work in git, which is not installed")
     variables = {name: value for name, value in os.environ.items() if not name.startswith("GIT_")}
     variables |= {"GIT_CONFIG_GLOBAL": os.devnull, "GIT_CONFIG_NOSYSTEM": "1"}
-    variables["GIT_CEILING_DIRECTORIES"] = str(root.parent)  # the home may be a repository too
+    variables["GIT_CEILING_DIRECTORIES"] = str(root.parent)  # the home directory may be a repository too
     command = ["git"]
     for setting in (
         "user.name=hardway lab",
@@ -171,9 +171,7 @@ def _git(root: Path, *arguments: str) -> bytes:
 
 @contextlib.contextmanager
 def temporary() -> Iterator[SourceCopy]:
-    """Yield a temporary exercise copy of the source, so that `hardway lab run` never touches
-    the learner's.
-    """
+    """Yield a temporary copy of the source, so that `hardway lab run` never touches the learner's copy."""
     copy = SourceCopy(Path(tempfile.mkdtemp(prefix="hardway-exercises-")).resolve())
     try:
         create(copy.root)

@@ -1,7 +1,7 @@
-"""One module for each exercise, with the functions `plain_cases` and `edge_cases`.
+"""The exercise graders: one module per exercise, each with the functions `plain_cases` and `edge_cases`.
 
-A grader checks only what the lab's page demands, and never runs our solution. The docstring of a check is
-shown to the learner, above its input.
+A grader checks only what the lab page requires, and never runs the reference solution. When a check fails,
+its docstring is shown to the learner above the failing input.
 
 Values that a learner could confuse must differ in some case, such as `committed` and `applied`.
 """

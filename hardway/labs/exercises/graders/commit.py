@@ -137,7 +137,7 @@ def _appends(logs: list[list[int]]) -> Iterator[Case]:
     for log, leader_log in itertools.product(logs, repeat=2):
         shared = _shared(log, leader_log)
         if any(ours == theirs for ours, theirs in zip(log[shared:], leader_log[shared:], strict=False)):
-            continue  # by Log Matching, logs that have parted never agree again
+            continue  # by the Log Matching property, logs that have diverged never match again
         for start, end in multisets(range(len(leader_log) + 1), 2, shortest=2):
             for committed, compacted in sorted({(0, 0), (shared, 0), (shared, shared)}):
                 yield from combinations(

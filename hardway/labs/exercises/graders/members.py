@@ -28,8 +28,9 @@ def make_member(
     compacted: int = 0,
     unsynced: int = 0,
 ) -> Raft:
-    """Build a Raft follower whose log lacks the first `compacted` entries and has `unsynced`
-    unwritten ones.
+    """Build a Raft follower with the given log.
+
+    The first `compacted` entries have been compacted, and the last `unsynced` entries are not on disk yet.
     """
     members = ConfState(frozenset(map(NodeId, range(1, voters + 1))), frozenset({LEARNER}))
     applied = max(applied, compacted)

@@ -15,7 +15,7 @@ SEEDS = 12
 def check_seed(seed: int, only_elections: bool) -> None:
     """Several members run your code under random faults. Each run with this seed is the same."""
     scenario = Scenario(seed, nervous=only_elections)
-    logging.disable(logging.WARNING)  # most seeds tear a write, and the member warns about that
+    logging.disable(logging.WARNING)  # most seeds cause a torn write, which the member warns about
     try:
         scenario.run()
     except Violation as violation:

@@ -12,7 +12,7 @@ from apiserver.request.user import User
 from hardway.labs.exercises.cases import Case, case, combinations, expect, require, sequences
 
 ANN = User("ann", ("dev", "ops"))
-# Each entry of a rule, with all that it covers among the requests of this grader.
+# Maps each entry that a rule can have to the test requests that it matches.
 RESOURCES = {
     "pods": ["pods"],
     "pods/log": ["pods/log"],

@@ -14,7 +14,7 @@ from hardway.labs.exercises.cases import Case, case, combinations, expect, multi
 NOW = 1_700_000_000.0
 READY_SECONDS = 10
 GENERATION = 7
-# The states of active pods, with their place in the order of deletion.
+# The states of active pods, with their rank in the deletion order.
 ACTIVE = {"unscheduled": 0, "pending": 1, "unknown": 2, "running": 3, "ready": 4, "adopted": 4}
 INACTIVE = ("terminating", "succeeded", "failed", "failed-and-terminating")
 READY = ("ready", "adopted", "terminating")
@@ -32,7 +32,7 @@ def _make_pod(name: str, description: str) -> Pod:
     state, _, node = description.partition(" on ")
     since = objects.format_time(NOW - READY_SECONDS)
     labels = {"app": "web", "tier": "other" if state == "adopted" else "front"}
-    if state != "running":  # a pod may have more labels than its template, or just those
+    if state != "running":  # a pod may have exactly its template's labels, or more
         labels["zone"] = "a"
     pod: Pod = {
         "metadata": {"name": name, "uid": f"uid-{name}", "labels": labels, "creationTimestamp": since},

@@ -53,7 +53,7 @@ def _read(index: KeyIndex, history: list[_Change], at: Revision, call: str) -> N
 
 
 def _compact(index: KeyIndex, kept: list[_Change], main: int) -> list[_Change]:
-    """Check a compaction, and return the changes that are left."""
+    """Compact the key index, check the result, and return the changes that remain."""
     returned = [(_pair(at), is_tombstone) for at, is_tombstone in index.compact(main)]
     stored = [at for generation in index.generations for at in generation.revisions]
     for change, following in itertools.zip_longest(kept, kept[1:]):
@@ -90,9 +90,7 @@ def check_history(changes: Changes, compactions: list[int]) -> None:
 
 
 def _histories(longest: int) -> list[Changes]:
-    """Return histories of puts and deletes at revisions 2, 4, 6, ... A key is deleted only
-    while it exists.
-    """
+    """Return all histories of puts and deletes at revisions 2, 4, 6, ... that delete only an existing key."""
     return [
         [(verb, 2 * number, 0) for number, verb in enumerate(verbs, 1)]
         for verbs in sequences(["put", "delete"], longest)

@@ -156,6 +156,6 @@ def edge_cases() -> Iterator[Case]:
         yield from combinations(
             check_step, replicas=[replicas], surge=[surge], unavailable=[unavailable], new=_counts(3), old=old
         )
-    # The old set has just shrunk, and its status still counts the pod that is going.
+    # The old ReplicaSet has just been scaled down, and its status still counts the terminating pod.
     yield case(check_step, replicas=2, surge=1, unavailable=0, new=(2, 1), old=[(1, 2)])
     yield case(check_step, replicas=6, surge=2, unavailable=1, new=(3, 1), old=[(5, 6)])

@@ -71,7 +71,9 @@ def _compile(ports: list[ServicePort], pod_network: tuple[str, ...]) -> Tracer:
 def _applicable_rule(
     port: ServicePort, client: str, address: str, knows_pods: bool
 ) -> tuple[str, bool, bool]:
-    """Return the lab rule for a connection, whether it needs a local endpoint, and whether it
+    """Return how the lab specifies that a connection must be handled.
+
+    The result is the name of the lab's rule, whether the endpoint must be local, and whether the connection
     is masqueraded.
     """
     if address == "cluster IP":

@@ -148,7 +148,7 @@ def plain_cases() -> Iterator[Case]:
 def edge_cases() -> Iterator[Case]:
     logs = multisets([1, 3], 2)
     yield from combinations(check_logs, log=LOGS, candidate_log=LOGS)
-    # A sum or a product of term and index orders short logs rightly, but not these.
+    # The sum or product of term and index would order short logs correctly, but not these logs.
     long_or_late = [[1] * 12, [2]]
     yield from combinations(check_logs, log=long_or_late, candidate_log=long_or_late)
     for compacted, unsynced in ((0, 1), (0, 2), (1, 1), (2, 0)):

@@ -10,7 +10,7 @@ from typing import Any
 from hardway.labs.exercises.cases import Case, combinations, expect, require, sequences
 from kubeclient.workqueue import FailureLimiter, QueueShutDown, WorkQueue
 
-TURNS = 6  # of the event loop, in which a woken worker must have its key
+TURNS = 6  # event loop iterations within which a woken worker must receive its key
 
 
 class _CountingLoop(asyncio.SelectorEventLoop):
@@ -60,7 +60,7 @@ class _Observer:
         return "in-order"
 
     def _start_worker(self) -> None:
-        self.workers.append(asyncio.get_running_loop().create_task(self._get()))  # the runner ends it
+        self.workers.append(asyncio.get_running_loop().create_task(self._get()))  # the runner cancels it
 
     def _add(self, key: str) -> str:
         self.queue.add(key)
