@@ -34,11 +34,11 @@ def options(lab: argparse.ArgumentParser) -> None:
     """Add the arguments of `hardway lab` to its parser. `run` implements the actions, except for `list`."""
     lab.description = (
         "`lab env` prints the shell code that gives the labs a state folder of their own. "
-        "`lab 08` does the work of the labs before 08. `lab check 08` names the first step up to 08 that "
-        "fails or is not done. `lab hosts` starts the hosts, also after a reboot. `lab folder` prints the "
+        "`lab 08` completes the labs before 08 for you. `lab check 08` names the first step up to 08 that "
+        "fails or is not done. `lab hosts` starts the hosts, e.g. after a reboot. `lab folder` prints the "
         "directory for certificates. `lab run [08 ...]` runs every command of the labs. "
-        "`lab list` lists them: those after 12 have names, as in `lab backup`. "
-        "`lab 00` starts the one host of lab 00, beside any cluster, and opens a terminal on it. "
+        "`lab list` lists the labs. Those after 12 have names, as in `lab backup`. "
+        "`lab 00` starts a single host for lab 00, alongside any cluster, and opens a shell on it. "
         "The last labs are exercises: `lab filter` empties functions in ~/hardway-exercises, or in "
         "$HARDWAY_EXERCISES, and `lab check filter` grades what you write there."
     )
@@ -50,10 +50,14 @@ def options(lab: argparse.ArgumentParser) -> None:
         help="for run and check: multiplies every wait; 0 does not wait",
     )
     lab.add_argument(
-        "--functions", action="store_true", help="for env: define the functions, and keep your cluster"
+        "--functions",
+        action="store_true",
+        help="for env: only define the shell functions, and do not switch clusters",
     )
     lab.add_argument(
-        "--no-simulation", action="store_true", help="for the check of an exercise: leave out its last stage"
+        "--no-simulation",
+        action="store_true",
+        help="when checking an exercise, skip the final simulation stage",
     )
     lab.add_argument(
         "numbers", nargs="*", metavar="labs", help="names, numbers, NN-MM, or a part such as `use`"
@@ -85,7 +89,7 @@ def _refuse_taken_address(topology: Topology, state: State) -> None:
         if other.root != state.root and started.api_address(other.run) == address:
             stop = shlex.join(["hardway", "--state", str(other.root), "down"])
             raise ValueError(
-                f"lab: another cluster listens on {address}. `{stop}` stops it, and keeps its data"
+                f"lab: another cluster is using {address}. `{stop}` stops it, and keeps its data"
             )
 
 
@@ -192,10 +196,12 @@ def run(topology: Topology, state: State, topology_file: Path, given: argparse.N
             return 1
         return run_labs(topology, state, others, topology_file, given.patience)
     if what == "check" and len(words) != 1:
-        raise UpError("lab check: name one lab")
+        raise UpError("lab check: specify exactly one lab")
     chosen = text.find(words[0] if what == "check" else what)
     if chosen.changes_code:
-        raise UpError(f"lab {what}: this lab works on your copy of the source; its section Verify checks it")
+        raise UpError(
+            f"lab {what}: this lab works on your copy of the source; to check it, see its Verify section"
+        )
     if what == "check":
         if chosen.name in BUILDING:
             ownstate.refuse_foreign(state.root)

@@ -28,6 +28,8 @@ def difference(expected: tuple[str, ...], found: tuple[str, ...]) -> str | None:
         if argument not in found:
             flag = argument.partition("=")[0]
             instead = next((other for other in found if other.partition("=")[0] == flag), None)
-            return f"runs with {instead}, must be {argument}" if instead else f"runs without {argument}"
+            if instead:
+                return f"is running with {instead}, expected {argument}"
+            return f"is running without {argument}"
     extra = next((argument for argument in found if argument not in expected), None)
-    return None if extra is None else f"runs with {extra}, which is too much"
+    return None if extra is None else f"is running with the unexpected argument {extra}"

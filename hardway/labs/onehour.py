@@ -49,7 +49,7 @@ def is_named(arguments: argparse.Namespace) -> bool:
 def command(arguments: argparse.Namespace) -> int:
     """Start, check or run lab 00, as the arguments specify, and return the exit code."""
     if arguments.name not in (None, solo.CLUSTER):
-        raise ValueError(f"lab 00: its cluster is always called {solo.CLUSTER}: leave out --name")
+        raise ValueError(f"lab 00: its cluster is always called {solo.CLUSTER}: omit --name")
     lab = text.load()[NUMBER]
     if arguments.action == "run":
         return run(lab, arguments.patience)
@@ -83,7 +83,7 @@ def state_for(chosen: Path | None) -> State:
         chosen = Path(exported)
     state = State(solo.CLUSTER, (chosen or statedir.state(solo.CLUSTER)).absolute())
     if state.root.exists() and any(state.root.iterdir()) and not solo.is_in(state):
-        raise ValueError(f"lab 00: {state.root} has other things in it: choose a new folder with --state")
+        raise ValueError(f"lab 00: {state.root} contains other files: choose a new folder with --state")
     return state
 
 
@@ -94,8 +94,8 @@ def begin(state: State, lab: Lab) -> int:
     """Start the lab 00 host if it is down. In a terminal, replace this process with a shell on that host."""
     if absent := [tool for tool in TOOLS if not shutil.which(tool)]:
         raise ValueError(
-            f"lab 00: {', '.join(absent)} not found. openssl is a package of your system, "
-            "and `hardway install-packages` provides the others"
+            f"lab 00: {', '.join(absent)} not found. Install openssl with your package manager, "
+            "and the other programs with `hardway install-packages`"
         )
     privileges.settle(state.root, "lab", reads=False)
     try:
@@ -237,7 +237,7 @@ class Check:
         first = next(each for each in starts if each.daemon == start.daemon)
         # The second start command can be recognized by the flag that it adds.
         if lacking := _flag_names(start.flags) - _flag_names([*first.flags, *arguments]):
-            problem = Problem(f"{start.daemon} still runs without {min(lacking)}", _restart(start, pid))
+            problem = Problem(f"{start.daemon} is still running without {min(lacking)}", _restart(start, pid))
             return Verdict(step, [problem], is_next="kube-scheduler" not in running)
         return None
 

@@ -55,7 +55,7 @@ def refuse_other_topology(root: Path) -> None:
     """Raise ValueError if the lab cluster is half built, because the remaining labs rely on its topology."""
     if is_half_built(root):
         raise ValueError(
-            f"{root} has the half-built cluster of the labs, whose hosts and settings must stay. "
+            f"{root} contains an unfinished lab cluster, whose hosts and settings must not change. "
             "Plain `hardway up` starts its hosts, and `hardway lab 12` does the remaining labs"
         )
 
@@ -78,9 +78,9 @@ def refuse_foreign(root: Path) -> None:
     """Raise ValueError if this folder holds a cluster from `hardway up`, or the labs were begun elsewhere."""
     if is_foreign(root):
         raise ValueError(
-            f"lab: {root} has a cluster of `hardway up`, whose keys the labs would replace. "
+            f"lab: {root} contains a cluster from `hardway up`, whose keys the labs would replace. "
             f"Stop it with `hardway down`, which keeps its data. Then type {ENTER}: "
-            "the labs get a state folder of their own"
+            "this gives the labs their own state folder"
         )
     is_default = root == statedir.state(DEFAULT_NAME).resolve()
     if is_default and not _hosts(root) and is_built_by_hand(default_folder()):
@@ -100,7 +100,7 @@ def refuse_change(root: Path) -> None:
 def how_to_resume(root: Path) -> str | None:
     """Return advice on how to restart the stopped lab hosts, or None if the labs have no hosts."""
     if is_built_by_hand(root):
-        return "`hardway lab hosts` starts the hosts of the labs, with all your work"
+        return "`hardway lab hosts` restarts the lab hosts and keeps all your work"
     if root == statedir.state(DEFAULT_NAME).resolve() and is_built_by_hand(default_folder()):
-        return f"for the hosts of the labs, first type {ENTER}"
+        return f"to use the lab hosts, first type {ENTER}"
     return None

@@ -32,7 +32,7 @@ class Difference:
 
     def __str__(self) -> str:
         if self.expected is None:
-            return f"the output goes on with {self.found!r}"
+            return f"the output continues with {self.found!r}"
         if self.found is None:
             return f"the output ends before {self.expected!r}"
         return f"expected {self.expected!r}, found {self.found!r}"

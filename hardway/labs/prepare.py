@@ -119,7 +119,7 @@ class Prepare:
         found = _content(self.plan.root(host), ENCRYPTION_CONFIG)
         is_other = found and ENCRYPTION_CONFIG in files and found != files[ENCRYPTION_CONFIG][0]
         if is_other and self.plan.state.log(host.name, "apiserver").exists():
-            self.report.step(f"{host.name}: your {ENCRYPTION_CONFIG} stays, since Secrets may need its keys")
+            self.report.step(f"{host.name}: kept your {ENCRYPTION_CONFIG}, since Secrets may need its keys")
             del files[ENCRYPTION_CONFIG]
         return files
 

@@ -18,7 +18,7 @@ SOURCES = {"helm": pinned.HELM, "kubeadm": pinned.NODE}
 def find(name: str) -> Path:
     """Return the path of a program, downloading it if it is not on the PATH. Raises ValueError."""
     if name not in SOURCES:
-        raise ValueError(f"{name!r} is not a program of the labs. Choose one of: {', '.join(SOURCES)}")
+        raise ValueError(f"{name!r} is not a program that the labs use. Choose one of: {', '.join(SOURCES)}")
     if found := shutil.which(name):
         return Path(found)
     try:

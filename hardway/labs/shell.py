@@ -18,7 +18,7 @@ lab_exec() {  # HOST PROGRAM ARGUMENT...: the same as `hardway exec`, and quicke
 lab_program() {  # NAME: prints the path of helm or kubeadm, and downloads the program if you have none
     python -P -m hardway.labs.programs "$@"
 }
-lab_hosts() {  # the hosts that a word stands for
+lab_hosts() {  # prints the hosts in a group, such as `workers`
     case $1 in
     controllers) echo controller-0 controller-1 controller-2 ;;
     workers) echo worker-0 worker-1 worker-2 ;;
@@ -26,14 +26,14 @@ lab_hosts() {  # the hosts that a word stands for
     *) echo "$1" ;;
     esac
 }
-on() {  # HOSTS COMMAND: like ssh. On each host, the command ends at its first error.
+on() {  # HOSTS COMMAND: like ssh. On each host, the command stops at its first error.
     local host failed=0
     for host in $(lab_hosts "$1"); do
         ETCDCTL_API=3 ETCDCTL_CACERT=/etc/etcd/ca.pem \
         ETCDCTL_CERT=/etc/etcd/server.pem ETCDCTL_KEY=/etc/etcd/server-key.pem \
             lab_exec "$host" bash -ec "${*:2}" && continue
         failed=$?
-        [ "$host" = "$1" ] || echo "on: that has failed on $host" >&2
+        [ "$host" = "$1" ] || echo "on: the command failed on $host" >&2
     done
     return $failed
 }
@@ -60,7 +60,7 @@ lab_prints() {  # TEXT COMMAND...: runs the command, and succeeds if its output 
 wait_for() {  # TEXT COMMAND...: like retry, until the output contains the text, which is a pattern of grep
     retry lab_prints "$@" || { echo "wait_for: the output still lacks '$1'" >&2; return 1; }
 }
-lab_crashes() {  # the daemons that have died, each with a line of its log
+lab_crashes() {  # prints each crashed daemon, with a line from its log
     python -P -m hardway.labs.check.crashes
 }
 retry() {  # COMMAND...: repeats it until it succeeds, for at most two minutes. Prints the last attempt.
@@ -96,7 +96,7 @@ def environment(chosen: Path | None) -> tuple[str, str]:
     """
     lines, warning = [], ""
     if chosen is not None and ownstate.is_foreign(chosen) and chosen.absolute() != ownstate.default_folder():
-        warning = f"{chosen} has a cluster of `hardway up`, so the labs use {ownstate.default_folder()}"
+        warning = f"{chosen} has a cluster from `hardway up`, so the labs use {ownstate.default_folder()}"
         lines.append("unset HARDWAY_TOPOLOGY")
         chosen = None
     state = State(DEFAULT_NAME, chosen.absolute() if chosen else ownstate.default_folder())

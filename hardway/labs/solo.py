@@ -36,10 +36,10 @@ KUBELET_CONFIG = f"""\
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
 
-# This host shares the swap and the disk of your machine. The kubelet must not mind either.
+# This host shares the swap and the disk of your machine. The kubelet must tolerate both.
 failSwapOn: false
 {yaml.safe_dump(dict(configs.SHARED_DISK))}
-# This lab has no certificates. So the kubelet lets everybody in, or `kubectl logs` and `exec` would not work.
+# This lab has no certificates, so the kubelet must allow anonymous access for `kubectl logs` and `exec`.
 authentication:
   anonymous: {{enabled: true}}
   webhook: {{enabled: false}}

@@ -124,7 +124,7 @@ def _pattern_below(lines: list[str], fence: int, name: str) -> str | None:
         if FENCE.match(line):
             break
         pattern += line + "\n"
-    raise LabError(f"{name}:{fence + 1}: the pattern does not end")
+    raise LabError(f"{name}:{fence + 1}: the pattern comment is not closed")
 
 
 def blocks(text: str, name: str) -> Iterator[Block]:
@@ -142,13 +142,13 @@ def blocks(text: str, name: str) -> Iterator[Block]:
         elif match:
             start, info, content = number, match[1], []
     if start:
-        raise LabError(f"{name}:{start}: the block does not end")
+        raise LabError(f"{name}:{start}: the code block is not closed")
 
 
 def _command(block: Block, name: str) -> tuple[Command, bool]:
     """Parse an `sh` block. Return its Command, and whether a block with expected output must follow."""
     if len(block.info) < 2:
-        raise LabError(f"{name}:{block.line}: on which host are these commands typed?")
+        raise LabError(f"{name}:{block.line}: the code block does not name its host")
     within, check, verify, manual, solved = 0.0, "", False, False, False
     for word in block.info[2:]:
         key, _, value = word.partition("=")
@@ -163,7 +163,7 @@ def _command(block: Block, name: str) -> tuple[Command, bool]:
         elif key == "check" and value:
             check = value
         else:
-            raise LabError(f"{name}:{block.line}: {word!r} is not a mark")
+            raise LabError(f"{name}:{block.line}: {word!r} is not a valid block option")
     if (within or check) and not verify:
         raise LabError(f"{name}:{block.line}: only a `verify` block has `within` and `check`")
     return Command(block.line, block.info[1], block.text, None, within, check, manual, solved), verify
@@ -178,7 +178,7 @@ def commands(text: str, name: str) -> Iterator[Command]:
             raise LabError(f"{name}:{waiting.line}: no `text expected` block follows")
         if expected:
             if waiting is None:
-                raise LabError(f"{name}:{block.line}: expected output of which command?")
+                raise LabError(f"{name}:{block.line}: expected output without a `verify` block before it")
             yield replace(waiting, expected=block.pattern or block.text)
             waiting = None
         elif block.info[:1] == ("sh",):
@@ -229,5 +229,7 @@ def find(word: str) -> Lab:
     """Return the lab that a command-line argument selects. Raises ValueError unless exactly one matches."""
     labs = select(word)
     if len(labs) > 1:
-        raise ValueError(f"lab: name one lab of {word}: {', '.join(lab.name for lab in labs)}")
+        raise ValueError(
+            f"lab: {word} matches several labs. Choose one of: {', '.join(lab.name for lab in labs)}"
+        )
     return labs[0]

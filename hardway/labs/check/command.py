@@ -81,7 +81,7 @@ def _why_no_api(work: Work, lab: Lab) -> list[str]:
         advice = ownstate.how_to_resume(plan.state.root) or "`hardway up` starts them"
         return [f"no host is up: {advice}"]
     if not plan.state.kubeconfig.exists():
-        return [f"the cluster is not built. `hardway lab {lab.name}` does the labs before"]
+        return [f"the cluster is not built. `hardway lab {lab.name}` completes the earlier labs for you"]
     if refusal := refused(lambda: work.api.get("/api/v1/namespaces/default")):
         return [f"the API fails: {refusal}", *daemons.out_of_service(work)]
     return []

@@ -18,7 +18,7 @@ from hardway.labs.session import SessionLost
 from hardway.labs.text import WORKSTATION
 
 FUNCTIONS = r"""
-audited() {  # VERB RESOURCE[/SUBRESOURCE] NAME: succeeds if an API server has ever granted such a request
+audited() {  # VERB RESOURCE[/SUBRESOURCE] NAME: succeeds if an API server has ever allowed such a request
     local subresource=
     [[ $2 != */* ]] || subresource="\"subresource\":\"${2#*/}\""
     grep -hs "\"name\":\"$3\"" "$HARDWAY_STATE"/hosts/*/var-log/audit*.log | grep "\"verb\":\"$1\"" |

@@ -23,8 +23,8 @@ from pki import kubeconfig
 
 TIMEOUT = 5.0
 BEGIN_ANEW = (
-    "A member keeps the --initial-* flags of its first start in its data. No API server has stored anything "
-    "yet, so once the files are right, let all begin anew: `on controllers systemctl stop etcdlite; "
+    "A member stores the --initial-* flags from its first start. No API server has written any data "
+    "yet, so correct the files and then reset all members: `on controllers systemctl stop etcdlite; "
     "on controllers 'rm -rf /var/lib/etcd/member; systemctl daemon-reload; systemctl start etcdlite'`"
 )
 
@@ -58,12 +58,12 @@ def _etcd_service(work: Work, host: Host) -> Problem | None:
     if probes.http_problem(access, host.address, ETCD_PORT, "/health", stranger) is None:
         return Problem(f"{name} serves a client that has no certificate", unit="etcdlite")
     if not work.file(host, "/var/lib/etcd/member").is_dir():
-        return Problem(f"{name} has no data in /var/lib/etcd, where backups look", unit="etcdlite")
+        return Problem(f"{name} has no data in /var/lib/etcd, where backups expect it", unit="etcdlite")
     served = {f"https://{address}:{ETCD_PORT}" for address in (host.address, host.name)}
     for argument in daemons.arguments(work, host, "etcdlite"):
         flag, _, urls = argument.partition("=")
         if flag == "--advertise-client-urls" and served.isdisjoint(urls.split(",")):
-            return Problem(f"{name} sends its clients to {urls}", unit="etcdlite")
+            return Problem(f"{name} advertises the wrong client URL {urls}", unit="etcdlite")
     return None
 
 
@@ -84,7 +84,7 @@ def _not_serving(work: Work, host: Host) -> Problem | None:
     found, network = json.loads(reply.body)["spec"]["clusterIP"], work.plan.topology.network
     if ipaddress.ip_address(found) != network.services[1]:
         return Problem(
-            f"{host.name}: apiserver has given the Service kubernetes {found}, must be {network.services[1]}",
+            f"{host.name}: apiserver gave the kubernetes Service IP {found}, not {network.services[1]}",
             "etcd keeps the --service-cluster-ip-range of the first start. Correct the flag. Then type "
             "`on controller-0 etcdctl del --prefix /registry/`, which deletes every object, and restart "
             "each API server",
@@ -105,9 +105,9 @@ def apiservers(work: Work) -> Observations:
         if problem := _not_serving(work, host):
             yield problem
         elif _ask(work, host, "/api/v1/namespaces/default/secrets?limit=1", "scheduler").code == 200:
-            yield Problem(f"{host.name}: apiserver lets the scheduler read Secrets")
+            yield Problem(f"{host.name}: apiserver wrongly allows the scheduler to read Secrets")
         elif flags and "--encryption-provider-config" not in flags:
-            yield Problem(f"{host.name}: apiserver runs without --encryption-provider-config")
+            yield Problem(f"{host.name}: apiserver is running without --encryption-provider-config")
         else:
             yield None
 
@@ -119,7 +119,7 @@ def balancer(work: Work) -> Observations:
     lacking = probes.http_problem(
         work.plan.state.router_netns, address, API_PORT, "/readyz", work.api.context
     )
-    yield Problem(f"hosts do not reach the API: {lacking}", may_pass=True) if lacking else None
+    yield Problem(f"the hosts cannot reach the API server: {lacking}", may_pass=True) if lacking else None
 
 
 def leader(work: Work, unit: str, lease: str) -> Observations:
@@ -128,7 +128,7 @@ def leader(work: Work, unit: str, lease: str) -> Observations:
     if leadership and leadership.is_held:
         return
     host = work.hosts_of(unit)[0].name
-    text = f"{host}: {unit} runs, but nobody holds the Lease {lease}"
+    text = f"{host}: {unit} is running, but no replica holds the Lease {lease}"
     yield Problem(text, last_words(work.plan.state, host, unit), may_pass=True)
 
 

@@ -66,18 +66,18 @@ def made(work: Work, *patterns: str) -> Observations:
 
 def _how_to_remake(name: str) -> str:
     if name == ENCRYPTION:
-        return "Correct it in an editor, since its block overwrites nothing. Then send it again"
+        return "Correct it in an editor, because the lab's command does not overwrite it. Then send it again"
     if name.endswith("-key.pem") or name.removesuffix(".pem") in layout.AUTHORITIES:
         return (
             "The command does not overwrite this file. Move the file away, and repeat the lab from that step"
         )
-    return "Paste its block again, and send the file again if you have sent it"
+    return "Paste its block again, and resend the file if you already sent it"
 
 
 def sent(work: Work, pattern: str) -> Observations:
     """Check that each host has valid copies of its PKI files that match `pattern`."""
     inventory = work.plan.inventory
-    fix = "Send it again, and restart each daemon that has read a wrong one"
+    fix = "Send it again, and restart each daemon that has read the incorrect file"
     for host in work.plan.topology.hosts:
         for path, source in inventory.host_files(host.name).items():
             name, copy = str(source.relative_to(inventory.directory)), work.file(host, path)
@@ -86,7 +86,7 @@ def sent(work: Work, pattern: str) -> Observations:
             if not copy.is_file():
                 yield Problem(f"{host.name}: {path} is absent", "Send it", is_absent=True)
             elif flaw := _flaw(inventory, name, copy, work.file(host, "/")) or _mode_flaw(name, copy):
-                warning = ". First save any key of it that Secrets need" if name == ENCRYPTION else ""
+                warning = ". First back up any keys that Secrets need" if name == ENCRYPTION else ""
                 yield Problem(f"{host.name}: {path}: {flaw}", fix + warning)
             else:
                 yield None
@@ -105,7 +105,7 @@ def same_key(work: Work) -> Observations:
                 is_read = reading.from_storage("sample", stored) == b"{}"
             except Undecodable:
                 is_read = False
-            text = f"{reader}: its {ENCRYPTION} does not have the key with which {writer} encrypts"
+            text = f"{reader}: its {ENCRYPTION} does not have the key that {writer} encrypts with"
             fix = "Send the same file to all controllers, with every key that Secrets need"
             yield None if is_read else Problem(text, fix)
 
@@ -113,7 +113,7 @@ def same_key(work: Work) -> Observations:
 def _mode_flaw(name: str, file: Path) -> str | None:
     mode = stat.S_IMODE(file.stat().st_mode)
     if name.endswith(("-key.pem", ".kubeconfig", ENCRYPTION)) and mode & 0o077:
-        return f"has the mode {mode:o}, so other users can get at its key. It must be 600"
+        return f"has mode {mode:o}, so other users can access its key. Change the mode to 600"
     return None
 
 
@@ -163,9 +163,9 @@ def _authority_flaw(inventory: Inventory, stem: str, certificate: x509.Certifica
         return f"does not belong to {stem}-key.pem"
     extensions = [extension.value for extension in certificate.extensions]
     if not any(isinstance(each, x509.BasicConstraints) and each.ca for each in extensions):
-        return "may not sign certificates: it lacks CA:TRUE"
+        return "cannot sign certificates: it lacks CA:TRUE"
     if any(isinstance(each, x509.KeyUsage) and not each.key_cert_sign for each in extensions):
-        return "may not sign certificates: it lacks keyCertSign"
+        return "cannot sign certificates: it lacks keyCertSign"
     return certs.time_flaw(certificate, utc_now())
 
 
@@ -240,7 +240,9 @@ def _encryption_of_secrets(file: Path) -> Transformer:
 def _encryption_flaw(inventory: Inventory, name: str, file: Path) -> str | None:
     of_secrets = _encryption_of_secrets(file)
     if of_secrets.writer is None:
-        return "leaves Secrets in plain: its resources must have `secrets`, and its first provider a key"
+        return (
+            "does not encrypt Secrets: its resources must list `secrets`, and its first provider needs a key"
+        )
     if not of_secrets.plain_readable:
-        return "lacks the provider identity, so the first Secret of lab 07 could not be read"
+        return "lacks the `identity` provider, which is needed to read the first Secret in lab 07"
     return None

@@ -48,7 +48,7 @@ def not_running(work: Work, host: Host, unit: str) -> Problem | None:
         fix = f"Remove the cause, then type {restart(host, unit)}"
         return Problem(text, fix, may_pass=may_pass, unit=unit)
     if state and not state.is_stopped:
-        text = f"{name} has not begun its work. {last_words(work.plan.state, host.name, unit)}"
+        text = f"{name} has not finished starting. {last_words(work.plan.state, host.name, unit)}"
         return Problem(text, may_pass=True, unit=unit)
     if work.plan.state.log(host.name, unit).exists():
         return Problem(f"{name} is stopped", f"Type {restart(host, unit)}", away=unit)
@@ -96,7 +96,7 @@ def differences(work: Work, name: str, only: str = "") -> Iterator[str]:
             continue
         unit = next(unit for unit in work.plan.units(host) if unit.name == name)
         if difference := commandlines.difference(commandlines.wanted(unit), running):
-            cause = "Its file is right, but a daemon gets flags only at its start"
+            cause = "Its service file is correct, but new flags take effect only after a restart"
             yield f"{host.name}: {name} {difference}. {cause}: {restart(host, name)}"
 
 

@@ -20,7 +20,7 @@ from hardway.labs.check.work import Work
 from hardway.labs.text import Lab
 
 TYPED = re.compile(r"^put \S+ (\S+)[^\n]* <<'EOF'\n(.*?)^EOF$", re.DOTALL | re.MULTILINE)
-START_HOSTS = "`hardway lab hosts` starts the hosts, with all your work"
+START_HOSTS = "`hardway lab hosts` restarts the hosts and keeps all your work"
 
 
 def hosts(work: Work) -> Observations:
@@ -78,7 +78,7 @@ def _places(work: Work, name: str, only: str) -> Iterator[tuple[Host, str, str]]
 def _copy_again(host: Host, path: str) -> str:
     mode = 0o644 if path.endswith(".service") else configs.mode(path)
     install = f"install -D -m {mode:o} {given.copy_of(path)} {path}"
-    return f"{on(host.name, install)} copies the given one"
+    return f"{on(host.name, install)} copies the ready-made file"
 
 
 def file(work: Work, name: str, only: str = "") -> Observations:
@@ -135,11 +135,11 @@ def text_difference(expected: str, found: str) -> str | None:
         if change == "delete":
             return f"lacks the line {_shown(ours[our_index])}"
         if change == "insert":
-            return f"has the further line {_shown(theirs[their_index])}"
+            return f"has the extra line {_shown(theirs[their_index])}"
         if change == "replace":
             wanted, line = _shown(ours[our_index]), _shown(theirs[their_index])
             if wanted == line:
-                return f"has another indentation or end in the line {line}"
+                return f"has different indentation or a different ending in the line {line}"
             return f"has {line} where the lab has {wanted}"
     return None
 

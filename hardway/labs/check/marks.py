@@ -85,10 +85,10 @@ def of(lab: Lab) -> list[Mark]:
 def _parse(step: Step, line: int, kind: str, rest: str) -> list[Mark]:
     place = f"{step.lab.path.name}:{line}"
     if not rest.endswith(END):
-        raise LabError(f"{place}: a mark must end in its line")
+        raise LabError(f"{place}: a marker must end on the line where it starts")
     text, _, sentence = rest.removesuffix(END).partition("  # ")
     if kind in (CHECK, CHECK_ONCE) and not sentence:
-        raise LabError(f"{place}: a check needs a sentence, after two blanks and #")
+        raise LabError(f"{place}: a check needs a failure message, after two spaces and #")
     if kind == CHECK_ONCE:
         return [Mark(step, line, CHECK, text, sentence, is_once=True)]
     texts = text.split("; ") if kind == RESULT else [text]

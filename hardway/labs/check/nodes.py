@@ -68,9 +68,9 @@ def registered(work: Work) -> Observations:
     for host in work.plan.topology.nodes:
         if host.name not in specs:
             log = last_words(work.plan.state, host.name, "kubelet")
-            yield Problem(f"{host.name}: its kubelet has made no Node", log, may_pass=True)
+            yield Problem(f"{host.name}: its kubelet has not registered a Node", log, may_pass=True)
         elif not specs[host.name].get("podCIDR"):
-            yield Problem(f"{host.name}: the controller manager has given it no podCIDR", may_pass=True)
+            yield Problem(f"{host.name}: the controller manager has not assigned it a podCIDR", may_pass=True)
 
 
 def _inspected(work: Work, host: Host, judge: Callable[[HostFacts], Finding | None]) -> Problem | None:
@@ -96,7 +96,7 @@ def pod_ranges(work: Work) -> Observations:
         if file is None:
             yield Problem(f"{host.name}: {configs.CNI_CONF} is absent", fix, is_absent=True)
         elif network.bridge_config(file.read_text(errors="replace")) is None:
-            yield Problem(f"{host.name}: {file.name} is no JSON with a bridge and its range", fix)
+            yield Problem(f"{host.name}: {file.name} must be JSON that defines a bridge and its range", fix)
         else:
             yield _inspected(work, host, partial(network.pod_range, cidr=cidr))
 
@@ -163,7 +163,7 @@ def routes(work: Work) -> Observations:
     for index, host in enumerate(hosts):
         caller, address = hosts[index - 1], _own_pod(work, host)["status"].get("podIP", "")
         if lacking := probes.http_problem(work.access(caller), address, PORT, "/hostname"):
-            text = f"{caller.name} does not reach a pod on {host.name}: {lacking}"
+            text = f"{caller.name} cannot reach a pod on {host.name}: {lacking}"
             yield Problem(text, "`on router ip route` shows the routes", may_pass=True)
 
 
@@ -173,7 +173,7 @@ def services(work: Work) -> Observations:
     for host in work.plan.topology.nodes:
         yield _inspected(work, host, network.bridge_filter)
         if lacking := probes.http_problem(work.access(host), address, 443, "/livez", work.api.context):
-            text = f"{host.name}: kubeproxy does not lead to the Service kubernetes: {lacking}"
+            text = f"{host.name}: kubeproxy does not route to the kubernetes Service: {lacking}"
             yield Problem(text, last_words(work.plan.state, host.name, "kubeproxy"), may_pass=True)
 
 
@@ -190,16 +190,16 @@ def dns(work: Work) -> Observations:
 def pods(work: Work, *selectors: str) -> Observations:
     """Check that no pod that matches these label selectors is failing. Passes if there are no such pods."""
     nodes = _specs(work)
-    fix = "Delete what the step has made, and paste its block again"
+    fix = "Delete the objects that the step created, and paste its block again"
     for selector in selectors:
         for pod in work.api.get(f"/api/v1/namespaces/default/pods?labelSelector={selector}")["items"]:
             name, node = pod["metadata"]["name"], pod["spec"].get("nodeName")
             if pod["metadata"].get("deletionTimestamp"):
                 continue
             if node and node not in nodes:
-                yield Problem(f"the pod {name} waits for a node {node}, which does not exist", fix)
+                yield Problem(f"the pod {name} is waiting for the node {node}, which does not exist", fix)
             elif failure := _failure(pod):
-                yield Problem(f"the pod {name} fails: {failure}", fix)
+                yield Problem(f"the pod {name} is failing: {failure}", fix)
 
 
 def _failure(pod: Any) -> str:

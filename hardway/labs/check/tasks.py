@@ -81,13 +81,13 @@ def volume_grown(work: Work, name: str, size: str) -> Observations:
     claim = work.api.get(f"/api/v1/namespaces/default/persistentvolumeclaims/{name}")
     requested = quantity.parse(claim["spec"]["resources"]["requests"]["storage"]).value()
     if requested < quantity.parse(size).value():
-        yield Problem(f"the claim {name} asks for less than {size}")
+        yield Problem(f"the claim {name} requests less than {size}")
         return
     record = f"{CSI_VOLUMES}/{claim['spec'].get('volumeName')}/volume.json"
     files = (work.file(host, record) for host in work.hosts_of("kubelet"))
     if not any(json.loads(file.read_bytes())["usable"] >= requested for file in files if file.exists()):
         fix = f"`kubectl describe pvc {name}` may say why"
-        yield Problem("the driver has not grown the volume", fix, may_pass=True)
+        yield Problem("the driver has not expanded the volume", fix, may_pass=True)
 
 
 def scenario_tests(work: Work, name: str, *expectations: str) -> Observations:
@@ -103,9 +103,9 @@ def scenario_tests(work: Work, name: str, *expectations: str) -> Observations:
         yield Problem(f"{file.name} was changed after its last run", fix)
         return
     if "NO VERDICT" in output or "\nsimulated: " in output:
-        yield Problem("the last run has no verdict about your cluster", fix)
+        yield Problem("the last run did not produce a verdict for your cluster", fix)
     for expectation in expectations:
         if expectation not in (scenario.get("expect") or ()):
             yield Problem(f"your scenario does not expect {expectation}")
         elif f"NOT JUDGED  {expectation}:" in output:
-            yield Problem(f"{expectation} was not judged, so your fault does not test it")
+            yield Problem(f"{expectation} was not evaluated, so your fault does not test it")

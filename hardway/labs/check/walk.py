@@ -119,7 +119,7 @@ class Walk:
         experiments = self._done_marks_before(mark) if mark in self.page else []
         for experiment in experiments:
             if experiment.step != mark.step and not self.is_done(experiment):
-                hint = f'the first thing that is missing is built in "{mark.step.title}"'
+                hint = f'the first missing item is created in "{mark.step.title}"'
                 return next_step(experiment, hints=[f"{hint}: {problems[0].text}"])
         return next_step(mark, problems)
 

@@ -19,13 +19,12 @@ from hardway.labs.sourcecopy import SourceCopy
 
 def begin(exercise: Exercise, lab: text.Lab) -> None:
     if workspace.has_begun(ROOT, exercise):
-        print("You have begun this lab before. Your files stay as they are.")
+        print("You have already started this lab, so your files were not changed.")
     workspace.begin(ROOT, exercise)
     copy = SourceCopy(ROOT)
     if not copy.activate.exists():
         copy.write_activate()
-        # Running any command saves a working copy of the code (see `lastgood`) before the learner can break
-        # it.
+        # Running any command saves the last-known-good code (`lastgood`), before the learner can break it.
         with contextlib.suppress(subprocess.TimeoutExpired):
             subprocess.run(importpath.command("hardway", "version"), capture_output=True, timeout=60)
     print(f"Ready for lab {lab.label}: {lab.path}\nWrite these functions:\n")
@@ -87,7 +86,7 @@ def run(action: str, number: int) -> int:
     """Begin or grade exercise `number`, and return the exit code. Raises OSError or ValueError."""
     if not workspace.exists(ROOT) or number not in EXERCISES:
         raise ValueError(
-            f"lab: {ROOT} is no copy for exercise {number}. Name a new one in ${workspace.VARIABLE}"
+            f"lab: {ROOT} does not contain exercise {number}. Set ${workspace.VARIABLE} to a new folder"
         )
     exercise, lab = EXERCISES[number], text.find(str(number))
     if action == "begin":
@@ -95,7 +94,7 @@ def run(action: str, number: int) -> int:
         return 0
     if not workspace.has_begun(ROOT, exercise):
         raise ValueError(
-            f"lab check: you have not begun lab {lab.name} in {ROOT}: `hardway lab {lab.name}` does"
+            f"lab check: you have not begun lab {lab.name} in {ROOT}. Run `hardway lab {lab.name}` first"
         )
     sources.drop_stale_bytecode(file for each in EXERCISES.values() for file in each.functions)
     print(f"Lab {lab.label}, in {ROOT}", flush=True)

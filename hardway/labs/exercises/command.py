@@ -26,7 +26,7 @@ def check(exercise: Exercise, *, simulate: bool) -> NoReturn:
     root = _locate_as_learner()
     if not workspace.exists(root):
         raise OSError(
-            f"lab check: there is no copy for the exercises in {root}: `hardway lab {exercise.name}` makes it"
+            f"lab check: there is no copy for the exercises in {root}. Run `hardway lab {exercise.name}`"
         )
     _continue_in(root, "check" if simulate else "cases", exercise.lab)
 

@@ -57,7 +57,7 @@ def rules_of(page: str) -> dict[str, str]:
 
 
 def _import_grader(name: str) -> None:
-    """Python imports your files."""
+    """Import the grader module `name`, which in turn imports the learner's code."""
     importlib.import_module(name)
 
 
@@ -175,7 +175,7 @@ def describe(failure: Failure, page: str) -> str:
         rule = f"Broken rule: {error.rule}. {rules_of(page).get(error.rule, '')}"
         parts = [textwrap.fill(rule, width=110), smallest, f"Found: {error}"]
     elif isinstance(error, EndlessLoop):
-        parts = [f"Your code does not end.\n{_format_error(error)}", smallest]
+        parts = [f"Your code did not finish in time.\n{_format_error(error)}", smallest]
     else:
         parts = [
             f"Your code raised an exception, or returned a wrong type.\n{_format_error(error)}",

@@ -16,7 +16,7 @@ def find_function(source: bytes, name: str) -> Function:
             raise LookupError(f"it has no function {name}")
         scope = definitions[part]
     if not isinstance(scope, Function):
-        raise LookupError(f"{name} is no function")  # noqa: TRY004 - the name is wrong, not a type
+        raise LookupError(f"{name} is not a function")  # noqa: TRY004 - the name is wrong, not a type
     return scope
 
 

@@ -77,11 +77,11 @@ def progress(root: Path, exercise: Exercise) -> str:
 def create(root: Path) -> None:
     """Copy the source into a new git repository at `root`. Raises OSError unless `root` is new or empty."""
     if root.exists() and (not root.is_dir() or any(root.iterdir())):
-        raise OSError(f"lab: {root} has other content. Name a new folder in ${VARIABLE}")
+        raise OSError(f"lab: {root} is not an empty folder. Set ${VARIABLE} to a new folder")
     if exists(ROOT):
-        raise OSError(f"lab: this shell runs the code of your copy {ROOT}. Make another one from a new shell")
+        raise OSError(f"lab: this shell is using your copy {ROOT}. To create another copy, open a new shell")
     if root.is_relative_to(ROOT):
-        raise OSError(f"lab: {root} is inside the source that it would copy. Name another in ${VARIABLE}")
+        raise OSError(f"lab: {root} is inside the source tree. Set ${VARIABLE} to a folder outside it")
     root.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix=f".{root.name}-", dir=root.parent) as scratch:
         draft = Path(scratch, "copy")
@@ -131,7 +131,7 @@ def _emptied(root: Path, file: str, exercise: Exercise) -> bytes:
         if all(found != stubs.lines_of(version, name) for version in ours):
             raise ValueError(
                 f"lab {exercise.name}: you have changed {name} in {file}, so nothing was emptied. "
-                f"`git diff {ORIGINAL} -- {file}` shows the change. Take it back to begin this lab"
+                f"`git diff {ORIGINAL} -- {file}` shows the change. Revert it to begin this lab"
             )
         source = stubs.empty_function(source, name, exercise.name)
     return source
@@ -162,7 +162,7 @@ def _git(root: Path, *arguments: str) -> bytes:
             [*command, *arguments], cwd=root, env=variables, capture_output=True, timeout=GIT_TIMEOUT
         )
     except subprocess.TimeoutExpired:
-        raise OSError(f"lab: `git {arguments[0]}` did not end within {GIT_TIMEOUT:g} s") from None
+        raise OSError(f"lab: `git {arguments[0]}` did not finish within {GIT_TIMEOUT:g} s") from None
     if result.returncode != 0:
         said = (result.stderr or result.stdout).decode(errors="replace").strip()
         raise OSError(f"lab: `git {arguments[0]}` failed in {root}: {said}")

@@ -108,8 +108,8 @@ def test_daemons_become_services_and_a_key_that_is_in_use_stays(
 @pytest.mark.parametrize(
     ("line", "message"),
     [
-        ("check", "name one lab"),
-        ("check 03 04", "name one lab"),
+        ("check", "specify exactly one lab"),
+        ("check 03 04", "specify exactly one lab"),
         *((each.name, "works on your copy") for each in [lab for lab in text.load() if lab.changes_code][:1]),
     ],
 )

@@ -226,7 +226,7 @@ def test_which_calls_of_lab_need_no_cluster(line: str, is_alone: bool) -> None:
         ("--state /s lab env --functions", "cannot be combined with --state"),
         ("lab env -o json", "only for `lab list`"),
         ("lab check vote rbac", "specify exactly one lab"),
-        ("--name two lab 00", "leave out --name"),
+        ("--name two lab 00", "omit --name"),
     ],
 )
 def test_a_wrong_call_of_lab_is_refused(capsys: pytest.CaptureFixture[str], line: str, words: str) -> None:
@@ -259,7 +259,7 @@ def test_the_check_of_an_exercise_continues_in_the_learners_copy(
         os, "execve", lambda _, words, env: sys.exit(" ".join([env["PYTHONPATH"], *words[2:]]))
     )
     line = f"lab check vote {option}".split()
-    assert app.main(line) == 1 and "`hardway lab vote` makes it" in capsys.readouterr().err
+    assert app.main(line) == 1 and "Run `hardway lab vote`" in capsys.readouterr().err
     (tmp_path / ".exercises").mkdir()
     (tmp_path / ".exercises/format").touch()
     for words, expected in ((line, action), (["lab", "vote"], "begin")):

@@ -222,11 +222,11 @@ def forgotten_line(work: Work) -> None:
         ("The daemons as servers", certificate_of_another, "worker-0/kubelet.pem: belongs to another key"),
         ("The daemons as clients", wrong_name_in_certificate, "scheduler.pem: subject is CN=scheduler"),
         ("Send them to the hosts", not_copied, "controller-2: /etc/etcd/peer-key.pem is absent"),
-        ("Send them to the hosts", key_for_all_to_read, "kubelet-key.pem: has the mode 644"),
+        ("Send them to the hosts", key_for_all_to_read, "kubelet-key.pem: has mode 644"),
         ("Write those of the daemons", wrong_server, "10.240.0.10:6443, must be https://10.240.0.30:6443"),
         ("Write those of the daemons", another_users_certificate, "certificate is not scheduler.pem"),
         ("Make the key", short_key, "keys[0].secret"),
-        ("Make the key", no_identity, "lacks the provider identity"),
+        ("Make the key", no_identity, "lacks the `identity` provider"),
         ("Make the key", another_key, "controller-2: its encryption-config.yaml does not have the key"),
         ("Two are a majority", not_started, "etcdlite has exited (exit code 1). Its log says: no such key"),
         ("Write the service", service_absent, "controller-1: /etc/systemd/system/etcdlite.service is absent"),
@@ -260,7 +260,7 @@ def test_a_difference_is_a_hint_once_something_fails(work: Work) -> None:
     work.crash("balancer", "haproxy")
     _, file, flag, _ = work.said(7).splitlines()
     assert file.startswith("Hint: balancer: /etc/haproxy/haproxy.cfg lacks the line 'mode tcp'")
-    assert "etcdlite runs with --initial-cluster-token=hardway-other" in flag
+    assert "etcdlite is running with --initial-cluster-token=hardway-other" in flag
     assert flag.endswith("`on controller-0 'systemctl daemon-reload; systemctl restart etcdlite'`")
 
 
@@ -285,17 +285,17 @@ def test_a_skipped_lab_is_named_before_its_effects(work: Work) -> None:
 def test_differences_of_texts() -> None:
     assert text_difference("a\nb\n", "a\nc\n") == "has 'c' where the lab has 'b'"
     assert text_difference("a\nb\n", "b\n") == "lacks the line 'a'"
-    assert text_difference("a\n", "a\nb\n") == "has the further line 'b'"
-    assert text_difference("a\n", " a\n") == "has another indentation or end in the line 'a'"
+    assert text_difference("a\n", "a\nb\n") == "has the extra line 'b'"
+    assert text_difference("a\n", " a\n") == "has different indentation or a different ending in the line 'a'"
     assert text_difference("a\n", "# mine\r\n\r\na") is None
 
 
 def test_differences_of_command_lines() -> None:
     wanted = ("-m", "x", "--a=1", "--b=2")
     assert difference(wanted, wanted) is None
-    assert difference(wanted, ("-m", "x", "--a=1")) == "runs without --b=2"
-    assert difference(wanted, ("-m", "x", "--a=3", "--b=2")) == "runs with --a=3, must be --a=1"
-    assert difference(wanted, (*wanted, "--c")) == "runs with --c, which is too much"
+    assert difference(wanted, ("-m", "x", "--a=1")) == "is running without --b=2"
+    assert difference(wanted, ("-m", "x", "--a=3", "--b=2")) == "is running with --a=3, expected --a=1"
+    assert difference(wanted, (*wanted, "--c")) == "is running with the unexpected argument --c"
 
 
 def test_an_object_may_have_more_than_was_applied_but_not_less() -> None:

@@ -90,7 +90,7 @@ def test_the_states_of_a_daemon(lab: Lab) -> None:
     host, marker = lab.hosts[C0], "daemon scheduler"
     assert lab.says(marker) == ""
     host.change("scheduler", pid=1, failures=3, seconds=60.0)
-    assert lab.says(marker) == f"wait: {C0}: scheduler has not begun its work. Its log is empty"
+    assert lab.says(marker) == f"wait: {C0}: scheduler has not finished starting. Its log is empty"
     host.stop_unit("scheduler")
     assert [(each.text, each.is_absent) for each in lab.problems(marker)] == [
         (f"{C0}: scheduler has never been started", True)
@@ -116,9 +116,9 @@ def test_an_etcd_member(lab: Lab) -> None:
     lab.runs_with(C0, "etcdlite", "--advertise-client-urls=https://10.240.0.10:2379")
     assert lab.says(marker) == ""
     lab.runs_with(C0, "etcdlite", "--advertise-client-urls=https://10.240.0.11:2379")
-    assert lab.says(marker) == f"{member} sends its clients to https://10.240.0.11:2379"
+    assert lab.says(marker) == f"{member} advertises the wrong client URL https://10.240.0.11:2379"
     (lab.hosts[C0].root / "var/lib/etcd/member").rmdir()
-    assert lab.says(marker) == f"{member} has no data in /var/lib/etcd, where backups look"
+    assert lab.says(marker) == f"{member} has no data in /var/lib/etcd, where backups expect it"
     lab.serve_etcd(None)
     assert lab.says(marker) == f"{member} serves a client that has no certificate"
     del lab.hosts[C0].ports[ETCD_PORT]
@@ -138,13 +138,11 @@ def test_an_api_server(lab: Lab) -> None:
     lab.runs_with(C0, "apiserver", "--encryption-provider-config=x")
     assert lab.says(marker) == ""
     lab.runs_with(C0, "apiserver", "--v=2")
-    assert lab.says(marker) == f"{server} runs without --encryption-provider-config"
+    assert lab.says(marker) == f"{server} is running without --encryption-provider-config"
     lab.api.responses[SECRETS] = 200, {}
-    assert lab.says(marker) == f"{server} lets the scheduler read Secrets"
+    assert lab.says(marker) == f"{server} wrongly allows the scheduler to read Secrets"
     lab.api.responses[SERVICE] = 200, {"spec": {"clusterIP": "10.0.0.1"}}
-    assert lab.says(marker).startswith(
-        f"{server} has given the Service kubernetes 10.0.0.1, must be 10.32.0.1"
-    )
+    assert lab.says(marker).startswith(f"{server} gave the kubernetes Service IP 10.0.0.1, not 10.32.0.1")
     lab.api.responses["/readyz"] = 500, "[+]ping ok\n[-]etcd failed"
     assert lab.says(marker) == f"wait: {server} fails on /readyz: [-]etcd failed. Its log is empty"
     assert lab.says("balancer").startswith("wait: the API at https://127.0.0.1:6443 fails: 500")
@@ -160,7 +158,7 @@ def test_an_api_server(lab: Lab) -> None:
 )
 def test_a_leader(lab: Lab, name: str, silence: int, is_held: bool) -> None:
     lab.api.objects.append(cluster.lease(name, silence))
-    problem = f"wait: {C0}: scheduler runs, but nobody holds the Lease mine. Its log is empty"
+    problem = f"wait: {C0}: scheduler is running, but no replica holds the Lease mine. Its log is empty"
     assert lab.says("leader scheduler mine") == ("" if is_held else problem)
 
 
@@ -201,11 +199,11 @@ def test_a_node_registers_and_becomes_ready(lab: Lab) -> None:
         "spec": {"taints": [{"key": nodes.UNINITIALIZED}]},
         "status": cluster.conditions("no", Ready="False"),
     }
-    assert lab.says("registered") == f"wait: {WORKER}: the controller manager has given it no podCIDR"
+    assert lab.says("registered") == f"wait: {WORKER}: the controller manager has not assigned it a podCIDR"
     assert lab.says("ready") == f"wait: {WORKER} is not Ready: no"
     assert lab.says("confirmed") == f"wait: {WORKER} still has the taint {nodes.UNINITIALIZED}"
     lab.api.objects.clear()
-    assert lab.says("registered").startswith(f"wait: {WORKER}: its kubelet has made no Node")
+    assert lab.says("registered").startswith(f"wait: {WORKER}: its kubelet has not registered a Node")
 
 
 def test_the_range_of_a_node(lab: Lab) -> None:
@@ -214,7 +212,7 @@ def test_the_range_of_a_node(lab: Lab) -> None:
     assert [each.is_absent for each in lab.problems("pod-ranges")] == [True]
     file.parent.mkdir(parents=True)
     file.write_text("{")
-    assert "is no JSON with a bridge" in lab.says("pod-ranges")
+    assert "must be JSON that defines a bridge" in lab.says("pod-ranges")
     for cidr, is_wrong in (("10.200.0.0/24", False), ("10.200.9.0/24", True)):
         file.write_text(configs.cni_conflist(cidr))
         host.facts |= {"cni_file": configs.CNI_CONF, "cni_text": file.read_text()}
@@ -234,8 +232,8 @@ def test_the_pod_of_the_check_tries_the_network_and_is_removed(lab: Lab) -> None
     pod["status"] = {"phase": "Running", "podIP": "10.200.0.2"}
     assert (lab.says("pods-start"), lab.api.asked.count(nodes.PODS)) == ("", 1)
     assert lab.says("logs").startswith(f"wait: {WORKER}: `kubectl logs` fails: 404")
-    assert "does not reach a pod on worker-0: 10.200.0.2:8080/hostname" in lab.says("routes")
-    assert "does not lead to the Service kubernetes: 10.32.0.1:443/livez" in lab.says("services")
+    assert "cannot reach a pod on worker-0: 10.200.0.2:8080/hostname" in lab.says("routes")
+    assert "does not route to the kubernetes Service: 10.32.0.1:443/livez" in lab.says("services")
 
     lab.listen(WORKER, nodes.PORT, lambda path: (200, "x"))
     host.ports[443] = lab.api_port
@@ -256,10 +254,10 @@ def test_the_pod_of_the_check_tries_the_network_and_is_removed(lab: Lab) -> None
     ("node", "state", "problem"),
     [
         (WORKER, {"running": {}}, ""),
-        ("gone", {"running": {}}, "waits for a node gone"),
+        ("gone", {"running": {}}, "is waiting for the node gone"),
         (WORKER, {"waiting": {"reason": "ContainerCreating"}}, ""),
-        (WORKER, {"waiting": {"reason": "ErrImagePull", "message": "no"}}, "fails: ErrImagePull: no"),
-        (WORKER, {"terminated": {"reason": "Error"}}, "fails: Error: see `kubectl logs`"),
+        (WORKER, {"waiting": {"reason": "ErrImagePull", "message": "no"}}, "is failing: ErrImagePull: no"),
+        (WORKER, {"terminated": {"reason": "Error"}}, "is failing: Error: see `kubectl logs`"),
         (WORKER, {"terminated": {"reason": "Unknown"}}, ""),
     ],
 )

@@ -62,7 +62,7 @@ def test_an_exercise_is_graded_in_stages_and_its_result_is_recorded(
         return code, workspace.progress(ROOT, OWN), [line[:24] for line in lines[1:] if line]
 
     assert workspace.progress(ROOT, OWN) == "not begun" and workspace.location() == ROOT
-    for number, message in ((OWN.lab, "you have not begun"), (1, "is no copy for exercise 1")):
+    for number, message in ((OWN.lab, "you have not begun"), (1, "does not contain exercise 1")):
         with pytest.raises(ValueError, match=message):
             exercises.run("cases", number)
     for each in (OWN, OTHER):
@@ -78,12 +78,17 @@ def test_an_exercise_is_graded_in_stages_and_its_result_is_recorded(
     (ROOT / "activate").write_text("mine")
     assert exercises.run("begin", OWN.lab) == 0 and (ROOT / "activate").read_text() == "mine"
     printed = capsys.readouterr().out
-    for words in ("You have begun this lab before", "Ready for lab", "tolerations.py: tolerates", "source "):
+    for words in (
+        "You have already started this lab",
+        "Ready for lab",
+        "tolerations.py: tolerates",
+        "source ",
+    ):
         assert words in printed
-    with pytest.raises(OSError, match="this shell runs the code of your copy"):
+    with pytest.raises(OSError, match="this shell is using your copy"):
         workspace.create(Path("/run/another"))
     (records / "format").unlink()
-    with pytest.raises(ValueError, match="is no copy"):
+    with pytest.raises(ValueError, match="does not contain exercise"):
         exercises.run("cases", OWN.lab)
     with pytest.raises(OSError, match="is inside the source"):
         workspace.create(ROOT / "inside")

@@ -53,7 +53,8 @@ def test_what_a_word_stands_for(word: str, names: list[str]) -> None:
 
 
 @pytest.mark.parametrize(
-    ("word", "why"), [("bakup", "no lab 'bakup'"), ("build", "one lab of build: 00, 01")]
+    ("word", "why"),
+    [("bakup", "no lab 'bakup'"), ("build", "build matches several labs. Choose one of: 00, 01")],
 )
 def test_a_word_for_no_lab_or_many_is_refused(word: str, why: str) -> None:
     with pytest.raises(ValueError, match=why):

@@ -147,4 +147,4 @@ def test_the_exported_kubeconfig_may_be_switched_to_another_cluster(pki: Path) -
 def test_secrets_must_not_stay_in_plain(pki: Path) -> None:
     file = pki / credentials.ENCRYPTION
     file.write_text(file.read_text().replace("secrets", "configmaps"))
-    assert "leaves Secrets in plain" in said(pki, credentials.ENCRYPTION)
+    assert "does not encrypt Secrets" in said(pki, credentials.ENCRYPTION)

@@ -111,8 +111,8 @@ def test_the_simulation_waits_for_another_exercise_that_fails(
     ("number", "is_copy", "words"),
     [
         (OWN, True, "have not begun"),
-        (99, True, "no copy for exercise 99"),
-        (OWN, False, "no copy for exercise"),
+        (99, True, "does not contain exercise 99"),
+        (OWN, False, "does not contain exercise"),
     ],
 )
 def test_only_an_exercise_that_has_begun_in_a_copy_is_graded(
@@ -132,7 +132,7 @@ def test_a_second_start_changes_nothing_and_names_the_functions_again(
     (copy.root / "activate").write_text("the learner's")
     assert copy.run("begin") == 0 and (copy.root / "activate").read_text() == "the learner's"
     lines = capsys.readouterr().out.splitlines()
-    assert "begun this lab before" in lines[0] and lines[1].endswith(str(text.find(str(OWN)).path))
+    assert "already started this lab" in lines[0] and lines[1].endswith(str(text.find(str(OWN)).path))
     assert [line for line in lines if line.startswith(" ")] == [
         "    a.py: f, g",
         f"    source {copy.root}/activate",

@@ -145,7 +145,7 @@ def test_another_right_solution_passes(name: str, old: str, new: str) -> None:
 
 def test_the_example_for_a_commit_of_an_old_term_loses_a_write() -> None:
     failure = grade_with("maybe_commit", "log.term(majority_index) != raft.term", "False")
-    assert failure is not None and "That overwrites entry 1" in str(failure.case)
+    assert failure is not None and "Entry 1 is then overwritten" in str(failure.case)
 
 
 def test_the_input_of_a_failure_is_the_smallest() -> None:
@@ -172,7 +172,7 @@ def test_the_page_has_the_functions_and_the_rules_of_its_grader(lab: int) -> Non
 @pytest.mark.parametrize(
     ("code", "shown"),
     [
-        ("while True: pass", "Your code does not end."),
+        ("while True: pass", "Your code did not finish in time."),
         ("{}['missing']", "KeyError: 'missing'"),
         ("raise SystemExit(0)", "SystemExit"),
         ("bytes(3 << 30)", "MemoryError"),

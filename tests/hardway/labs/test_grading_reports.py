@@ -39,7 +39,7 @@ def test_a_broken_rule_is_shown_with_its_text_and_the_input(printed: str, end: s
     ("error", "start", "frames"),
     [
         (NotImplementedError(), "Not written yet: check in tests/hardway/labs/", 0),
-        (grading.EndlessLoop(), "Your code does not end.", 1),
+        (grading.EndlessLoop(), "Your code did not finish in time.", 1),
         (SystemExit(0), "Your code raised an exception", 1),
         (SyntaxError("x"), "Your code raised an exception", 0),
     ],
@@ -80,7 +80,7 @@ def test_generated_inputs_include_the_shortest_and_the_longest() -> None:
 @pytest.mark.parametrize(
     ("expected", "found", "difference"),
     [
-        ("a", "a b", "the output goes on with 'b'"),
+        ("a", "a b", "the output continues with 'b'"),
         ("a b", "a", "the output ends before 'b'"),
         ("a ...", "b a", "expected 'a', found 'b'"),
         ("... a", "a b", "expected 'a', found 'b'"),
@@ -98,7 +98,11 @@ def test_a_pattern_is_anchored_at_both_ends(expected: str, found: str, differenc
 
 @pytest.mark.parametrize(
     ("found", "difference"),
-    [("--b --a=1", None), ("--a=2 --b", "runs with --a=2, must be --a=1"), ("--b", "runs without --a=1")],
+    [
+        ("--b --a=1", None),
+        ("--a=2 --b", "is running with --a=2, expected --a=1"),
+        ("--b", "is running without --a=1"),
+    ],
 )
 def test_a_changed_flag_is_told_from_a_missing_flag(found: str, difference: str | None) -> None:
     assert commandlines.difference(("--a=1", "--b"), tuple(found.split())) == difference

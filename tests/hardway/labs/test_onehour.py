@@ -82,7 +82,7 @@ def test_an_exported_state_counts_only_if_it_is_this_labs(
 def test_the_folder_of_another_cluster_is_refused(tmp_path: Path, name: str) -> None:
     file = clusters.write(tmp_path, clusters.read(clusters.DEFAULT) | {"name": name})
     before = file.read_bytes()
-    with pytest.raises(ValueError, match="has other things in it"):
+    with pytest.raises(ValueError, match="contains other files"):
         onehour.state_for(tmp_path)
     assert file.read_bytes() == before
 
@@ -135,4 +135,5 @@ def test_dead_daemons_come_with_their_commands_before_any_check(tmp_path: Path, 
 
 def test_another_flag_is_only_a_hint(tmp_path: Path) -> None:
     assert said(tmp_path / "works", len(STARTS)) == ""
-    assert "Hint: etcd runs with --v=4" in said(tmp_path / "fails", len(STARTS), failing="etcdctl")
+    output = said(tmp_path / "fails", len(STARTS), failing="etcdctl")
+    assert "Hint: etcd is running with the unexpected argument --v=4" in output

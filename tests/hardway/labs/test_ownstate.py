@@ -105,7 +105,7 @@ def test_a_half_built_cluster_keeps_its_topology(
 ) -> None:
     before = contents(by_hand(states / "lab"))
     assert app.main(words.split()) == 1
-    assert "half-built" in capsys.readouterr().err
+    assert "unfinished lab cluster" in capsys.readouterr().err
     assert contents(states / "lab") == before
 
 
@@ -160,7 +160,7 @@ def fake(tmp_path: Path) -> str:
 def test_on_goes_to_every_host_and_hides_no_failure(states: Path, fake: str) -> None:
     done = typed("on workers 'name=${PWD##*/}; [ $name != worker-1 ]; echo $name'", path=fake)
     assert (done.stdout.split(), done.returncode) == (["worker-0", "worker-2"], 1)
-    assert done.stderr == "on: that has failed on worker-1\n"
+    assert done.stderr == "on: the command failed on worker-1\n"
 
 
 def test_put_and_send(states: Path, fake: str) -> None:

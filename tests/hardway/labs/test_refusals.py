@@ -47,13 +47,13 @@ def test_the_cluster_that_has_the_address_is_named_with_the_command_that_stops_i
 
 @pytest.mark.parametrize("line", ["check", "check 01 02"])
 def test_a_check_takes_exactly_one_lab(state: State, line: str) -> None:
-    with pytest.raises(UpError, match="name one lab"):
+    with pytest.raises(UpError, match="specify exactly one lab"):
         run(state, line)
 
 
 def test_a_lab_that_changes_the_code_has_no_check(state: State) -> None:
     lab = next(each for each in text.load() if each.changes_code)
-    with pytest.raises(UpError, match="its section Verify checks it"):
+    with pytest.raises(UpError, match="to check it, see its Verify section"):
         run(state, f"check {lab.name}")
 
 

@@ -22,7 +22,7 @@ def test_a_sample_does_not_change_what_is_compared() -> None:
 
 
 def test_a_pattern_without_an_end_is_refused() -> None:
-    with pytest.raises(text.LabError, match=r"x\.md:8: the pattern does not end"):
+    with pytest.raises(text.LabError, match=r"x\.md:8: the pattern comment is not closed"):
         list(text.commands(FILLED.replace("-->\n", "") + FILLED, "x.md"))
 
 

@@ -47,14 +47,14 @@ output
 @pytest.mark.parametrize(
     ("markdown", "why"),
     [
-        ("```sh\nx\n```", "x.md:1: on which host"),
+        ("```sh\nx\n```", "x.md:1: the code block does not name its host"),
         ("```sh h verify\nx\n```", "x.md:1: no `text expected` block follows"),
         ("```sh h verify\nx\n```\n```sh h\ny\n```", "x.md:1: no `text expected` block follows"),
-        ("```text expected\nx\n```", "x.md:1: expected output of which command"),
+        ("```text expected\nx\n```", "x.md:1: expected output without a `verify` block"),
         ("```sh h within=3\nx\n```", "only a `verify` block"),
-        ("```sh h verify withn=3\nx\n```", "'withn=3' is not a mark"),
-        ("```sh workstation solved\nx\n```", "'solved' is not a mark"),
-        ("```sh h\nx", "x.md:1: the block does not end"),
+        ("```sh h verify withn=3\nx\n```", "'withn=3' is not a valid block option"),
+        ("```sh workstation solved\nx\n```", "'solved' is not a valid block option"),
+        ("```sh h\nx", "x.md:1: the code block is not closed"),
     ],
 )
 def test_bad_marks_are_refused_by_name(markdown: str, why: str) -> None:

@@ -92,7 +92,7 @@ def test_nothing_is_emptied_over_the_learners_change(root: Path, old: str, new: 
 def test_a_folder_with_other_content_is_refused(tmp_path: Path) -> None:
     (tmp_path / "notes").write_text("mine")
     for taken in (tmp_path, tmp_path / "notes"):
-        with pytest.raises(OSError, match="has other content"):
+        with pytest.raises(OSError, match="is not an empty folder"):
             workspace.create(taken)
     assert [path.read_text() for path in tmp_path.iterdir()] == ["mine"]
 
@@ -116,7 +116,7 @@ def test_a_learners_session(tmp_path: Path) -> None:
         assert result.returncode == code, result.stdout + result.stderr
         return result.stdout + result.stderr
 
-    assert "`hardway lab queue` makes it" in hardway("lab", "check", "35", code=1)
+    assert "Run `hardway lab queue`" in hardway("lab", "check", "35", code=1)
     hardway("lab", "35", code=0)
     variables |= SourceCopy(root).variables()
     assert "not begun lab vote" in hardway("lab", "check", "31", code=1)

@@ -18,7 +18,7 @@ def _on_majority(values: list[int]) -> list[int]:
 
 
 def check_reached(values: list[int], nothing: int) -> None:
-    """Voters 10, 20, ... have these values."""
+    """`quorum.reached` is called for voters 10, 20, ..., which have these values."""
     by_voter = {NodeId(10 * voter): value for voter, value in enumerate(values, 1)}
     found = quorum.reached(frozenset(by_voter), by_voter.__getitem__, nothing)
     expect("majority", "reached", found, max(_on_majority(values), default=nothing))
@@ -33,8 +33,8 @@ def check_append(
     commit: int,
     compacted: int = 0,
 ) -> None:
-    """Member 1 has `log` and `committed`. It has applied only the entries that it has `compacted`, if any.
-    The rest is an AppendRequest of member 2. An entry is its term.
+    """Member 1 has this `log` and `committed` index, and has applied only the first `compacted` entries.
+    The other arguments describe an AppendRequest from member 2. Each entry is written as its term.
     """
     raft = make_member(log, committed=committed, compacted=compacted)
     before = [prev_term] * prev_index
@@ -67,7 +67,7 @@ def check_append(
 
 
 def check_acknowledgement(member: int, leader: int, term: int, unsynced: int) -> None:
-    """A member has two entries, of which `unsynced` are not on disk. Its leader sends both again."""
+    """A member has two entries, of which `unsynced` are not on disk. Its leader resends both."""
     raft = make_member([term, term], member=member, term=term, unsynced=unsynced)
     entries = members.make_entries([term, term])
     request = m.AppendRequest(NodeId(leader), raft.id, raft.term, *members.end_of([]), Index(2), entries)
@@ -77,9 +77,10 @@ def check_acknowledgement(member: int, leader: int, term: int, unsynced: int) ->
 
 
 def check_lost_write(log: list[int], match: list[int]) -> None:
-    """Member 1 leads term 3. It has just copied its entry 1, of term 1, to member 2. So a majority has it.
-    But member 3 has led term 2, and has another entry 1. If member 1 dies now, member 2 votes for member 3,
-    whose log ends in a later term. That overwrites entry 1, so no client may have heard that it is committed.
+    """Member 1 is the leader in term 3. It has just replicated entry 1, from term 1, to member 2, so a
+    majority has that entry. But member 3 was the leader in term 2, and has a different entry 1.
+    If member 1 crashes now, member 2 votes for member 3, whose log ends in a later term.
+    Entry 1 is then overwritten, so it must not have been reported as committed.
     """
     check_commit(log, match)
 
@@ -93,9 +94,10 @@ def check_commit(
     pending_conf_index: int = 0,
     compacted: int = 0,
 ) -> None:
-    """Member 1 leads `term`, and calls `maybe_commit`. `log` has the term of each entry.
-    `match` is for voters 1, 2, ... A learner has the whole log, and a read waits. Other indexes are 0.
-    The first `compacted` entries are gone. A new leader begins with a `match` of 0 for the others.
+    """Member 1 is the leader in `term`, and calls `maybe_commit`. `log` lists the term of each entry.
+    `match` lists the match indexes of voters 1, 2, ... A new leader starts with 0 for the other members.
+    A learner has the whole log, and a read is waiting. Indexes that are not shown are 0.
+    The first `compacted` entries have been removed from the log.
     """
     raft = make_member(
         log, term=term, voters=len(match), committed=committed, applied=applied, compacted=compacted

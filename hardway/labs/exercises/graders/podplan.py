@@ -97,10 +97,11 @@ def check_plan(
     backoff: float,
     attempt: int,
 ) -> None:
-    """It is time 1000. The containers are in the oldest sandbox, all with `attempt`. Any exit was at 995.
-    `init` is an init container, `sidecar` a sidecar, and `debug` ephemeral. Sandboxes are oldest first.
-    A `dead` one is not ready, and has not been `stopped` yet.
-    A container that has `failed for good` has its own policy Never, and one that `failed for now` Always.
+    """The time is 1000, and any exited container exited at 995. All containers have the given `attempt`.
+    `init` is an init container, `sidecar` is a sidecar, and `debug` is an ephemeral container.
+    Sandboxes are listed oldest first, and the containers are in the oldest one.
+    A `dead` sandbox is not ready, but has not been `stopped` yet.
+    A container's own restartPolicy is Never if it `failed for good`, and Always if it `failed for now`.
     """
     boxes = [
         SandboxView(f"sandbox-{n}", attempt + n, state == "ready", stopped=state == "stopped")

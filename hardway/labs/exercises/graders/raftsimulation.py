@@ -13,7 +13,7 @@ SEEDS = 12
 
 
 def check_seed(seed: int, only_elections: bool) -> None:
-    """Several members run your code under random faults. Each run with this seed is the same."""
+    """Several members run your code under random faults. The same seed always gives the same run."""
     scenario = Scenario(seed, nervous=only_elections)
     logging.disable(logging.WARNING)  # most seeds cause a torn write, which the member warns about
     try:

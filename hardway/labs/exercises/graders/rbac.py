@@ -38,7 +38,7 @@ ROLES = {"reader": [*HALVES, GET_PODS], "halves": HALVES}
 
 
 def check_resource(resources: list[str], wanted: str) -> None:
-    """A rule lists `resources`. A request wants a resource, or a resource/subresource."""
+    """A rule lists `resources`, and a request is for `wanted`, a resource or a resource/subresource."""
     resource, _, subresource = wanted.partition("/")
     found = rbac.resource_matches(Rule(resources=tuple(resources)), resource, subresource)
     covered = any(wanted in RESOURCES[entry] for entry in resources)
@@ -46,32 +46,33 @@ def check_resource(resources: list[str], wanted: str) -> None:
 
 
 def check_name(names: list[str], name: str | None) -> None:
-    """A rule lists `names`, and a request has `name`."""
+    """A rule lists `names`, and a request is for the object called `name`."""
     found = rbac.name_matches(Rule(names=tuple(names)), name)
     expect("names", "name_matches", bool(found), name in names if names else True)
 
 
 def check_path(paths: list[str], path: str) -> None:
-    """A rule lists `paths`, and a request has `path`."""
+    """A rule lists `paths`, and a request is for the non-resource URL `path`."""
     found = rbac.path_matches(Rule(paths=tuple(paths)), path)
     expect("paths", "path_matches", bool(found), any(path in PATHS[entry] for entry in paths))
 
 
 def check_rule(policy_rule: Rule, request: dict[str, str], allowed: bool) -> None:
-    """`rule_allows` gets a rule, and a request with these fields."""
+    """`rule_allows` is called with this rule and a request that has these fields."""
     found = rbac.rule_allows(policy_rule, Attributes(ANN, **request))
     expect("whole-rule", "rule_allows", bool(found), allowed)
 
 
 def check_scope(resource: str, namespace: str) -> None:
-    """A request has these fields. Without a resource, it is for a path."""
+    """`scope_of` is called with this request. An empty `resource` means a non-resource URL."""
     found = rbac.scope_of(Attributes(ANN, "get", resource=resource, namespace=namespace))
     expect("scope", "scope_of", found, namespace if resource else "")
 
 
 def check_bindings(bindings: list[tuple[str, str, str]], namespace: str) -> None:
-    """User ann, of the groups dev and ops, gets pods in `namespace`. A binding is (namespace, subject, role).
-    The role `reader` allows that, `halves` allows to get secrets and to list pods, and `gone` does not exist.
+    """User ann, who is in the groups dev and ops, sends a `get` request for pods in `namespace`.
+    Each binding is (namespace, subject, role). The role `reader` allows the request.
+    The role `halves` only allows getting secrets and listing pods, and the role `gone` does not exist.
     """
     index = Index()
     for name, rules in ROLES.items():

@@ -67,12 +67,12 @@ def _make_set(replicas: int) -> ReplicaSet:
 
 
 def check_active(pod: str) -> None:
-    """A pod is in this state."""
+    """`is_active` is called with a pod in this state."""
     expect("active", "is_active", podstate.is_active(_make_pod("web", pod)), pod in ACTIVE)
 
 
 def check_available(pod: str, min_ready_seconds: int, has_time: bool = True) -> None:
-    """A pod has been in this state for 10 s. Without `has_time`, its condition does not say since when."""
+    """A pod has been in this state for 10 s. If `has_time` is False, it has no lastTransitionTime."""
     made = _make_pod("web", pod)
     if not has_time:
         del made["status"]["conditions"][0]["lastTransitionTime"]
@@ -83,7 +83,9 @@ def check_available(pod: str, min_ready_seconds: int, has_time: bool = True) -> 
 def check_plan(
     replicas: int, pods: list[str], set_is_terminating: bool = False, are_related: bool = False
 ) -> None:
-    """`compute_plan` gets a ReplicaSet that owns pods in these states. `related` has the same, or none."""
+    """`compute_plan` is called with a ReplicaSet that owns pods in these states.
+    `related` contains the same pods if `are_related` is True, and is empty otherwise.
+    """
     replica_set, owned = _make_set(replicas), _make_pods(pods)
     if set_is_terminating:
         replica_set["metadata"]["deletionTimestamp"] = objects.format_time(NOW)
@@ -102,7 +104,9 @@ def check_plan(
 
 
 def check_crowding(nodes: list[str], others: list[str]) -> None:
-    """A set has a ready pod on each of `nodes`, and one too many. `related` has these pods and `others`."""
+    """A ReplicaSet has a ready pod on each of `nodes`, which is one pod too many.
+    `related` contains these pods and `others`.
+    """
     related = _make_pods([f"ready on {node}" for node in nodes] + others)
     plan = replicaset.compute_plan(_make_set(len(nodes) - 1), related[: len(nodes)], related, NOW)
     crowding = {node: nodes.count(node) + others.count(f"ready on {node}") for node in nodes}
@@ -113,14 +117,15 @@ def check_crowding(nodes: list[str], others: list[str]) -> None:
 
 
 def check_burst(replicas: int, ready_pods: int) -> None:
-    """`compute_plan` gets a ReplicaSet that is far from its goal."""
+    """`compute_plan` is called with a ReplicaSet that is far from its desired number of replicas."""
     plan = replicaset.compute_plan(_make_set(replicas), _make_pods(["ready"] * ready_pods), [], NOW)
     expect("burst", "pods to create or to delete", plan.create + len(plan.delete), replicaset.BURST)
 
 
 def check_status(pods: list[str], min_ready_seconds: int = 0, count_terminating: bool = True) -> None:
-    """`compute_status` gets pods that have been in these states for 10 s, and a set with an outdated status.
-    An adopted pod is ready, and differs from the template in one label. A terminating one is still ready.
+    """`compute_status` is called with pods that have been in these states for 10 s.
+    The ReplicaSet's existing status is outdated. A terminating pod is still ready.
+    An adopted pod is ready, and differs from the template in one label.
     """
     replica_set, owned = _make_set(5), _make_pods(pods)
     replica_set["status"] = {"replicas": 9, "readyReplicas": 9}
@@ -148,7 +153,7 @@ def check_status(pods: list[str], min_ready_seconds: int = 0, count_terminating:
 
 
 def check_labels(labels: dict[str, str]) -> None:
-    """`compute_status` gets a pod with only these labels. The template has app=web and tier=front."""
+    """`compute_status` receives a pod with only these labels. The template has app=web and tier=front."""
     pod = _make_pod("web", "ready")
     pod["metadata"]["labels"] = labels
     status = replicaset.compute_status(_make_set(1), [pod], None, NOW)
@@ -156,7 +161,7 @@ def check_labels(labels: dict[str, str]) -> None:
 
 
 def check_conditions(errors: list[str | None]) -> None:
-    """Syncs fail with these messages, or succeed (None). Each gets the status of the one before."""
+    """Successive syncs fail with these messages, or succeed (None). Each sees the previous sync's status."""
     replica_set = _make_set(1)
     shown: list[str] = []
     for message in errors:

@@ -71,7 +71,7 @@ def _compact(index: KeyIndex, kept: list[_Change], main: int) -> list[_Change]:
 
 
 def check_history(changes: Changes, compactions: list[int]) -> None:
-    """A key gets these changes, each as (verb, main, sub). Then it is compacted, read, and put once more."""
+    """These (verb, main, sub) changes are applied to a key, which is then compacted, read and put again."""
     index = KeyIndex(KEY)
     history: list[_Change] = []
     for verb, main, sub in changes:

@@ -80,7 +80,7 @@ def check_recreate(replicas: int) -> None:
 
 
 def check_first_size(replicas: int, surge: int, old_sizes: list[int]) -> None:
-    """`new_size` is asked before the new ReplicaSet exists."""
+    """`new_size` is called before the new ReplicaSet exists."""
     old_sets = _make_sets([(size, size) for size in [0, *old_sizes]])[1:]
     found = rollout.new_size(_make_deployment(replicas, surge, 1), None, old_sets)
     fitting = [size for size in range(replicas + 1) if size + sum(old_sizes) <= replicas + surge]
@@ -102,8 +102,8 @@ def _take_step(deployment: Deployment, counts: list[Counts]) -> list[int]:
 
 
 def check_step(replicas: int, surge: int, unavailable: int, new: Counts, old: list[Counts]) -> None:
-    """`compute_rolling` gets these ReplicaSets, each as (size, available pods).
-    Their statuses count more pods than that as `replicas` and `readyReplicas`.
+    """`compute_rolling` is called with these ReplicaSets, each as (size, available pods).
+    The `replicas` and `readyReplicas` fields of their statuses are higher than these numbers.
     """
     new_after, *old_after = _take_step(_make_deployment(replicas, surge, unavailable), [new, *old])
     new_before, new_available = new

@@ -21,12 +21,12 @@ EVERY_ADDRESS = "0.0.0.0"
 
 
 def check_toleration(rule: str, toleration: dict[str, str], taint: dict[str, str], covers: bool) -> None:
-    """`tolerates` gets a toleration and a taint."""
+    """`tolerates` is called with this toleration and this taint."""
     expect(rule, "tolerates", bool(tolerates(as_received(toleration), as_received(taint))), covers)
 
 
 def check_ports(wanted: HostPort, taken: HostPort) -> None:
-    """A pod wants a host port, and another pod on the node has one."""
+    """A pod requests the host port `wanted`, and another pod on the node is already using `taken`."""
     same_port = (wanted.protocol, wanted.port) == (taken.protocol, taken.port)
     overlap = len({wanted.ip, taken.ip} - {EVERY_ADDRESS}) < 2
     found = HostPort(*as_received(astuple(wanted))).conflicts(taken)
@@ -46,18 +46,18 @@ def check_node(tolerated_keys: list[str], taints: list[str]) -> None:
 
 
 def check_whole_toleration(toleration: Toleration, covers: bool) -> None:
-    """`is_tolerated` gets one toleration, and the taint gpu=big:NoSchedule."""
+    """`is_tolerated` is called with this toleration and the taint gpu=big:NoSchedule."""
     expect("filter", "is_tolerated", bool(taint_toleration.is_tolerated((toleration,), Taint(**GPU))), covers)
 
 
 def check_score(count: int, highest_count: int) -> None:
-    """`score_of` gets the count of one node, and the highest count of all feasible nodes."""
+    """`score_of` is called with one node's taint count, and the highest count among all feasible nodes."""
     wanted = math.ceil(100 * (1 - Fraction(count, highest_count or 1)))
     expect("score", "score_of", taint_toleration.score_of(count, highest_count), wanted)
 
 
 def check_infeasible_score(count: int, highest_count: int) -> None:
-    """`score_of` gets the count of a node that is not feasible. Any number will do."""
+    """`score_of` is called with the taint count of an infeasible node. It may return any number."""
     float(taint_toleration.score_of(count, highest_count))
 
 

@@ -123,7 +123,7 @@ def check_connections(
 
 
 def check_two_ports(differ_in: str, external_local: bool) -> None:
-    """Two ports have each kind of address, and an endpoint of their own. A client tries all addresses."""
+    """Two Service ports each have their own endpoint and every kind of address. A client tries them all."""
     ports = []
     for number in (1, 2):
         endpoints = (Endpoint(f"10.200.0.{number}", 8080, local=True),)

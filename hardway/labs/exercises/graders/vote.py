@@ -47,7 +47,7 @@ def check_majority(voters: int, replies: list[bool]) -> None:
 
 
 def check_vote(log: list[int], candidate_log: list[int], vote: int = NOBODY, leader: int = NOBODY) -> None:
-    """Member 2 asks member 1 for its vote. Both are in term 3. A log lists terms, and 0 is NOBODY."""
+    """Member 2 asks member 1 for its vote. Both are in term 3. Logs list terms, and 0 means NOBODY."""
     raft = make_member(log)
     raft.vote, raft.leader, raft.election_elapsed = NodeId(vote), NodeId(leader), ELAPSED
     is_free = vote == PEER or vote == leader == NOBODY
@@ -108,7 +108,7 @@ def check_campaign(
 
 
 def check_count(role: str, voters: int, replies: list[tuple[int, bool]]) -> None:
-    """Member 1 is in term 3. `_count_vote` gets each (voter, granted), until the role changes."""
+    """Member 1 is in term 3. `_count_vote` is called with each (voter, granted) until the role changes."""
     raft = make_member([], voters=voters)
     raft.enter_role(Role(role), TERM)
     raft.vote = SELF

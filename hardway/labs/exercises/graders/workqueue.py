@@ -106,12 +106,12 @@ class _Observer:
         if self.workers:
             require("wake-up", not self.due, f"a worker still waits, though {self.due} is queued")
             require("shutdown", not self.is_shut_down, "a worker still waits")
-            require("wake-up", not await _others_are_busy(), "a worker without a key runs all the time")
+            require("wake-up", not await _others_are_busy(), "an idle worker is polling instead of waiting")
 
 
 def check_calls(calls: list[str]) -> None:
-    """A new queue gets these calls. Each `get` is a new worker, and `cancel` cancels the first that waits.
-    No worker runs between the calls that `+` joins.
+    """These calls are made on a new queue. Each `get` starts a new worker.
+    `cancel` cancels the first waiting worker. No worker runs between calls that are joined by `+`.
     """
 
     async def play() -> None:
@@ -125,7 +125,7 @@ def check_calls(calls: list[str]) -> None:
 
 
 def check_backoff(failures: int, base: float, maximum: float) -> None:
-    """Key a fails so often, once a second. Then b fails. Then a is forgotten, and fails again."""
+    """Key a fails `failures` times, once a second. Then key b fails, and a is forgotten and fails again."""
     limiter: FailureLimiter[str] = FailureLimiter(base=base, maximum=maximum)
     wanted = base
     for count in range(1, failures + 1):
@@ -140,7 +140,7 @@ def check_backoff(failures: int, base: float, maximum: float) -> None:
 
 
 def check_overall_rate(keys: int, interval: float, base: float) -> None:
-    """So many keys fail, `interval` seconds apart, with maximum=1, rate=1 and burst=1."""
+    """`keys` different keys fail, `interval` seconds apart, with maximum=1, rate=1 and burst=1."""
     limiter: FailureLimiter[int] = FailureLimiter(base=base, maximum=1, rate=1, burst=1)
     for key in range(keys):
         delay, wanted = limiter.delay_after_failure(key, key * interval), max(key * (1 - interval), base)
