@@ -13,6 +13,11 @@ BLOCK = 1 << 16
 CONTAINER_PREFIX = re.compile(r"^\S+ std(?:out|err) [FP] ")
 
 
+def with_rotated(path: str | Path) -> list[str]:
+    """Return the paths of a log's rotated file and its current file, oldest first. Either may not exist."""
+    return [f"{path}.1", str(path)]
+
+
 @dataclass(frozen=True)
 class LogFiles:
     """A set of log files on one host. `paths` maps each unit to its file.
@@ -29,8 +34,7 @@ class LogFiles:
 
         Each log follows a `==> PATH <==` heading.
         """
-        suffixes = ("",) if follow else (".1", "")
-        files = [path + suffix for path in self.paths.values() for suffix in suffixes]
+        files = [file for path in self.paths.values() for file in ([path] if follow else with_rotated(path))]
         return self.command(["tail", "-v", "-n", str(lines or "+1"), *(["-F"] if follow else []), *files])
 
 

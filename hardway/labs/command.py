@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import math
 import shlex
 from collections.abc import Sequence
 from pathlib import Path
@@ -30,6 +31,14 @@ BUILD_SKIPPED = "/etc/hardway/build-skipped"
 MEMBERS = 3  # the number of etcd members that the lab pages assume
 
 
+def _patience(value: str) -> float:
+    """Parse the value of `--patience`, which must be a finite number and not negative."""
+    with contextlib.suppress(ValueError):
+        if 0 <= (factor := float(value)) < math.inf:
+            return factor
+    raise argparse.ArgumentTypeError(f"{value!r} must be a finite number, 0 or more")
+
+
 def options(lab: argparse.ArgumentParser) -> None:
     """Add the arguments of `hardway lab` to its parser. `run` implements the actions, except for `list`."""
     lab.description = (
@@ -45,9 +54,11 @@ def options(lab: argparse.ArgumentParser) -> None:
     lab.add_argument("action", help="a lab, or check, env, hosts, folder, run or list")
     lab.add_argument(
         "--patience",
-        type=float,
+        type=_patience,
         default=1.0,
-        help="for run and check: multiplies every wait; 0 does not wait",
+        help="for check and run: multiply the time allowed for retries by this factor (default: 1). With 0, "
+        "check skips the retries, but may still wait to confirm that a state lasts. For run, the factor also "
+        "scales each command's timeout, so use more than 0",
     )
     lab.add_argument(
         "--functions",

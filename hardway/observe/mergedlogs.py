@@ -19,7 +19,7 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from operator import attrgetter
 from typing import NamedTuple
 
-from deploy.access.logs import CONTAINER_PREFIX, LogFiles
+from deploy.access.logs import CONTAINER_PREFIX, LogFiles, with_rotated
 from deploy.systemd.journalctl import time_of
 
 WINDOW = 0.25  # seconds
@@ -54,7 +54,7 @@ class _Parser:
         self._host = logs.host
         self._wanted = wanted
         self._unit_by_title = {
-            f"==> {path}{rotated} <==": unit for unit, path in logs.paths.items() for rotated in ("", ".1")
+            f"==> {file} <==": unit for unit, path in logs.paths.items() for file in with_rotated(path)
         }
         self._unit = ""
         self._unfinished = b""

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from pathlib import Path
 
 import yaml
 
 from apimachinery import quantity
+from deploy.access import logs
 from hardway.labs.check import history
 from hardway.labs.check.verdict import Observations, Problem
 from hardway.labs.check.work import Work
@@ -19,8 +21,7 @@ CSI_VOLUMES = "/var/lib/csi-volumes"
 
 def _log(work: Work, host: str, unit: str) -> Iterator[str]:
     """Yield the lines of a unit's log, starting with the rotated log file if there is one."""
-    path = work.plan.state.log(host, unit)
-    for file in (path.with_name(f"{path.name}.1"), path):
+    for file in map(Path, logs.with_rotated(work.plan.state.log(host, unit))):
         if file.exists():
             yield from file.read_text(errors="replace").splitlines()
 

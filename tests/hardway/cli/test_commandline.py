@@ -39,6 +39,8 @@ def parsed(line: str) -> dict[str, Any]:
         ("worker remove w9 --name two", {"action": "remove", "worker": "w9", "name": "two"}),
         ("lab check --name two 08", {"action": "check", "numbers": ["08"], "name": "two"}),
         ("lab run --patience 2 08 09", {"patience": 2, "numbers": ["08", "09"]}),
+        ("lab check --patience 0 08", {"patience": 0, "numbers": ["08"]}),
+        ("lab check 08 --patience 0.5", {"patience": 0.5, "numbers": ["08"]}),
         ("addons --name two", {"action": "list", "name": "two"}),
         ("chaos pause leader --name two --for 3s", {"targets": ["leader"], "duration": 3, "name": "two"}),
         ("--for up logs", {"verb": "logs"}),
@@ -72,6 +74,14 @@ def test_a_wrong_option_at_the_end(line: str, wanted: str, capsys: pytest.Captur
     with pytest.raises(SystemExit):
         parsed(line)
     assert wanted in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("value", ["-1", "-0.5", "nan", "inf", "soon"])
+def test_an_invalid_patience_is_refused(value: str, capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit) as refusal:
+        parsed(f"lab check 08 --patience {value}")
+    assert refusal.value.code == 2
+    assert f"--patience: {value!r} must be a finite number, 0 or more" in capsys.readouterr().err
 
 
 def own(parser: argparse.ArgumentParser) -> list[argparse.Action]:
