@@ -77,7 +77,7 @@ KINDS: Mapping[str, tuple[str, str, bool]] = {
 def collection_path(kind: str, namespace: str | None) -> str:
     """Return the API path of a kind's collection. Raises ValueError if add-ons may not use the kind."""
     if kind not in KINDS:
-        raise ValueError(f"add-on of kind {kind!r}: not one of {', '.join(KINDS)}")
+        raise ValueError(f"add-ons cannot use the kind {kind!r}; supported kinds: {', '.join(KINDS)}")
     prefix, plural, namespaced = KINDS[kind]
     return f"{prefix}/namespaces/{namespace or 'default'}/{plural}" if namespaced else f"{prefix}/{plural}"
 

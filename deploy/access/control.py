@@ -57,7 +57,7 @@ class Control:
             raise HostDown(f"host {self.host} is not up") from error
         except TimeoutError as error:
             connection.close()
-            raise NotResponding(f"the supervisor of host {self.host} does not accept commands") from error
+            raise NotResponding(f"the supervisor of host {self.host} is not accepting commands") from error
         except OSError:
             connection.close()
             raise
@@ -190,7 +190,7 @@ class Control:
                 connection.close()
             else:
                 return connection
-        raise NotResponding(f"the supervisor of host {self.host} does not accept commands")
+        raise NotResponding(f"the supervisor of host {self.host} is not accepting commands")
 
     def _receive(self, connection: socket.socket, command: str) -> dict[str, Any]:
         with connection.makefile("rb") as stream:

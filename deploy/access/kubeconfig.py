@@ -180,5 +180,5 @@ def leave_linked_file(state: State) -> str:
                 exported.write(target, rest)
     except (ValueError, OSError) as error:
         reason = getattr(error, "strerror", None) or error
-        return f"{target} may still have the cluster's entries: {reason}"
+        return f"{target} may still contain the cluster's entries: {reason}"
     return ""

@@ -33,7 +33,7 @@ def choose(asked: str, *, root: bool, absent: tuple[str, ...]) -> Choice:
             raise TopologyError(
                 "runtime: containerd needs root; use sudo, or set the runtime to embedded or auto"
             )
-        return Choice("embedded", "there is no root")
+        return Choice("embedded", "the command is not running as root")
     if asked == "auto" and absent:
         return Choice("embedded", f"{', '.join(absent)} {'is' if len(absent) == 1 else 'are'} not installed")
     return Choice("containerd")
@@ -52,8 +52,8 @@ def settled(topology: Topology, state: State) -> tuple[Topology, Choice]:
         return replace(topology, runtime=raised), Choice(raised)
     if raised and raised != topology.runtime:
         raise TopologyError(
-            f"runtime: the cluster is up with {raised}, the topology asks for {topology.runtime}; run "
-            "`hardway down` first"
+            f"runtime: the cluster is running with {raised}, but the topology specifies {topology.runtime}; "
+            "run `hardway down` first"
         )
     choice = choose(topology.runtime, root=not rootless.inside(), absent=absent_for_containerd())
     return replace(topology, runtime=choice.name), choice

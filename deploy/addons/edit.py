@@ -37,14 +37,16 @@ def row(
     if content == REMOVED:
         return name, "-", "0", "removed"
     if content == LEFT_OUT:
-        return name, "-", "0", "left out by the topology"
+        return name, "-", "0", "disabled in the topology"
     try:
         objects = files.parse(content)
     except BadManifest as error:
         return name, "-", "-", f"bad file: {error}"
     modes = sorted({obj["metadata"]["labels"][MODE_LABEL] for obj in objects}, reverse=True)
     lacking = [host for host in folders.all() if host not in holders]
-    state = f"not on {', '.join(lacking)}: `hardway up` copies it" if lacking else presence.state(objects)
+    state = (
+        f"not on {', '.join(lacking)}; run `hardway up` to copy it" if lacking else presence.state(objects)
+    )
     return name, ",".join(modes) or "-", str(len(objects)), state
 
 
@@ -84,7 +86,7 @@ def add(folders: Folders, file: str, mode: str | None) -> str:
     for other in [file for file in folders.copies() if addon_name(file) == name and file != f"{name}.yaml"]:
         folders.remove(other)
     folders.write(f"{name}.yaml", content)
-    return f"{name}: {len(objects)} object{'s' if len(objects) != 1 else ''}, kept in place from now on"
+    return f"{name}: {len(objects)} object{'s' if len(objects) != 1 else ''}, now managed as an add-on"
 
 
 def labelled(file: str, mode: str | None) -> bytes:

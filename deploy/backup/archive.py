@@ -101,7 +101,7 @@ class Writer:
     def member(self, name: str) -> Iterator[IO[bytes]]:
         """Yield a file to write one member's content to. If the block raises, the member is discarded."""
         if not is_member(name):
-            raise BackupError(f"a backup cannot have {name!r}, since `restore` would not read it")
+            raise BackupError(f"a backup cannot contain {name!r}, since `restore` would not read it")
         file, info = self._file, tarfile.TarInfo(name)
         info.mode, info.mtime = 0o600, int(time.time())
         head = file.seek(0, os.SEEK_END)
@@ -163,7 +163,7 @@ def _copy(source: IO[bytes], target: IO[bytes]) -> str:
 def writing(path: Path) -> Iterator[Writer]:
     """Yield a Writer that atomically creates a backup readable only by its owner. Raises BackupError."""
     if path.exists() and not path.is_file():
-        raise BackupError(f"{path}: is no ordinary file, so a backup cannot take its place")
+        raise BackupError(f"{path} is not a regular file, so it cannot be replaced with a backup")
     try:
         atomicfile.remove_leftovers(path)
         with atomicfile.replacing(path, atomicfile.PRIVATE) as file:
@@ -219,8 +219,8 @@ def read(path: Path, folder: Path) -> Content:
             return Content(about, folder, tuple(sums), addons, other_keys, pki)
     except (BadImage, ValueError, TypeError, AttributeError, RecursionError) as error:
         cause = error.__cause__ if isinstance(error, BadImage) and error.__cause__ else error
-        raise BackupError(f"{path}: is no backup of `hardway backup`, or is damaged ({cause})") from None
-    raise BackupError(f"{path}: has format {about.format}, and only those up to {FORMAT} are known")
+        raise BackupError(f"{path} is not a Hardway backup, or it is damaged ({cause})") from None
+    raise BackupError(f"{path} has format {about.format}, but only formats up to {FORMAT} are supported")
 
 
 def _unpack(content: IO[bytes], folder: Path) -> dict[str, str]:
@@ -241,28 +241,30 @@ def _unpack(content: IO[bytes], folder: Path) -> dict[str, str]:
 def _about(path: Path) -> About:
     document: dict[str, Any] = json.loads(path.read_bytes())
     if type(document.get("format")) is not int or document["format"] < 1:
-        raise ValueError(f"{ABOUT} names no format")
+        raise ValueError(f"{ABOUT} does not specify a format")
     if document["format"] > FORMAT:
         return About(document["format"], "", {})
     about = About(**document)
     texts = (*about.network.values(), *about.loaded, *about.pushed, *about.lacks)
     if not all(isinstance(each, str) for each in texts):
-        raise ValueError(f"{ABOUT} has a field of a wrong type")
+        raise ValueError(f"{ABOUT} has a field of the wrong type")
     if not all(re.fullmatch(r"localhost(:\d+)?/.+", name) for name in about.pushed):
-        raise ValueError(f"{ABOUT} names a pushed image of another registry")
+        raise ValueError(f"{ABOUT} lists a pushed image from another registry")
     return about
 
 
 def _check(sums: Mapping[str, str], folder: Path, *, has_sums: bool) -> None:
     for name in (ABOUT, *KEYS, SNAPSHOT, *([SUMS] if has_sums else [])):
         if name not in sums:
-            raise ValueError(f"it lacks {name}")
+            raise ValueError(f"{name} is missing")
     if has_sums:
         lines = (folder / SUMS).read_text().splitlines()
         promised = {name: digest for digest, _, name in (line.partition("  ") for line in lines)}
         for name in (*promised, *sums):
             if name != SUMS and promised.get(name) != sums.get(name):
-                raise ValueError(f"{name!r} has another checksum" if name in sums else f"it lacks {name!r}")
+                raise ValueError(
+                    f"{name!r} has the wrong checksum" if name in sums else f"{name!r} is missing"
+                )
 
 
 def encoded_files(files: Mapping[str, bytes]) -> bytes:
@@ -273,5 +275,5 @@ def encoded_files(files: Mapping[str, bytes]) -> bytes:
 def _files(path: Path) -> dict[str, bytes]:
     files = json.loads(path.read_bytes()) if path.exists() else {}
     if any(PurePosixPath(name).is_absolute() or ".." in PurePosixPath(name).parts for name in files):
-        raise ValueError(f"{path.name} names a file outside of its folder")
+        raise ValueError(f"{path.name} refers to a file outside its folder")
     return {name: base64.b64decode(text) for name, text in files.items()}

@@ -62,7 +62,9 @@ def _fill(made: Restoration, new: State, name: str, predecessor: str) -> None:
     for part, old in parts.items():
         if tar := made.content.of_host(part, old):
             left_out = unpacking.into_host(tar, base)
-            made.gone.extend(f"{path!r} of {old}: it could lead out of the state folder" for path in left_out)
+            made.gone.extend(
+                f"{path!r} of {old}: it could point outside the state folder" for path in left_out
+            )
     for tar in made.tars(name):
         unpacking.into_host(tar, base, places.folder_of(places.PROVISIONED))
     if empty := made.placement.empty.get(name):
@@ -96,8 +98,8 @@ def _settle_edits(made: Restoration, new: State, host: Host) -> None:
     ):
         edits.set_aside(edited)
         made.gone.append(
-            f"your edits of {', '.join(edited)} on {host.name}: they were made for other hosts. "
-            f"They are in its {SET_ASIDE}"
+            f"your edits to {', '.join(edited)} on {host.name}: they were made for other hosts. "
+            f"They were moved to the host's {SET_ASIDE}"
         )
     # A drop-in may move etcd's folder or the keys, and it can only be read together with its service file.
     files.prepare(edits.root, {}, units_for(made.topology, host, cgroup_root="/"))

@@ -20,7 +20,7 @@ from deploy.topology import Host, Topology
 # A member responds to this read only with a quorum, and only once it has applied all acknowledged writes.
 SAVE = f"""
 {shlex.join(ETCDCTL)} --dial-timeout=4s --command-timeout=6s get --keys-only health >&2 ||
-  {{ echo "its member serves no read; see \\`hardway status\\`" >&2; exit 1; }}
+  {{ echo "its etcd member cannot serve reads; see \\`hardway status\\`" >&2; exit 1; }}
 folder=$(mktemp -d) && trap 'rm -rf "$folder"' EXIT
 {shlex.join(ETCDCTL)} snapshot save "$folder/db" >&2 && cat "$folder/db"
 """
@@ -51,7 +51,7 @@ def save(topology: Topology, access: Access, file: IO[bytes], say: Callable[[str
                 say(f"{host.name}: {error}")
             problems[host.name] = str(error)
     said = "; ".join(f"{name}: {problem}" for name, problem in problems.items())
-    raise BackupError(f"no etcd member gives a snapshot with all writes: {said}")
+    raise BackupError(f"no etcd member could provide an up-to-date snapshot: {said}")
 
 
 def values(snapshot: Path) -> dict[str, bytes]:

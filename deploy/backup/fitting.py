@@ -60,9 +60,15 @@ class Restoration:
 
     def report(self) -> list[str]:
         """Return the lines that summarize the restore for the user, including any lost data."""
-        done = "The new cluster has the content of the backup. `hardway up` starts it."
-        gone = ["These are gone:", *(f"  {line}" for line in self.gone)] if self.gone else []
-        names = [f"Its workers know the local registry as {name} too." for name in self.former_registries]
+        done = "The backup was restored. Run `hardway up` to start the cluster."
+        gone = (
+            ["The following could not be restored:", *(f"  {line}" for line in self.gone)]
+            if self.gone
+            else []
+        )
+        names = [
+            f"The workers can also reach the local registry as {name}." for name in self.former_registries
+        ]
         return [done, *self.placement.moves, *names, *gone]
 
 
@@ -100,7 +106,7 @@ def _check_network(about: archive.About, topology: Topology) -> None:
             setting = "that" if name in now else "network.ipFamily: dual"
             raise BackupError(
                 f"the backup's objects need network.{name}: {value}, but the topology has "
-                f"{now.get(name, 'none')}. Set {setting} there, or give a new --name and no --topology"
+                f"{now.get(name, 'none')}. Set {setting} there, or pass a new --name without --topology"
             )
 
 

@@ -52,7 +52,8 @@ def save(state: State, writer: Writer) -> None:
                 programs.append(command, file, exit_codes=(0, 1))  # 1: a push has changed a folder
         except Failed as error:
             raise BackupError(
-                f"the pushed images cannot be copied: {error}. `--without images` saves the rest"
+                f"the pushed images cannot be copied: {error}. "
+                "Use `--without images` to back up everything else"
             ) from None
 
 

@@ -63,7 +63,7 @@ class _Pauser:
             while_waiting()
         first, _, rest = self._output.readline().decode(errors="replace").strip().partition(" ")
         if first != word:
-            raise Failed(self._last_error() or "its containers do not pause", host=self._host)
+            raise Failed(self._last_error() or "its containers could not be paused", host=self._host)
         return rest
 
     def extend(self) -> None:
@@ -90,7 +90,7 @@ class _Pauser:
             raise self._interrupted()
 
     def _interrupted(self) -> Interrupted:
-        return Interrupted(self._last_error() or "the pause has ended too early", host=self._host)
+        return Interrupted(self._last_error() or "the pause ended too early", host=self._host)
 
     def _last_error(self) -> str:
         self._errors.seek(0)

@@ -77,7 +77,9 @@ def _successors(
         placement.hosts[host] = successor = renamed.get(host) or next(fitting, host)
         load[successor] += counts[host]
         if successor == host:
-            placement.moves.append(f"No worker fits all pods of {host}: `hardway up` places each volume.")
+            placement.moves.append(
+                f"No worker can run all pods of {host}, so `hardway up` will place each volume."
+            )
         else:
             placement.moves.append(f"The volumes of {host} are now on {successor}.")
     return placement
@@ -124,7 +126,7 @@ def losses(about: About, stored: Mapping[str, Object], registry: str) -> Iterato
     if about.format == 1:
         used = _images(pods)
         yield "loaded and pushed images" + (f"; pods use {some(used)}" if used else "")
-        yield "add-ons of `hardway addons add`: their objects are removed unless you add them again"
+        yield "add-ons from `hardway addons add`: their objects will be deleted unless you add them again"
     if about.loaded and IMAGES in about.without:
         yield f"loaded images: {some(about.loaded)}"
     if about.pushed and (IMAGES in about.without or not registry):
@@ -138,7 +140,7 @@ def _other_volumes(stored: Mapping[str, Object]) -> Iterator[str]:
         if volume.persistent is None or volume.is_provisioned:
             continue
         if volume.path:
-            yield f"{volume.title}: its data in {volume.path}, which is not of the default class"
+            yield f"{volume.title}: its data in {volume.path}, which does not belong to the default class"
         elif "csi" in o.spec(volume.persistent):
             yield f"{volume.title}: its data, unless {volume.provider} still has it"
     if paths := {each.path for each in found if each.persistent is None and not each.is_dispensable}:

@@ -47,7 +47,7 @@ def append(
             _copy(process.stdout.fileno(), target, on_progress)
             code = process.wait(SILENCE)
         except subprocess.TimeoutExpired:
-            raise Failed(f"it has not exited in {SILENCE:g} s") from None
+            raise Failed(f"the program did not exit within {SILENCE:g} s") from None
         finally:
             process.stdout.close()
             _stop(process)
@@ -84,7 +84,7 @@ def _copy(source: int, target: IO[bytes], on_progress: Callable[[], None]) -> No
     reported = -math.inf
     while True:
         if not select.select([source], [], [], SILENCE)[0]:
-            raise Failed(f"nothing has come for {SILENCE:g} s")
+            raise Failed(f"the program produced no output for {SILENCE:g} s")
         if not (piece := os.read(source, 1 << 20)):
             target.flush()
             return

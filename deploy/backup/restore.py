@@ -41,7 +41,9 @@ def unpacked(file: Path, state: State) -> Iterator[Content]:
         finished = True
     except OSError as error:
         if (scratch / losses.READY).exists():
-            raise BackupError(f"{error}. The new cluster is whole: `hardway up` puts it in place") from None
+            raise BackupError(
+                f"{error}. The new cluster is complete; run `hardway up` to move it into place"
+            ) from None
         raise
     except BadImage as error:
         raise BackupError(f"{file}: {error}") from None
@@ -82,7 +84,7 @@ def into_local_cluster(
             state.refuse_running()
             old = replacement.commit(state, new.root)
         kept = (
-            [f"docs/backup.md has the way back to the old cluster. All its data and files are in {old}."]
+            [f"To return to the old cluster, see docs/backup.md. All its data and files are in {old}."]
             if old
             else []
         )
@@ -93,7 +95,7 @@ def _exists_already(file: Path, topology: Topology, state: State) -> str:
     found = Inventory.of(topology, state, objects.current(topology, state)).volumes
     titles = [volume.title for volume in found if volume.persistent is not None]
     return (
-        f"restore: the backup is whole, but cluster {topology.name!r} exists already"
+        f"restore: the backup is intact, but cluster {topology.name!r} already exists"
         + (f", with {some(titles)}" if titles else "")
-        + f". `hardway restore --replace {shlex.quote(str(file))}` replaces it, and keeps its data aside"
+        + f". Run `hardway restore --replace {shlex.quote(str(file))}` to replace it and set its data aside"
     )

@@ -62,14 +62,18 @@ def save(source: Source, file: Path, without: Collection[str], say: Callable[[st
     """Write a backup of the cluster. The caller holds the cluster's lock. Raises BackupError or OSError."""
     topology, state = source.topology, source.state
     if formerworkers.is_unfinished(state) or (state.root / losses.RESTORING / losses.READY).exists():
-        raise BackupError("a command was interrupted while it moved data: `hardway up` finishes that")
+        raise BackupError(
+            "a command was interrupted while it was moving data; run `hardway up` to finish the move"
+        )
     settings = _settings(source)
     # A former worker still holds the volumes that did not fit on any other worker.
     former = former_workers(topology, state) if source.has_host_folders else []
     workers = [*source.nodes, *(Host(name, "worker", "") for name in former)]
     with contextlib.ExitStack() as stack:
         if archive.IMAGES not in without:
-            stack.enter_context(stored.alone(state.images, lambda: say("a load is under way: waiting")))
+            stack.enter_context(
+                stored.alone(state.images, lambda: say("waiting for an image load to finish"))
+            )
         writer = stack.enter_context(archive.writing(file))
         for name, content in settings.items():
             writer.add(name, content)
@@ -119,9 +123,9 @@ def _save_objects(
     choice = keys.choose(topology, state, access, host, values)
     if choice.unreadable and UNREADABLE not in without:
         raise BackupError(
-            f"no key of the cluster opens {some(choice.unreadable)}. "
+            f"none of the cluster's keys can decrypt {some(choice.unreadable)}. "
             f"Put their key back into {choice.origin}, or delete them. "
-            f"`--without {UNREADABLE}` saves the rest"
+            f"Use `--without {UNREADABLE}` to back up everything else"
         )
     writer.add(ENCRYPTION, choice.keyring.configuration)
     lacks = [f"a key that opens {some(choice.unreadable)}"] if choice.unreadable else []

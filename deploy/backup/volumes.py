@@ -73,9 +73,10 @@ def save(
             may_succeed = error.code == CHANGED or isinstance(error, pause.Interrupted)
             if not may_succeed or not attempts_left:
                 raise BackupError(
-                    f"{error.host}: its volumes cannot be copied: {error}. `--without volumes` saves the rest"
+                    f"{error.host}: its volumes cannot be copied: {error}. "
+                    "Use `--without volumes` to back up everything else"
                 ) from None
-            say(f"{error.host}: {error}. All volumes are copied again.")
+            say(f"{error.host}: {error}. Copying all volumes again.")
 
 
 def _save_once(

@@ -69,7 +69,7 @@ def _copy_console(screen: int, pid: int) -> None:
 def main(argv: Sequence[str]) -> int:
     """Run the host's systemd until it exits, and return the exit code."""
     if not layout.OWN.is_mount():
-        sys.exit("this program runs only on a host of `hardway bare up`")
+        sys.exit("this program can only run on a host started by `hardway bare up`")
     screen, console = os.openpty()
     try:
         systemd = _start(argv[0], console)

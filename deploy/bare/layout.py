@@ -55,4 +55,4 @@ def refuse_foreign(state: State) -> None:
         if (state.root / SHARED / "format").read_text() not in ("", FORMAT):
             raise ValueError(f"{state.root} was written by a later version of Hardway")
     elif any((state.root / name).exists() for name in folder.OWN - {"images", SHARED}):
-        raise ValueError(f"{state.root} has a cluster, not bare hosts: choose another --name")
+        raise ValueError(f"{state.root} contains a cluster, not bare hosts: choose another --name")

@@ -106,7 +106,7 @@ def disk_warning(free: int, total: int) -> str:
         return ""
     return (
         f"warning: only {free * 100 // total} % of the disk is free. A kubelet may report DiskPressure, and "
-        "then it runs no pod. docs/bare.md has the flags that prevent this."
+        "then refuse to run pods. docs/bare.md lists the flags that prevent this."
     )
 
 
@@ -126,7 +126,7 @@ def _preflight(state: State, described: Topology, say: Callable[[str], None]) ->
         try:
             trees[name] = debs.unpacked(name)
         except debs.DebError as error:
-            say(f"the hosts lack the {error}")
+            say(f"the hosts do not have the {error}")
     return {str(layout.PACKAGES / name): tree for name, tree in trees.items() if tree != Path("/")}
 
 

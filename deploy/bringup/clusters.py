@@ -161,7 +161,7 @@ def _with_ip_family(document: sizes.Document, ip_family: str, root: Path) -> siz
 def refuse_foreign(found: str, name: str | None, root: Path) -> None:
     """Raise TopologyError if the state directory belongs to a cluster other than the one in `--name`."""
     if name not in (None, found):
-        raise TopologyError(f"--name: {root} has the state of cluster {found!r}, not {name!r}")
+        raise TopologyError(f"--name: {root} contains the state of cluster {found!r}, not {name!r}")
 
 
 def _check_host_changes(before: sizes.Document, wanted: sizes.Document) -> None:
@@ -171,7 +171,7 @@ def _check_host_changes(before: sizes.Document, wanted: sizes.Document) -> None:
     ]
     if members[0] != members[1]:
         raise TopologyError(
-            f"--controllers: the cluster has {len(members[0])} etcd members. For another number, run "
+            f"--controllers: the cluster has {len(members[0])} etcd members. To change the number, run "
             "`hardway backup FILE`, and `hardway restore FILE --name NEW --controllers NUMBER`"
         )
     gone = {host["name"] for host in before["hosts"]} - {host["name"] for host in wanted["hosts"]}

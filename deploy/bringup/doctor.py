@@ -99,7 +99,7 @@ def _python() -> Finding:
 
 def _root() -> Finding:
     if rootless.inside():
-        detail = f"not needed: root of a user namespace, outside uid {rootless.user_outside()}"
+        detail = f"not needed: running as root in a user namespace, as outside uid {rootless.user_outside()}"
         return check("root", True, detail)
     root = os.geteuid() == 0
     detail = "running as root" if root else f"running as uid {os.geteuid()}: the kernel checks are skipped"
@@ -184,7 +184,7 @@ def _containerd(topology: Topology) -> Finding:
 
 def _substitutes() -> Finding:
     there = debs.is_available_offline(debs.WANTED)
-    detail = "at hand" if there else "nginx, the toolbox and the local registry need a download at first use"
+    detail = "available" if there else "nginx, the toolbox and the local registry are downloaded on first use"
     return check("offline", there, detail, "hardway install-packages", fatal=False)
 
 
@@ -193,7 +193,7 @@ def _network(topology: Topology) -> Finding:
         return check("network", False, f"no bridge or veth pair: {error}", "sudo modprobe --all bridge veth")
     if topology.network.proxy_mode in ("nftables", "ipvs", "none") and (error := preflight.rules()):
         advice = "sudo modprobe --all nft_fib_ipv4 nft_numgen nft_masq, or `network: {proxyMode: userspace}`"
-        return check("network", False, f"the kernel refuses kube-proxy's rules: {error}", advice)
+        return check("network", False, f"the kernel rejected kube-proxy's rules: {error}", advice)
     return check("network", True, "bridges, veth pairs and packet filters can be created")
 
 
@@ -329,8 +329,8 @@ def egress(topology: Topology, closed: str) -> Finding:
         fix = "modprobe tun, as root" if packages.SLIRP.present() else "hardway install-packages"
         advice = f"{fix}, or `network: {{outside: none}}` if you want no egress"
         return check("egress", False, f"closed, since {closed}", advice, fatal=False)
-    reached = "what this machine reaches" if topology.network.is_open else "nothing beyond the cluster"
-    return check("egress", True, f"pods and hosts reach {reached}", fatal=False)
+    reached = "whatever this machine can reach" if topology.network.is_open else "nothing beyond the cluster"
+    return check("egress", True, f"pods and hosts can reach {reached}", fatal=False)
 
 
 def speed() -> Finding:
@@ -339,7 +339,7 @@ def speed() -> Finding:
     if found is None:
         return check("speed", True, "no faster Python found", fatal=False)
     python, times = found
-    detail = f"{python} is {times:.1f} times as fast in a short test as this Python, which runs the daemons"
+    detail = f"{python} was {times:.1f} times as fast in a short test as the Python that runs the daemons"
     anew = (
         f"rm -r .venv; make up PYTHON={shlex.quote(str(python))}"
         if statedir.is_checkout()
@@ -352,7 +352,7 @@ def speed() -> Finding:
 def capability_note() -> Finding:
     """Report whether CAP_SYS_RESOURCE is present. Without it, `up` configures containerd differently."""
     has = has_capability(CAP_SYS_RESOURCE)
-    detail = "present" if has else "missing: containerd is told to restrict oom_score_adj"
+    detail = "present" if has else "missing: containerd is configured to restrict oom_score_adj"
     return check("CAP_SYS_RESOURCE", True, detail, fatal=False)
 
 

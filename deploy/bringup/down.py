@@ -135,7 +135,7 @@ def stop(
     try:
         stop_pods(state, topology, topology.by_role("worker"), limit, say)
     except Exception as error:  # the hosts must stop after any error, even a broken import
-        say(f"warning: pods get no grace period: {type(error).__name__}: {error}")
+        say(f"warning: the pods could not be stopped gracefully: {type(error).__name__}: {error}")
     release_leases(state, topology)
     hosts.stop_hosts(state, names)
     groups = cgroups.find()
@@ -177,6 +177,6 @@ def refuse_foreign(state: State) -> None:
     """Raise ValueError if the state directory is not a local cluster's, so `clean` must not remove it."""
     if folder.examine(state.root).machines:
         raise ValueError(
-            f"{state.root} has the keys of a cluster on machines: pass that cluster's --topology, so that "
-            "`clean` also removes it from the machines"
+            f"{state.root} contains the keys of a cluster on machines: pass that cluster's --topology, "
+            "so that `clean` also removes it from the machines"
         )

@@ -23,7 +23,7 @@ def ipvs(scheduler: str) -> Finding:
     kernel.modprobe("dummy", "numdummies=0")  # otherwise the module may add an interface to the machine
     if error := preflight.virtual_server(scheduler) or preflight.links(preflight.DUMMY):
         advice = f"sudo modprobe --all ip_vs ip_vs_{scheduler} dummy, {other}"
-        return check("IPVS", False, f"the kernel refuses it: {error}", advice)
+        return check("IPVS", False, f"the kernel rejected it: {error}", advice)
     return check("IPVS", True, f"virtual servers with the scheduler {scheduler} can be created")
 
 

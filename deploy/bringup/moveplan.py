@@ -146,7 +146,7 @@ class Planner:
                 self._counts[node] += len(group.pods)
                 return
         listed = "; ".join(f"{node}: {reason}" for node, reason in sorted(reasons.items()))
-        group.problem = f"no worker fits ({listed or 'there is no other'})"
+        group.problem = f"no worker fits ({listed or 'there is no other worker'})"
 
     def _rank(self, group: Group, name: str, preferred: str) -> tuple[bool, bool, bool, int]:
         """Return the sort key of a target worker, where the lowest is best.
@@ -176,7 +176,9 @@ class Planner:
         free = shutil.disk_usage(self._inventory.state.root).free if needed else 0
         if not needed or needed + RESERVE <= free:
             return ""
-        return f"the copy needs {(needed + RESERVE) / 1e6:.0f} MB of disk, and {free / 1e6:.0f} MB are free"
+        return (
+            f"the copy needs {(needed + RESERVE) / 1e6:.0f} MB of disk, but only {free / 1e6:.0f} MB are free"
+        )
 
     def _moves(self, group: Group, target: str) -> Iterator[Move]:
         """Yield the moves that take a group's volumes to `target`.
@@ -190,7 +192,7 @@ class Planner:
             if folder is None:  # there are no files to move, as in a shared folder of the machine
                 there, here = (self._inventory.place(volume, host) for host in (target, self._source))
                 if there != here or (there.folder and not self._is_free(target, there.folder, [volume])):
-                    raise FileExistsError(f"its {volume.path} is another folder")
+                    raise FileExistsError(f"its {volume.path} is a different folder")
                 yield Move.of(persistent, self._source, target)
                 continue
             top = next(each for each in tops if folder.is_relative_to(each))

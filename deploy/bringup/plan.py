@@ -72,7 +72,7 @@ class Plan:
         losses.check_keys(self.state.root, parts)
         inventory = layout.generate(self.state.root, self.topology.cluster_names(), parts=parts)
         count = len(layout.leaves(inventory.names)) + len(layout.AUTHORITIES)
-        report.detail(f"certificates: {count}, files made or renewed: {len(inventory.changed)}")
+        report.detail(f"certificates: {count}, files created or renewed: {len(inventory.changed)}")
         if inventory.warning:
             report.step(f"warning: {inventory.warning}")
         return inventory

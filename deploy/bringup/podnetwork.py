@@ -20,7 +20,7 @@ def mismatch(network: Network, units: Container[str]) -> str | None:
     if "kubeproxy" not in units or present == network.pod_network:
         return None
     return (
-        f"network.podNetwork: the cluster is up with {present}, the topology asks for "
+        f"network.podNetwork: the cluster is running with {present}, but the topology specifies "
         f"{network.pod_network}; run `hardway down` and `hardway up` to switch (the cluster's state is kept)"
     )
 

@@ -24,7 +24,7 @@ STALLS = {
     "memory": (
         "full",
         10,
-        "memory is short: all programs waited for it",
+        "memory is low: all programs waited for memory",
         "stop other programs",
     ),
     "io": ("full", 25, "the disk is slow: all programs waited for it", "choose another disk with --state"),
@@ -49,7 +49,7 @@ def machine_warnings(proc: Path = PROC) -> Iterator[Finding]:
     """Yield warnings about machine-wide CPU, memory and disk pressure."""
     for resource, (line, limit, text, fix) in STALLS.items():
         if (percent := _number(proc / "pressure" / resource, f"{line} avg10=") or 0) >= limit:
-            yield _warning(f"{text} during {percent:.0f} % of the last 10 s", fix)
+            yield _warning(f"{text} for {percent:.0f} % of the last 10 s", fix)
     kibibytes = _number(proc / "meminfo", r"MemAvailable: *")
     if kibibytes is not None and kibibytes * 1024 < LOW_MEMORY:
         yield _warning(f"only {kibibytes / 1024:.0f} MiB of memory are available", "stop other programs")
@@ -66,7 +66,9 @@ def cgroup_warnings(
             file = cpulimits.quota_file(groups, str(group))
             cores = cpulimits.read_quota(file) if file else None
             if file and cores and _is_throttled(file.with_name("cpu.stat"), sleep):
-                detail = f"the cluster is throttled: it uses up its CPU quota of {cores * 100:g} % of a core"
+                detail = (
+                    f"the cluster is throttled: it is using up its CPU quota of {cores * 100:g} % of a core"
+                )
                 yield _warning(detail, f"raise the quota in {file}; {CHAOS}")
 
 

@@ -83,12 +83,14 @@ class Removal:
             if unowned and not group.volumes:
                 continue
             if group.problem:
-                yield f"warning: {names}: {group.problem}" + ("; the data stays" if group.volumes else "")
+                yield f"warning: {names}: {group.problem}" + (
+                    "; the data will not be moved" if group.volumes else ""
+                )
             else:
                 yield f"{names}: " + (f"to {group.target}" if group.volumes else f"fits on {group.target}")
             for volume in group.volumes:
                 if not volume.host:
-                    yield f"{volume.title}: its PersistentVolume gets a node affinity, so its pods follow it"
+                    yield f"{volume.title}: its PersistentVolume will be pinned so that its pods follow it"
             for volume, move in zip(group.volumes, group.moves, strict=False):
                 if move.target_folder != move.folder:
                     path = places.path_of(PurePosixPath(move.target_folder))

@@ -83,7 +83,7 @@ def rename_folders(topology: Topology, applied: Topology, state: State, say: Cal
         if naming := [path for path in edits.edited() if name.encode() in edits.place(path).read_bytes()]:
             edits.set_aside(naming)
             say(
-                f"warning: {new_name}: your edits of {', '.join(naming)} contain the old host name, so "
+                f"warning: {new_name}: your edits to {', '.join(naming)} contain the old host name, so "
                 f"they were moved to {SET_ASIDE}"
             )
         if keys.is_dir() and not keys.with_name(new_name).exists():

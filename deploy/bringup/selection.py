@@ -71,7 +71,9 @@ class Selection:
         if not found and not creates:
             found = [cluster.root for cluster in started.clusters() if cluster.name == self.name]
             if found and deletes:  # it may belong to another checkout or user
-                raise TopologyError(f"cluster {self.name!r} runs from {found[0]}: to delete it, pass --state")
+                raise TopologyError(
+                    f"cluster {self.name!r} is running from {found[0]}; to delete it, pass --state"
+                )
         return _at_most_one(found, f"are called {self.name!r}") or usual
 
     def _folder_of_file(self, file: Path) -> Path:
@@ -80,12 +82,14 @@ class Selection:
         except (TopologyError, OSError):
             if name := _name_in(file):
                 return statedir.state(name)
-            if found := _at_most_one(_made_from(file), f"were made from {file}"):
+            if found := _at_most_one(_made_from(file), f"were created from {file}"):
                 return found
             raise
         if not os.path.lexists(usual):
             for name in map(applied.name_of, _made_from(file)):
-                self.warn(f"{file} had the name {name} before: `--name {name}` selects that cluster")
+                self.warn(
+                    f"{file} previously named the cluster {name}; use `--name {name}` to select that cluster"
+                )
         return usual
 
     # -- the topology -------------------------------------------------------------------------------------
@@ -135,7 +139,9 @@ class Selection:
         except (TopologyError, OSError):
             return
         if is_local:
-            raise TopologyError(f"{root} has the keys of a cluster on machines, and {self.file} lists none")
+            raise TopologyError(
+                f"{root} contains the keys of a cluster on machines, but {self.file} lists no machines"
+            )
 
     def _file_without_record(self, root: Path) -> Path:
         """Find the topology file if no topology was recorded, as for a new cluster or an older release."""

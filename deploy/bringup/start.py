@@ -50,7 +50,7 @@ class Start:
         """Run the preflight checks. Raises UpError, which lists everything that is missing."""
         if self.plan.topology.runtime == "embedded" and not self.plan.topology.network.has_pod_network:
             raise UpError(
-                "network.podNetwork: none needs containerd: the embedded runtime calls no CNI plugins"
+                "network.podNetwork: none needs containerd: the embedded runtime does not call CNI plugins"
             )
         self._check_data()
         cluster_up = not any(host.role == "balancer" for host in down)

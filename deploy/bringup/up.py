@@ -154,7 +154,7 @@ class BringUp:
             if has and host.role == "controller" and ("kubelet" in has) is not topology.has_static_pods:
                 runs = "pods" if "kubelet" in has else "units"
                 raise UpError(
-                    f"controlPlane: the cluster is up with {runs}, the topology asks for "
+                    f"controlPlane: the cluster is running with {runs}, but the topology specifies "
                     f"{topology.control_plane}; run `hardway down` first (the state is kept)"
                 )
             if reason := podnetwork.mismatch(topology.network, has):
@@ -171,12 +171,12 @@ class BringUp:
             lacking = [unit.name for unit in self.plan.units(host) if unit.name not in has]
             if lacking and has and not Edits(self.plan.root(host), runs=True).is_lab_host():
                 self.report.step(
-                    f"warning: {host.name} was started by an older version of Hardway and has no "
+                    f"warning: {host.name} was started by an older version of Hardway and does not have "
                     f"{lacking[0]}; run `hardway down` and `hardway up` to add it"
                 )
             elif lacking:
                 raise UpError(
-                    f"{host.name} was started for the labs and has no {lacking[0]} yet; continue with "
+                    f"{host.name} was started for the labs and does not have {lacking[0]} yet; continue with "
                     "`hardway lab`, or run `hardway down` first (your manual changes are kept)"
                 )
 

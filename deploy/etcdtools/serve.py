@@ -192,7 +192,7 @@ def _report_other_prefix(connection: http.client.HTTPSConnection) -> None:
     connection.request("GET", "/api/v1/namespaces/default")
     if connection.getresponse().status == 404:
         print(
-            "Warning: the snapshot has no cluster below /registry, so kubectl will show nothing."
+            "Warning: the snapshot has no cluster data under /registry, so kubectl will show nothing."
             " Another --etcd-prefix, such as OpenShift's /kubernetes.io, is not supported."
         )
 
@@ -200,4 +200,4 @@ def _report_other_prefix(connection: http.client.HTTPSConnection) -> None:
 def _report_unreadable(checks: str) -> None:
     for line in checks.splitlines():
         if "storage-readable" in line and not line.endswith(" ok"):
-            print(f"Warning: {line.partition(': ')[2]}. Encrypted ones need --encryption-provider-config.")
+            print(f"Warning: {line.partition(': ')[2]}. Encrypted objects need --encryption-provider-config.")

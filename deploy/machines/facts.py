@@ -60,7 +60,7 @@ def problems(
     collected.
     """
     if found["machine"] != here["machine"]:
-        yield f"its architecture is {found['machine']}, this machine's is {here['machine']}"
+        yield f"its architecture is {found['machine']}, but this machine's is {here['machine']}"
     if _version(found["libc"]) < _version(here["libc"]):
         yield (
             f"its operating system is too old: it has {found['libc']}, but the packed Python needs "

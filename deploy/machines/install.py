@@ -1,15 +1,15 @@
 """Installs one host of a cluster on the machine where it runs. Uses only Python's standard library.
 
-    install.py [--timeout SECONDS]   install this folder, start what is new or changed, wait until it works
-    install.py facts                 print what `up` must know about the machine, as JSON
+    install.py [--timeout SECONDS]   install this folder, start new or changed units, wait until healthy
+    install.py facts                 print the facts that `up` needs about the machine, as JSON
     install.py status                check the health of every unit, and print the problems as JSON
-    install.py undo                  go back to what the machine had before the last change
-    install.py stop                  stop all units, and keep them from starting with the machine
-    install.py remove                stop all units, remove them with their data, and put back replaced files
-    install.py reserve CA            record that etcd's data, which a restore brings next, is ours
+    install.py undo                  roll back the last change
+    install.py stop                  stop all units, and disable them so that they do not start at boot
+    install.py remove                stop all units, remove them with their data, and restore replaced files
+    install.py reserve CA            claim etcd's data folder for this cluster, ahead of a restore
 
-Running it again goes on where it was interrupted, and restarts only units whose files have changed. Each
-change is first recorded in MADE, and `remove` takes back only what that record has.
+Running the installer again resumes an interrupted installation, and restarts only units whose files have
+changed. Each change is first recorded in made.json, and `remove` reverts only the recorded changes.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ from deploy.machines.installer.uninstall import remove, stop
 
 ENCRYPTION = "/etc/kubernetes/encryption-config.yaml"
 EDITED_KEY_WARNING = (
-    "keeps its edited {}; copy it to pki/ in the state folder, or a new controller gets the old key"
+    "kept the edited {}; copy it to pki/ in the state folder, or a new controller will get the old key"
 )
 
 

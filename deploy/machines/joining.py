@@ -1,7 +1,8 @@
-"""Lets new workers join: a daemon on every controller.
+"""A daemon on every controller that lets new workers join the cluster.
 
-A machine with a bootstrap token gets Python, images and its files here, but no key. Its kubelet then requests
-its certificates from the API, and `approval` decides about the one for its server.
+A machine with a bootstrap token downloads Python, images and its files from this daemon, but no keys. Its
+kubelet then requests its certificates from the API, and `approval` decides whether to approve the serving
+certificate.
 """
 
 from __future__ import annotations
@@ -118,7 +119,9 @@ class JoinServer:
             return
         for text in (host.name, host.address):
             if text in document["reserved"] or text in nodes or text in taken:
-                raise Refused(f"another host has the {'name' if text == host.name else 'address'} {text}")
+                raise Refused(
+                    f"another host already has the {'name' if text == host.name else 'address'} {text}"
+                )
 
 
 class Chunks:
@@ -165,7 +168,7 @@ class Handler(BaseHTTPRequestHandler):
             logger.warning("%s at %s may not join: %s", name, address, error)
             self.respond(403, str(error).encode())
             return
-        logger.info("%s at %s joins", name, address)
+        logger.info("%s at %s is joining", name, address)
         self.send_response(200)
         self.send_header("Transfer-Encoding", "chunked")
         self.end_headers()

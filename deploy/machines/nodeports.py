@@ -38,7 +38,7 @@ def find(api: Api, service: str) -> str:
     if not fronts:
         raise NotReachable(f"service {service}: no pod behind it is ready")
     tried = ", ".join(f"{each.address}:{each.port}" for each, _ in fronts)
-    raise NotReachable(f"service {service} does not respond to this machine at {tried}")
+    raise NotReachable(f"service {service} is not reachable from this machine at {tried}")
 
 
 def nodes(slices: Iterable[Object]) -> list[str]:

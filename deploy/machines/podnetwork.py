@@ -1,9 +1,9 @@
-"""Connects the pods of several machines: a daemon on every controller and worker.
+"""A daemon on every controller and worker that connects the pods of several machines.
 
-In a local cluster, the router knows the way to every pod. Machines have no such router. So each one has a
-route to every node's range of pods, through that node. With the overlay, its agent (`kubeproxy.overlay`) sets
-routes into tunnels instead. A worker also gets its CNI configuration here, once it has a range. Pods leave
-the cluster with the address of their machine.
+In a local cluster, the router has a route to every pod. Machines have no such router, so each machine gets a
+route to every node's pod CIDR through that node. With the overlay network, the overlay agent
+(`kubeproxy.overlay`) routes through tunnels instead. This daemon also writes a worker's CNI configuration
+once the node has a pod CIDR. Traffic that leaves the cluster is masqueraded with the machine's address.
 """
 
 from __future__ import annotations

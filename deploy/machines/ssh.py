@@ -25,7 +25,7 @@ CAUSES = (
     ("HOST IDENTIFICATION HAS CHANGED", "its ssh host key has changed, so ssh refuses to connect"),
     ("Could not resolve", "its host name cannot be resolved"),
     ("administratively prohibited", "its ssh server does not allow port forwarding (AllowTcpForwarding)"),
-    ("open failed: connect failed", "nothing responds there"),
+    ("open failed: connect failed", "nothing is listening on that port"),
     ("Connection refused", "it is reachable, but no ssh server responds"),
     ("No route to host", "it is not reachable"),
     ("timed out", "it does not respond"),
@@ -61,7 +61,7 @@ def _login(host: Host, *options: str) -> list[str]:
     """Return the `ssh` command line that logs in to a host."""
     way = MACHINE.fullmatch(host.machine)
     if way is None:
-        raise MachineError(f"{host.name}: has no machine")
+        raise MachineError(f"{host.name}: the topology does not specify a machine for this host")
     user, address, port = way.groups()
     words = [word for option in OPTIONS for word in ("-o", option)]
     words += [*options, *(("-p", port) if port else ())]

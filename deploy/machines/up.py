@@ -78,7 +78,7 @@ class Up:
         """Run the preflight checks on all machines. Raises MachineError, which lists every problem."""
         for host, found in zip(self.topology.hosts, each(self.topology.hosts, self.look), strict=True):
             self.found[host.name] = found
-        self.report.step(f"{len(self.found)} machines respond")
+        self.report.step(f"{len(self.found)} machines are reachable")
 
     def look(self, host: Host) -> dict[str, Any]:
         """Collect and check the facts about one machine. Raises MachineError if it has a problem."""
@@ -136,7 +136,7 @@ class Up:
             yield Goal("cluster DNS ready", partial(deployment_problem, api, "kube-system", "clusterdns"))
         for addon in (one for one in table.ADDONS.values() if not common.includes(one.field)):
             withdrawn = partial(refused, partial(common.withdraw, api, addon))
-            yield Goal(f"add-on {addon.name} left out", withdrawn, acts=True, after=responds.name)
+            yield Goal(f"add-on {addon.name} disabled", withdrawn, acts=True, after=responds.name)
 
 
 def authority(state: State) -> str:

@@ -114,7 +114,7 @@ def test_a_missing_package_is_an_error_and_a_missing_tool_a_warning(
     for proof in packages.FOR_BARE_HOSTS.values():
         machine.write(proof)
     Path("/usr/bin/killall").unlink(missing_ok=True)
-    assert any(line.startswith("the hosts lack the package psmisc") for line in run(hosts))
+    assert any(line.startswith("the hosts do not have the package psmisc") for line in run(hosts))
     Path("/usr/bin/envsubst").unlink()
     with pytest.raises(UpError, match="bare hosts need the package gettext-base"):
         run(hosts)

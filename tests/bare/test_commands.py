@@ -102,7 +102,7 @@ def test_a_mistake_is_refused_before_anything_is_made(machine: PrivateMachine) -
         assert not STATE.root.exists()
     STATE.make()
     (STATE.root / "pki").mkdir()
-    with pytest.raises(ValueError, match="has a cluster, not bare hosts"):
+    with pytest.raises(ValueError, match="contains a cluster, not bare hosts"):
         typed("clean")
 
 

@@ -152,5 +152,5 @@ def test_a_host_can_neither_set_the_clock_nor_load_modules() -> None:
 
 @pytest.mark.usefixtures("machine")
 def test_the_boot_program_refuses_to_run_outside_of_a_host() -> None:
-    with pytest.raises(SystemExit, match="runs only on a host"):
+    with pytest.raises(SystemExit, match="can only run on a host"):
         boot.main(["/cgroup"])

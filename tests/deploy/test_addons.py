@@ -41,7 +41,7 @@ def test_every_kind_has_a_path() -> None:
 def test_paths() -> None:
     assert collection_path("Deployment", "kube-system") == "/apis/apps/v1/namespaces/kube-system/deployments"
     assert collection_path("ClusterRole", None) == "/apis/rbac.authorization.k8s.io/v1/clusterroles"
-    with pytest.raises(ValueError, match="add-on of kind 'Job'"):
+    with pytest.raises(ValueError, match="add-ons cannot use the kind 'Job'"):
         collection_path("Job", None)
 
 

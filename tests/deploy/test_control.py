@@ -35,7 +35,7 @@ def test_a_queue_that_stays_full_is_a_host_that_is_down(
         listener.listen(0)
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as first:
             first.connect(str(path))
-            with pytest.raises(HostDown, match="does not accept commands"):
+            with pytest.raises(HostDown, match="is not accepting commands"):
                 Control("host", path).pid()
 
 
@@ -52,5 +52,5 @@ def test_a_client_that_was_dropped_connects_again(drops: int, monkeypatch: pytes
         if drops < control.SEND_ATTEMPTS:
             assert Control("host", Path()).call("status") == {"units": {}}
         else:
-            with pytest.raises(HostDown, match="does not accept commands"):
+            with pytest.raises(HostDown, match="is not accepting commands"):
                 Control("host", Path()).call("status")

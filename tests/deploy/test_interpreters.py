@@ -51,5 +51,5 @@ def test_doctor_names_a_faster_interpreter(monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setattr(interpreters, "faster", lambda: (Path("/usr/bin/python3"), 1.66))
     result = doctor.speed()
     assert (result.ok, result.fatal) == (False, False)
-    assert result.text.startswith("/usr/bin/python3 is 1.7 times as fast")
+    assert result.text.startswith("/usr/bin/python3 was 1.7 times as fast")
     assert "PYTHON=/usr/bin/python3" in result.fix

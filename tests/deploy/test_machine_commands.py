@@ -120,7 +120,7 @@ def test_new_machines_get_their_packages_and_up_waits_for_the_cluster(
     assert packed.up() == ["worker-0: node Ready", "cluster DNS ready"]
     assert sorted(packed.installed()) == sorted(packed.having("name")) and packed.having("added") == []
     lines = packed.report.lines
-    assert lines[:2] == ["4 machines respond", "accepted"] and "balancer: starts a unit" in lines
+    assert lines[:2] == ["4 machines are reachable", "accepted"] and "balancer: starts a unit" in lines
     assert {"images packed", "Python packed: 0 MB", f"API responds on {FAR.outside_server}"} <= set(lines)
     assert any(line.startswith("the Ingress proxy will not start") for line in lines)
     assert (
@@ -160,7 +160,7 @@ def test_a_controller_with_data_and_a_new_worker_change_no_etcd_member(packed: M
     packed.file("worker-0", "broken").unlink()
     assert packed.up(topology.parse(DOCUMENT | {"addons": {"dns": False}})) == ["worker-0: node Ready"]
     assert packed.having("added") == []
-    assert [line for line in packed.report.lines if "left out" in line] == ["add-on 20-cluster-dns left out"]
+    assert [line for line in packed.report.lines if "disabled" in line] == ["add-on 20-cluster-dns disabled"]
 
 
 def test_all_problems_are_named_before_anything_is_changed(machines: Machines) -> None:
@@ -287,7 +287,7 @@ def test_only_one_command_changes_a_cluster_at_a_time(tmp_path: Path) -> None:
         (
             {"ports": [{"port": 80, "nodePort": 30081}]},
             {},
-            "does not respond to this machine at 127.0.0.1:30081",
+            "is not reachable from this machine at 127.0.0.1:30081",
         ),
         ({}, {"conditions": {"ready": False}}, "no pod behind it is ready"),
         ({}, {"nodeName": None}, "no pod behind it is ready"),

@@ -106,7 +106,7 @@ def test_a_package_is_installed_and_removed_without_a_trace(
     os.umask(0o077)
     assert install.main(["--timeout", "1"]) == 0
     assert capsys.readouterr().out.splitlines() == [
-        *("starts etcdlite", "starts x", "etcdlite works", "x works", "all services are healthy")
+        *("starting etcdlite", "starting x", "etcdlite works", "x works", "all services are healthy")
     ]
     assert names("active") == names("enabled") == ["etcdlite", "x"] and current() == "python-1"
     assert [path.stat().st_mode & 0o777 for path in (CONFIG, CONFIG.parent, KEPT)] == [0o640, 0o755, 0o700]
@@ -151,17 +151,17 @@ def test_only_units_whose_files_have_changed_restart(
         verbs = [line.split()[1] for line in machine.commands("systemctl") if "is-" not in line]
         assert verbs[:3] == ["daemon-reload", "daemon-reload", "enable"]
         lines = [line for line in capsys.readouterr().out.splitlines() if not line.endswith("works")]
-        assert verbs[3:] == [{"stops": "stop", "starts": "restart"}[line.split()[0]] for line in lines]
+        assert verbs[3:] == [{"stopping": "stop", "starting": "restart"}[line.split()[0]] for line in lines]
         return lines
 
-    assert changes("1", "a") == ["starts y", "starts x", "starts z"]
+    assert changes("1", "a") == ["starting y", "starting x", "starting z"]
     inode = CONFIG.stat().st_ino
     assert changes("1", "a") == [] and CONFIG.stat().st_ino == inode
-    assert changes("1", "b") == ["stops y", "starts y"]
-    assert changes("2", "c") == ["stops x", "stops y", "starts y", "starts x"]
+    assert changes("1", "b") == ["stopping y", "starting y"]
+    assert changes("2", "c") == ["stopping x", "stopping y", "starting y", "starting x"]
     (fakesystem.STATE / "active/z").unlink()
     CONFIG.chmod(0o666)
-    assert changes("2", "c") == ["starts z"] and CONFIG.stat().st_mode & 0o777 == 0o640
+    assert changes("2", "c") == ["starting z"] and CONFIG.stat().st_mode & 0o777 == 0o640
 
 
 def test_a_unit_and_a_file_that_leave_the_package_leave_the_machine() -> None:
@@ -259,7 +259,7 @@ def test_a_rotated_key_stays(released: bool, capsys: pytest.CaptureFixture[str])
     KEY.write_text("rotated")
     for _ in range(2):  # an equal package does not cost the way back
         assert installs("new", files={KEY: "first"}) and KEY.read_text() == "rotated"
-    assert f"keeps its edited {KEY}" in capsys.readouterr().out
+    assert f"kept the edited {KEY}" in capsys.readouterr().out
     assert install.undo(1) and current() == "python-old"
     assert installs("new", files={KEY: "first"}) and KEY.read_text() == "rotated"
 
@@ -403,7 +403,7 @@ def test_images_are_loaded_once_and_only_ours_are_removed(
 def test_a_containerd_that_does_not_respond_ends_the_installation() -> None:
     add("broken", "containerd")
     add("images", "theirs")
-    with pytest.raises(SystemExit, match="containerd does not respond"):
+    with pytest.raises(SystemExit, match="containerd is not responding"):
         installs(units=WORKER)
     assert time.monotonic() > paths.TIMEOUT  # on the virtual clock
     (fakesystem.STATE / "broken/containerd").unlink()

@@ -56,6 +56,9 @@ def test_files_and_folders_are_unpacked_without_special_privileges(tmp_path: Pat
     ],
 )
 def test_an_archive_with_anything_else_is_refused(tmp_path: Path, name: str, kind: bytes) -> None:
-    with _archive((name.format(folder=tmp_path), kind)) as tar, pytest.raises(SystemExit, match="is refused"):
+    with (
+        _archive((name.format(folder=tmp_path), kind)) as tar,
+        pytest.raises(SystemExit, match="rejected the archive"),
+    ):
         extract(tar, tmp_path / "inside")
     assert list(tmp_path.iterdir()) == []

@@ -255,7 +255,7 @@ HERE = {"machine": "x86_64", "libc": "glibc 2.36", "before": 100.0, "after": 101
     ("change", "words"),
     [
         ({}, []),
-        ({"machine": "aarch64"}, ["its architecture is aarch64, this machine's is x86_64"]),
+        ({"machine": "aarch64"}, ["its architecture is aarch64, but this machine's is x86_64"]),
         (
             {"libc": "glibc 2.9"},
             ["its operating system is too old: it has glibc 2.9, but the packed Python needs glibc 2.36"],

@@ -52,9 +52,9 @@ def test_pods_leave_room_for_the_headers_of_the_tunnel() -> None:
         (
             OVERLAY,
             WORKER,
-            "is up with routes, the topology asks for overlay; run `hardway down` and `hardway up`",
+            "is running with routes, but the topology specifies overlay; run `hardway down` and `hardway up`",
         ),
-        (ROUTES, (*WORKER, "overlay"), "is up with overlay, the topology asks for routes"),
+        (ROUTES, (*WORKER, "overlay"), "is running with overlay, but the topology specifies routes"),
         (OVERLAY, (), None),
         (OVERLAY, ("haproxy",), None),
     ],

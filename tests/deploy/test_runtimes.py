@@ -36,7 +36,7 @@ DOCUMENT: dict[str, Any] = yaml.safe_load((TOPOLOGIES / "lab.yaml").read_text())
             ("containerd", "plugins"),
             Choice("embedded", "containerd, plugins are not installed"),
         ),
-        ("auto", False, (), Choice("embedded", "there is no root")),
+        ("auto", False, (), Choice("embedded", "the command is not running as root")),
         ("embedded", True, (), Choice("embedded")),
         ("embedded", False, (), Choice("embedded")),
         ("containerd", True, ("containerd",), Choice("containerd")),  # the doctor says what is absent
@@ -98,7 +98,9 @@ def test_a_cluster_that_is_up_keeps_its_runtime(tmp_path: Path, monkeypatch: pyt
         replace(TOPOLOGY, runtime="containerd"),
         Choice("containerd"),
     )
-    with pytest.raises(TopologyError, match="the cluster is up with containerd, the topology asks for embed"):
+    with pytest.raises(
+        TopologyError, match="the cluster is running with containerd, but the topology specifies embed"
+    ):
         runtimes.settled(replace(TOPOLOGY, runtime="embedded"), state)
 
 

@@ -93,7 +93,7 @@ def test_a_file_with_another_name_is_another_cluster(file: Path) -> None:
     state, warnings = made(file), list[str]()
     file.write_text(TEXT.replace("small", "other"))
     assert Selection(None, None, file, warnings.append).folder(deletes=True).name == "other"
-    assert "`--name small` selects" in warnings[0]
+    assert "`--name small` to select" in warnings[0]
     wanted = Selection("small", None, None).wanted_file(state.root)
     assert wanted and topology.load(wanted).name == "small"
 
@@ -163,7 +163,7 @@ def test_clean_leaves_a_linked_file_that_kubectl_has_locked(file: Path) -> None:
     before = target.read_text()
     said = down.clean(state)
     assert target.read_text() == before
-    assert f"{target} may still have the cluster's entries: Another program has locked it" in said
+    assert f"{target} may still contain the cluster's entries: Another program has locked it" in said
 
 
 def test_clean_keeps_the_credentials_for_a_cluster_of_another_file(file: Path) -> None:
@@ -257,7 +257,7 @@ def test_the_file_that_up_applies(file: Path, tmp_path: Path) -> None:
     chosen = Selection(None, None, None, warnings.append)
     assert chosen.wanted_file(tmp_path / "new") is None
     for method in (Selection("other", None, None).wanted_file, Selection("other", None, None).current):
-        with pytest.raises(TopologyError, match="has the state of cluster 'small', not 'other'"):
+        with pytest.raises(TopologyError, match="contains the state of cluster 'small', not 'other'"):
             method(state.root)
     file.unlink()
     assert (
@@ -274,7 +274,7 @@ def test_a_released_cluster_with_its_own_file_needs_no_option(file: Path) -> Non
     assert (
         chosen.current(state.root)[1].name == folder.RECOVERED and "settings are not known" in warnings.pop()
     )
-    with pytest.raises(TopologyError, match="has the state of cluster 'small', not 'other'"):
+    with pytest.raises(TopologyError, match="contains the state of cluster 'small', not 'other'"):
         Selection("other", None, None).current(state.root)
     assert Selection(None, None, file).current(state.root)[1] == file
     kept = clusters.write(state.root, yaml.safe_load(TEXT))

@@ -171,7 +171,7 @@ def test_ipv6_can_be_taken_back_until_it_is_applied(tmp_path: Path) -> None:
 def test_a_state_directory_is_one_clusters(tmp_path: Path) -> None:
     saved(None, "one", tmp_path, None, None)
     (tmp_path / "hosts").mkdir()
-    said = "has the state of cluster 'one', not 'two'"
+    said = "contains the state of cluster 'one', not 'two'"
     with pytest.raises(TopologyError, match=said):
         saved(None, "two", tmp_path, None, None)
     with pytest.raises(TopologyError, match=said):

@@ -58,5 +58,7 @@ def test_a_snapshot_without_a_cluster_is_served_with_a_warning(
     with contextlib.redirect_stdout(user := User()):
         serve(snapshot, None, skip_hash_check=False)
     warning, serving, _ = user.getvalue().splitlines()
-    assert "no cluster below /registry" in warning and serving.startswith("Serving revision 4, read-only")
+    assert "no cluster data under /registry" in warning and serving.startswith(
+        "Serving revision 4, read-only"
+    )
     assert user.codes[0] in (403, 405) and not user.kubeconfig.parent.exists() and children() == before

@@ -193,7 +193,7 @@ def test_a_cluster_that_is_up_must_go_down_first(
     tmp_path: Path, asked: Topology, has: tuple[str, ...]
 ) -> None:
     run = BringUp(Up(asked, State("lab", tmp_path), has=has), Reporter())
-    with pytest.raises(UpError, match=r"controlPlane: the cluster is up with .*`hardway down` first"):
+    with pytest.raises(UpError, match=r"controlPlane: the cluster is running with .*`hardway down` first"):
         run.refuse_changes([HOST])
 
 

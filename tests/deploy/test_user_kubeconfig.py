@@ -142,4 +142,4 @@ def test_clean_takes_our_entries_out_of_a_linked_file(state: State, tmp_path: Pa
     kubeconfig.rescue(state)
     assert target.read_text() == commented and not (state.root / kubeconfig.RESCUED).exists()
     target.write_text("[broken")
-    assert kubeconfig.leave_linked_file(state).startswith(f"{target} may still have the cluster's entries")
+    assert kubeconfig.leave_linked_file(state).startswith(f"{target} may still contain the cluster's entries")

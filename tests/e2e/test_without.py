@@ -88,7 +88,7 @@ def test_without_containerd() -> None:
 def test_without_root() -> None:
     """The user has only a number: no name, no home, no ranges in /etc/subuid."""
     with small_cluster("user", rootless=True) as (cluster, said):
-        assert "runtime: embedded, since there is no root" in said
+        assert "runtime: embedded, since the command is not running as root" in said
         assert "NOT ISOLATED on worker-0, worker-1: users are not told apart" in said
         assert "NOT ISOLATED on worker-0, worker-1: CPU, memory and process limits are not enforced" in said
         annotations = cluster.get("node", "worker-0")["metadata"]["annotations"]

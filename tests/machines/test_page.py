@@ -74,9 +74,9 @@ def test_a_balancer_is_installed_from_its_archive(far: World, tmp_path: Path) ->
 
     first = far.on(BALANCER, install)
     assert first.returncode == 0, first.stdout
-    assert "starts haproxy" in first.stdout and "haproxy works" in first.stdout
+    assert "starting haproxy" in first.stdout and "haproxy works" in first.stdout
     again = far.on(BALANCER, install)
-    assert again.returncode == 0 and "starts" not in again.stdout, again.stdout
+    assert again.returncode == 0 and "starting" not in again.stdout, again.stdout
 
     stop = "systemctl stop haproxy && echo 'a  b'"
     assert _sh(far, tmp_path, f'{hardway} exec balancer -- sh -c "{stop}"') == "a  b\n"

@@ -150,7 +150,7 @@ def test_it_warns_of_a_snapshot_with_another_prefix(tmp_path: Path) -> None:
         etcdctl("put", "/kubernetes.io/namespaces/default", "{}")
         etcdctl("snapshot", "save", str(tmp_path / "snapshot.db"))
     with serving(["etcd", "snapshot", "serve", "snapshot.db"], tmp_path) as (_, output):
-        assert "no cluster below /registry" in output
+        assert "no cluster data under /registry" in output
 
 
 def test_the_two_servers_take_turns(saved: Saved) -> None:

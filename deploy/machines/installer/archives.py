@@ -14,7 +14,7 @@ def plain_members(tar: tarfile.TarFile) -> Iterator[tarfile.TarInfo]:
         path = Path(member.name)
         if not (member.isfile() or member.isdir()) or path.is_absolute() or ".." in path.parts:
             sys.exit(
-                f"the archive is refused: {member.name!r} is not a regular file or folder inside the archive"
+                f"rejected the archive: {member.name!r} is not a regular file or folder inside the archive"
             )
         member.mode &= 0o755
         yield member

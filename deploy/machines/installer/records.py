@@ -63,8 +63,8 @@ def obstacles() -> dict[str, str]:
         "": (KEPT / "pki").exists() and f"{KEPT} is the state folder of a cluster",
         "etcdlite": (ETCD_DATA / "member").exists() and f"{ETCD_DATA} has the data of another etcd",
         "kubelet": entries(KUBELET) and f"{KUBELET} has the data of another kubelet",
-        "containerd": others and f"its containerd runs other containers (namespace {others})",
-        "haproxy": "haproxy" in listeners().values() and "its haproxy serves something else",
+        "containerd": others and f"its containerd is running other containers (namespace {others})",
+        "haproxy": "haproxy" in listeners().values() and "its haproxy is already in use for something else",
     }
     return {
         unit: str(sentence) for unit, sentence in found.items() if sentence and unit not in record()["units"]

@@ -74,11 +74,11 @@ def start(manifest: Mapping[str, Any]) -> None:
     # Stop each unit before the units it depends on, so that it can complete its requests.
     for name in reversed(names):
         if started.get(name) != wanted[name] and active(name):
-            print(f"stops {name}", flush=True)
+            print(f"stopping {name}", flush=True)
             run("systemctl", "stop", name)
     for name in names:
         if started.get(name) != wanted[name] or not active(name):
-            print(f"starts {name}", flush=True)
+            print(f"starting {name}", flush=True)
             run("systemctl", "restart", name)
             started[name] = wanted[name]
             write(STARTED, json.dumps(started).encode())
@@ -94,7 +94,7 @@ def load_images(images: Mapping[str, Sequence[str]]) -> None:
     deadline = Deadline(TIMEOUT)
     while (present := ctr("images", "list", "-q")) is None:
         if deadline.is_over():
-            sys.exit("containerd does not respond; /var/log/containerd.log may say why")
+            sys.exit("containerd is not responding; check /var/log/containerd.log")
         time.sleep(POLL)
     if record()["images"] is None:
         write(KEPT / MADE, json.dumps({**record(), "images": present}).encode())

@@ -69,13 +69,13 @@ def test_members_that_a_backup_cannot_have_are_not_unpacked(tmp_path: Path) -> N
 @pytest.mark.parametrize(
     ("about", "others", "words"),
     [
-        (ABOUT | {"format": "4"}, {}, "names no format"),
-        (ABOUT | {"format": 0}, {}, "names no format"),
-        ({"format": archive.FORMAT + 1, "new": 1}, {}, "has format 5, and only those up to 4"),
-        (ABOUT | {"loaded": ["a", 1]}, {}, "a field of a wrong type"),
-        (ABOUT | {"pushed": ["localhost:1/a", "../../b"]}, {}, "a pushed image of another registry"),
-        (ABOUT, {"addons": {"a.yaml": "", "/etc/passwd": ""}}, "addons.json names a file outside"),
-        (ABOUT, {"pki": {"a/../../b": ""}}, "pki.json names a file outside"),
+        (ABOUT | {"format": "4"}, {}, "does not specify a format"),
+        (ABOUT | {"format": 0}, {}, "does not specify a format"),
+        ({"format": archive.FORMAT + 1, "new": 1}, {}, "has format 5, but only formats up to 4"),
+        (ABOUT | {"loaded": ["a", 1]}, {}, "a field of the wrong type"),
+        (ABOUT | {"pushed": ["localhost:1/a", "../../b"]}, {}, "a pushed image from another registry"),
+        (ABOUT, {"addons": {"a.yaml": "", "/etc/passwd": ""}}, "addons.json refers to a file outside"),
+        (ABOUT, {"pki": {"a/../../b": ""}}, "pki.json refers to a file outside"),
     ],
 )
 def test_a_description_that_is_wrong_is_refused(
@@ -90,7 +90,9 @@ def test_only_format_1_has_no_checksums(tmp_path: Path, number: int, needs_sums:
     with tarfile.open(written(tmp_path / "backup", ABOUT | {"format": number})) as tar:
         end = tar.getmember(archive.SUMS).offset
     (tmp_path / "backup").write_bytes((tmp_path / "backup").read_bytes()[:end] + bytes(1024))
-    with pytest.raises(BackupError, match="it lacks SHA256SUMS") if needs_sums else contextlib.nullcontext():
+    with (
+        pytest.raises(BackupError, match="SHA256SUMS is missing") if needs_sums else contextlib.nullcontext()
+    ):
         assert archive.read(tmp_path / "backup", tmp_path / "out").about.format == number
 
 

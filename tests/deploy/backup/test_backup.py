@@ -46,7 +46,7 @@ def test_a_new_cluster_has_all_of_the_old_one(
     assert run_restore(tmp_path, old.file) == 0
     command = shlex.join(["hardway", "--state", str(tmp_path / "new"), "up"])
     assert capsys.readouterr().out.endswith(
-        f"`{command}` starts it.\nThese are gone:\n"
+        f"`{command}` to start the cluster.\nThe following could not be restored:\n"
         "  claim default/of-tmp: its data is in /tmp/data, which a host keeps only in memory\n"
     )
     state = State("lab", tmp_path / "new")
@@ -139,24 +139,27 @@ def test_objects_that_do_not_fit_to_the_network_are_refused(old: Old, tmp_path: 
 @pytest.mark.parametrize(
     ("damage", "words"),
     [
-        (lambda data: b"", "is no backup of `hardway backup`, or is damaged"),
-        (lambda data: b"x" * 5000, "is no backup"),
-        (lambda data: data[: len(data) // 2], "is no backup"),
-        (lambda data: gzip.compress(data)[:-4], "is no backup"),
+        (lambda data: b"", "is not a Hardway backup, or it is damaged"),
+        (lambda data: b"x" * 5000, "is not a Hardway backup"),
+        (lambda data: data[: len(data) // 2], "is not a Hardway backup"),
+        (lambda data: gzip.compress(data)[:-4], "is not a Hardway backup"),
         (
             lambda data: data.replace(b"rows of pvc-b", b"rows of pvc-c"),
-            "'volumes/worker-2.tar' has another checksum",
+            "'volumes/worker-2.tar' has the wrong checksum",
         ),
         (
             lambda data: data.replace(b"aescbc", b"aescbd").replace(b"secretbox", b"secretboy"),
             "encryption-config",
         ),
-        (lambda data: data.replace(b'"format": 4', b'"format": 9'), "has format 9, and only those up to 4"),
-        (lambda data: data.replace(b'"format": 4', b'"format": 1'), "'about.json' has another checksum"),
-        (lambda data: changed(data, lambda files: files.pop("ca-key.pem")), "lacks ca-key.pem"),
-        (lambda data: changed(data, lambda files: files.pop("registry.tar")), "lacks 'registry.tar'"),
-        (lambda data: changed(data, lambda files: files.pop("SHA256SUMS")), "lacks SHA256SUMS"),
-        (lambda data: changed(data, lambda files: files.update({"about.json": b"[]"})), "is no backup"),
+        (lambda data: data.replace(b'"format": 4', b'"format": 9'), "has format 9, but only formats up to 4"),
+        (lambda data: data.replace(b'"format": 4', b'"format": 1'), "'about.json' has the wrong checksum"),
+        (lambda data: changed(data, lambda files: files.pop("ca-key.pem")), "ca-key.pem is missing"),
+        (lambda data: changed(data, lambda files: files.pop("registry.tar")), "'registry.tar' is missing"),
+        (lambda data: changed(data, lambda files: files.pop("SHA256SUMS")), "SHA256SUMS is missing"),
+        (
+            lambda data: changed(data, lambda files: files.update({"about.json": b"[]"})),
+            "is not a Hardway backup",
+        ),
         (
             lambda data: changed(data, of_format_1).replace(b"/registry/a", b"/registry/b"),
             "the snapshot cannot be restored",
@@ -195,7 +198,9 @@ def test_any_damage_gives_one_line_or_does_no_harm(old: Old, tmp_path: Path, pac
     assert refused > 80
 
 
-@pytest.mark.parametrize(("days", "words"), [(0, "no etcd member gives"), (9999, "renews certificates")])
+@pytest.mark.parametrize(
+    ("days", "words"), [(0, "no etcd member could provide"), (9999, "renews certificates")]
+)
 def test_expired_certificates_are_named_as_the_cause(
     old: Old,
     tmp_path: Path,

@@ -96,7 +96,7 @@ def test_the_volumes_of_a_missing_worker_go_where_their_pods_fit(
     new, said = restored(mine)
     assert tied_to(new) == {"pvc-a": "worker-0", "pvc-b": worker}
     assert [path.parents[4].name for path in new.root.rglob("pvc-b/data/rows")] == [worker]
-    assert ("No worker fits all pods of worker-2" in said) is (worker == "worker-2")
+    assert ("No worker can run all pods of worker-2" in said) is (worker == "worker-2")
     assert (new.host("worker-2") / "successor").read_text() == worker.replace("2", "0")
     expected = recovery.after_restore(new)
     assert expected and len(expected.counts) == sum(key.startswith(volumes.STORED_PODS) for key in users)
@@ -163,7 +163,7 @@ def test_workers_reach_the_local_registry_under_its_old_name(mine: Old, hosts: H
     new, said = restored(mine, replace(TWO_WORKERS, local_registry=5001))
     found = new.root.glob("hosts/*/etc/containerd/certs.d/localhost:5000/hosts.toml")
     assert sorted(path.parents[4].name for path in found) == ["worker-0", "worker-1"]
-    assert "know the local registry as localhost:5000 too" in said
+    assert "can also reach the local registry as localhost:5000" in said
 
 
 def test_a_backup_brings_no_kubeconfig_and_keeps_a_copy_of_a_key_that_it_replaces(
@@ -243,7 +243,7 @@ def test_the_old_cluster_is_stopped_only_if_there_is_one_and_its_images_stay(min
     assert (new.images / "basic.tar").read_text() == "ours" and volumes_of(new, "worker-0").exists()
     assert len(list(new.images.glob(stored.PATTERN))) == len(stored.current(new.images)) == 2
     with pytest.raises(
-        restore.ClusterExists, match=r"exists already, with claim default/of-pvc-a, .*of-tmp\. "
+        restore.ClusterExists, match=r"already exists, with claim default/of-pvc-a, .*of-tmp\. "
     ):
         restore.into_local_cluster(mine.file, TWO_WORKERS, new)
 
@@ -271,7 +271,7 @@ def test_an_existing_cluster_without_volumes_is_refused_without_a_list(mine: Old
     back_up(mine, hosts, {})
     (new := State("lab", mine.file.with_name("new"))).make()
     (new.root / "pki").mkdir()
-    with pytest.raises(restore.ClusterExists, match=r"exists already\. `hardway restore --replace "):
+    with pytest.raises(restore.ClusterExists, match=r"already exists\. Run `hardway restore --replace "):
         restore.into_local_cluster(mine.file, TWO_WORKERS, new)
 
 

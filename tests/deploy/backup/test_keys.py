@@ -83,7 +83,7 @@ def test_a_secret_that_no_key_opens_is_named(mine: Old, hosts: Hosts) -> None:
     hosts["controller-2"].write(USUAL, MINE)
     secrets = {"opens": sealed(), "password": sealed(b"x" * 32)}
     with pytest.raises(
-        BackupError, match=rf"opens secrets/default/password\. .*controller-2:{USUAL}.*unreadable"
+        BackupError, match=rf"decrypt secrets/default/password\. .*controller-2:{USUAL}.*unreadable"
     ):
         saved(mine, hosts, **secrets)
     assert not mine.file.exists()
@@ -92,7 +92,7 @@ def test_a_secret_that_no_key_opens_is_named(mine: Old, hosts: Hosts) -> None:
 
 
 def test_the_values_of_a_kms_plugin_need_a_configuration_that_names_one(mine: Old, hosts: Hosts) -> None:
-    with pytest.raises(BackupError, match="no key of the cluster opens secrets/default/password"):
+    with pytest.raises(BackupError, match="none of the cluster's keys can decrypt secrets/default/password"):
         saved(mine, hosts, password=b"k8s:enc:kms:v2:mine:")
     hosts["controller-2"].write(USUAL, "providers: [kms]")
     about = saved(mine, hosts, password=b"k8s:enc:kms:v2:mine:")

@@ -70,4 +70,4 @@ def test_machines_get_their_parts_and_keep_older_volumes(
     assert len(stored.current(state.images)) == 2
     assert changes(state) == {"mine.yaml": b"kind: List"}
     assert folder.examine(state.root).machines, "`clean` without the topology would lose their keys"
-    assert said[0].endswith("`hardway up` starts it.")
+    assert said[0].endswith("Run `hardway up` to start the cluster.")

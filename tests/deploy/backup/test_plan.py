@@ -45,7 +45,7 @@ def test_data_outside_of_the_default_class_is_listed() -> None:
     assert list(
         plan.losses(About(2, "lab", {}, pushed=["localhost:5000/a:1"]), objects, "localhost:5001")
     ) == [
-        "claim default/of-pvc-a: its data in /mnt/disk, which is not of the default class",
+        "claim default/of-pvc-a: its data in /mnt/disk, which does not belong to the default class",
         "what pods wrote to a hostPath: /default",
     ]
 
@@ -84,7 +84,7 @@ def with_image(image: str, namespace: str = "default") -> dict[str, Object]:
 
 CSI = {"metadata": {"name": "disk"}, "spec": {"csi": {"driver": "disks"}}}
 AGENT = {"metadata": {"namespace": "a"}, "spec": {"volumes": [{"hostPath": {"path": "/only-read"}}]}}
-ADD_ONS = "add-ons of `hardway addons add`: their objects are removed unless you add them again"
+ADD_ONS = "add-ons from `hardway addons add`: their objects will be deleted unless you add them again"
 OF_THE_DRIVER = "volume disk: its data, unless the driver disks still has it"
 
 

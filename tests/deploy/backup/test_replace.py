@@ -47,7 +47,7 @@ def test_a_damaged_file_gets_no_advice_to_replace_the_cluster(
     assert main(["--state", str(state.root), "restore", str(old.file), "--workers=2"]) == 1
     assert not (state.root / "topology.yaml").exists(), "the cluster keeps its size"
     said = capsys.readouterr().err
-    assert "exists already, with claim default/of-pvc-a" in said, (
+    assert "already exists, with claim default/of-pvc-a" in said, (
         "it knows the claims of a cluster that is down"
     )
     assert f"restore --replace {old.file}`" in said and "clean" not in said

@@ -106,12 +106,12 @@ def test_a_registry_without_blobs_has_nothing_to_save(mine: Old, hosts: Hosts) -
 @pytest.mark.parametrize("name", [folder.HANDOVER, f"{losses.RESTORING}/{losses.READY}"])
 def test_data_that_is_half_moved_is_not_saved(mine: Old, hosts: Hosts, name: str) -> None:
     (mine.state.root / name).mkdir(parents=True)
-    fails(mine, hosts, "`hardway up` finishes that")
+    fails(mine, hosts, "run `hardway up` to finish the move")
 
 
 def test_the_file_must_be_an_ordinary_one_in_a_folder(mine: Old, hosts: Hosts, tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
-    with pytest.raises(BackupError, match="pipe: is no ordinary file"):
+    with pytest.raises(BackupError, match="pipe is not a regular file"):
         mine.save(tmp_path / "pipe", hosts=hosts)
     with pytest.raises(BackupError, match=r"nowhere/x\.tar: cannot be written: No such file"):
         mine.save(tmp_path / "nowhere/x.tar", hosts=hosts)
@@ -131,7 +131,7 @@ def test_the_snapshot_is_that_of_the_first_member_with_a_quorum(mine: Old, hosts
     save.save(mine.source(hosts), mine.file, save.PARTS, said.append)
     assert members(mine.file)[archive.SNAPSHOT] == mine.snapshot.read_bytes()
     assert said == [
-        "controller-0: its member serves no read; see `hardway status`",
+        "controller-0: its etcd member cannot serve reads; see `hardway status`",
         "controller-1: no response",
     ]
 
@@ -243,7 +243,7 @@ def test_a_change_between_the_pause_and_the_copy_repeats_all_copies(
     record_events(hosts, tmp_path / "events", once)
     save.save(mine.source(hosts), mine.file, (), said.append)
     assert (tmp_path / "events").read_text().split().count("resumed") == 4
-    assert said[0].startswith("worker-2: ") and said[0].endswith("All volumes are copied again.")
+    assert said[0].startswith("worker-2: ") and said[0].endswith("Copying all volumes again.")
 
 
 @pytest.mark.parametrize("without", [[], [archive.IMAGES]])
@@ -257,17 +257,17 @@ def test_only_a_backup_with_images_waits_for_a_load(mine: Old, hosts: Hosts, wit
 
         load.enter_context(stored.alone(mine.state.images, lambda: None))
         about = save.save(mine.source(hosts), mine.file, without, end_load)
-    assert said == ([] if without else ["a load is under way: waiting"])
+    assert said == ([] if without else ["waiting for an image load to finish"])
     assert "docker.io/library/web:1" in about.loaded
 
 
 def test_volumes_are_not_copied_from_a_host_that_cannot_be_paused(mine: Old, hosts: Hosts) -> None:
     hosts["worker-0"].become_unreachable("no route")
-    fails(mine, hosts, r"worker-0: its volumes cannot be copied: no route\. `--without volumes`")
+    fails(mine, hosts, r"worker-0: its volumes cannot be copied: no route\. Use `--without volumes`")
     hosts["worker-0"].error = None
     for script, words in (
         ("echo one >&2; echo last >&2", "last"),
-        ("echo other", "its containers do not pause"),
+        ("echo other", "its containers could not be paused"),
     ):
         hosts["worker-0"].install("python3", script)
         fails(mine, hosts, f"worker-0: its volumes cannot be copied: {words}")
@@ -278,7 +278,7 @@ def test_a_copy_whose_pause_has_expired_is_made_again(mine: Old, hosts: Hosts) -
     hosts["worker-2"].error = None
     script = "echo >> tries; " + PAUSE + "; cat > /dev/null; [ $(wc -l < tries) -ge {} ]"
     hosts["worker-2"].install("python3", script.format(volumes.ATTEMPTS + 1))
-    fails(mine, hosts, "worker-2: its volumes cannot be copied: the pause has ended too early")
+    fails(mine, hosts, "worker-2: its volumes cannot be copied: the pause ended too early")
     (hosts["worker-2"].folder / "tries").unlink()
     hosts["worker-2"].install("python3", script.format(volumes.ATTEMPTS))
     with tarfile.open(mine.save(mine.file, hosts=hosts)) as outer:
@@ -294,7 +294,7 @@ def test_a_copy_whose_pause_has_expired_is_made_again(mine: Old, hosts: Hosts) -
         (["pvc-a 2"], "worker-0: its volumes cannot be copied: tar: it has failed"),
         (["--null 2", "--null 2", "--null 1", "registry 1"], ""),
         (["--null 2"] * 3, "worker-0: its files cannot be copied: tar: it has failed"),
-        (["registry 2"], "the pushed images cannot be copied: tar: it has failed. `--without images`"),
+        (["registry 2"], "the pushed images cannot be copied: tar: it has failed. Use `--without images`"),
     ],
 )
 def test_a_copy_is_made_again_only_if_files_may_have_changed(

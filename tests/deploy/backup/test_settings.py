@@ -112,7 +112,7 @@ def test_edits_hold_on_the_same_hosts(mine: Old, capsys: pytest.CaptureFixture[s
     smaller = restore(mine, "--controllers=1", into="smaller").host("controller-0")
     assert Edits(smaller).edited() == [] and (smaller / "var-lib/etcd/member/db").exists()
     assert (smaller / "etc/hardway/former-edits/etc/hosts").read_text() == "mine"
-    assert "your edits of /etc/hosts, /etc/systemd" in capsys.readouterr().out
+    assert "your edits to /etc/hosts, /etc/systemd" in capsys.readouterr().out
 
 
 def test_an_edited_encryption_configuration_is_not_reported_as_lost(

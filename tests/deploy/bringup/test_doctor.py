@@ -143,10 +143,10 @@ PROBLEMS: dict[str, tuple[Topology, Change, str, list[str]]] = {
         ["containerd"],
     ),
     "no veth": (LAB, refusing("veth"), "FAIL network no bridge or veth pair: it is broken", []),
-    "no nftables": (LAB, script("nft"), "FAIL network the kernel refuses kube-proxy's rules: it is", []),
+    "no nftables": (LAB, script("nft"), "FAIL network the kernel rejected kube-proxy's rules: it is", []),
     "no VXLAN": (network(pod_network="overlay"), refusing("vxlan"), "FAIL tunnels it is broken", []),
-    "no IPVS": (network(proxy_mode="ipvs"), script("ipvsadm"), "FAIL IPVS the kernel refuses it", []),
-    "no dummy link": (network(proxy_mode="ipvs"), refusing("dummy"), "FAIL IPVS the kernel refuses it", []),
+    "no IPVS": (network(proxy_mode="ipvs"), script("ipvsadm"), "FAIL IPVS the kernel rejected it", []),
+    "no dummy link": (network(proxy_mode="ipvs"), refusing("dummy"), "FAIL IPVS the kernel rejected it", []),
     "no ipvsadm": (network(proxy_mode="ipvs"), without("ipvsadm"), "FAIL IPVS absent: ipvsadm", []),
     "no IPv6": (DUAL, removed("/proc/sys/net/ipv6"), "FAIL IPv6 dual stack needs IPv6", ["containerd"]),
     "no plugins": (DUAL, removed("/run/cni"), "FAIL IPv6 dual stack needs the CNI plugins", ["containerd"]),
@@ -277,8 +277,8 @@ def test_a_route_to_all_private_addresses_overlaps_every_range() -> None:
 @pytest.mark.parametrize(
     ("outside", "closed", "absent", "text"),
     [
-        ("machine", "", [], "ok egress pods and hosts reach what this machine reaches"),
-        ("none", "", [], "ok egress pods and hosts reach nothing beyond the cluster"),
+        ("machine", "", [], "ok egress pods and hosts can reach whatever this machine can reach"),
+        ("none", "", [], "ok egress pods and hosts can reach nothing beyond the cluster"),
         ("none", "tun is missing", [], "warn egress closed, since tun is missing -> modprobe tun"),
         ("none", "it is", ["slirp4netns"], "warn egress closed, since it is -> hardway install-packages"),
     ],
@@ -317,7 +317,7 @@ def test_the_report_adds_what_up_does_not_check(
     results = {each.topic: each for each in doctor.report(LAB, state, "")}
     added = ["egress", "NFS volumes", "disk volumes", "iSCSI volumes", "offline", "speed"]
     assert list(results) == [*ALL, *added] and results["speed"].ok
-    assert (results["offline"].ok, results["offline"].text == "at hand") == (is_installed, is_installed)
+    assert (results["offline"].ok, results["offline"].text == "available") == (is_installed, is_installed)
 
 
 def test_the_facts_of_the_machine_decide_the_runtimes_configuration(machine: PrivateMachine) -> None:

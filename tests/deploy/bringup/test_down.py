@@ -98,7 +98,7 @@ def test_kubelets_with_a_shutdown_period_stop_their_pods_while_the_api_is_up(
 
 def test_the_hosts_stop_although_the_pods_cannot_be_read(running: StubHosts, cluster: LiveCluster) -> None:
     cluster.server.fail(f"GET {VOLUMES}", 200)  # the response has no items
-    assert stop(running) == ["warning: pods get no grace period: KeyError: 'items'"]
+    assert stop(running) == ["warning: the pods could not be stopped gracefully: KeyError: 'items'"]
 
 
 def test_workers_that_are_down_get_no_warning(running: StubHosts) -> None:
@@ -252,7 +252,7 @@ def test_the_keys_of_machines_are_not_cleaned_as_a_local_cluster(state: Temporar
     state.make()
     down.refuse_foreign(state)
     folder.claim(state.root, machines=True)
-    with pytest.raises(ValueError, match="has the keys of a cluster on machines"):
+    with pytest.raises(ValueError, match="contains the keys of a cluster on machines"):
         down.refuse_foreign(state)
 
 

@@ -171,7 +171,7 @@ def test_a_renamed_worker_loses_only_what_has_its_old_name(running: LiveCluster)
     ]
     assert (state.root / "pki/new/kubelet-key.pem").read_bytes() == key and not base.exists()
     assert running.said == [
-        f"warning: new: your edits of /etc/b contain the old host name, so they were moved to {SET_ASIDE}",
+        f"warning: new: your edits to /etc/b contain the old host name, so they were moved to {SET_ASIDE}",
         "new: took over the files of worker-0",
     ]
 

@@ -49,12 +49,12 @@ def test_a_host_that_lacks_a_unit(
         (folder / f"{name}.service").write_text("")
     run = BringUp(Up(TOPOLOGY, State("lab", tmp_path), has=has), Reporter())
     if refused:
-        with pytest.raises(UpError, match="controller-0 was started for the labs and has no"):
+        with pytest.raises(UpError, match="controller-0 was started for the labs and does not have"):
             run.refuse_incomplete_hosts([CONTROLLER])
     else:
         run.refuse_incomplete_hosts([CONTROLLER])
     assert (
-        "started by an older version of Hardway and has no addonmanager" in capsys.readouterr().out
+        "started by an older version of Hardway and does not have addonmanager" in capsys.readouterr().out
     ) == warned
 
 

@@ -49,10 +49,16 @@ FULL = [pod(f"big-{number}", on=f"worker-{number}", cpu="2") for number in (1, 2
         ([pod("db-0", "pvc-a", "pvc-b", nodeSelector=FAST)], ["to worker-2"]),
         ([pod("db-0", "pvc-a", "pvc-b", affinity=APART), pod("db-1", on="worker-1")], ["to worker-2"]),
         ([pod("db-0", "pvc-a", "pvc-b", cpu="1"), FULL[0]], ["to worker-2"]),
-        ([pod("db-0", "pvc-a", "pvc-b", cpu="1"), *FULL], ["worker-2: Insufficient cpu); the data stays"]),
+        (
+            [pod("db-0", "pvc-a", "pvc-b", cpu="1"), *FULL],
+            ["worker-2: Insufficient cpu); the data will not be moved"],
+        ),
         ([pod("db-0", "pvc-a", "pvc-b", cpu="1", priority=9), *FULL], ["to worker-1"]),
         # The first takes the room, so the second must not count on it.
-        ([pod("db-0", "pvc-a", cpu="2"), pod("db-1", "pvc-b", cpu="2"), FULL[0]], ["to worker-2", "stays"]),
+        (
+            [pod("db-0", "pvc-a", cpu="2"), pod("db-1", "pvc-b", cpu="2"), FULL[0]],
+            ["to worker-2", "will not be moved"],
+        ),
         (
             [
                 pod("web-0", "pvc-a", affinity=affinity("podAffinity", "db")),
@@ -116,7 +122,7 @@ def test_a_copy_without_room_does_not_begin(tmp_path: Path, monkeypatch: pytest.
     monkeypatch.setattr(moveplan, "RESERVE", 10**18)
     cluster = Cluster(tmp_path, A, ON_OVERLAY, pods=[pod("db-0", "tied"), pod("www-0", "pvc-a")])
     assert next(planned(cluster).describe()).endswith("of-pvc-a: to worker-1"), "a rename needs no room"
-    with pytest.raises(DrainError, match=r"of-tied: the copy needs 1000000000000 MB of disk, and [1-9]"):
+    with pytest.raises(DrainError, match=r"of-tied: the copy needs 1000000000000 MB of disk, but only [1-9]"):
         planned(cluster).run()
     assert cluster.writes == []
 
@@ -155,7 +161,7 @@ UNCLAIMED = changed(TIED, "spec", claimRef=None)
 IN_A_ZONE = {
     "required": {"nodeSelectorTerms": [{"matchExpressions": [{"key": "zone", "operator": "Exists"}]}]}
 }
-GETS_TIED = "\nclaim default/of-loose: its PersistentVolume gets a node affinity, so its pods follow it"
+GETS_TIED = "\nclaim default/of-loose: its PersistentVolume will be pinned so that its pods follow it"
 STAYS_BEHIND = "warning: {}: its data in /var/lib/loose will not follow its pods"
 DB, ONLY_TIED = "pod default/db-0, claim default/of-tied: ", "claim default/of-tied: to worker-1"
 DONE, GOING = {"phase": "Succeeded"}, {"deletionTimestamp": "now"}
@@ -294,7 +300,8 @@ def test_a_volume_whose_path_cannot_change_stays(
     for worker, name in itertools.product(("worker-1", "worker-2"), taken):
         touch(cluster, worker, f"var-lib/{name}")
     assert re.fullmatch(
-        r"warning: .*\(worker-1: its \S+ is in use; worker-2: .*; the data stays", plan_of(cluster)
+        r"warning: .*\(worker-1: its \S+ is in use; worker-2: .*; the data will not be moved",
+        plan_of(cluster),
     )
 
 
@@ -358,7 +365,9 @@ def test_a_volume_without_pods_avoids_a_closed_worker(tmp_path: Path, spec: Obje
 def test_only_a_pod_without_volumes_may_go_to_a_node_that_is_no_worker(tmp_path: Path) -> None:
     pods = [pod("db-0", "tied", nodeSelector=FAST), pod("web-0", nodeSelector=FAST)]
     lines = plan_of(Cluster(tmp_path, TIED, pods=pods, nodes=[node("simulated", **FAST)])).splitlines()
-    assert lines[0] == "pod default/web-0: fits on simulated" and lines[1].endswith("the data stays")
+    assert lines[0] == "pod default/web-0: fits on simulated" and lines[1].endswith(
+        "the data will not be moved"
+    )
 
 
 def test_the_group_with_the_least_choice_is_placed_first(tmp_path: Path) -> None:

@@ -57,7 +57,7 @@ def test_without_root_there_is_only_the_embedded_runtime(
     state: TemporaryState, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv(rootless.WHO, "1000")
-    assert settle(AUTO, state).notes == ("runtime: embedded, since there is no root",)
+    assert settle(AUTO, state).notes == ("runtime: embedded, since the command is not running as root",)
     with pytest.raises(TopologyError, match="containerd needs root"):
         settle(replace(SMALL, runtime="containerd"), state)
 
@@ -66,7 +66,7 @@ def test_a_running_cluster_keeps_its_runtime(state: TemporaryState) -> None:
     state.run.mkdir()
     runtimes.remember(state, SMALL)
     assert settle(AUTO, state) == settle(SMALL, state) == (SMALL, (), "")
-    with pytest.raises(TopologyError, match="the cluster is up with embedded"):
+    with pytest.raises(TopologyError, match="the cluster is running with embedded"):
         settle(replace(SMALL, runtime="containerd"), state)
 
 

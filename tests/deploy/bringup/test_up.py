@@ -161,8 +161,12 @@ def test_a_refused_topology_changes_nothing(running: Running) -> None:
     assert running.said("warning") == []
     for record in running.hosts.state.run.glob(f"*{started.SUFFIX}"):
         record.unlink()  # as if an earlier version had started the hosts
-    refused(running, overlay, "the cluster is up with routes, the topology asks for overlay")
-    refused(running, replace(SMALL, control_plane="pods"), "is up with units, the topology asks for pods")
+    refused(running, overlay, "the cluster is running with routes, but the topology specifies overlay")
+    refused(
+        running,
+        replace(SMALL, control_plane="pods"),
+        "is running with units, but the topology specifies pods",
+    )
     assert running.said("an older version of Hardway started controller-0, worker-0, worker-1, balancer")
     assert running.up() == []
 
@@ -170,7 +174,9 @@ def test_a_refused_topology_changes_nothing(running: Running) -> None:
 def test_a_host_of_the_labs_that_lacks_a_unit_is_refused(hosts: StubHosts, cluster: LiveCluster) -> None:
     hosts.start(SMALL, "controller-0", units=[])
     hosts.start(SMALL, "worker-0")
-    refused(Running(hosts, cluster), SMALL, "controller-0 was started for the labs and has no etcdlite")
+    refused(
+        Running(hosts, cluster), SMALL, "controller-0 was started for the labs and does not have etcdlite"
+    )
 
 
 def test_the_machine_is_checked_before_a_topology_is_accepted(running: Running) -> None:

@@ -140,7 +140,7 @@ def test_the_report_counts_renewed_certificates_and_has_no_empty_warning(state: 
     state.with_keys()
     Plan(SMALL, state).make_certificates(Lines())
     Plan(SMALL, state).make_certificates(report := Lines())
-    assert [line.partition(", ")[2] for line in report.details] == ["files made or renewed: 0"]
+    assert [line.partition(", ")[2] for line in report.details] == ["files created or renewed: 0"]
     assert report.lines == []
 
 
@@ -176,17 +176,22 @@ UNKNOWN_HOSTS = {
         PODS,
         "controller-0",
         ("apiserver",),
-        "up with units, the topology asks for pods",
+        "running with units, but the topology specifies pods",
     ),
     "pods would become units": (
         SMALL,
         "controller-0",
         ("kubelet",),
-        "up with pods, the topology asks for units",
+        "running with pods, but the topology specifies units",
     ),
     "a host of the labs has no units": (PODS, "controller-0", (), ""),
     "a worker always has a kubelet": (SMALL, "worker-0", ("kubelet", "kubeproxy"), ""),
-    "another pod network": (SMALL, "worker-0", ("kubeproxy", "overlay"), "the cluster is up with overlay"),
+    "another pod network": (
+        SMALL,
+        "worker-0",
+        ("kubeproxy", "overlay"),
+        "the cluster is running with overlay",
+    ),
 }
 
 

@@ -22,7 +22,7 @@ KILLS = 0.25  # the share of commands that are killed
 TIMEOUT = 600.0
 FIRST_GUESS = 6.0  # seconds that a command takes
 ADVICE = re.compile(r"`hardway (?:--state \S+ )?([^`]+)`")
-NOTABLE = re.compile("ready again|has moved|fits|is evicted|are in|gone")
+NOTABLE = re.compile("ready again|has moved|fits|is evicted|are in|gone|not be restored")
 
 
 @dataclass

@@ -58,7 +58,7 @@ def test_the_folder_is_where_the_manager_reads_it(cluster: Cluster) -> None:
 
 def test_an_add_on_comes_and_goes(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
     assert cluster.run("add", cluster.save("web.yml", PLAIN), cluster.save("once.yaml", ONCE)) == 0
-    assert capsys.readouterr().out.startswith("web: 1 object, kept in place from now on\n")
+    assert capsys.readouterr().out.startswith("web: 1 object, now managed as an add-on\n")
     assert cluster.texts("once.yaml") == {ONCE}, "it had a mode, so it stays as it is"
     (text,) = cluster.texts("web.yaml")
     assert f"{MODE_LABEL}: Reconcile" in text
@@ -126,7 +126,7 @@ def test_a_controller_without_its_disk_gets_the_files_of_the_others(cluster: Clu
     (other / "below").mkdir()
     (other / "below" / "b.yaml").write_text(PLAIN)
     (row, _) = command.rows(cluster.folders, Presence(refuse))
-    assert row[3] == "not on controller-1, controller-2: `hardway up` copies it"
+    assert row[3] == "not on controller-1, controller-2; run `hardway up` to copy it"
     cluster.folders.spread()
     assert cluster.texts("a.yaml") == {ONCE} and cluster.texts("below/b.yaml") == {PLAIN}
 

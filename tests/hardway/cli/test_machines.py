@@ -264,7 +264,7 @@ def test_why_adds_the_log_of_a_silent_kubelet(
 def test_why_names_a_host_without_a_scheduler(machines: Machines, capsys: pytest.CaptureFixture[str]) -> None:
     make_pki_without_an_api(machines)
     assert machines.hardway("why", "web") == 1
-    assert capsys.readouterr().err.count(": nothing responds there") == 3
+    assert capsys.readouterr().err.count(": nothing is listening on that port") == 3
 
 
 # containerd's tool, with its images in the file `images` of its machine
@@ -318,7 +318,7 @@ def test_the_keys_of_a_bundle_do_not_go_with_the_clean_of_a_local_cluster(
     machines: Machines, tmp_path: Path
 ) -> None:
     assert machines.hardway("bundle", "balancer", "--to", str(tmp_path / "archives")) == 0
-    with pytest.raises(ValueError, match="has the keys of a cluster on machines"):
+    with pytest.raises(ValueError, match="contains the keys of a cluster on machines"):
         down.refuse_foreign(State("far", machines.state))
 
 
