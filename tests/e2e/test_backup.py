@@ -43,7 +43,7 @@ def test_a_restored_pod_has_its_image_and_its_data(cluster: Cluster, tmp_path: P
     inside("echo of the volume > /data/second")
     cluster.hardway("backup", str(tmp_path / "lab.tar"))
     cluster.hardway("clean")
-    assert "gone" not in cluster.hardway("restore", str(tmp_path / "lab.tar"))
+    assert "not be restored" not in cluster.hardway("restore", str(tmp_path / "lab.tar"))
     cluster.hardway("up")
     both = "of the image\nof the volume"
     eventually("the pod runs again", lambda: both in inside("cat /files/first /data/second", None), 180)
