@@ -46,7 +46,7 @@ class Missed:
     """A goal that was not reached, and the last message of its probe."""
 
     goal: Goal
-    lacking: str
+    problem: str
 
 
 class Reporter:
@@ -84,7 +84,7 @@ class Reporter:
         """
         print()
         for one in missed:
-            print(f"NOT REACHED  {one.goal.name}: {one.lacking}")
+            print(f"NOT REACHED  {one.goal.name}: {one.problem}")
         shown: set[str] = set()
         for log in (log for one in missed for log in one.goal.logs):
             if log.name not in shown:

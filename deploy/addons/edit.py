@@ -43,9 +43,9 @@ def row(
     except BadManifest as error:
         return name, "-", "-", f"bad file: {error}"
     modes = sorted({obj["metadata"]["labels"][MODE_LABEL] for obj in objects}, reverse=True)
-    lacking = [host for host in folders.all() if host not in holders]
+    missing = [host for host in folders.all() if host not in holders]
     state = (
-        f"not on {', '.join(lacking)}; run `hardway up` to copy it" if lacking else presence.state(objects)
+        f"not on {', '.join(missing)}; run `hardway up` to copy it" if missing else presence.state(objects)
     )
     return name, ",".join(modes) or "-", str(len(objects)), state
 

@@ -192,7 +192,7 @@ class Content:
         """The file with the cluster's topology, if the backup has one."""
         return self.folder / TOPOLOGY if TOPOLOGY in self.names else None
 
-    def of_host(self, part: str, host: str) -> Path | None:
+    def host_tar(self, part: str, host: str) -> Path | None:
         """Return a host's tar file in the part VOLUMES, HOST_PATHS or FILES, or None if it has none."""
         return next((tar for tar in self.below(part) if tar.stem == host), None)
 

@@ -60,7 +60,7 @@ def _fill(made: Restoration, new: State, name: str, predecessor: str) -> None:
         archive.HOST_PATHS: predecessor if predecessor in made.renamed else name,
     }
     for part, old in parts.items():
-        if tar := made.content.of_host(part, old):
+        if tar := made.content.host_tar(part, old):
             left_out = unpacking.into_host(tar, base)
             made.gone.extend(
                 f"{path!r} of {old}: it could point outside the state folder" for path in left_out

@@ -68,10 +68,10 @@ def named_by_flags(topology: Topology, host: Host) -> list[str]:
     """Return the file paths in the flags that the topology sets on a host, except logs and devices."""
     changes = (topology.change_of(host, unit) for unit in unit_names(topology, host))
     values = {value or "" for change in changes for value in change.flags.values()}
-    return sorted(value for value in values if value.startswith("/") and not _is_passing(value))
+    return sorted(value for value in values if value.startswith("/") and not _is_log_or_device(value))
 
 
-def _is_passing(path: str) -> bool:
+def _is_log_or_device(path: str) -> bool:
     return path.startswith(("/var/log/", "/dev/", "/proc/", "/sys/")) or path.endswith(".log")
 
 

@@ -94,7 +94,7 @@ def fitted(content: Content, topology: Topology) -> Restoration:
     registry = "" if topology.on_machines else topology.local_registry_name or ""
     gone = [*placement.gone, *plan.losses(content.about, stored, registry)]
     if content.about.format < 3 and (closed := keyring.unreadable(values)):  # later formats list them
-        gone.append(f"a key that opens {volumes.some(closed)}")
+        gone.append(f"a key that opens {volumes.format_names(closed)}")
     registries = plan.former_registries(content.about, stored, registry)
     return Restoration(content, topology, original, stored, renamed, placement, saved, gone, registries)
 
@@ -124,8 +124,8 @@ def _old_workers(original: Topology | None, stored: Mapping[str, Object]) -> dic
 
 def _renamed(old: Mapping[str, str], topology: Topology) -> dict[str, str]:
     present = {host.name for host in topology.hosts}
-    lacking = {name: address for name, address in old.items() if name not in present}
-    return renaming.pairs(lacking, [host for host in topology.by_role("worker") if host.name not in old])
+    missing = {name: address for name, address in old.items() if name not in present}
+    return renaming.pairs(missing, [host for host in topology.by_role("worker") if host.name not in old])
 
 
 def _takes_pods(stored: Mapping[str, Object]) -> Callable[[str, str], bool]:

@@ -63,7 +63,7 @@ def choose(
     return min(choices, key=lambda choice: len(choice.unreadable))
 
 
-def of_the_state(topology: Topology, state: State) -> dict[str, bytes]:
+def from_state_folder(topology: Topology, state: State) -> dict[str, bytes]:
     """Return the files in the state's `pki` that `up` cannot regenerate, by relative path. Raises OSError.
 
     `up` could generate new keys, but the user may have signed their own certificates for the old keys.

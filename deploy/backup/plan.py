@@ -11,7 +11,7 @@ from apimachinery import objects as o
 from apimachinery.objects import Object
 from deploy.backup.archive import IMAGES, VOLUMES, About
 from deploy.inventory import volumes
-from deploy.inventory.volumes import STORED_PODS, STORED_VOLUMES, SYSTEM, host_of, some, title_of
+from deploy.inventory.volumes import STORED_PODS, STORED_VOLUMES, SYSTEM, format_names, host_of, title_of
 from ociimage.reference import full_name
 
 
@@ -55,7 +55,7 @@ def place(
         host for host, names in saved.items() if names and host not in {*placement.hosts, *counts}
     ):
         placement.gone.append(
-            f"the volumes of {host}: the cluster has no host of this name ({some(saved[host])})"
+            f"the volumes of {host}: the cluster has no host of this name ({format_names(saved[host])})"
         )
     return placement
 
@@ -125,12 +125,12 @@ def losses(about: About, stored: Mapping[str, Object], registry: str) -> Iterato
         yield from _other_volumes(stored)
     if about.format == 1:
         used = _images(pods)
-        yield "loaded and pushed images" + (f"; pods use {some(used)}" if used else "")
+        yield "loaded and pushed images" + (f"; pods use {format_names(used)}" if used else "")
         yield "add-ons from `hardway addons add`: their objects will be deleted unless you add them again"
     if about.loaded and IMAGES in about.without:
-        yield f"loaded images: {some(about.loaded)}"
+        yield f"loaded images: {format_names(about.loaded)}"
     if about.pushed and (IMAGES in about.without or not registry):
-        yield f"pushed images: {some(about.pushed)}"
+        yield f"pushed images: {format_names(about.pushed)}"
 
 
 def _other_volumes(stored: Mapping[str, Object]) -> Iterator[str]:
@@ -144,4 +144,4 @@ def _other_volumes(stored: Mapping[str, Object]) -> Iterator[str]:
         elif "csi" in o.spec(volume.persistent):
             yield f"{volume.title}: its data, unless {volume.provider} still has it"
     if paths := {each.path for each in found if each.persistent is None and not each.is_dispensable}:
-        yield f"what pods wrote to a hostPath: {some(paths)}"
+        yield f"what pods wrote to a hostPath: {format_names(paths)}"

@@ -12,7 +12,7 @@ from deploy.backup import archive, building, fitting, images
 from deploy.backup.archive import BackupError, Content
 from deploy.inventory import objects, replacement
 from deploy.inventory.folders import Inventory
-from deploy.inventory.volumes import some
+from deploy.inventory.volumes import format_names
 from deploy.plan import folder, losses
 from deploy.plan.state import State
 from deploy.topology import Topology
@@ -96,6 +96,6 @@ def _exists_already(file: Path, topology: Topology, state: State) -> str:
     titles = [volume.title for volume in found if volume.persistent is not None]
     return (
         f"restore: the backup is intact, but cluster {topology.name!r} already exists"
-        + (f", with {some(titles)}" if titles else "")
+        + (f", with {format_names(titles)}" if titles else "")
         + f". Run `hardway restore --replace {shlex.quote(str(file))}` to replace it and set its data aside"
     )

@@ -17,7 +17,7 @@ from deploy.images import stored
 from deploy.inventory import objects
 from deploy.inventory.folders import Inventory, former_workers
 from deploy.inventory.keys import BY_A_PLUGIN, ENCRYPTION
-from deploy.inventory.volumes import some
+from deploy.inventory.volumes import format_names
 from deploy.plan import folder, losses
 from deploy.plan.state import State
 from deploy.topology import Host, Topology
@@ -94,7 +94,7 @@ def save(source: Source, file: Path, without: Collection[str], say: Callable[[st
 def _settings(source: Source) -> dict[str, bytes]:
     """Return the backup members that come from the state folder: keys, add-ons and the topology."""
     found = {name: (source.state.root / "pki" / name).read_bytes() for name in archive.SIGNING}
-    found[archive.PKI] = archive.encoded_files(keys.of_the_state(source.topology, source.state))
+    found[archive.PKI] = archive.encoded_files(keys.from_state_folder(source.topology, source.state))
     folders = Folders(source.topology, source.state)
     addons = folders.user_files() if source.has_host_folders else changes(source.state)
     found[archive.ADDONS] = archive.encoded_files(addons)
@@ -123,12 +123,12 @@ def _save_objects(
     choice = keys.choose(topology, state, access, host, values)
     if choice.unreadable and UNREADABLE not in without:
         raise BackupError(
-            f"none of the cluster's keys can decrypt {some(choice.unreadable)}. "
+            f"none of the cluster's keys can decrypt {format_names(choice.unreadable)}. "
             f"Put their key back into {choice.origin}, or delete them. "
             f"Use `--without {UNREADABLE}` to back up everything else"
         )
     writer.add(ENCRYPTION, choice.keyring.configuration)
-    lacks = [f"a key that opens {some(choice.unreadable)}"] if choice.unreadable else []
+    lacks = [f"a key that opens {format_names(choice.unreadable)}"] if choice.unreadable else []
     if any(value.startswith(BY_A_PLUGIN) for value in values.values()):
         lacks.append("the keys of the KMS plugin, which its objects need")
     return Inventory.of(topology, state, objects.decoded(values, choice.keyring)), lacks

@@ -59,7 +59,7 @@ def renamed(document: Document, name: str) -> Document:
     return copy
 
 
-def of_the_machine(found: Topology) -> Iterator[str]:
+def machine_access(found: Topology) -> Iterator[str]:
     """Describe each setting that gives the cluster access to this machine's files, programs or services."""
     for share in found.shares:
         yield f"shares: {str(share.folder)!r} at {share.at!r}" + (", writable" if share.writable else "")

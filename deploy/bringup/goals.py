@@ -268,8 +268,8 @@ class Goals:
         """Apply one add-on once the nodes have its image."""
         if not all(one.done for one in needed):
             return "its image is not imported yet"
-        if lacking := refused(lambda: apply.settle(self.api, self.plan.addon(addon.name))):
-            return lacking
+        if problem := refused(lambda: apply.settle(self.api, self.plan.addon(addon.name))):
+            return problem
         self._applied.add(addon.name)
         return None
 
@@ -279,8 +279,8 @@ class Goals:
         They are written together because a manager deletes whatever is not in its folder, but does nothing
         while the folder is missing.
         """
-        if lacking := [addon for addon in self._addons if addon.name not in self._applied]:
-            return f"waits for: {applied(lacking[0])}"
+        if pending := [addon for addon in self._addons if addon.name not in self._applied]:
+            return f"waits for: {applied(pending[0])}"
         folders, values = Folders(self.plan.topology, self.plan.state), self.plan.addon_values()
         removed, own = folders.removed(), table.for_steps(self.plan.steps)
         for addon in own:

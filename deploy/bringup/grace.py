@@ -126,9 +126,11 @@ def _wait(programs: Sequence[Program], waiting: dict[str, float], say: Callable[
             deadline = min(deadline, time.monotonic() + EXIT)
         elif not has_spoken and time.monotonic() > began + QUIET:
             has_spoken = True
-            say(f"waiting up to {max(waiting.values()):g} s for pods to stop: {volumes.some(waiting)}")
+            say(
+                f"waiting up to {max(waiting.values()):g} s for pods to stop: {volumes.format_names(waiting)}"
+            )
     if waiting:
-        say(f"warning: {volumes.some(waiting)} could not be stopped gracefully")
+        say(f"warning: {volumes.format_names(waiting)} could not be stopped gracefully")
 
 
 def _report(line: str, waiting: dict[str, float], say: Callable[[str], None]) -> None:

@@ -80,9 +80,9 @@ class ImageGoal(abc.ABC):
     done: bool = False
 
     def __call__(self) -> str | None:
-        lacking = self._advance()
-        self.done = lacking is None
-        return lacking
+        problem = self._advance()
+        self.done = problem is None
+        return problem
 
     @property
     def logs(self) -> tuple[Path, ...]:
@@ -113,8 +113,8 @@ class ImageImport(ImageGoal):
         return (self.plan.state.log(self.host.name, "containerd"),)
 
     def _advance(self) -> str | None:
-        if (lacking := self.building.work.lacking()) is not None:
-            return lacking
+        if (problem := self.building.work.lacking()) is not None:
+            return problem
         if self._process is not None:
             return self._finish(self._process)
         archive = self.building.archive

@@ -98,7 +98,7 @@ class Planner:
 
     def _must_move(self, volume: Volume) -> bool:
         persistent = volume.persistent
-        if persistent is None or not volume.path or volumes.is_about_to_go(persistent, self._pods):
+        if persistent is None or not volume.path or volumes.will_be_deleted(persistent, self._pods):
             return False
         if volume.host == self._source:
             place = self._inventory.place(volume, self._source)

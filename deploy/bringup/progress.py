@@ -42,14 +42,14 @@ class Progress:
 
         After a long silence, also print why it is pending.
         """
-        first = next((each for each in pending if not each.lacking.startswith(WAITS_FOR)), pending[0])
+        first = next((each for each in pending if not each.problem.startswith(WAITS_FOR)), pending[0])
         if self._report.brief:
             done = self._total - len(self._stage_of_pending)
             self._report.detail(f"[{done}/{self._total}] next: {first.goal.name}")
         if self._clock() - self._said_at < QUIET:
             return
-        lacking = first.lacking.partition("\n")[0][:120]
-        self._report.step(f"waiting ({len(pending)} to go) for {first.goal.name}: {lacking}")
+        problem = first.problem.partition("\n")[0][:120]
+        self._report.step(f"waiting ({len(pending)} to go) for {first.goal.name}: {problem}")
         causes = self._causes()
         for cause in () if self._is_slow else causes:
             self._report.step(f"warning: {cause}")

@@ -168,15 +168,15 @@ class BringUp:
         """
         for host in up:
             has = self.plan.control(host).units()
-            lacking = [unit.name for unit in self.plan.units(host) if unit.name not in has]
-            if lacking and has and not Edits(self.plan.root(host), runs=True).is_lab_host():
+            missing = [unit.name for unit in self.plan.units(host) if unit.name not in has]
+            if missing and has and not Edits(self.plan.root(host), runs=True).is_lab_host():
                 self.report.step(
                     f"warning: {host.name} was started by an older version of Hardway and does not have "
-                    f"{lacking[0]}; run `hardway down` and `hardway up` to add it"
+                    f"{missing[0]}; run `hardway down` and `hardway up` to add it"
                 )
-            elif lacking:
+            elif missing:
                 raise UpError(
-                    f"{host.name} was started for the labs and does not have {lacking[0]} yet; continue with "
+                    f"{host.name} was started for the labs and does not have {missing[0]} yet; continue with "
                     "`hardway lab`, or run `hardway down` first (your manual changes are kept)"
                 )
 

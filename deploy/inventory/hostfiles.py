@@ -80,7 +80,7 @@ class HostFiles:
 
     def __init__(self, topology: Topology, state: State, host: str) -> None:
         self._base = state.host(host)
-        self._of_up = {*self._unedited(), *self._credentials(topology, state, host), *self._marked()}
+        self._generated = {*self._unedited(), *self._credentials(topology, state, host), *self._marked()}
 
     def written(self, without: Collection[PurePosixPath] = ()) -> list[PurePosixPath]:
         """Return each file and folder that cannot be regenerated, with folders before their content."""
@@ -89,7 +89,7 @@ class HostFiles:
 
     def _written(self, path: PurePosixPath, without: set[PurePosixPath]) -> list[PurePosixPath]:
         place = self._base / path
-        if path in without or place in self._of_up:
+        if path in without or place in self._generated:
             return []
         if is_daemon_owned(path) and not (path.match(LOGS) and is_real_folder(place)):
             return []

@@ -146,7 +146,7 @@ def claims_of(pod: Object) -> set[str]:
     return {f"{namespace}/{name}" for name in names}
 
 
-def is_about_to_go(volume: Object, pods: Iterable[Object]) -> bool:
+def will_be_deleted(volume: Object, pods: Iterable[Object]) -> bool:
     """Return True if a PersistentVolume is being deleted, or will be deleted with its pod (ephemeral)."""
     is_released = o.status(volume).get("phase") == "Released"
     is_reclaimed = is_released and o.spec(volume).get("persistentVolumeReclaimPolicy") == "Delete"
@@ -206,7 +206,7 @@ def future_users(stored: Mapping[str, Object], volume: Volume) -> Iterator[Objec
             yield pod
 
 
-def some(names: Collection[str]) -> str:
+def format_names(names: Collection[str]) -> str:
     """Format a list of names for a message, ending in "and N more" if it is long."""
     shown = ", ".join(sorted(names)[:SHOWN])
     return shown + (f" and {len(names) - SHOWN} more" if len(names) > SHOWN else "")

@@ -84,7 +84,7 @@ def _send_files(made: Restoration, state: State, host: Host) -> None:
     """Restore a machine's keys, and the files that the topology's flags refer to, but no other paths."""
     named = files.named_by_flags(made.topology, host)
     found = {}
-    if tar := made.content.of_host(archive.FILES, made.predecessor(host)):
+    if tar := made.content.host_tar(archive.FILES, made.predecessor(host)):
         base = made.content.folder / "machines" / host.name
         unpacking.into_host(tar, base, owners=False)
         copies = {path: base / places.folder_of(path) for path in named}

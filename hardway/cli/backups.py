@@ -163,8 +163,8 @@ class _TopologyChoice:
 
         They are trusted if the current topology already uses them or the user passed `--trust-topology`.
         """
-        known = set(topologies.of_the_machine(self.context.topology))
-        lines = [f"  {line}" for line in topologies.of_the_machine(chosen) if line not in known]
+        known = set(topologies.machine_access(self.context.topology))
+        lines = [f"  {line}" for line in topologies.machine_access(chosen) if line not in known]
         head = "The backup's topology names folders, programs or addresses of this machine:"
         if lines and not self.context.arguments.trust_topology:
             advice = "Nothing was restored. Add --trust-topology to use them, or pass your own --topology"

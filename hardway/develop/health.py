@@ -52,7 +52,7 @@ def wait_for(what: str, probe: Callable[[], str | None], log: Path | None = None
     """Call `probe` until it stops reporting a problem. Raises NotWorking on timeout."""
     if missed := pursue([Goal(what, probe)], timeout=TIMEOUT, on_reached=lambda goal: None):
         end_of_log = last_lines(log) if log else ""
-        raise NotWorking(f"{what}, after {TIMEOUT:.0f} s: {missed[0].lacking}{end_of_log}")
+        raise NotWorking(f"{what}, after {TIMEOUT:.0f} s: {missed[0].problem}{end_of_log}")
 
 
 def check_of(name: str, argv: Sequence[str]) -> Check:

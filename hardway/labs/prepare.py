@@ -75,7 +75,7 @@ class Prepare:
             start.fork(down)
         self._give()
         if missed := self._pursue([Goal(one.name, one.work.lacking) for one in (images.basic, images.dns)]):
-            raise UpError(f"{missed[0].goal.name}: {missed[0].lacking}")
+            raise UpError(f"{missed[0].goal.name}: {missed[0].problem}")
 
     def _give(self) -> None:
         """Write the ready-made lab files to every host.

@@ -108,7 +108,7 @@ def _import_images(plan: Plan) -> None:
     finally:
         work.abandon()
     if missed:
-        raise UpError(f"{NAME} has no images: {missed[0].lacking}")
+        raise UpError(f"{NAME} has no images: {missed[0].problem}")
     archive = f"{IMAGES}/{standard.basic(folder).path.name}"
     process = plan.control(HOST).start(["timeout", f"{START_TIMEOUT:g}", "ctr", "images", "import", archive])
     output, _ = process.communicate()

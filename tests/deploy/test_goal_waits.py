@@ -27,7 +27,7 @@ def test_a_preferred_goal_delays_another_by_ten_seconds_at_most(
         sleep=sleeps.append,
     )
     assert (probes, reached, len(sleeps), len(waiting)) == (probed_at, [goal] * len(probed_at), 12, 12)
-    assert [each.lacking for each in missed] == (["down"] if probed_at else ["down", "waits for: slow"])
+    assert [each.problem for each in missed] == (["down"] if probed_at else ["down", "waits for: slow"])
 
 
 def test_the_timeout_is_ignored_while_work_goes_on() -> None:

@@ -188,7 +188,7 @@ def test_only_an_ephemeral_volume_goes_with_its_pod(source: Object, goes: bool) 
         "metadata": {"name": "of", "namespace": "default"},
         "spec": {"volumes": [{"name": "rows", **source}]},
     }
-    assert volumes.is_about_to_go(by_hand("rows", "/mnt/rows"), [pod]) is goes
+    assert volumes.will_be_deleted(by_hand("rows", "/mnt/rows"), [pod]) is goes
 
 
 def test_a_file_among_the_hosts_is_no_former_worker(state: State) -> None:

@@ -70,7 +70,7 @@ def test_a_volume_of_the_default_class(given: Object, is_provisioned: bool) -> N
 )
 def test_a_released_volume_goes_unless_it_is_retained(phase: str, policy: str, goes: bool) -> None:
     given = changed(OURS, "spec", persistentVolumeReclaimPolicy=policy) | {"status": {"phase": phase}}
-    assert volumes.is_about_to_go(given, []) is goes
+    assert volumes.will_be_deleted(given, []) is goes
 
 
 def mounting(path: str, kind: str = "StatefulSet", namespace: str = "default", **source: str) -> Object:
@@ -112,7 +112,7 @@ def test_the_pods_that_workloads_would_make_for_a_claim() -> None:
 
 @pytest.mark.parametrize(("count", "end"), [(8, "6, 7"), (9, "6, 7 and 1 more")])
 def test_a_message_has_the_first_of_many_names(count: int, end: str) -> None:
-    assert volumes.some([str(number) for number in range(count)]).endswith(end)
+    assert volumes.format_names([str(number) for number in range(count)]).endswith(end)
 
 
 def test_a_stored_value_that_cannot_be_read_is_left_out() -> None:

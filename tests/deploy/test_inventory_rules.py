@@ -121,7 +121,7 @@ def test_the_claims_of_a_pod_include_its_ephemeral_volumes(listed: Any, claims: 
 def test_a_volume_is_about_to_go_if_deleted_reclaimed_or_ephemeral(
     volume: Any, listed: Any, expected: bool
 ) -> None:
-    assert volumes.is_about_to_go(volume, [pod({"volumes": listed})]) is expected
+    assert volumes.will_be_deleted(volume, [pod({"volumes": listed})]) is expected
 
 
 @pytest.mark.parametrize(
@@ -165,7 +165,7 @@ def test_future_users_are_the_pods_that_workloads_would_create(
 
 @pytest.mark.parametrize(("names", "more"), [("abcdefgh", ""), ("abcdefghi", " and 1 more")])
 def test_a_message_lists_eight_names(names: str, more: str) -> None:
-    assert volumes.some(list(names)) == f"a, b, c, d, e, f, g, h{more}"
+    assert volumes.format_names(list(names)) == f"a, b, c, d, e, f, g, h{more}"
 
 
 @pytest.mark.parametrize(

@@ -232,7 +232,7 @@ def test_a_rebooted_worker_is_drained_first_and_takes_pods_again_once_it_works(
     units = [{"name": "a", "lacking": ""}, {"name": "b", "lacking": lacking}]
     machines.file(name, "status").write_text(json.dumps(units))
     found = Reboot(FAR.host(name), cluster.api, machines.report, timeout=0 if missed else 20).run()
-    assert [(each.goal.name.partition(": ")[2], each.lacking) for each in found] == missed
+    assert [(each.goal.name.partition(": ")[2], each.problem) for each in found] == missed
     assert machines.file(name, "boot").read_text() == "second\n" and cluster.cordoned() == cordoned
     assert missed or cluster.pods() == {"web": ["worker-1" if name == "worker-0" else "worker-0"]}
 

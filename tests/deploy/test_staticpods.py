@@ -210,7 +210,7 @@ def test_goals_that_need_the_api_wait_for_it(tmp_path: Path) -> None:
     missed = BringUp(Plan(PODS, State("lab", tmp_path)), Reporter(), timeout=0).pursue(
         [replace(goals[1], probe=lambda: "absent"), goals[0]]
     )
-    assert [one.lacking for one in missed] == ["absent"]
+    assert [one.problem for one in missed] == ["absent"]
 
 
 def test_units_that_are_pods_cannot_be_stopped() -> None:

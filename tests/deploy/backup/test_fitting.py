@@ -322,7 +322,7 @@ def test_a_copy_has_another_address(
     ],
 )
 def test_the_settings_that_concern_the_machine(fields: Object, line: str) -> None:
-    assert "\n".join(topologies.of_the_machine(topology.parse(DEFAULT | fields))) == line
+    assert "\n".join(topologies.machine_access(topology.parse(DEFAULT | fields))) == line
 
 
 def test_a_copy_listens_for_its_host_ports_on_an_address_of_its_own() -> None:

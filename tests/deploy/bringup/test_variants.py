@@ -163,7 +163,7 @@ def test_with_static_pods_the_goals_that_need_no_api_come_first(
 def test_a_missed_early_goal_ends_the_wait_for_static_pods(state: TemporaryState) -> None:
     goals = [Goal("late", lambda: None), Goal("early", lambda: "no image", early=True)]
     missed = BringUp(Plan(PODS, state), report := Lines(), timeout=0).pursue(goals)
-    assert ([(each.goal.name, each.lacking) for each in missed], report.lines) == (
+    assert ([(each.goal.name, each.problem) for each in missed], report.lines) == (
         [("early", "no image")],
         [],
     )

@@ -73,4 +73,4 @@ def test_the_wait_for_workloads_ends_at_its_timeout(clock: VirtualClock, count: 
 def test_up_follows_progress_only_while_there_is_some(state: TemporaryState) -> None:
     answers = iter(["not yet", None])
     run = BringUp(Plan(SMALL, state), Lines(), timeout=0, follows_progress=True)
-    assert [each.lacking for each in run.pursue([Goal("slow", lambda: next(answers))])] == ["not yet"]
+    assert [each.problem for each in run.pursue([Goal("slow", lambda: next(answers))])] == ["not yet"]
