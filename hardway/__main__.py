@@ -1,4 +1,4 @@
-"""`python -m hardway`."""
+"""Runs the `hardway` command as `python -m hardway`."""
 
 import sys
 

@@ -13,14 +13,14 @@ UNKNOWN = "unknown"
 
 def current(root: Path = ROOT) -> str:
     """Return the Git commit of the source tree at `root`, with `-dirty` appended if tracked files changed."""
-    if (root / ".git").exists():  # a repository further up is that of another project
+    if (root / ".git").exists():  # a repository in a parent directory would belong to another project
         return _ask_git(root)
     written = (root / FILE).read_text().strip()
     return UNKNOWN if written.startswith("$") else written
 
 
 def _ask_git(root: Path) -> str:
-    # Without optional locks, git run by sudo does not replace the user's index.
+    # Disable optional locks, so that git run under sudo does not rewrite the user's index.
     command = ["git", "--no-optional-locks", "status", "--porcelain=v2", "--branch", "--untracked-files=no"]
     try:
         status = subprocess.run(command, cwd=root, capture_output=True, timeout=30, check=True).stdout

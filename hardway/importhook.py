@@ -9,8 +9,8 @@ to a folder without one (a namespace package, PEP 420), wherever they are in the
 - A folder without Python files, such as `pki/` with certificates, hides nothing.
 - Our own programs (`python -m controllers`) get our modules.
 
-An installation has a copy of this file, `_hardway_importhook.py`. `packages.pth` loads it at each start of
-Python, so it imports next to nothing.
+An installation has a copy of this file, `_hardway_importhook.py`. `packages.pth` loads it whenever Python
+starts, so it must import as little as possible.
 
 PYTEST_DONT_REWRITE: without this word, pytest warns in each run that the module was imported before it.
 """
@@ -21,9 +21,7 @@ from importlib.machinery import ModuleSpec, PathFinder
 
 
 class UsersFirst:
-    """An import finder (PEP 451) that prefers the user's modules over Hardway's of the same
-    name in `folder`.
-    """
+    """An import finder (PEP 451) that prefers the user's modules over same-named ones in `folder`."""
 
     def __init__(self, folder: str) -> None:
         self._folder = folder
@@ -45,7 +43,7 @@ class UsersFirst:
             return None if path is None else ours
         other_places = [place for place in search_path if os.path.abspath(place) != our_place]
         if any(os.path.exists(os.path.join(place, "componentbase", "version.py")) for place in other_places):
-            return None  # between two copies of Hardway, the order of the path decides
+            return None  # with two copies of Hardway, the order of the search path decides
         theirs = PathFinder.find_spec(name, other_places)
         if theirs is None or theirs.origin is not None:
             return theirs
@@ -84,7 +82,7 @@ def install() -> None:
     is_installed = any(isinstance(finder, UsersFirst) for finder in sys.meta_path)
     if hardway is None or hardway.origin is None or is_installed:
         return
-    # `importpath.folder` has the same rule. Importing it would pin which copy of `hardway` a program gets.
+    # This duplicates `importpath.folder`, because importing that would pin which `hardway` a program gets.
     package = os.path.dirname(hardway.origin)
     folder = os.path.join(package, "packages")
     if not os.path.isdir(folder):

@@ -1,4 +1,4 @@
-"""Locates Hardway's packages, and starts our processes so that they import no others of the same name.
+"""Locates Hardway's packages, and makes our processes import them instead of others with the same names.
 
 Our packages have common names (`controllers`, `scheduler`, `deploy`), so an installation keeps them in a
 separate directory. It comes last in the search path of other programs, and first in that of our processes.
@@ -15,9 +15,7 @@ _HERE = Path(__file__).resolve().parent
 
 
 def folder() -> Path:
-    """Return the directory that holds Hardway's packages: `hardway/packages` if installed,
-    else the checkout.
-    """
+    """Return the directory with Hardway's packages: `hardway/packages` if installed, or the checkout."""
     installed = _HERE / "packages"
     return installed if installed.is_dir() else _HERE.parent
 
@@ -38,8 +36,6 @@ def command(module: str, *arguments: str) -> list[str]:
 
 
 def prefer() -> None:
-    """Put Hardway's packages first in `sys.path`, so that they take precedence over others of
-    the same name.
-    """
+    """Put Hardway's packages first in `sys.path`, so that they win over others with the same names."""
     where = str(folder())
     sys.path[:] = [where, *(path for path in sys.path if path not in (where, ""))]

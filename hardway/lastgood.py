@@ -21,9 +21,10 @@ from types import CodeType
 from typing import NoReturn
 
 ROOT = Path(__file__).resolve().parent.parent
-SAVED = ROOT / "hardway" / "__pycache__" / "last-good-v1.json"  # by module: its path in ROOT, and its text
+# Maps each module to its relative path and source.
+SAVED = ROOT / "hardway" / "__pycache__" / "last-good-v1.json"
 ERROR_VARIABLE = "HARDWAY_IMPORT_ERROR"
-# These start no daemon, so it does not matter that they run older code.
+# These commands do not start daemons, so it is harmless if they run older code.
 COMMANDS = ("down", "clean", "logs", "export-logs", "status", "list", "version")
 
 
@@ -51,7 +52,7 @@ def save(import_began: float, import_all: Callable[[], None]) -> None:
         return  # an installed package is not edited
     if not os.access(SAVED.parent if SAVED.parent.exists() else ROOT / "hardway", os.W_OK):
         return
-    # If another command does not import, the older copy stays, and this command can still run.
+    # If another command fails to import, keep the older copy and let this command run.
     with contextlib.suppress(Exception):
         if SAVED.exists() and SAVED.stat().st_mtime > _last_change():
             return
@@ -64,7 +65,7 @@ def save(import_began: float, import_all: Callable[[], None]) -> None:
         }
         is_new_folder = not SAVED.parent.exists()
         atomicfile.write(SAVED, json.dumps(saved).encode(), durable=False)
-        # After sudo, the owner of the sources must still be able to remove them.
+        # When run under sudo, the owner of the source tree must still be able to delete these files.
         owner = ROOT.stat()
         for made in (SAVED, SAVED.parent) if is_new_folder else (SAVED,):
             os.chown(made, owner.st_uid, owner.st_gid, follow_symlinks=False)
@@ -81,9 +82,7 @@ def start_again(error: Exception) -> NoReturn:
 
 
 def use_saved() -> None:
-    """Make later imports use the saved last-known-good source code. Does nothing if there is
-    no saved copy.
-    """
+    """Make later imports use the saved last-known-good source code, if a saved copy exists."""
     with contextlib.suppress(OSError, ValueError):
         sys.meta_path.insert(0, _Finder(json.loads(SAVED.read_bytes())))
 

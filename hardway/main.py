@@ -37,7 +37,7 @@ def _import_command(words: list[str]) -> Callable[[], int]:
 
         return lambda: commands.main(words)
     importpath.prefer()
-    gc.disable()  # imports make many objects and little garbage
+    gc.disable()  # imports create many objects but little garbage
     from componentbase import patherrors
     from hardway.cli import app
 

@@ -49,7 +49,7 @@ def addons(context: Context) -> int:
 
 
 def _withdraw(context: Context, addon: AddOn) -> None:
-    """Remove an add-on's objects and daemons at once. If the cluster is down, the next `up` does it."""
+    """Remove an add-on's objects and daemons now. If the cluster is down, the next `up` removes them."""
     plan = Plan(context.topology, context.state)
     with (
         contextlib.suppress(Unreachable, APIError, OSError),

@@ -12,7 +12,7 @@ from componentbase import pipes
 from hardway.cli import commandline, completion, table
 from hardway.cli.command import Command
 
-# These only print text about the command line, so they run without `dispatch` and all that it imports.
+# These commands only print text, so they can run without importing `dispatch` and its dependencies.
 TEXT_ONLY = ("help", "completion")
 NONE: Mapping[str, str] = MappingProxyType({})
 
@@ -41,7 +41,7 @@ def _commands(others: Mapping[str, str]) -> dict[str, Command]:
 
 
 def _named(words: Sequence[str], others: Mapping[str, str]) -> list[str]:
-    is_completion = completion.ASK in words[:1]  # its last word is unfinished
+    is_completion = completion.ASK in words[:1]  # the last word is only partly typed
     return commandline.named_commands(words[1:-1] if is_completion else words, _commands(others))
 
 

@@ -65,10 +65,11 @@ def restore_options(parser: argparse.ArgumentParser) -> None:
 def run_backup(context: Context) -> int:
     file, without = context.arguments.file, set(context.arguments.without or ())
     cluster, state = context.topology, context.state
-    # Only the volumes need the list of nodes, which may take a request to the API.
+    # The node list is needed only to back up volumes, and fetching it may require an API request.
     nodes = cluster.nodes if archive.VOLUMES in without else all_nodes(cluster, state.kubeconfig)
     described = Path(context.arguments.topology)
-    is_complete = described.is_file() and described.name != folder.RECOVERED  # which omits most fields
+    # A recovered topology omits most fields.
+    is_complete = described.is_file() and described.name != folder.RECOVERED
     source = save.Source(cluster, state, context.access, nodes, described if is_complete else None)
     with context.lock():  # `worker remove` could move volumes during the backup
         try:
@@ -92,12 +93,12 @@ def _old_cluster_stopped(context: Context) -> Iterator[None]:
     old = applied.load(context.state.root) or context.topology
     chaos.before_down(old, context.state, context.arguments)
     down.stop(context.state, old)
-    with context.lock():  # `stop` has removed the file of the first lock
+    with context.lock():  # `stop` has deleted the file that the first lock was held on
         yield
 
 
 class _TopologyChoice:
-    """Chooses the topology of a restored local cluster: the user's, or else that of the backup."""
+    """Chooses the topology for a restored local cluster: the user's if given, or else the backup's."""
 
     def __init__(self, context: Context) -> None:
         self.context = context
@@ -137,7 +138,7 @@ class _TopologyChoice:
                 f"--topology: {machines}."
             )
             document = None
-        if self._exists:  # it keeps its name and its address, which the user's kubeconfigs have
+        if self._exists:  # keep the name and address, which the user's kubeconfigs refer to
             address = {"outside": ":".join(map(str, old.outside))}
             return topologies.renamed(document, old.name) | address if document else None
         document = document or topologies.with_addresses(

@@ -75,7 +75,8 @@ def _make_ready(state: State, wanted: cluster.Cluster) -> None:
     except UpError as error:
         if not wanted.is_built:
             raise
-        report.step(f"warning: {error}")  # a drill or the user may have broken it, and needs the shell
+        # A drill or the user may have broken it, and the user needs the shell to repair it.
+        report.step(f"warning: {error}")
     else:
         report.step("the cluster is ready, and kubectl works on the jumpbox")
         report.step(

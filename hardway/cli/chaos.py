@@ -47,9 +47,7 @@ def _test_application(arguments: argparse.Namespace, cluster: Cluster | None) ->
 
 
 def error_code(arguments: argparse.Namespace) -> int:
-    """Return the exit code for an error: normally 1, but 2 with `-f`, where 1 means that
-    problems were found.
-    """
+    """Return the exit code for an error: normally 1, but 2 with `-f`, where 1 means problems were found."""
     return 2 if arguments.manifests else 1
 
 
@@ -83,7 +81,7 @@ def simulate(arguments: argparse.Namespace) -> int:
     from hardway.chaos.simulation import commands
 
     if arguments.stop_at is not None and "--" in sys.argv:
-        # argparse has taken the words of the command for further scenarios.
+        # argparse has parsed the command after `--` as additional scenario names.
         arguments.command = sys.argv[sys.argv.index("--") + 1 :]
         del arguments.scenarios[len(arguments.scenarios) - len(arguments.command) :]
     return commands.run(arguments)

@@ -35,8 +35,8 @@ class Command:
     reads: bool | tuple[str, ...] = (
         False  # True if it is read-only and so needs no root, or a tuple of its read-only actions
     )
-    outside: bool = False  # for a user without root, it does not enter the cluster's namespaces
-    portable: bool = False  # its function `alone` needs no Linux
+    outside: bool = False  # in rootless mode, it runs outside the cluster's namespaces
+    portable: bool = False  # its `alone` handler also works on systems other than Linux
     creates: bool = False  # it may create a cluster, sized by --controllers and --workers
     # True if the call uses the current topology file. Other calls use the last applied topology.
     applies: Callable[[argparse.Namespace], bool] = lambda arguments: False

@@ -15,7 +15,7 @@ from hardway.cli.command import Command
 
 Groups = Mapping[str, Sequence[Command]]
 DESCRIPTION = "Start a Kubernetes cluster, inspect it, run commands on its hosts, and stop it."
-# The options that choose the cluster. Every command for a cluster has them.
+# The options that select a cluster. Every command that works on a cluster accepts them.
 SHARED: Mapping[str, tuple[Any, str, str]] = {
     "--name": (str, "NAME", "name of the cluster; several can run at the same time"),
     "--topology": (
@@ -25,8 +25,8 @@ SHARED: Mapping[str, tuple[Any, str, str]] = {
     ),
     "--state": (Path, "FOLDER", "state directory (default: $HARDWAY_STATE, or one for each name)"),
 }
-ARROW = "->"  # of `trace a '->' b`; argparse would take it for an option
-# What similar tools call our commands. `start` and `stop` apply only when no unit is given.
+ARROW = "->"  # allowed in `trace a '->' b`, where argparse would mistake it for an option
+# Maps command names from similar tools to ours. `start` and `stop` apply only when no unit is given.
 SYNONYMS = {
     **dict.fromkeys(("start", "create", "init"), "up"),
     **dict.fromkeys(("stop", "halt", "shutdown"), "down"),
@@ -44,8 +44,8 @@ SYNONYMS = {
 def named_commands(words: Sequence[str], commands: Container[str]) -> list[str]:
     """Return the commands whose options are needed to parse a command line.
 
-    A word after an option may be that option's value, which only the command's parser knows. So the search
-    continues after such a word, and also after `help`.
+    A word after an option may be that option's value, which only the command's parser knows. The search
+    therefore continues after such a word, and also after `help`.
     """
     found = ["version"] if "--version" in words else []
     for previous, word in itertools.pairwise(["", *words]):
@@ -152,14 +152,14 @@ class Line:
     """A command line reordered for argparse: first the command words, then the options, then the operands."""
 
     def __init__(self, main: argparse.ArgumentParser, words: Sequence[str]) -> None:
-        self.parser = main  # that of the last command word
+        self.parser = main  # the parser of the last subcommand seen so far
         self.leading: list[str] = []  # shared options before the command
         self.path: list[str] = []
         self.options: list[str] = []
         self.operands: list[str] = []
         self.shared: dict[str, str] = {}
-        self.lacks_value = ""  # an option at the end of the line
-        self.is_over = False  # the rest is for another program, or follows `--`
+        self.lacks_value = ""  # an option that ends the line without its value
+        self.is_over = False  # the remaining words belong to another program, or follow `--`
         self._valueless = switches(main)
         rest = deque(words)
         while rest and not self.is_over:
@@ -174,7 +174,7 @@ class Line:
         elif not self.operands and word in subcommands(self.parser):
             self.path.append(word)
             self.parser = subcommands(self.parser)[word]
-            # A letter may mean two things: `logs -f` takes no value, but `chaos run -f` does.
+            # The same short option can differ by command: `logs -f` takes no value, but `chaos run -f` does.
             for action in actions(self.parser):
                 if action.nargs != 0:
                     self._valueless.difference_update(action.option_strings)
@@ -216,7 +216,7 @@ class Line:
     def check(self) -> None:
         """Exit with a clear error message for the usage mistakes that argparse explains badly."""
         self.refuse_unknown_command()
-        # In the sorted line, the option would take an operand for its value.
+        # After reordering, the option would wrongly consume an operand as its value.
         if self.lacks_value and self.operands and _has_option(self.parser, self.lacks_value):
             self.parser.error(f"argument {self.lacks_value}: expected one argument")
         if (

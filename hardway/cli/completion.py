@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from hardway.cli import commandline
 
 ASK = "__complete"  # `hardway __complete WORD...` prints the completions for the last word
-# Where there is no completion, each shell offers the names of files.
+# If there are no candidates, each script falls back to completing file names.
 SCRIPTS = {
     "bash": """\
 _hardway() {

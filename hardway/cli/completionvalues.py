@@ -19,7 +19,7 @@ def _units(topology: Topology, line: commandline.Line) -> Iterable[str]:
     return unit_names(topology, topology.host(line.operands[0]))
 
 
-# The values of an option or operand, by the name under which the parser stores it.
+# Maps the argparse `dest` of an option or operand to a function that returns its possible values.
 VALUES: Mapping[str, Callable[[Topology, commandline.Line], Iterable[str]]] = {
     "host": lambda topology, line: (host.name for host in topology.hosts),
     "hosts": lambda topology, line: (host.name for host in topology.hosts),
@@ -37,7 +37,8 @@ def find(dest: str, line: commandline.Line) -> list[str]:
     with contextlib.suppress(KeyError, ValueError, OSError):  # an invalid command line has no completions
         topology = lookup.peek(line.shared)
         values = list(VALUES[dest](topology, line))
-        if dest == "host" and line.path in (["restart"], ["debug"]):  # their host is optional
+        # The host is optional, so this may be a daemon.
+        if dest == "host" and line.path in (["restart"], ["debug"]):
             values += daemons.names(topology)
         return values
     return []

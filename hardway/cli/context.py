@@ -39,8 +39,8 @@ class Context:
     topology: Topology
     state: State
     arguments: argparse.Namespace
-    notes: tuple[str, ...] = ()  # where this machine makes a local cluster differ from its topology, and why
-    closed: str = ""  # the reason why egress is closed although the topology wants one
+    notes: tuple[str, ...] = ()  # explain how this machine makes the cluster differ from its topology
+    closed: str = ""  # why egress is disabled although the topology enables it
     chooser: Chooser = access_to
 
     @property
@@ -85,7 +85,8 @@ class Context:
         return _CALL.sub(lambda match: f"{shlex.join(['hardway', *words])} ", text)
 
     def lock(self) -> contextlib.AbstractContextManager[object]:
-        """Return the lock that lets only one command modify the cluster at a time. Raises Busy
-        if it is held.
+        """Return the lock that lets only one command modify the cluster at a time.
+
+        Raises Busy if another command holds it.
         """
         return hostkinds.lock(self.topology, self.state)

@@ -12,7 +12,7 @@ from hardway.cli.context import Context
 from hardway.develop import debug as debugging
 from hardway.develop.restart import Restart
 
-DEBUGPY_PORT = 5678  # the default of editors
+DEBUGPY_PORT = 5678  # the default port in editors
 
 
 def restart_options(parser: argparse.ArgumentParser) -> None:

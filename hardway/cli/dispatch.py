@@ -43,9 +43,7 @@ def run(command: Command, arguments: argparse.Namespace, again: Callable[[], int
 
 
 def _run(command: Command, arguments: argparse.Namespace, again: Callable[[], int]) -> int:
-    """Call the command's handler. In rootless mode, `again` reruns the command in the
-    cluster's namespaces.
-    """
+    """Call the command's handler. In rootless mode, `again` reruns it in the cluster's namespaces."""
     is_alone = command.is_alone is None or command.is_alone(arguments)
     if not portable.IS_LINUX and not (command.portable and is_alone):
         raise ValueError(f"{command.name}: needs Linux; only the test API and the simulation run without it")

@@ -219,7 +219,7 @@ def _heal(context: Context) -> None:
     current, run = _running(context, whole=False)
     print(f"Stopping the drill {current.name}.", flush=True)
     before = records.before()
-    if current.is_planted:  # from here on, a healthy cluster is not the user's work
+    if current.is_planted:  # from here on, a healthy cluster must not count as the user's repair
         records.save(replace(current, is_secret=False, is_planted=False))
     run.heal(before, records.aside)
     records.end()
@@ -288,7 +288,7 @@ def _check(context: Context) -> int:
             flush=True,
         )
         result = run.await_repair(context.arguments.wait)
-    # In another terminal, the user may have taken a hint, the solution, a reset or another drill meanwhile.
+    # Meanwhile, the user may have run `hint`, `solve`, `reset` or `start` in another terminal.
     name = current.name
     with _changing(context) as (current, _):
         if current.name != name:

@@ -83,7 +83,8 @@ def _fetch(topology: Topology, host: Host, target: Path) -> str:
                 f"{host.name}: {archive.name} is incomplete, because copying timed out after "
                 f"{WAIT_TIMEOUT:g} s"
             )
-    if done.returncode in (0, 1) and archive.stat().st_size:  # 1: a log has grown meanwhile
+    # Tar exits with 1 if a log grew while being read.
+    if done.returncode in (0, 1) and archive.stat().st_size:
         return ""
     archive.unlink()
     return f"{host.name}: {explain(user_of(host), done.stderr.decode(errors='replace'))}"

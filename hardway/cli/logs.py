@@ -116,7 +116,8 @@ def _chosen_logs(context: Context) -> list[LogFiles]:
 def _log_names(host: ClusterHost, unit: str) -> list[str]:
     """List the host's logs for a unit, given by its Hardway or upstream name. An empty name matches all."""
     if not unit:
-        return [name for name in host.log_names() if name != TRACE_COLLECTOR]  # it logs only spans
+        # The collector's log contains only spans.
+        return [name for name in host.log_names() if name != TRACE_COLLECTOR]
     return [name for name in host.log_names() if OUR_NAMES.get(name, name) == OUR_NAMES.get(unit, unit)]
 
 
@@ -131,8 +132,9 @@ def _hosts_and_unit(context: Context) -> tuple[list[ClusterHost], str]:
 
 
 def _filter(reference: str, default_namespace: str) -> mergedlogs.Filter:
-    """Build the log filter for `--for`. The kind is ignored, because lines about dependent
-    objects omit it.
+    """Build the log filter for `--for`.
+
+    The object's kind is ignored, because log lines about dependent objects do not mention it.
     """
     *qualifiers, name = reference.split("/")
     if not name or len(qualifiers) > 2:

@@ -31,9 +31,11 @@ def _wanted_file(
     """Return the topology file or draft that the command should apply. Raises TopologyError or OSError."""
     given = chosen.wanted_file(root)
     name = None if given else arguments.name
-    is_refused = command.name == "restore" and has_cluster(root)  # so its size must stay
+    # The existing cluster's size must not change.
+    is_refused = command.name == "restore" and has_cluster(root)
     if command.name == "restore":
-        # A file in a folder without a cluster is as much the user's choice as one on the command line.
+        # A topology file that the user put in an empty state folder counts like one given on the command
+        # line.
         is_prepared = not is_refused and (given is not None or (root / clusters.KEPT).exists())
         arguments.gives_topology = chosen.file is not None or is_prepared
         if not arguments.gives_topology and not is_refused:
@@ -76,10 +78,8 @@ def locate(command: Command, arguments: argparse.Namespace) -> tuple[Topology, S
 
 
 def _finish_restore(root: Path) -> None:
-    """Finish an interrupted restore before the topology is read, because a restore may replace
-    the topology.
-    """
-    # Without root, the lock is inside the cluster, where the whole command runs again.
+    """Finish an interrupted restore. Call this before reading the topology, which a restore may replace."""
+    # In rootless mode the lock exists only in the cluster's namespaces, where the command is rerun.
     if (root / losses.RESTORING / losses.READY).exists() and not rootless.wanted():
         state = State(applied.name_of(root), root)
         with state.lock():

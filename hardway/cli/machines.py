@@ -40,7 +40,7 @@ def bundle(context: Context) -> int:
             name = f"{context.topology.name}-{host.name}"
             path = to / f"{name}.tar"
             path.unlink(missing_ok=True)
-            # The package holds keys.
+            # The archive contains private keys.
             with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
                 packing.package(host).write(file, f"{name}/")
             print(f"{path}\n    on {host.name}: tar -xf {path.name} && sudo python3 {name}/install.py")
@@ -55,7 +55,7 @@ def reboot_options(parser: argparse.ArgumentParser) -> None:
 
 
 def reboot(context: Context) -> int:
-    """Reboot a machine, and wait until it works again."""
+    """Reboot a machine, and wait until it is healthy again."""
     report = Reporter()
     with context.lock():
         api = Api.from_kubeconfig(context.admin_kubeconfig)

@@ -8,7 +8,7 @@ from collections.abc import Container
 from apimachinery.meta import dns1123_label
 from kubeclient import resources
 
-# The usual words for kinds, for when the API cannot list them.
+# Common names for resource kinds, used when the API server cannot be asked for them.
 KINDS = {"no", "po", "ns", "svc", "deploy", "rs", "ds", "sts", "pv", "pvc", "ing"} | {
     word
     for each in vars(resources).values()
@@ -34,9 +34,7 @@ def option(parser: argparse.ArgumentParser) -> None:
 
 
 def qualified(operand: str, namespace: str | None, kinds: Container[str]) -> str:
-    """Return the operand with `namespace` inserted before the name, unless it already includes
-    a namespace.
-    """
+    """Return the operand with `namespace` inserted before the name, unless it already has a namespace."""
     *qualifiers, last = operand.split("/")
     has_only_a_kind = len(qualifiers) == 1 and qualifiers[0] in kinds
     if namespace is None or (qualifiers and not has_only_a_kind):

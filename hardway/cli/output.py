@@ -14,7 +14,7 @@ NUMBERS = frozenset({"RESTARTS", "COUNT", "TERM", "REVISION", "OBJECTS", "HOSTS"
 KEYS = {
     "FOR": "uptime",
     "SIZE / PROBLEM": "size",
-    "PROBLEM": "trouble",  # the released key
+    "PROBLEM": "trouble",  # keeps the JSON key of earlier releases
     "PODS' RANGE": "podCIDR",
     "PODS": "phase",
     "ADD-ON": "name",
@@ -42,8 +42,9 @@ def warn(text: str) -> None:
 
 
 def records(header: Sequence[str], rows: Iterable[Sequence[str]]) -> list[dict[str, object]]:
-    """Convert table rows to dicts. A column such as `LAST EXIT` becomes `lastExit`, and an
-    empty cell None.
+    """Convert table rows to dicts for JSON or YAML output.
+
+    A column title such as `LAST EXIT` becomes the key `lastExit`, and an empty cell becomes None.
     """
     return [
         {_key(title): _value(title, cell) for title, cell in zip(header, row, strict=True)} for row in rows

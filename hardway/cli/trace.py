@@ -44,7 +44,7 @@ def trace(context: Context) -> int:
 
 
 def _traced(context: Context, modes: Mapping[str, str]) -> int:
-    """Print the trace. Returns 0 if the packet arrives, or the request reaches a pod or a redirect."""
+    """Print the trace. Return 0 if the packet arrives, or if the request reaches a pod or is redirected."""
     try:
         with status.explained_api(context) as api:
             found = _follow(context, api, modes)

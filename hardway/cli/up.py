@@ -86,16 +86,14 @@ def up_options(parser: argparse.ArgumentParser) -> None:
 
 
 def up(context: Context) -> int:
-    """Start a local cluster. A cluster built in the labs keeps the reader's work, so the
-    course can continue.
-    """
+    """Start a local cluster. If it was built in the labs, keep the reader's work so they can continue."""
     root = context.state.root
     if ownstate.is_half_built(root):
         labs.start_hosts(context.topology, context.state)
         print("\nThe hosts of the labs are up, with all your work. Their cluster is not complete yet.")
         print(context.for_this_cluster("`hardway lab check 12` names your next step."))
         return 0
-    # Only our own service files could apply another topology.
+    # The reader's service files cannot apply a different topology, so they are used only with the default.
     if ownstate.is_of_the_labs(root) and Path(context.arguments.topology) == clusters.DEFAULT:
         labs.start_hosts(context.topology, context.state)
     return _bring_up(context)
@@ -195,9 +193,7 @@ def _with_advice(context: Context) -> Iterator[None]:
 
 
 def _missing_components(context: Context) -> Iterator[str]:
-    """Yield a line for each omitted component that the user still has to install, with the
-    settings it needs.
-    """
+    """Yield a line for each omitted component that the user must install, with the settings it needs."""
     network = context.topology.network
     hints = {
         leftout.NETWORK: f"The pod CIDR is {network.pods}.",
@@ -246,7 +242,7 @@ def up_on_machines(context: Context) -> int:
 
 
 def _image_goals(context: Context) -> Iterator[Goal]:
-    """Yield a goal for each reachable worker machine to have the images added with `hardway load`."""
+    """Yield, for each reachable worker machine, the goal of having all images from `hardway load`."""
     archives = context.state.images
     if stored.current(archives):
         for host in roster.workers(context.topology, context.admin_kubeconfig):
@@ -275,7 +271,7 @@ def worker_options(parser: argparse.ArgumentParser) -> None:
 def worker(context: Context) -> int:
     root, file = context.state.root, context.arguments.topology
     ownstate.refuse_other_topology(root)
-    if file == root / APPLIED:  # the change belongs into its original
+    if file == root / APPLIED:  # change the original file, not the applied copy
         file = applied.named_file(root) or clusters.find(None, None, root)
     elif file == root / folder.RECOVERED:
         raise ValueError(
@@ -287,7 +283,7 @@ def worker(context: Context) -> int:
         draft = clusters.Draft(root, document, sizes.with_host(document, "worker", name))
         grown = settlement.settle(use_draft(context.arguments, draft), context.state).topology
         return up(replace(context, topology=grown))
-    # A former worker has left the file already, by an edit or by a command that was interrupted.
+    # A former worker is already gone from the file, after a manual edit or an interrupted command.
     if name not in former_workers(topology.load(file), context.state):
         document = sizes.without_worker(document, name)
     topology.parse(document)  # if a host port or a share names the worker, refuse before the drain
@@ -296,12 +292,13 @@ def worker(context: Context) -> int:
         control = Plan(context.topology, context.state).control
         running = [host for host in context.topology.hosts if host.name == name and control(host).is_up()]
         with _drained(context, api, name, report, is_up=bool(running)):
-            down.stop_pods(context.state, context.topology, running, None, report.step)  # those of DaemonSets
+            # Only DaemonSet pods are left.
+            down.stop_pods(context.state, context.topology, running, None, report.step)
             drain.stop_host(context.state, name)
             changed = _resized(context, document)
             applied.remove_host(root, name)
             updates.update_hosts(changed.topology, context.state, changed.topology.hosts)
-            context.state.host(name).mkdir(exist_ok=True)  # one that never started may still have a Node
+            context.state.host(name).mkdir(exist_ok=True)  # a worker that never started may still have a Node
             FormerWorkers(changed.topology, context.state, report.step).after_the_start(api)
     report.step(f"{name} has stopped")
     return 0
@@ -309,7 +306,7 @@ def worker(context: Context) -> int:
 
 @contextlib.contextmanager
 def _drained(context: Context, api: Api, name: str, report: Reporter, *, is_up: bool) -> Iterator[None]:
-    """Print the removal plan and drain a worker, and after the block wait for the workloads to recover."""
+    """Print the removal plan and drain a worker. After the block, wait for the workloads to recover."""
     timeout = context.arguments.timeout
     removal = Removal(FormerWorkers(context.topology, context.state, report.step), api, name, timeout)
     if lines := list(removal.describe()):
@@ -342,7 +339,8 @@ def worker_on_machines(context: Context) -> int:
     if host.role != "worker":
         raise ValueError(f"{host.name} is not a worker")
     with context.lock():
-        Remote(host).run("true")  # a kubelet that stays would register again at its next start
+        # Check that it is reachable, because a kubelet left behind would register again.
+        Remote(host).run("true")
         with _drained(context, api, host.name, report, is_up=True):
             found = objects.from_api(api)
             ask(host, "remove")

@@ -24,7 +24,7 @@ from hardway.why.chain import Explanation, Step
 from hardway.why.hosts import check as check_on_hosts
 from hardway.why.terminal import LOG_LINES, Reader, render, render_story
 
-# The parts of the cluster on which an object depends, by its kind.
+# Maps each kind to the optional cluster components that its objects depend on.
 DEPENDS = {
     "Node": (leftout.NETWORK,),
     "Pod": (leftout.NETWORK, leftout.PROXY, leftout.DNS),

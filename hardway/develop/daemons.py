@@ -19,7 +19,7 @@ from deploy.plan.units import Unit, unit_names
 from deploy.systemd import services
 from deploy.topology import Host, Topology
 
-if TYPE_CHECKING:  # `status` and `why` import this module, and make no plan
+if TYPE_CHECKING:  # `status` and `why` import this module, but do not need a Plan
     from deploy.bringup.plan import Plan
 
 NAMESPACE = "kube-system"
@@ -27,9 +27,7 @@ NAMESPACE = "kube-system"
 
 @dataclass(frozen=True)
 class AddOnDaemon:
-    """A daemon that runs in an add-on's pods, which are defined by the `kind` object with the
-    daemon's name.
-    """
+    """A daemon that runs in an add-on's pods. An object of `kind`, named after the daemon, defines them."""
 
     package: str  # or a single module, if the pod runs one
     addon: str

@@ -56,7 +56,7 @@ def _choose_instance(plan: Plan, name: str, host: Host | None) -> Instance:
     if name in daemons.IN_ADDONS:
         raise ValueError(f"debug: {name} runs only in pods; `hardway restart {name}` gives them your edits")
     instances = daemons.find(plan, name, host)
-    # With static pods, controllers have kubelets too. But users' pods run on workers.
+    # With static pods the controllers run kubelets too, but prefer a worker, where users' pods run.
     on_workers = [instance for instance in instances if instance.host.role == "worker"]
     return (on_workers or instances)[0]
 
@@ -93,7 +93,7 @@ def _environment(plan: Plan, instance: Instance, unit: Unit, root: Path) -> dict
     environment = {name: value for name, value in inherited.items() if name not in OF_THE_TERMINAL}
     environment.update(unit.environment)
     environment.update({name: os.environ[name] for name in OF_THE_TERMINAL if name in os.environ})
-    environment.pop(ACCOUNTS_VARIABLE, None)  # it names a descriptor that only the supervisor has
+    environment.pop(ACCOUNTS_VARIABLE, None)  # it refers to a file descriptor that only the supervisor has
     environment["PYTHONPATH"] = str(root)
     return environment
 

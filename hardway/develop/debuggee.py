@@ -24,15 +24,15 @@ class BreakpointClock(virtualtime.VirtualClock):
     """A monotonic clock that pauses while the daemon is at a breakpoint. Any thread may read it.
 
     With the real clock, all deadlines would expire during a pause and cancel the request that the user is
-    debugging. Debuggers do not report their pauses, but every pause blocks the event loop. So the loop is
-    woken at least once per TICK, and the clock never advances more than LONGEST_STEP beyond the last loop
-    iteration.
+    debugging. Debuggers do not report their pauses, but every pause blocks the event loop. This clock
+    therefore wakes the loop at least once per TICK, and never advances more than LONGEST_STEP beyond the last
+    loop iteration.
     """
 
     def __init__(self, real: Callable[[], float] = virtualtime.real_monotonic) -> None:
         super().__init__()
         self._real = real
-        self._last_turn = (0.0, 0.0)  # by the machine's clock, and by this one
+        self._last_turn = (0.0, 0.0)  # the last loop iteration, by the real clock and by this clock
         self._loop: asyncio.AbstractEventLoop | None = None
 
     def monotonic(self) -> float:
@@ -58,7 +58,7 @@ class Debugger(pdb.Pdb):
     """A pdb whose `quit` exits the process. Plain pdb raises an exception, which a daemon would survive."""
 
     def do_quit(self, arg: str) -> NoReturn:
-        """End the daemon, and give its work back to the cluster."""
+        """Stop the daemon, and hand its work back to the cluster's regular instances."""
         print(flush=True)
         os._exit(0)
 
@@ -66,7 +66,7 @@ class Debugger(pdb.Pdb):
 
 
 def _enter_pdb() -> None:
-    Debugger(nosigint=True).set_trace(sys._getframe(1))  # Ctrl-C stays the way to end the daemon
+    Debugger(nosigint=True).set_trace(sys._getframe(1))  # Ctrl-C should still stop the daemon
 
 
 def _wait_for_editor(port: int) -> None:

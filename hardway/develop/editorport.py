@@ -1,7 +1,7 @@
 """Forwards a local port to debugpy on a host's loopback interface, so that an editor can attach.
 
-A debugger can run any code as root. So the port accepts only the cluster's owner, and only clients that start
-with a Debug Adapter Protocol header, which a web page cannot send.
+A debugger can run any code as root. The port therefore accepts only the cluster's owner, and only clients
+that start with a Debug Adapter Protocol header, which a web page cannot send.
 """
 
 from __future__ import annotations
@@ -60,9 +60,7 @@ class EditorPort:
             _relay(editor, debugpy)
 
     def _dial_debugpy(self) -> socket.socket:
-        """Connect to debugpy on the host, with retries because the editor may connect before
-        debugpy listens.
-        """
+        """Connect to debugpy on the host, retrying in case debugpy is not listening yet."""
         return polling.retry(
             lambda: self._host.dial(self._port, TIMEOUT), ConnectionRefusedError, TIMEOUT, RETRY
         )

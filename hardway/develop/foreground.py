@@ -68,7 +68,7 @@ def _run_until_signalled(command: Sequence[str], environment: Mapping[str, str])
     def end_program(number: int, frame: object) -> None:
         if not received:
             signal.alarm(GRACE)
-            if number != signal.SIGINT:  # the terminal has sent that one to the program too
+            if number != signal.SIGINT:  # the terminal has already sent SIGINT to the program
                 os.kill(program.pid, signal.SIGTERM)
         received.append(number)
 
@@ -79,7 +79,7 @@ def _run_until_signalled(command: Sequence[str], environment: Mapping[str, str])
     signal.pthread_sigmask(signal.SIG_BLOCK, ENDING)
     if received:
         return 0
-    return code if code >= 0 else 128 - code  # as a shell reports a signal
+    return code if code >= 0 else 128 - code  # the shell's convention for a signal
 
 
 @contextlib.contextmanager
@@ -90,5 +90,5 @@ def _restoring_terminal() -> Iterator[None]:
         yield
     finally:
         with contextlib.suppress(termios.error, OSError):
-            if settings and os.tcgetpgrp(0) == os.getpgrp():  # else the shell has taken the terminal back
+            if settings and os.tcgetpgrp(0) == os.getpgrp():  # otherwise the shell owns the terminal again
                 termios.tcsetattr(0, termios.TCSANOW, settings)

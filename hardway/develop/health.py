@@ -15,7 +15,7 @@ from deploy.plan.units import METRICS_PORT
 from hardway.develop import tracebacks
 from hardway.develop.daemons import Instance
 
-if TYPE_CHECKING:  # `status` and `why` import this module, and make no plan
+if TYPE_CHECKING:  # `status` and `why` import this module, but do not need a Plan
     from deploy.bringup.plan import Plan
 
 TIMEOUT = 120.0
@@ -59,7 +59,8 @@ def check_of(name: str, argv: Sequence[str]) -> Check:
     """Return a daemon's health endpoint, taking port and address overrides from its flags."""
     check = CHECKS[name]
     flags = dict(word.split("=", 1) for word in argv if "=" in word)
-    if agent_port := flags.get("--policy-metrics-port"):  # also the unit kubeproxy can be only the agent
+    # The kubeproxy unit may be running only the policy agent.
+    if agent_port := flags.get("--policy-metrics-port"):
         return CHECKS["networkpolicy"]._replace(port=int(agent_port))
     port = int(flags.get("--secure-port") or flags.get("--healthz-port") or check.port)
     address = flags.get("--bind-address", check.address) if check.has_tls else check.address

@@ -36,11 +36,12 @@ class PodRestart:
     """
 
     def __init__(self, plan: Plan, name: str) -> None:
-        self._plan = Plan(plan.topology, plan.state)  # a plan keeps the name of its first image
+        self._plan = Plan(plan.topology, plan.state)  # use a new Plan, because a Plan caches the image name
         self._name = name
         self._image = self._plan.daemons_image.references[0]
         self._api = Api.from_kubeconfig(plan.state.kubeconfig)
-        # An annotation with this value replaces the pods even if the image stays, and marks the new ones.
+        # Annotating the pods with this value restarts them even if the image is unchanged, and identifies the
+        # new pods.
         self._mark = datetime.now(UTC).isoformat()
 
     def close(self) -> None:
@@ -67,7 +68,7 @@ class PodRestart:
         return sorted(edited)
 
     def _nodes_with_containerd(self) -> list[Control]:
-        if self._plan.topology.runtime == "embedded":  # it reads the archives by itself
+        if self._plan.topology.runtime == "embedded":  # the embedded runtime reads the archives directly
             return []
         controls = [self._plan.control(host) for host in self._plan.topology.nodes]
         return [control for control in controls if control.is_up()]
@@ -93,9 +94,7 @@ class PodRestart:
     # -- pods ---------------------------------------------------------------------------------------------
 
     def replace_static_pod(self, instance: Instance) -> None:
-        """Update a static pod's manifest on one host to the new image, and wait until the new
-        pod is ready.
-        """
+        """Switch a static pod's manifest on one host to the new image, and wait for the pod to be ready."""
         staticpods.restart(self._plan.root(instance.host), [self._name], self._mark, self._image)
         try:
             health.wait_for(str(instance), lambda: self._pods_lacking(1, instance.host.name))
@@ -110,7 +109,7 @@ class PodRestart:
         owner = self._get(daemon.kind)
         if owner is None:
             raise ValueError(f"{self._name}: the cluster does not have the add-on {daemon.addon}")
-        # The file comes first, or the add-on manager would bring the old image back.
+        # Update the manifest first, or the add-on manager would restore the old image.
         folders = Folders(self._plan.topology, self._plan.state)
         file = f"{daemon.addon}.yaml"
         if copies := list(folders.copies().get(file, {}).values()):
@@ -149,7 +148,7 @@ class PodRestart:
         time.sleep(POLL)
         try:
             listed = self._api.get(f"{PODS}?fieldSelector=spec.nodeName={node}" if node else PODS)["items"]
-        except (Unreachable, APIError) as error:  # the daemon may be a part of the API
+        except (Unreachable, APIError) as error:  # we may be restarting the API server or etcd
             return str(error)
         pods = [pod for pod in listed if daemons.daemon_in(pod) == self._name and not o.is_terminating(pod)]
         ready = 0
@@ -164,7 +163,8 @@ class PodRestart:
     def _refuse_crash_loop(self, pod: o.Object) -> None:
         name = pod["metadata"]["name"]
         for container in pod["status"].get("containerStatuses") or ():
-            # One exit is no proof: the old pod may still have had the port.
+            # A single exit does not prove a crash loop, because the old pod may still have been using the
+            # port.
             if container["restartCount"] and "running" not in container["state"]:
                 error = health.NotWorking(f"the new pod {name} exits again and again")
                 if self._name in IN_ADDONS:

@@ -1,8 +1,8 @@
 """`hardway restart`: restarts the instances of a daemon with the code that is now on disk.
 
 Nothing is stopped until the code has been imported successfully. The instances then restart one at a time,
-and each must be healthy before the next is stopped. So etcd keeps its quorum, and code that fails at startup
-takes down only one instance.
+and each must be healthy before the next is stopped. This way etcd keeps its quorum, and code that fails at
+startup takes down only one instance.
 """
 
 from __future__ import annotations
@@ -77,9 +77,7 @@ class Restart:
                 report.step(f"{instance}: restarted")
 
     def _instances(self, report: Reporter) -> list[Instance]:
-        """Return the daemon instances to restart. A stopped unit is included only if its host
-        was specified.
-        """
+        """Return the daemon instances to restart. A stopped unit is included only if its host is given."""
         instances = []
         for instance in daemons.find(self.plan, self.name, self.host):
             if instance.is_stopped and (self.host is None or instance.is_static_pod):
@@ -97,14 +95,14 @@ class Restart:
             with _uninterrupted():
                 control.stop(instance.name, self.stop_signal)
                 code.start_from_disk(control, instance.name, fresh=self.fresh)
-            if self.host is None:  # one unit alone returns at once, as with systemctl
+            if self.host is None:  # restarting a single unit returns immediately, like systemctl
                 health.wait_for_unit(self.plan, instance, self._arguments_of(instance))
                 report.step(f"{instance}: restarted")
 
     def _arguments_of(self, instance: Instance) -> Sequence[str]:
         try:
             return daemons.describe(self.plan, instance).argv
-        except Refused:  # an earlier version has started the host
+        except Refused:  # the host was started by an older version
             planned = {unit.name: unit.argv for unit in self.plan.units(instance.host)}
             return planned.get(instance.name, ())
 

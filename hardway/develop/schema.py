@@ -9,8 +9,8 @@ from pathlib import Path
 from apimachinery.schema import TABLE_NAME
 from deploy.system import external, generated, importcheck, sources
 
-# It runs in a new interpreter, since `restart --watch` has imported older code.
-# An installed package lacks Kubernetes' OpenAPI document. `additions.py` works without it.
+# This runs in a new interpreter, because `restart --watch` has already imported older code. An installed
+# package lacks Kubernetes' OpenAPI document, but `additions.py` works without it.
 PROGRAM = """
 import importlib.util, pathlib
 from apimachinery.schema import generate, table

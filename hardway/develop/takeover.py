@@ -37,11 +37,12 @@ from hardway.develop import daemons, health, taints
 from hardway.develop.daemons import Instance
 
 ELECTED = ("scheduler", "controllers", "cloudcontroller", "addonmanager")
-# A metrics server keeps its election, since only a leader announces its address. Alone, it cannot lose.
+# The metrics server keeps leader election on, because only the leader publishes its address. As the only
+# instance, it cannot lose the election.
 RUNS_ALONE = (*ELECTED, "metricsserver", "apiserver")
 BALANCER_CONFIG = "/run/haproxy-debug.cfg"
 NODE_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
-LATE_RENEWAL = 15.0  # seconds; a kubelet that runs renews its lease every 10
+LATE_RENEWAL = 15.0  # seconds; a running kubelet renews its Lease every 10 seconds
 NO_RESPONSE = (HostDown, Unreachable, APIError, OSError, ValueError, http.client.HTTPException)
 
 
@@ -96,9 +97,7 @@ class Takeover:
         self._plan.control(instance.host).stop(instance.name)
 
     def _stop_static_pod(self, instance: Instance) -> None:
-        """Stop a static pod by moving its manifest away, as on a kubeadm node, and wait until
-        it has exited.
-        """
+        """Stop a static pod by moving its manifest away, as on a kubeadm node, and wait for it to exit."""
         if instance.is_stopped:
             return
         manifest = staticpods.manifest_path(instance.name)
@@ -140,7 +139,7 @@ class Takeover:
         controller = next((host for host in controllers if self._plan.control(host).is_up()), None)
         if controller is not None:
             python = ["env", f"PYTHONPATH={os.pathsep.join(sys.path)}", sys.executable]
-            # The host's admin.kubeconfig is the user's. That of the add-on manager has the same rights.
+            # The host's admin.kubeconfig belongs to the user. The add-on manager's has the same permissions.
             undo = [*python, "-P", "-m", taints.__name__, f"{ETC}/addon-manager.kubeconfig", node]
             self._reserve(controller, str(self._debugged), undo)
             self._prefers_node = True
@@ -169,9 +168,7 @@ class Takeover:
                 self._make_leader()
 
     def _renew_node_lease(self) -> None:
-        """Renew the debugged kubelet's Lease if it is late, so that the node stays Ready
-        during a breakpoint.
-        """
+        """Renew the debugged kubelet's Lease if it is overdue, so its node stays Ready at a breakpoint."""
         path = f"{NODE_LEASES}/{self._debugged.host.name}"
         renewed = self._api.get(path)["spec"].get("renewTime", "")
         if renewed < o.format_micro_time(time.time() - LATE_RENEWAL):
@@ -187,7 +184,7 @@ class Takeover:
         member = status.get("header", {}).get("member_id")
         if member is None or status.get("leader") == member:
             return
-        for host in self._plan.topology.by_role("controller"):  # all but the leader refuse
+        for host in self._plan.topology.by_role("controller"):  # only the leader accepts the request
             if host != self._debugged.host:
                 with contextlib.suppress(*NO_RESPONSE):
                     self._ask_member(host, "transfer-leadership", {"targetID": member})
@@ -202,7 +199,7 @@ class Takeover:
     # -- after it has exited ------------------------------------------------------------------------------
 
     def end(self) -> None:
-        self._set_taints(wanted=False)  # the controller would do it a moment later
+        self._set_taints(wanted=False)  # otherwise the controller host would remove them a moment later
         self._reservations.close()
 
     def wait_until_restored(self) -> None:

@@ -26,8 +26,8 @@ from deploy.plan.state import State
 from deploy.topology import Host, Topology
 from hardway.develop.daemons import Instance
 
-RECENT = 1200.0  # seconds; a key that keeps failing is retried within 1000
-LONG_STALL = 15.0  # seconds; a shorter one may be a slow start
+RECENT = 1200.0  # seconds; a key that keeps failing is retried at least every 1000 seconds
+LONG_STALL = 15.0  # seconds; a shorter stall may just be a slow start
 TAIL_LINES = 2000
 SHOWN_LINES = 10
 _RECORD = re.compile(r"(\d{4}-\S+Z) ([A-Z]+) (.*)")
@@ -92,8 +92,9 @@ def _seconds(timestamp: str) -> float:
 
 
 def find(lines: Iterable[str], since: float) -> list[Record]:
-    """Return the errors with a Python traceback logged since `since`, oldest first, except
-    finished stalls.
+    """Return the error records with a Python traceback that were logged since `since`, oldest first.
+
+    Event loop stalls that have already ended are omitted.
     """
     found: list[Record] = []
     for record in parse(lines):

@@ -26,7 +26,7 @@ NAMESPACE = "drill"
 LABEL = "hardway.dev/drill"
 CHECK_TIMEOUT = 30.0  # for one script
 EXPERIMENT_TIMEOUT = 330.0  # for one script
-HEALTH_TIMEOUT = 15.0  # before a start
+HEALTH_TIMEOUT = 15.0  # how long to wait for a healthy cluster before starting a drill
 UNHEALTHY = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 SETTLE_TIMEOUT = 180.0
 FIRST_PAUSE, LONGEST_PAUSE = 0.25, 2.0
@@ -129,9 +129,7 @@ class Memory(TypedDict):
 
 @dataclass(frozen=True)
 class CheckResult:
-    """The result of a check: the goals that passed, and the first goal that failed with its
-    last output line.
-    """
+    """The result of a drill check: the goals that passed, and the first failed goal with its last output."""
 
     met: Sequence[str]
     unmet: str = ""
@@ -202,7 +200,7 @@ class Run:
         return CheckResult([*earlier.met, goal])
 
     def await_repair(self, timeout: float = SETTLE_TIMEOUT) -> CheckResult:
-        """Repeat the check until it passes, fails for good, or times out. Returns the last result."""
+        """Repeat the check until it passes, fails permanently, or times out. Return the last result."""
         result = CheckResult(())
 
         def unmet() -> str:
@@ -256,8 +254,9 @@ class Run:
             self.executor.access(host).restart_unit("kubelet")
 
     def _remove_namespace(self) -> str:
-        """Delete the drill's namespace if it has our label. Returns "" once it is gone, or
-        else the reason.
+        """Delete the drill's namespace if it has our label.
+
+        Returns "" once the namespace is gone, and otherwise the reason why it still exists.
         """
         name = self.executor.namespace
         with _api(self.executor.state) as api:

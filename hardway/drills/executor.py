@@ -27,8 +27,8 @@ VARIABLE = re.compile(r"\$(?:([A-Z_]+)\b|\{([A-Z_]+)\})")
 # These variables of the caller are not passed on, because they could point a step at another cluster, or at
 # a directory that a host does not have.
 FILTERED_VARIABLES = re.compile(r"KUBE.*|ETCDCTL_.*|.*_proxy|TMPDIR|XDG_RUNTIME_DIR", re.IGNORECASE)
-# The user may have changed the context in the kubeconfig on a host. So a step gets our own kubeconfig as its
-# standard input, and keeps it open. That leaves no credentials on the host, and works with a full disk.
+# The user may have changed the context in a host's kubeconfig, so each step receives our own kubeconfig on
+# its standard input and keeps it open. This leaves no credentials on the host, and works with a full disk.
 TAKE_KUBECONFIG = "exec 9<&0 </dev/null; export KUBECONFIG=/proc/$$/fd/9"
 
 
@@ -46,9 +46,7 @@ class Executor:
         return self.chooser(self.topology, self.state, host)
 
     def hosts(self, place: str) -> Sequence[Host]:
-        """Return the hosts that a step's `place` selects. Steps without a place run on the
-        first controller.
-        """
+        """Return the hosts that a step's `place` selects. An empty place selects the first controller."""
         controllers = self.topology.by_role("controller")
         return {
             "": controllers[:1],
@@ -62,9 +60,7 @@ class Executor:
         }[place]
 
     def variables(self, host: Host | None = None) -> dict[str, str]:
-        """Return the variables for a drill's scripts and texts. With `host`, they include HOST
-        and ADDRESS.
-        """
+        """Return the variables for a drill's scripts and texts, with HOST and ADDRESS if `host` is set."""
         network = self.topology.network
         found = {
             "NS": self.namespace,
@@ -93,7 +89,7 @@ class Executor:
         # Each step starts kubectl several times, which is quick only with a cache.
         variables["KUBECACHEDIR"] = "/tmp/drill-kubectl"
         command = ["env", *(f"{name}={value}" for name, value in variables.items())]
-        # The script runs as `solve` shows it, so our variables also work between single quotes.
+        # Variables are substituted into the script, as `solve` shows it, so they also work in single quotes.
         command += [
             "sh",
             "-ec",

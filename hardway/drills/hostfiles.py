@@ -1,6 +1,6 @@
 """Records the configuration of the hosts before a drill, and restores it afterwards.
 
-A failed repair can leave arbitrary edits behind. So `reset` does not just undo the drill's fault. It restores
+A failed repair can leave arbitrary edits behind, so `reset` does not just undo the drill's fault. It restores
 all files that configure the daemons, and restarts each daemon that may have read a changed file.
 """
 

@@ -90,9 +90,7 @@ class Records:
         return Current(**found) if found else None
 
     def drill(self, current: Current) -> Drill:
-        """Load the copy of the drill that was saved at its start, since the original file may
-        have changed.
-        """
+        """Load the copy of the drill that was saved when it started, since the original may have changed."""
         return load(self._run / "drill.yaml", current.name)
 
     def before(self) -> Memory:
@@ -101,7 +99,7 @@ class Records:
         return Memory(hosts=found["hosts"], node=found["node"])
 
     def begin(self, current: Current, drill: Drill, before: Memory) -> None:
-        """Record a drill before it breaks anything, so that `reset` can follow an interrupted start."""
+        """Record a drill before it breaks anything, so that `reset` works after an interrupted start."""
         write_file(self.state.root, self._run / "drill.yaml", drill.file.read_bytes(), 0o644)
         _write(self._run / "before.json", before, 0o600)  # it contains private keys
         _write(self._run / "current.json", asdict(current))

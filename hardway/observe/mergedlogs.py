@@ -26,7 +26,7 @@ WINDOW = 0.25  # seconds
 OVERLAP = 200  # lines that `follow` reads again, so that no line is lost between `past` and `follow`
 MAX_LINE = 1 << 20
 SSH_FAILED = 255
-# What controllers append to an owner's name: random letters without vowels, an ordinal or a schedule's time.
+# Suffixes that controllers append to an owner's name: random characters, an ordinal or a timestamp.
 GENERATED_SUFFIX = r"-(?:[bcdfghjklmnpqrstvwxz2456789]{5,10}|[0-9]+)"
 
 Filter = Callable[[str], bool]
@@ -73,7 +73,7 @@ class _Parser:
 
     def _parse(self, text: str) -> Line | None:
         text = CONTAINER_PREFIX.sub("", text)
-        continues_record = text.startswith((" ", "\t"))  # as a traceback does
+        continues_record = text.startswith((" ", "\t"))  # such as a line of a traceback
         if self._wanted is not None and not continues_record:
             self._in_wanted_record = self._wanted(text)
         if not self._in_wanted_record:
@@ -94,9 +94,7 @@ class MergedLogs:
         self._already_read: Counter[tuple[str, str, str]] = Counter()
 
     def past(self, count: int) -> list[Line]:
-        """Return the last `count` log lines. If there is a filter, it searches each log from
-        the beginning.
-        """
+        """Return the last `count` log lines. With a filter, each log is searched from the beginning."""
         kept = max(count, OVERLAP)
         ends: dict[tuple[str, str], deque[Line]] = defaultdict(lambda: deque(maxlen=kept))
         for batch in self._tail(None if self._wanted else kept, follow=False):

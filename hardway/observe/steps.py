@@ -65,7 +65,7 @@ def summarize(by_id: Mapping[str, Span]) -> tuple[list[Step], dict[str, int]]:
             open_updates.clear()  # later writes report this call's effect, so they are new steps
         index = len(steps)
         if step.label.startswith("update ") and not step.error:
-            # A controller writes one status several times in a row. That is one step.
+            # Merge a controller's consecutive updates of the same object into one step.
             index = open_updates.setdefault((step.daemon, step.label), index)
         if index == len(steps):
             steps.append(step)

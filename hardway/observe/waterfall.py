@@ -89,9 +89,7 @@ def _begin_watches_after_commit(by_id: dict[str, Span]) -> None:
 
 
 def _without_bystanders(spans: list[Span]) -> list[Span]:
-    """Drop the spans of daemons that only received watch events, such as a scheduler that is
-    not the leader.
-    """
+    """Drop the spans of daemons that only received watch events, such as a standby scheduler."""
     active = {(span.daemon, span.host) for span in spans if not span.name.startswith(WATCH)}
     return [span for span in spans if (span.daemon, span.host) in active]
 
@@ -176,9 +174,7 @@ def render(waterfall: Waterfall) -> str:
 
 
 def _bar(row: Row, total: float) -> str:
-    """Draw a span's bar on the time axis. The bar is at least one character wide, so every
-    span is visible.
-    """
+    """Draw a span's bar on the time axis, at least one character wide so that every span is visible."""
     per_second = BAR_WIDTH / total if total else 0.0
     first = min(int(row.offset * per_second), BAR_WIDTH - 1)
     length = max(round(row.seconds * per_second), 1)

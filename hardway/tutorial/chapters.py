@@ -38,9 +38,7 @@ class Progress:
 
 
 def judge(facts: Facts, last: int = LAST) -> Progress:
-    """Check the chapters in order up to `last`, stop at the first problem, and return the
-    reader's progress.
-    """
+    """Check the chapters in order up to `last`, and return the reader's progress and first problem."""
     for number in range(FIRST, last + 1):
         try:
             CHAPTERS[number][1](facts)
@@ -50,9 +48,7 @@ def judge(facts: Facts, last: int = LAST) -> Progress:
 
 
 def report(progress: Progress) -> str:
-    """Format the reader's progress as one line for each checked chapter, followed by the
-    problem and its fix.
-    """
+    """Format the reader's progress as one line per checked chapter, followed by the problem and its fix."""
 
     def line(number: int, state: str) -> str:
         return f"chapter {number:2}  {state:12}  {CHAPTERS[number][0]}"

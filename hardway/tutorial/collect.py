@@ -42,8 +42,9 @@ def _cause(code: int, stderr: str) -> str:
 
 
 def collect(state: State) -> Facts:
-    """Probe all bare hosts in parallel and return their state. Raises HostDown, or OSError if
-    a probe fails.
+    """Probe all bare hosts in parallel and return their state.
+
+    Raises HostDown, or OSError if a probe fails.
     """
     with ThreadPoolExecutor(len(layout.HOSTS)) as pool:
         return Facts({host.name: host for host in pool.map(partial(_probe, state), layout.HOSTS)}, utc_now())

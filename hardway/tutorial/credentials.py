@@ -1,5 +1,6 @@
-"""Checks the tutorial's certificates, kubeconfigs and encryption key (chapters 4 to 6 and 10).
-Does no I/O.
+"""Checks the tutorial's certificates, kubeconfigs and encryption key (chapters 4 to 6, and 10).
+
+This module does no I/O.
 """
 
 from __future__ import annotations
@@ -84,7 +85,7 @@ def _authority(facts: Facts) -> None:
 def _valid(facts: Facts, file: File, pem: str) -> x509.Certificate:
     try:
         certificate = x509.load_pem_x509_certificate(pem.encode())
-        len(certificate.extensions)  # they are parsed at their first use
+        len(certificate.extensions)  # force parsing, which is lazy
     except (ValueError, x509.DuplicateExtension):
         raise file.wrong("has no certificate", "Look for an error of the command that wrote it.") from None
     start, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
@@ -113,7 +114,7 @@ def _issued(facts: Facts, file: File, pem: str, identity: Identity) -> x509.Cert
 
 
 def _belongs(file: File, pem: str, certificate: x509.Certificate, name: str) -> None:
-    try:  # the validation takes a second for each large key, and this one signs nothing here
+    try:  # skip validation: it takes a second per large key, and nothing is signed here
         key = load_pem_private_key(pem.encode(), None, unsafe_skip_rsa_key_validation=True)
     except (ValueError, TypeError, UnsupportedAlgorithm):
         raise file.wrong("has no private key, or one with a password") from None

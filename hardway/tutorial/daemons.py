@@ -27,7 +27,7 @@ DOWNLOADS = {
     "controller": ("etcd", *CONTROL_PLANE),
     "worker": (*WORKER, "runc"),
 }
-SETTLED = 20.0  # seconds; a unit that fails in a loop is active for a moment in each round
+SETTLED = 20.0  # seconds; a crash-looping unit is briefly active after each restart
 PROBE_TIME = 45.0  # seconds that can pass between reading the leases and the end of the slowest probe
 
 
@@ -71,9 +71,7 @@ def _runs(facts: Facts, host: str, name: str) -> None:
 
 
 def _blame(facts: Facts, host: str, name: str, what: str) -> Problem:
-    """Return a Problem for a symptom, with a hint from the state or log of the unit that
-    probably caused it.
-    """
+    """Return a Problem for a symptom, with a hint from the state or log of the unit that likely caused it."""
     unit = facts.hosts[host].units[name]
     if unit["newer"]:
         return Problem(host, what, f"{name} has not been restarted since {unit['newer'][0]} changed.")

@@ -60,7 +60,7 @@ class Host:
     hostname: str
     folder: str = HOME  # where the reader works
     executable: dict[str, bool] = field(default_factory=dict)  # every file that was seen
-    texts: dict[str, str] = field(default_factory=dict)  # the content of the small ones
+    texts: dict[str, str] = field(default_factory=dict)  # the content of the small files
     kubeconfigs: dict[str, Kubeconfig] = field(default_factory=dict)
     has_shim: bool = False  # containerd finds SHIM
     units: dict[str, Unit] = field(default_factory=dict)
@@ -140,9 +140,7 @@ def flag(unit: Unit, name: str) -> str:
 
 
 def input_files(argv: list[str]) -> list[str]:
-    """Return the absolute paths that a command line passes in flags such as `--config` or
-    `--tls-cert-file`.
-    """
+    """Return the absolute paths in a command line's flags, such as `--config` or `--tls-cert-file`."""
     endings = ("file", "config", "authority", "certificate", "key")
     pairs = (word.partition("=")[::2] for word in argv)
     return [path for name, path in pairs if name.endswith(endings) and path.startswith("/")]

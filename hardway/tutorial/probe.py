@@ -78,7 +78,8 @@ def _run(*argv: str) -> Response:
 
 def _must(*argv: str) -> Any:
     """Run a program that should succeed whatever the reader has done, and return its output.
-    Exit on failure.
+
+    Exits the probe if the program fails.
     """
     response = _run(*argv)
     if response["error"]:
@@ -93,7 +94,7 @@ def _unit(name: str) -> Unit:
     started = time.time() - time.monotonic() + int(state["ExecMainStartTimestampMonotonic"] or 0) / 1e6
     files = map(Path, [state["FragmentPath"], *facts.input_files(argv)])
     newer = [str(each) for each in files if each.is_file() and each.stat().st_ctime > started]
-    # Some programs print all their help after an error, so that may be far from the end.
+    # Some programs print their whole help text after an error, so the error may be far from the end.
     log = _run("journalctl", "--boot", "--output=cat", "--lines=500", f"_SYSTEMD_UNIT={name}.service")["body"]
     return Unit(
         state=state,
@@ -205,9 +206,7 @@ def _node_port(services: Response, pods: Response) -> Response:
 
 
 def _working_folder() -> str:
-    """Return the reader's working directory: the tutorial's default, or else one that contains
-    `downloads`.
-    """
+    """Return the reader's working directory: the tutorial's default, or else one containing `downloads`."""
     others = (each.parent for pattern in ("*/downloads", "downloads") for each in Path(HOME).glob(pattern))
     return facts.FOLDER if Path(facts.FOLDER).is_dir() else str(next(others, facts.FOLDER))
 

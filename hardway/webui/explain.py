@@ -1,8 +1,8 @@
 """Runs the diagnosis rules of `hardway why` for the web UI. Does no I/O.
 
 The browser posts the objects and the API responses that it has so far, and gets back either the result or the
-API paths to fetch next. So the server needs no credentials, and the result contains only what the user may
-read.
+API paths to fetch next. This way the server needs no credentials, and the result contains only what the user
+may read.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ from pathlib import Path
 
 FOLDER = Path(__file__).parent / "page"
 MEDIA = {".html": "text/html", ".js": "text/javascript", ".css": "text/css"}
-# Scripts and connections of this origin only. Users' text in an object can never become a script.
+# Allow only scripts and connections from this origin, so that text in an object can never run as a script.
 POLICY = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; "
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"

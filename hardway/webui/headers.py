@@ -13,12 +13,12 @@ PAGE = "/ui/"
 """The URL prefix of the web UI on the relay. No Kubernetes API path starts with it."""
 MARK = "hardway-page=1"
 """A non-secret SameSite cookie that marks same-site GET requests from browsers without Sec-Fetch-Site."""
-# Headers that are about the browser's own connection, or that name the browser to the relay only.
+# Headers that are not forwarded, because they concern only the connection between the browser and the relay.
 BROWSERS = frozenset(
     {"host", "connection", "keep-alive", "expect", "cookie", "authorization", "origin", "referer"}
 )
-# A response of the API may hold a web page, for example that of a pod behind `proxy`. In a sandbox its
-# scripts do not run, so it cannot use the permissions of the page's user.
+# An API response may contain a web page, for example from a pod behind `proxy`. The sandbox prevents its
+# scripts from running, so that it cannot use the user's permissions.
 GUARDS = (
     ("Content-Security-Policy", "sandbox; default-src 'none'"),
     ("X-Content-Type-Options", "nosniff"),
@@ -65,9 +65,7 @@ class Head:
 
 
 def parse(data: bytes) -> Head:
-    """Parse an HTTP start line and headers, given without the final blank line. Raises
-    Malformed if invalid.
-    """
+    """Parse an HTTP start line and headers, given without the final blank line. Raises Malformed."""
     start, *lines = data.decode("latin-1").split("\r\n")
     if len(start.split(" ", 2)) != 3 or not start.isprintable():
         raise Malformed("the first line is not HTTP")
@@ -95,9 +93,7 @@ def refusal(head: Head) -> str:
 
 
 def forwarded(head: Head, server: str, token: str = "") -> Head:
-    """Rewrite a browser's request headers for the API server at `server`, adding the bearer
-    token if given.
-    """
+    """Rewrite a browser's request headers for the API server at `server`, adding any bearer token."""
     parts = urlsplit(server)
     kept = [(name, value) for name, value in head.headers if name.lower() not in BROWSERS]
     connection = "Upgrade" if head.upgrades else "close"

@@ -4,7 +4,7 @@
 has no credentials, and runs in the cluster behind the API server's service proxy.
 
 `Relay` runs on the user's machine. It does the same, and forwards all other requests to the API server with
-the user's credentials. So the web UI has exactly the user's permissions.
+the user's credentials, so the web UI has exactly the user's permissions.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from hardway.webui import explain, files, headers, totals
 from hardway.webui.headers import PAGE, Head, Malformed
 from kubeclient.transport import Target
 
-CONSOLE_PORT = 8443  # unless it is started with another one
+CONSOLE_PORT = 8443  # the console's default port
 QUESTIONS = {explain.PATH: explain.respond, totals.PATH: totals.respond}
 MAX_HEAD = 64 * 1024
 WAIT_TIMEOUT = 60.0
@@ -187,7 +187,7 @@ async def run(host: str, port: int, serving: Callable[[int], Static]) -> None:
                 await chosen.serve(client)
 
         class Accepted(RawStream):
-            """One connection of a browser."""
+            """A connection accepted from a browser."""
 
             def connection_made(self, transport: asyncio.BaseTransport) -> None:
                 super().connection_made(transport)
