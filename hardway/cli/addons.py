@@ -35,7 +35,7 @@ def options(parser: argparse.ArgumentParser) -> None:
         help="Reconcile: restore changed and deleted objects; EnsureExists: only create missing ones "
         "(default: the label in the file, or Reconcile)",
     )
-    remove = actions.add_parser("remove", help="remove add-ons, and their objects with the mode Reconcile")
+    remove = actions.add_parser("remove", help="remove add-ons, and delete their Reconcile-mode objects")
     remove.add_argument(
         "names", nargs="+", metavar="NAME", help="the add-on's name, as shown by `addons list`"
     )

@@ -43,7 +43,7 @@ def save_options(parser: argparse.ArgumentParser) -> None:
         type=_parts,
         action="extend",
         metavar="PARTS",
-        help="leave out volumes, images (loaded and pushed), or unreadable (objects that cannot be "
+        help="parts to omit: volumes, images (loaded and pushed), or unreadable (objects that cannot be "
         "decrypted)",
     )
 
@@ -82,9 +82,9 @@ def run_backup(context: Context) -> int:
     parts = ", ".join(["objects", *(part for part in save.PARTS if part not in without), "files"])
     size = file.stat().st_size / 1e6
     but = ", except for those below" if about.lacks else ""
-    print(f"{file} ({size:.0f} MB) has the cluster's {parts} and keys{but}. Keep this file private.")
+    print(f"{file} ({size:.0f} MB) contains the cluster's {parts} and keys{but}. Keep this file private.")
     if about.lacks:
-        print("It lacks:", *about.lacks, sep="\n  ")
+        print("Not included:", *about.lacks, sep="\n  ")
     return 0
 
 
@@ -166,7 +166,7 @@ class _TopologyChoice:
         """
         known = set(topologies.machine_access(self.context.topology))
         lines = [f"  {line}" for line in topologies.machine_access(chosen) if line not in known]
-        head = "The backup's topology names folders, programs or addresses of this machine:"
+        head = "The backup's topology refers to folders, programs or addresses on this machine:"
         if lines and not self.context.arguments.trust_topology:
             advice = "Nothing was restored. Add --trust-topology to use them, or pass your own --topology"
             raise archive.BackupError("\n".join([head, *lines, advice]))

@@ -31,7 +31,7 @@ def smoke(context: Context) -> int:
 
 
 def doctor_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--host", help="for hosts with a `machine`: check only this host and its connections")
+    parser.add_argument("--host", help="for a cluster on machines: check only this host and its connections")
     output.options(parser)
 
 

@@ -210,7 +210,7 @@ class Line:
             word = self.operands[0]
             meant = "" if self.path else SYNONYMS.get(word, "")
             hint = f"; did you mean {meant}?" if meant else suggestion(word, known)
-            hint = hint or f"; `{' '.join(['hardway help', *self.path])}` lists all"
+            hint = hint or f"; `{' '.join(['hardway help', *self.path])}` lists all commands"
             self.parser.exit(2, f"{self.parser.prog}: unknown command {word!r}{hint}\n")
 
     def check(self) -> None:

@@ -28,7 +28,7 @@ def kubeconfig(context: Context) -> int:
     if not context.arguments.merge:
         return 0
     file, name = merge(state)
-    print(f"{file} has the context {name}: kubectl --context {name} get nodes")
+    print(f"{file} now has the context {name}: kubectl --context {name} get nodes")
     return 0
 
 

@@ -57,7 +57,9 @@ def _restart_installed(context: Context) -> int:
 
 
 def debug_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("host", nargs="?", help="the host on which it runs (default: the first that has it)")
+    parser.add_argument(
+        "host", nargs="?", help="the host to run it on (default: the first host with this daemon)"
+    )
     parser.add_argument("unit", help="the daemon, such as scheduler, apiserver or kubelet")
     parser.add_argument(
         "--debugpy", action="store_true", help="wait for an editor to attach, instead of using pdb"
@@ -70,7 +72,7 @@ def debug(context: Context) -> int:
     port = DEBUGPY_PORT if arguments.debugpy else 0
     if arguments.port is not None:
         if not arguments.debugpy or not 0 < arguments.port < 65536:
-            raise ValueError("--port: needs --debugpy, and a number from 1 to 65535")
+            raise ValueError("--port: requires --debugpy, and must be from 1 to 65535")
         port = arguments.port
     rootless.exit_with_caller()
     host = context.host() if arguments.host else None

@@ -32,7 +32,7 @@ To look:  export KUBECONFIG=$(hardway kubeconfig), then kubectl
           hardway shell HOST
 To go on: hardway drill check   (or hint, solve, reset)
 
-`reset` deletes the namespace {namespace} with all that is in it."""
+`reset` deletes the namespace {namespace} and everything in it."""
 
 
 def options(parser: argparse.ArgumentParser) -> None:
@@ -168,7 +168,7 @@ def _ask(context: Context, risk: str) -> None:
     if not sys.stdin.isatty():
         raise DrillError("nothing was changed: add --yes to confirm")
     with contextlib.suppress(EOFError):
-        if input("Go on? [y/N] ").strip().lower() in ("y", "yes"):
+        if input("Continue? [y/N] ").strip().lower() in ("y", "yes"):
             return
     raise DrillError("nothing was changed")
 
@@ -284,7 +284,7 @@ def _check(context: Context) -> int:
     result = run.evaluate()
     if result.unmet and not result.is_final and context.arguments.wait > 0:
         print(
-            f"Not yet. A repair can take time to show, so this waits up to {context.arguments.wait} s.",
+            f"Not yet. A repair can take time to work, so waiting up to {context.arguments.wait} s.",
             flush=True,
         )
         result = run.await_repair(context.arguments.wait)

@@ -119,7 +119,7 @@ def logs(context: Context) -> int:
         os.execvp(words[0], words)
     lines = host.log_tail(unit, count)
     if not lines and not _has_unit(host, unit):
-        raise ValueError(f"no log of {unit} (units of {host.host}: {', '.join(host.log_names())})")
+        raise ValueError(f"no log of {unit} (units on {host.host}: {', '.join(host.log_names())})")
     print("\n".join(lines or ["(empty)"]))
     return 0
 

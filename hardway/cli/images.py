@@ -42,7 +42,9 @@ def load_options(parser: argparse.ArgumentParser) -> None:
         metavar="NAME",
         help="the base image: nginx, busybox, hardway.internal/toolbox, or a loaded image",
     )
-    plain.add_argument("--to", metavar="PATH", help="the directory in the image that gets the folder's files")
+    plain.add_argument(
+        "--to", metavar="PATH", help="the directory in the image to copy the folder's files to"
+    )
     plain.add_argument("--command", help="the command to run in that directory, instead of the base image's")
 
 
@@ -52,7 +54,7 @@ def load(context: Context) -> int:
         return _list(context)
     nodes = image_receivers(context.topology, context.state)
     code = Loader(context.state.images, _workers(context, nodes)).run_command(context.arguments)
-    action = "removes the copies" if context.arguments.action else "brings the images"
+    action = "removes the copies" if context.arguments.action else "loads the images"
     for absent in nodes.absent:
         print(absent, f"`{nodes.start_command}` {action} there")
     return code
@@ -63,7 +65,7 @@ def free_replaced(context: Context, warn: Callable[[str], None]) -> None:
     try:
         workers = _workers(context, image_receivers(context.topology, context.state))
     except (Unreachable, APIError) as error:  # only the API knows the machines that have joined
-        warn(f"warning: replaced images stay for now: {error}")
+        warn(f"warning: replaced images were not removed: {error}")
         return
     cleanup.free_loaded_after_up(context.state.images, workers, warn)
     cleanup.free_builds(workers, warn)

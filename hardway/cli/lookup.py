@@ -102,7 +102,7 @@ def _bare_hosts(command: Command, state: State) -> tuple[Topology, State]:
 
 def _refuse_bare(root: Path) -> None:
     if layout.has_bare_hosts(root):
-        raise ValueError(f"{root} has bare hosts: `hardway help bare` lists their commands")
+        raise ValueError(f"{root} contains bare hosts: `hardway help bare` lists their commands")
 
 
 def peek(shared: Mapping[str, str]) -> Topology:

@@ -20,7 +20,9 @@ from hardway.cli.context import Context
 
 
 def bundle_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("hosts", nargs="*", metavar="host", help="default: all")
+    parser.add_argument(
+        "hosts", nargs="*", metavar="host", help="the hosts to write archives for (default: all)"
+    )
     parser.add_argument(
         "--to", type=Path, default=Path(), help="folder for the archives (default: the current folder)"
     )
@@ -50,7 +52,7 @@ def bundle(context: Context) -> int:
 def reboot_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("host", help="the name of the machine in the topology")
     parser.add_argument(
-        "--timeout", type=float, default=DEFAULT_TIMEOUT * 4, help="seconds (default: %(default)s)"
+        "--timeout", type=float, default=DEFAULT_TIMEOUT * 4, help="seconds to wait (default: %(default)s)"
     )
 
 
@@ -68,7 +70,7 @@ def reboot(context: Context) -> int:
 def undo_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("host", help="the name of the machine in the topology")
     parser.add_argument(
-        "--timeout", type=float, default=DEFAULT_TIMEOUT, help="seconds (default: %(default)s)"
+        "--timeout", type=float, default=DEFAULT_TIMEOUT, help="seconds to wait (default: %(default)s)"
     )
 
 
@@ -95,7 +97,7 @@ def token(context: Context) -> int:
     """Create a bootstrap token, and print the command that joins a new worker to the cluster."""
     seconds = parse_duration(context.arguments.ttl)
     if seconds <= 0:
-        raise ValueError("--ttl: must be longer than 0")
+        raise ValueError("--ttl: must be greater than 0")
     made = tokens.create(Api.from_kubeconfig(context.admin_kubeconfig), seconds)
     ca = (context.state.root / "pki" / "ca.pem").read_bytes()
     print(f"Run this as root on the new machine. It is valid for {context.arguments.ttl}.\n", file=sys.stderr)

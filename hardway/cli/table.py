@@ -91,7 +91,7 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
     "Manage clusters": (
         Command("list", "list the clusters on this machine",
                 output.options, alone=general.list_clusters),
-        Command("worker", "add or remove a worker while applications run",
+        Command("worker", "add or remove a worker while applications are running",
                 up.worker_options, up.worker, up.worker_on_machines,
                 applies=lambda arguments: arguments.action == "add"),
         Command("addons", "list, add and remove add-ons: manifests that the cluster applies itself",
@@ -111,7 +111,7 @@ GROUPS: Mapping[str, tuple[Command, ...]] = {
                 trace.trace_options, trace.trace, trace.trace, reads=True),
         Command("smoke", "test each daemon of the running cluster from outside",
                 checks.smoke_options, checks.smoke, checks.smoke),
-        Command("doctor", "check this machine, and say what to do about problems",
+        Command("doctor", "check this machine, and suggest fixes for any problems",
                 checks.doctor_options, checks.examine, checks.examine_machines, reads=True,
                 applies=lambda arguments: True),
         Command("export-logs", "copy the logs of all hosts and pods into one folder",

@@ -82,7 +82,7 @@ def up_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--ip-family", choices=IP_FAMILIES, help="dual adds IPv6 (default: unchanged; ipv4 if new)"
     )
-    parser.add_argument("--verbose", action="store_true", help="print every step, also on a terminal")
+    parser.add_argument("--verbose", action="store_true", help="print every step, even in a terminal")
 
 
 def up(context: Context) -> int:
@@ -90,8 +90,8 @@ def up(context: Context) -> int:
     root = context.state.root
     if ownstate.is_half_built(root):
         labs.start_hosts(context.topology, context.state)
-        print("\nThe hosts of the labs are up, with all your work. Their cluster is not complete yet.")
-        print(context.for_this_cluster("`hardway lab check 12` names your next step."))
+        print("\nThe lab hosts are up, with all your work intact. The cluster is not complete yet.")
+        print(context.for_this_cluster("`hardway lab check 12` shows your next step."))
         return 0
     # The reader's service files cannot apply a different topology, so they are used only with the default.
     if ownstate.is_of_the_labs(root) and Path(context.arguments.topology) == clusters.DEFAULT:
@@ -197,7 +197,7 @@ def _missing_components(context: Context) -> Iterator[str]:
     network = context.topology.network
     hints = {
         leftout.NETWORK: f"The pod CIDR is {network.pods}.",
-        leftout.PROXY: f"A proxy finds the API at {context.topology.server}.",
+        leftout.PROXY: f"Point the proxy to the API server at {context.topology.server}.",
         leftout.DNS: f"Its Service needs the address {network.cluster_dns}.",
     }
     with (
@@ -258,7 +258,7 @@ def worker_options(parser: argparse.ArgumentParser) -> None:
     remove = actions.add_parser(
         "remove", help="move a worker's pods and volumes to other nodes, and remove it"
     )
-    remove.add_argument("worker", help="such as worker-2")
+    remove.add_argument("worker", help="the worker's name, such as worker-2")
     for action in (add, remove):
         action.add_argument(
             "--timeout",

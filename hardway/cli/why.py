@@ -99,7 +99,7 @@ def _without_api(context: Context, error: Unreachable) -> int:
 
 def _decision(context: Context, pod: str) -> str:
     if not context.admin_kubeconfig.exists():  # as in lab 00
-        raise scheduling.Unknown("nothing, since this cluster has no certificate to ask them with")
+        raise scheduling.Unknown("nothing, because this cluster has no client certificate for querying them")
     controllers = [context.access(host) for host in context.topology.by_role("controller")]
     return scheduling.ask(controllers, context.admin_kubeconfig, pod)
 

@@ -37,7 +37,7 @@ def _cause(workload: Workload, cluster: ClusterState) -> str:
     kind = kinds.of(cluster, workload.api_version, workload.kind)
     found = cluster.get(kind, workload.namespace, workload.name) if kind else None
     if found is None:
-        return "it is deleted, and no controller replaces it"
+        return "it was deleted, and no controller has replaced it"
     chain = rules.explain(cluster, found).chain
     if not chain:
         return "its status does not show a cause yet"

@@ -116,7 +116,7 @@ def find(plan: Plan, name: str, only: Host | None = None) -> list[Instance]:
                 instances.append(instance)
     if not instances:
         known = ", ".join(names(plan.topology))
-        raise ValueError(f"no host that is up has a daemon {name!r} (the cluster has {known})")
+        raise ValueError(f"no running host has a daemon {name!r} (the cluster has {known})")
     return instances
 
 
@@ -136,6 +136,6 @@ def _unit_of_manifest(plan: Plan, instance: Instance) -> Unit:
         arguments = (*container["command"][1:], *container.get("args", ()))
         variables = {entry["name"]: entry.get("value", "") for entry in container.get("env", ())}
     except (FileNotFoundError, yaml.YAMLError, LookupError, TypeError) as error:
-        raise ValueError(f"{instance}: {path} is absent, or is not a pod with a command") from error
+        raise ValueError(f"{instance}: {path} is missing, or is not a pod with a command") from error
     package = package_in_pod(instance.name)
     return Unit(name=instance.name, package=package, arguments=arguments, environment=variables)

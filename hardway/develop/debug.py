@@ -40,7 +40,7 @@ def run(plan: Plan, name: str, host: Host | None, port: int) -> int:
     takeover = Takeover(plan, instance)
     try:
         takeover.begin()
-        print(f"{instance} runs in this terminal now. Ctrl-C ends that.")
+        print(f"{instance} is now running in this terminal. Press Ctrl-C to stop it.")
         pid = foreground.start(plan, instance.host, _command_line(unit, port), environment)
         if editor_port:
             editor_port.start()
@@ -48,13 +48,13 @@ def run(plan: Plan, name: str, host: Host | None, port: int) -> int:
     finally:
         takeover.end()
     takeover.wait_until_restored()
-    print("The cluster is as before.")
+    print("The cluster is back to normal.")
     return exit_code
 
 
 def _choose_instance(plan: Plan, name: str, host: Host | None) -> Instance:
     if name in daemons.IN_ADDONS:
-        raise ValueError(f"debug: {name} runs only in pods; `hardway restart {name}` gives them your edits")
+        raise ValueError(f"debug: {name} runs only in pods; use `hardway restart {name}` to apply your edits")
     instances = daemons.find(plan, name, host)
     # With static pods the controllers run kubelets too, but prefer a worker, where users' pods run.
     on_workers = [instance for instance in instances if instance.host.role == "worker"]
@@ -65,17 +65,19 @@ def _checked_unit(plan: Plan, instance: Instance) -> tuple[Unit, Path]:
     """Check that the daemon's code can be imported, and return its unit and its source directory."""
     host_code = code.ask(plan.control(instance.host))
     if host_code is None:
-        raise ValueError("debug: an earlier version has started this cluster: `hardway down` and `up` first")
+        raise ValueError("debug: an older version started this cluster; run `hardway down` and `up` first")
     unit = launch.as_package(daemons.describe(plan, instance))
     if unit is None:
-        raise ValueError(f"debug: {instance} does not run Hardway's Python sources")
+        raise ValueError(f"debug: {instance} is not running from Hardway's Python sources")
     importcheck.check(str(unit.package), host_code.edited, host_code.root)
     return unit, host_code.root
 
 
 def _open_editor_port(plan: Plan, instance: Instance, port: int) -> EditorPort:
     if importlib.util.find_spec("debugpy") is None:
-        raise ValueError(f"debug: an editor needs debugpy: {sys.executable} -m pip install debugpy")
+        raise ValueError(
+            f"debug: attaching an editor requires debugpy: {sys.executable} -m pip install debugpy"
+        )
     return EditorPort(port, plan.control(instance.host))
 
 

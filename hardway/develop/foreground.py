@@ -44,7 +44,7 @@ def start(plan: Plan, host: Host, command: Sequence[str], environment: Mapping[s
             cgroups.join(cgroups.find(), plan.state.host_cgroup(host.name))
             namespaces.enter(first_process)
         except OSError as error:
-            print(f"hardway: {host.name} cannot be entered: {error}", file=sys.stderr)
+            print(f"hardway: cannot enter {host.name}: {error}", file=sys.stderr)
             return 1
         with _restoring_terminal():
             return _run_until_signalled(command, environment)

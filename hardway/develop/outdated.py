@@ -44,7 +44,7 @@ def of_units(topology: Topology, state: State) -> list[Finding]:
         except HostDown:
             continue
         if host_code is None:
-            detail = f"an earlier version has started {host.name}"
+            detail = f"{host.name} was started by an older version of Hardway"
             return [Finding(TITLE, "", detail, "hardway down; hardway up", fatal=False)]
         for name, changed in host_code.changed.items():
             if files := graph_of(host_code.root).used_by(host_code.packages[name], changed):

@@ -166,7 +166,7 @@ class PodRestart:
             # A single exit does not prove a crash loop, because the old pod may still have been using the
             # port.
             if container["restartCount"] and "running" not in container["state"]:
-                error = health.NotWorking(f"the new pod {name} exits again and again")
+                error = health.NotWorking(f"the new pod {name} keeps exiting")
                 if self._name in IN_ADDONS:
                     with contextlib.suppress(Unreachable, APIError):
                         query = f"tailLines=8&container={container['name']}"

@@ -81,11 +81,11 @@ class Restart:
         instances = []
         for instance in daemons.find(self.plan, self.name, self.host):
             if instance.is_stopped and (self.host is None or instance.is_static_pod):
-                report.step(f"{instance}: is stopped, and stays so")
+                report.step(f"{instance}: skipped, because it is stopped")
             else:
                 instances.append(instance)
         if not instances:
-            raise ValueError(f"{self.name}: nothing runs that could be restarted")
+            raise ValueError(f"{self.name}: there is no running instance to restart")
         return instances
 
     def _restart_units(self, instances: Sequence[Instance], report: Reporter) -> None:
@@ -111,11 +111,11 @@ class Restart:
         if not self.plan.state.router_netns.exists():
             raise ValueError("the cluster is not up")
         if self.stop_signal != signal.SIGTERM:
-            raise ValueError(f"--signal: {name} runs in pods, which their kubelet stops")
+            raise ValueError(f"--signal: {name} runs in pods, so the kubelet chooses the signal")
         with self.plan.state.lock(), contextlib.closing(PodRestart(self.plan, name)) as restart:
             try:
                 restart.deliver_image()
-                report.step("the nodes have an image of the code on disk")
+                report.step("built an image from the code on disk, and loaded it on the nodes")
                 yield restart
                 restart.remove_unused_images()
             except (PackingError, Silent) as error:
@@ -130,7 +130,7 @@ class Restart:
                 self.run()
             except FAILURES as error:
                 print(error, *getattr(error, "__notes__", ()), sep="\n", file=sys.stderr, flush=True)
-            print(f"Watching the code of {self.name}. Ctrl-C ends this.", flush=True)
+            print(f"Watching the code of {self.name}. Press Ctrl-C to stop.", flush=True)
             snapshot, files = wait_for_save(package, root, snapshot, _TracebackPrinter(self).sleep)
             print(f"\n{summarize(files)} changed", flush=True)
 
@@ -143,7 +143,7 @@ class Restart:
             return daemons.package_in_pod(instance.name), ROOT
         host_code = code.ask(self.plan.control(instance.host))
         if host_code is None or instance.name not in host_code.packages:
-            raise ValueError(f"--watch: {instance} does not run the Python sources of this version")
+            raise ValueError(f"--watch: {instance} is not running from this version's Python sources")
         return host_code.packages[instance.name], host_code.root
 
 

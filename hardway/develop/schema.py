@@ -43,7 +43,7 @@ def refresh(root: Path) -> None:
         return
     sources.drop_stale_bytecode(changed, root)
     command = [sys.executable, "-E", "-B", "-c", PROGRAM]
-    failure = "the schema has a mistake, so no daemon starts with it"
+    failure = "the API schema has an error, so no daemon was started"
     external.run(command, importcheck.TIMEOUT, importcheck.BrokenCode, failure, shorten=_last_lines, cwd=root)
     with contextlib.suppress(OSError):
         table.touch()  # the generator does not rewrite an unchanged file

@@ -106,7 +106,9 @@ class Takeover:
         self._replaced.append(instance)
         root = self._plan.root(instance.host)
         (root / manifest.lstrip("/")).rename(root / aside.lstrip("/"))
-        health.wait_for(str(instance), lambda: "its pod still runs" if self._pod_runs(instance) else None)
+        health.wait_for(
+            str(instance), lambda: "its pod is still running" if self._pod_runs(instance) else None
+        )
 
     def _pod_runs(self, instance: Instance) -> bool:
         units = static_units(self._plan.topology, instance.host)
@@ -211,7 +213,7 @@ class Takeover:
     def _restore_lacking(self, instance: Instance) -> str | None:
         if instance.is_static_pod:
             if not self._pod_runs(instance):
-                return "its pod does not run yet"
+                return "its pod is not running yet"
         else:
             unit = self._plan.control(instance.host).units()[instance.name]
             if unit.reserved or not unit.is_running:

@@ -35,4 +35,6 @@ def find(word: str) -> Drill:
         return load(known[word])
     if os.sep in word or word.lower().endswith(ENDINGS):
         return load(Path(word).expanduser())
-    raise DrillError(f"no drill is called {word!r}{suggestion(word, known) or '; see `hardway drill list`'}")
+    raise DrillError(
+        f"there is no drill named {word!r}{suggestion(word, known) or '; see `hardway drill list`'}"
+    )

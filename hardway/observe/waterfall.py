@@ -142,7 +142,7 @@ def render_steps(waterfall: Waterfall) -> str:
         changes = " ".join(f"{name}={value}" if value else name for name, value in step.changes.items())
         lines += [" " * len(begin) + "  " + line for line in textwrap.wrap(changes, LABEL_WIDTH)]
     if len(waterfall.steps) == MAX_ROWS:
-        lines.append("Later steps are left out.")
+        lines.append("Later steps are omitted.")
     lines.append(f"`--spans` shows the {len(waterfall.rows)} spans behind these steps, each with its source.")
     return "\n".join(map(one_line, lines))
 
@@ -169,7 +169,7 @@ def render(waterfall: Waterfall) -> str:
             f"{row.daemon:{daemon_width}}  {text:{LABEL_WIDTH}}  {row.source}"
         )
     if waterfall.left_out:
-        lines.append(f"{waterfall.left_out} later spans are left out.")
+        lines.append(f"{waterfall.left_out} later spans are omitted.")
     return "\n".join(one_line(line.rstrip()) for line in lines)
 
 

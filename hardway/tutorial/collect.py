@@ -29,7 +29,7 @@ def _probe(state: State, host: topology.Host) -> Host:
     except subprocess.TimeoutExpired:
         raise OSError(f"{host.name} has not responded within {TIMEOUT} s") from None
     if done.returncode:
-        raise OSError(f"cannot look at {host.name}: {_cause(done.returncode, done.stderr)}")
+        raise OSError(f"cannot inspect {host.name}: {_cause(done.returncode, done.stderr)}")
     return Host(**json.loads(done.stdout))
 
 

@@ -22,7 +22,7 @@ from pki import certs
 API = "kube-api-server"
 API_PORT = "6443"
 USAGES = {"clientAuth": ExtendedKeyUsageOID.CLIENT_AUTH, "serverAuth": ExtendedKeyUsageOID.SERVER_AUTH}
-NEW_AUTHORITY = "After a new CA, all certificates and kubeconfigs must be made and copied again."
+NEW_AUTHORITY = "If you create a new CA, you must recreate and copy all certificates and kubeconfigs."
 
 
 class Identity(NamedTuple):
@@ -79,7 +79,7 @@ def _authority(facts: Facts) -> None:
         each.value for each in certificate.extensions if isinstance(each.value, x509.BasicConstraints)
     ]
     if certificate.version is x509.Version.v3 and not any(each.ca for each in constraints):
-        raise file.wrong("may not sign certificates: it lacks the basic constraint CA:TRUE")
+        raise file.wrong("cannot sign certificates: it lacks the basic constraint CA:TRUE")
 
 
 def _valid(facts: Facts, file: File, pem: str) -> x509.Certificate:
@@ -87,7 +87,7 @@ def _valid(facts: Facts, file: File, pem: str) -> x509.Certificate:
         certificate = x509.load_pem_x509_certificate(pem.encode())
         len(certificate.extensions)  # force parsing, which is lazy
     except (ValueError, x509.DuplicateExtension):
-        raise file.wrong("has no certificate", "Look for an error of the command that wrote it.") from None
+        raise file.wrong("has no certificate", "Check whether the command that wrote it failed.") from None
     start, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
     if not start <= facts.now < end:
         raise file.wrong(f"has a certificate that is valid only from {start:%Y-%m-%d} to {end:%Y-%m-%d}")
@@ -104,7 +104,7 @@ def _issued(facts: Facts, file: File, pem: str, identity: Identity) -> x509.Cert
             subject = certificate.subject.rfc4514_string()
             what = f"has a certificate for {subject}, without {attribute.rfc4514_string()}"
             raise file.wrong(
-                what, "The API takes CN for the user and O for the group, and grants rights to these."
+                what, "The API server grants permissions based on the user in CN and the group in O."
             )
     for extension in certificate.extensions:
         for usage in identity.usages if isinstance(extension.value, x509.ExtendedKeyUsage) else ():
@@ -137,7 +137,7 @@ def _names(certificate: x509.Certificate) -> list[str]:
 def _is_copy(facts: Facts, copy: File, name: str) -> None:
     if copy.text != facts.made(name).text:
         same = [path for path, text in facts.hosts[JUMPBOX].texts.items() if text and text == copy.text]
-        fix = f"It is a copy of {same[0]}." if same else "Was that made again after it was copied?"
+        fix = f"It is a copy of {same[0]}." if same else "Did you recreate the original after copying it?"
         raise copy.wrong(f"differs from {name} on the jumpbox", fix)
 
 
@@ -164,7 +164,7 @@ def _kubeconfig(facts: Facts, file: File, identity: str, used_on: str) -> None:
     if error := config["error"].removeprefix(file.path).lstrip(":0123456789 "):
         fixes = {
             "current-context": "`kubectl config use-context` sets it.",
-            "cannot be read": "Without `--embed-certs=true`, a kubeconfig has only the names of files.",
+            "cannot be read": "Without `--embed-certs=true`, a kubeconfig contains only file paths.",
         }
         raise file.wrong(f"cannot be used: {error}", next((fixes[key] for key in fixes if key in error), ""))
     _server(facts, file, config["server"], used_on)
@@ -183,11 +183,11 @@ def _server(facts: Facts, file: File, url: str, used_on: str) -> None:
     if parts is None:
         raise file.wrong(f"names the server {url}, but the API is at https://NAME:{port}")
     if (address := network.resolve(facts.hosts[used_on], parts[1])) != server.address:
-        what = f"names the server {url}, which leads {f'to {address}' if address else 'nowhere'} on {used_on}"
+        what = f"names the server {url}, which resolves to {address or 'nothing'} on {used_on}"
         raise file.wrong(what, f"The API is on {server.address}.")
     if parts[1] not in (names := _names(_valid(facts, served, served.text))):
         raise file.wrong(
-            f"names the server {url}, but {API}.crt is not for that name", f"It has {', '.join(names)}."
+            f"names the server {url}, but {API}.crt is not valid for that name", f"It has {', '.join(names)}."
         )
 
 
@@ -202,12 +202,13 @@ def _encryption_key(file: File) -> None:
         provider = yaml.safe_load(file.text)["resources"][0]["providers"][0]
         if "identity" in provider:
             raise file.wrong(
-                "has `identity` as its first provider", "The first one writes, so nothing is encrypted."
+                "has `identity` as its first provider",
+                "Writes use the first provider, so nothing is encrypted.",
             )
         (settings,) = provider.values()
         secret = str(settings["keys"][0]["secret"] or "")
     except (yaml.YAMLError, AttributeError, LookupError, TypeError, ValueError):
-        raise file.wrong("is no EncryptionConfiguration with a key") from None
+        raise file.wrong("is not an EncryptionConfiguration with a key") from None
     if not secret or "$" in secret:
         raise file.wrong(
             "has no key in `secret`", "`envsubst` fills it in, but only from an exported variable."
@@ -217,4 +218,4 @@ def _encryption_key(file: File) -> None:
     except ValueError:
         raise file.wrong("has a key that is not base64") from None
     if size not in (16, 24, 32):
-        raise file.wrong(f"has a key of {size} bytes, not of 16, 24 or 32")
+        raise file.wrong(f"has a key of {size} bytes, but needs 16, 24 or 32")

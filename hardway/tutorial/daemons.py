@@ -44,12 +44,12 @@ def _runs(facts: Facts, host: str, name: str) -> None:
     unit = facts.hosts[host].units[name]
     state = unit["state"]
     if state["LoadState"] == "not-found":
-        raise Missing(host, f"systemd knows no {name}.service", "It looks in /etc/systemd/system.")
+        raise Missing(host, f"systemd cannot find {name}.service", "It looks in /etc/systemd/system.")
     if state["NeedDaemonReload"] == "yes":
         raise Problem(host, f"{name}.service has changed since the last `systemctl daemon-reload`")
     if unit["ignored"]:
         fix = "If that line has a flag, the line before it must end with a backslash."
-        raise Problem(host, f"systemd ignores a line: {unit['ignored']}", fix)
+        raise Problem(host, f"systemd ignored a line: {unit['ignored']}", fix)
     if state["LoadState"] != "loaded" or not unit["argv"]:
         raise Problem(
             host, f"{name}.service is not loaded ({state['LoadState']})", f"See `systemctl status {name}`."
@@ -62,12 +62,12 @@ def _runs(facts: Facts, host: str, name: str) -> None:
         raise Missing(host, f"{name} is not started")
     if state["ActiveState"] != "active":
         raise _blame(
-            facts, host, name, f"{name} does not run: it is {state['ActiveState']} ({state['SubState']})"
+            facts, host, name, f"{name} is not running: it is {state['ActiveState']} ({state['SubState']})"
         )
     if state["NRestarts"] != "0" and unit["age"] < SETTLED:
         raise _blame(facts, host, name, f"{name} has exited, and systemd has just started it again")
     if state["UnitFileState"] == "disabled":
-        raise Missing(host, f"{name} is not enabled", "It would not start with the host.")
+        raise Missing(host, f"{name} is not enabled", "It will not start when the host boots.")
 
 
 def _blame(facts: Facts, host: str, name: str, what: str) -> Problem:
@@ -76,14 +76,16 @@ def _blame(facts: Facts, host: str, name: str, what: str) -> Problem:
     if unit["newer"]:
         return Problem(host, what, f"{name} has not been restarted since {unit['newer'][0]} changed.")
     if unit["complaint"]:
-        return Problem(host, what, f"`journalctl -u {name}` has: {unit['complaint']}")
-    return Problem(host, what, f"If {name} has just started, check again. Else see `journalctl -u {name}`.")
+        return Problem(host, what, f"`journalctl -u {name}` shows: {unit['complaint']}")
+    return Problem(
+        host, what, f"If {name} has just started, check again. Otherwise see `journalctl -u {name}`."
+    )
 
 
 def _body(facts: Facts, query: str, unit: str = "kube-apiserver") -> Any:
     response = facts.hosts[SERVER].responses[query]
     if response["error"]:
-        raise _blame(facts, SERVER, unit, f"a request to {unit} fails: {response['error']}")
+        raise _blame(facts, SERVER, unit, f"a request to {unit} failed: {response['error']}")
     return response["body"]
 
 
@@ -114,7 +116,7 @@ def control_plane(facts: Facts) -> None:
     for name in CONTROL_PLANE[1:]:
         leads = name in leaders and leaders[name].is_held
         if not leads and "--leader-elect=false" not in facts.hosts[SERVER].units[name]["argv"]:
-            raise _blame(facts, SERVER, name, f"{name} runs, but does not hold its lease in the API")
+            raise _blame(facts, SERVER, name, f"{name} is running, but does not hold its leader Lease")
     review = _body(facts, "access")
     if not review["status"].get("allowed"):
         what = f"no role lets the API server's user {review['spec']['user']} call kubelets (nodes/proxy)"
@@ -127,13 +129,13 @@ def workers(facts: Facts) -> None:
         network.pod_network(facts, name)
         facts.program(name, "/usr/local/bin/runc")
         if not facts.hosts[name].has_shim:
-            fix = "The node would be Ready, but containerd could start no pod."
+            fix = "The node would be Ready, but containerd could not start any pod."
             raise Missing(name, f"there is no program {SHIM} on the PATH", fix)
         facts.file(name, "/etc/containerd/config.toml")
         for unit in WORKER:
             _runs(facts, name, unit)
         if (node := _objects(facts, "nodes").get(name)) is None:
-            raise _blame(facts, name, "kubelet", "the kubelet runs, but has not registered its node")
+            raise _blame(facts, name, "kubelet", "the kubelet is running, but has not registered its node")
         if (ready := _ready(node)).get("status") != "True":
             raise _blame(
                 facts, name, "kubelet", f"the node is not ready: {ready.get('message', 'it has no status')}"
@@ -148,9 +150,9 @@ def smoke_test(facts: Facts) -> None:
         raise Missing(JUMPBOX, f"there is no Secret {SECRET}")
     if not base64.b64decode(stored[0]["value"]).startswith(b"k8s:enc:"):
         fix = "It is encrypted when an API server with --encryption-provider-config writes it."
-        raise Problem(SERVER, f"etcd has the Secret {SECRET} as plain text", fix)
+        raise Problem(SERVER, f"etcd stores the Secret {SECRET} as plain text", fix)
     if error := facts.hosts[SERVER].responses["secret"]["error"]:
-        fix = "It needs the key that has encrypted it. Chapter 6 makes a new key each time."
+        fix = "It needs the key that the Secret was encrypted with. Each run of chapter 6 creates a new key."
         raise Problem(SERVER, f"the API server cannot read the Secret {SECRET}: {error}", fix)
     if not (pods := _objects(facts, "pods")):
         raise Missing(JUMPBOX, "there is no pod with the label app=nginx")
@@ -171,6 +173,6 @@ def smoke_test(facts: Facts) -> None:
         )
     if error := facts.hosts[SERVER].responses["node port"]["error"]:
         port = service["spec"]["ports"][0]
-        fix = f"It leads to port {port['targetPort']} of the pod. See also `journalctl -u kube-proxy`."
+        fix = f"It forwards to port {port['targetPort']} of the pod. See also `journalctl -u kube-proxy`."
         node = next(iter(pods.values()))["spec"]["nodeName"]
         raise Problem(node, f"the node port {port['nodePort']} does not respond: {error}", fix)

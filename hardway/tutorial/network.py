@@ -35,7 +35,7 @@ def machines(facts: Facts) -> dict[str, Machine]:
     file = facts.made("machines.txt")
     if "\r" in file.text or "\ufeff" in file.text:
         raise file.wrong(
-            "has Windows line ends or a byte order mark", "The shell takes them for part of a word."
+            "has Windows line endings or a byte order mark", "The shell treats them as part of a word."
         )
     if file.text and not file.text.endswith("\n"):
         raise file.wrong("does not end with a newline", "`while read` skips such a last line.")
@@ -44,7 +44,8 @@ def machines(facts: Facts) -> dict[str, Machine]:
         words = line.split()
         if len(words) not in (3, 4):
             raise file.wrong(
-                f"has the line {line!r}", "A line has an address, a full name, a name, and a node's subnet."
+                f"has the line {line!r}",
+                "Each line needs an address, an FQDN, a hostname and, for a node, a subnet.",
             )
         if line.rstrip() != " ".join(words):
             raise file.wrong(
@@ -73,7 +74,7 @@ def _subnets(file: File, found: dict[str, Machine]) -> None:
         for owner, other in taken.items():
             if subnet.overlaps(other):
                 raise file.wrong(f"gives {node} the subnet {subnet}, which overlaps {owner}")
-        taken[f"that of {node}"] = subnet
+        taken[f"the subnet of {node}"] = subnet
 
 
 def resolve(host: Host, name: str) -> str:
@@ -98,8 +99,8 @@ def names(facts: Facts) -> None:
                 if not (address := resolve(host, name)):
                     raise Missing(host.name, f"/etc/hosts has no entry for {name}")
                 if address != machine.address:
-                    what = f"/etc/hosts leads {name} to {address}, not to {machine.address}"
-                    raise Problem(host.name, what, "The first entry for a name counts.")
+                    what = f"/etc/hosts resolves {name} to {address}, not to {machine.address}"
+                    raise Problem(host.name, what, "The first entry for a name is used.")
 
 
 def pod_network(facts: Facts, node: str) -> None:
@@ -131,7 +132,7 @@ def routes(facts: Facts) -> None:
                     raise Problem(name, f"its own subnet {node.subnet} has a route via {gateway}")
             elif gateway is None:
                 what = f"there is no route to {node.subnet}, the pods of {node.name}"
-                raise Missing(name, what, "A host forgets the routes of `ip route add` when it stops.")
+                raise Missing(name, what, "Routes added with `ip route add` are lost when a host stops.")
             elif gateway != node.address:
                 what = f"the route to {node.subnet} goes via {gateway or 'no gateway'}"
                 raise Problem(name, f"{what}, but {node.name} has {node.address}")

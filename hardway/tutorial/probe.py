@@ -70,7 +70,7 @@ def _run(*argv: str) -> Response:
     except OSError as error:
         return Response(error=str(error), body="")
     if done.returncode:
-        return Response(error=done.stderr.strip().rpartition("\n")[2] or f"{argv[0]} has failed", body="")
+        return Response(error=done.stderr.strip().rpartition("\n")[2] or f"{argv[0]} failed", body="")
     with contextlib.suppress(ValueError):
         return Response(error="", body=json.loads(done.stdout))
     return Response(error="", body=done.stdout)

@@ -20,9 +20,9 @@ LOOPBACK = "127.0.0.1"
 def declare_flags() -> Flags:
     """Declare the web UI's command-line flags. Any other flag is rejected with an error that names it."""
     flags = Flags("webui", "Serves the page that shows the cluster's objects.", version=version.GIT_VERSION)
-    flags.string("kubeconfig", "", "Pass requests on to this API as its user. Without it, only serve files.")
-    flags.string("bind-address", LOOPBACK, "The address to listen on. With a kubeconfig, only loopback.")
-    flags.integer("port", 0, "The port to listen on; 0: any.")
+    flags.string("kubeconfig", "", "Proxy API requests with these credentials. If unset, only serve files.")
+    flags.string("bind-address", LOOPBACK, "The address to listen on. Must be loopback with a kubeconfig.")
+    flags.integer("port", 0, "The port to listen on, or 0 for any free port.")
     flags.integer("v", 0, "Log verbosity.", short="v")
     return flags
 
@@ -50,7 +50,7 @@ def page(
 
     def serving(found: int) -> Relay:
         address = f"http://{LOOPBACK}:{found}{PAGE}" + (f"#/?ns={namespace}" if namespace else "")
-        print(f"The cluster's objects are at {address} (Ctrl-C stops this)", flush=True)
+        print(f"The cluster's objects are at {address} (press Ctrl-C to stop)", flush=True)
         if show is not None:
             show(address)
         return Relay(target, Guard(Accounts(asking), own_users()))

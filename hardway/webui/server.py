@@ -112,11 +112,11 @@ async def read_head(stream: RawStream, timeout: float = WAIT_TIMEOUT) -> Head:
     Raises Malformed if they are incomplete or invalid, and OSError if reading fails.
     """
     data = b""
-    async with deadline(timeout, "read the head of a message"):
+    async with deadline(timeout, "read the HTTP headers"):
         while headers.END not in data:
             more = await stream.read()
             if not more or len(data) > MAX_HEAD:
-                raise Malformed("no complete head" if data else "no request")
+                raise Malformed("incomplete headers" if data else "no request")
             data += more
     head, _, rest = data.partition(headers.END)
     stream.unread(rest)
@@ -126,12 +126,12 @@ async def read_head(stream: RawStream, timeout: float = WAIT_TIMEOUT) -> Head:
 async def _respond_to_question(client: RawStream, head: Head, respond: Callable[[bytes], bytes]) -> bytes:
     length = head.get("content-length")
     if not (length.isdecimal() and len(length) < 20):
-        return headers.response("411 Length Required", files.HEADERS, b"the question needs a length")
+        return headers.response("411 Length Required", files.HEADERS, b"the request needs a Content-Length")
     if int(length) > explain.MAX_BODY:
-        text = f"the objects have more than {explain.MAX_BODY >> 20} MiB; use `hardway why`"
+        text = f"the objects are larger than {explain.MAX_BODY >> 20} MiB; use `hardway why`"
         return headers.response("413 Content Too Large", files.HEADERS, text.encode())
     body = bytearray()
-    async with deadline(WAIT_TIMEOUT, "read a question"):
+    async with deadline(WAIT_TIMEOUT, "read the request body"):
         while len(body) < int(length) and (more := await client.read()):
             body += more
     try:

@@ -39,7 +39,7 @@ _SUBJECT = """'{"subjects": [{"kind": "User", "name": "@"}]}'"""
 _TARGET = """'{"spec": {"ports": [{"port": 80, "targetPort": @}]}}'"""
 _USE_THE_KEY = f"scp {FOLDER}/encryption-config.yaml server:/var/lib/kubernetes; ssh server '{RESTART_API}'"
 MISTAKES = (
-    Mistake(3, "node-0", *_edit("/etc/hosts", "s/0.10 /0.11 /"), "/etc/hosts leads server to 10.240.0.11"),
+    Mistake(3, "node-0", *_edit("/etc/hosts", "s/0.10 /0.11 /"), "/etc/hosts resolves server to 10.240.0.11"),
     Mistake(
         4,
         "jumpbox",
@@ -51,7 +51,7 @@ MISTAKES = (
         5,
         "node-1",
         *_edit("/var/lib/kubelet/kubeconfig", "s/server.kubernetes.local/127.0.0.1/"),
-        "leads to 10.240.0.21 on node-1",
+        "resolves to 10.240.0.21 on node-1",
     ),
     Mistake(5, "server", *_edit("admin.kubeconfig", "/current-context/d"), "`kubectl config use-context`"),
     Mistake(
@@ -98,7 +98,7 @@ MISTAKES = (
         12,
         "jumpbox",
         *_either(f"kubectl patch service nginx -p {_TARGET}", "81", "80"),
-        "It leads to port 81",
+        "It forwards to port 81",
     ),
     Mistake(
         12,

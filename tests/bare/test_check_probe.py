@@ -86,7 +86,7 @@ def test_an_etcd_that_runs_is_asked(
 
 def test_a_systemd_that_fails_is_no_mistake_of_the_reader(tmp_path: Path, install: Install) -> None:
     install("systemctl", "exit 1")
-    with pytest.raises(SystemExit, match="systemctl: systemctl has failed"):
+    with pytest.raises(SystemExit, match="systemctl: systemctl failed"):
         probe.probe("node-0", "10.0.0.2", str(tmp_path))
 
 

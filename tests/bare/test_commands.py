@@ -55,7 +55,7 @@ def test_up_copies_files_and_builds_no_cluster_unasked(
         typed("reset")
     arguments = commandline.parse(PARSER, [f"--state={STATE.root}", "status"])
     assert lookup.locate(table.COMMANDS["status"], arguments)[0].is_bare
-    for verb, message in (("kubeconfig", "have no cluster yet"), ("up", "has bare hosts")):
+    for verb, message in (("kubeconfig", "have no cluster yet"), ("up", "contains bare hosts")):
         with pytest.raises(ValueError, match=message):
             lookup.locate(table.COMMANDS[verb], arguments)
 

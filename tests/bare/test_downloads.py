@@ -48,7 +48,7 @@ def test_a_folder_without_programs_is_refused(tmp_path: Path, name: str, words: 
     ("user", "file", "line", "words"),
     [
         (0, "pki/ca.pem", "bare clean", "contains a cluster, not bare hosts"),
-        (0, f"{layout.SHARED}/format", "clean", "has bare hosts"),
+        (0, f"{layout.SHARED}/format", "clean", "contains bare hosts"),
         (0, f"{layout.SHARED}/format", "bare up", "later version"),
         (0, "images/x", "bare up --name ../x", "--name"),
         (0, "images/x", "bare up --copy /no/such", "does not exist"),

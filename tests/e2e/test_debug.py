@@ -60,7 +60,7 @@ def test_a_minute_at_a_breakpoint(bench: Workbench, daemon: str) -> None:
         terminal.type(f"p {pod}\n")
         terminal.until(f"(?s)'{name}'.*busybox:1.35.*{PROMPT}")
         terminal.type("continue\n")
-        ending = pool.submit(terminal.until, "The cluster is as before", 300)  # it also reads the log
+        ending = pool.submit(terminal.until, "The cluster is back to normal", 300)  # it also reads the log
         creation.result()
         bench.wait_for_pod(name)
         assert not ending.done()
@@ -93,7 +93,7 @@ def test_the_end_at_the_prompt(bench: Workbench, keys: str) -> None:
         terminal.type("p __import__('socket').gethostname()\n")
         terminal.until(f"(?s)'controller-1'.*{PROMPT}")
         terminal.type(keys)
-        terminal.until("The cluster is as before")
+        terminal.until("The cluster is back to normal")
         assert termios.tcgetattr(terminal.master)[3] & termios.ECHO
 
 
@@ -106,7 +106,7 @@ def test_a_member_of_etcd_becomes_the_leader(bench: Workbench) -> None:
 
     with ThreadPoolExecutor() as pool, bench.terminal("debug", "controller-2", "etcd") as terminal:
         terminal.until("in this terminal")
-        ending = pool.submit(terminal.until, "The cluster is as before")
+        ending = pool.submit(terminal.until, "The cluster is back to normal")
         eventually("the leadership", leads)
         terminal.type("\x03")
         ending.result()
@@ -165,7 +165,7 @@ def test_an_editor_attaches(bench: Workbench) -> None:
             editor.call("continue", threadId=thread)
             bench.wait_for_pod("seen")
             terminal.type("\x03")
-            terminal.until("The cluster is as before")
+            terminal.until("The cluster is back to normal")
     eventually(
         "debugpy's exit", lambda: "debugpy" not in bench.cluster.on_host("controller-0", "ps", "-efww")
     )

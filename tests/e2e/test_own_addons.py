@@ -83,7 +83,7 @@ def not_replaced(cluster: Cluster) -> set[str]:
 def check_without(cluster: Cluster) -> None:
     said = cluster.hardway("up", "--timeout=400", timeout=500)
     assert "No pod network (`network.podNetwork: none`)" in said
-    assert "A proxy finds the API at https://10.240.0.30:6443" in said
+    assert "Point the proxy to the API server at https://10.240.0.30:6443" in said
     assert cluster.kubectl("get", "nodes").count("NotReady") == 2
     assert cluster.on_host("worker-0", "ls", "-A", "/etc/cni/net.d") == ""
     assert cluster.on_host("worker-0", "ls", "/opt/cni/bin").split() == sorted(PLUGINS)

@@ -277,7 +277,7 @@ function showNoTrace(reason) {
 async function showChosenTrace() {
   const waterfall = await readTraces(`traces/${encodeURIComponent(at("trace").value)}`);
   if (waterfall.trace !== at("trace").value) return; // the user has chosen another meanwhile
-  const rest = waterfall.left_out ? ` ${waterfall.left_out} later spans are left out.` : "";
+  const rest = waterfall.left_out ? ` ${waterfall.left_out} later spans are omitted.` : "";
   at("trace-summary").textContent = `Trace ${waterfall.trace} took ${milliseconds(waterfall.seconds)} ms.${rest}`;
   at("spans").replaceChildren(...waterfall.steps.flatMap((step, index) => drawStep(waterfall, step, index)));
   at("waterfall").hidden = false;

@@ -354,10 +354,10 @@ def test_the_command_says_what_the_file_has_and_lacks(
     context = Context(TOPOLOGY, mine.state, arguments, chooser=lambda *found: access(found[2]))
     assert backups.run_backup(context) == 0
     assert (archive.TOPOLOGY in members(mine.file)) is has_topology
-    said = capsys.readouterr().out.partition(" has the cluster's ")[2]
+    said = capsys.readouterr().out.partition(" contains the cluster's ")[2]
     if has_topology:
         assert said.startswith("objects, volumes, images, files and keys, except for those below.")
-        assert "It lacks:\n  claim default/of-tmp: its data is in /tmp/data" in said
+        assert "Not included:\n  claim default/of-tmp: its data is in /tmp/data" in said
     else:
         assert said == "objects, images, files and keys. Keep this file private.\n"
 

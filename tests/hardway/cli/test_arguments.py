@@ -83,7 +83,7 @@ def server(user: User) -> Iterator[memoryapi.Server]:
 @pytest.mark.parametrize(
     ("line", "message"),
     [
-        ("debug scheduler --port 1", "--port: needs --debugpy"),
+        ("debug scheduler --port 1", "--port: requires --debugpy"),
         ("debug scheduler --debugpy --port 0", "from 1 to 65535"),
         ("debug scheduler --debugpy --port 65536", "from 1 to 65535"),
         ("debug webui --debugpy --port 1", "runs only in pods"),
@@ -357,7 +357,7 @@ def test_kubeconfig_prints_the_file_or_merges_its_context(
     monkeypatch.setenv("HOME", str(tmp_path))
     user.types("pki generate")
     assert user.types("kubeconfig") == f"{user.state.exported_kubeconfig}\n" and not own.exists()
-    assert user.types("kubeconfig --merge").startswith(f"{own} has the context")
+    assert user.types("kubeconfig --merge").startswith(f"{own} now has the context")
     assert len(yaml.safe_load(own.read_text())["contexts"]) == 1
     down.forget_context(user.context("clean"))
     assert not yaml.safe_load(own.read_text())["contexts"]

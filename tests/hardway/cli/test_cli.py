@@ -84,7 +84,7 @@ def test_pki_is_made_and_shown(tmp_path: Path, capsys: pytest.CaptureFixture[str
         (("exec", "controller-0", "--", "true"), "host controller-0 is not up"),
         (("exec", "controller-0"), "exec: a command is needed"),
         (("kill", "controller-0", "etcdlite"), "host controller-0 is not up"),
-        (("logs", "worker-0", "nothing"), "units of worker-0: supervisor, containerd, kubelet, kubeproxy"),
+        (("logs", "worker-0", "nothing"), "units on worker-0: supervisor, containerd, kubelet, kubeproxy"),
         (("kill", "worker-0", "kubelet", "--signal", "X"), "unknown signal 'X'"),
         (("smoke",), "there is no cluster yet; run `hardway up` to create it"),
         (("why", "pod/a"), "there is no cluster yet"),

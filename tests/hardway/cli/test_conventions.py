@@ -73,7 +73,7 @@ def test_help_has_groups(run: Run) -> None:
         ("--name two delete", "did you mean clean?"),
         ("help stauts", "did you mean status?"),
         ("worker remov w", "hardway worker: unknown command 'remov'; did you mean remove?"),
-        ("pki xyz", "`hardway help pki` lists all"),
+        ("pki xyz", "`hardway help pki` lists all commands"),
         ("start", "`hardway up` starts the whole cluster"),
         ("stop --name two", "`hardway down` stops the whole cluster"),
         ("up --wokers 2", "unrecognized arguments: --wokers 2; did you mean --workers?"),

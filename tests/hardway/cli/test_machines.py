@@ -311,7 +311,7 @@ def test_load_brings_an_image_to_all_workers(
     assert machines.hardway("load", archive) == 0
     said = capsys.readouterr().out
     assert f"{archives.NAME}: worker-0 has it\n" in said
-    assert "worker-1: it is not reachable; `hardway up` brings the images there" in said
+    assert "worker-1: it is not reachable; `hardway up` loads the images there" in said
 
 
 def test_the_keys_of_a_bundle_do_not_go_with_the_clean_of_a_local_cluster(

@@ -80,7 +80,7 @@ def test_advice_has_just_the_options_that_select_the_same_cluster(
 @pytest.mark.parametrize(
     ("line", "words"),
     [
-        ("debug scheduler --port 5000", "needs --debugpy"),
+        ("debug scheduler --port 5000", "requires --debugpy"),
         ("debug scheduler --debugpy --port 0", "from 1 to 65535"),
         ("debug scheduler --debugpy --port 65536", "from 1 to 65535"),
         ("doctor --host worker-0", "only for hosts with a `machine`"),

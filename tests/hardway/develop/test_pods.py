@@ -97,7 +97,7 @@ def test_an_add_on_is_restarted_when_it_has_only_new_pods_that_are_ready(cluster
 
 def test_a_new_pod_that_exits_twice_ends_the_restart(cluster: Cluster) -> None:
     cluster.add_deployment("webui", 2)
-    with pytest.raises(health.NotWorking, match="webui-b exits again and again"):
+    with pytest.raises(health.NotWorking, match="webui-b keeps exiting"):
         cluster.roll_out(
             "webui",
             lambda: cluster.add_new_pod("webui-a", restarts=1),
@@ -131,7 +131,7 @@ def test_a_restart_records_its_sources_and_removes_unused_archives(
     assert {path.name for path in state.images.iterdir()} == kept
     assert origins.recall(state, archive.references[0])
     printed = capsys.readouterr().out
-    assert "have an image of the code" in printed and "restarted (pods: 0)" in printed
+    assert "built an image from the code" in printed and "restarted (pods: 0)" in printed
 
 
 def test_status_names_the_pods_whose_image_has_older_code(tmp_path: Path) -> None:

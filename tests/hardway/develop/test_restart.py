@@ -56,9 +56,9 @@ def test_a_stopped_unit_starts_only_if_its_host_is_named(
     plan.hosts["worker-0"].entries["kubeproxy"]["state"] = "stopped"
     Restart(plan, "kubeproxy").run()
     assert plan.stopped() == ["worker-0/kubeproxy"]
-    assert "kubeproxy on worker-0: is stopped" in capsys.readouterr().out
+    assert "kubeproxy on worker-0: skipped, because it is stopped" in capsys.readouterr().out
     plan.hosts["worker-1"].is_down = True
-    with pytest.raises(ValueError, match="nothing runs"):
+    with pytest.raises(ValueError, match="no running instance"):
         Restart(plan, "kubeproxy").run()
     plan.hosts["worker-0"].after_start = {"failures": 1}  # a single unit is not awaited
     Restart(plan, "kubeproxy", SMALL.host("worker-0")).run()
@@ -113,7 +113,7 @@ def test_code_that_does_not_import_stops_nothing(plan: MemoryPlan) -> None:
 @pytest.mark.parametrize(
     ("name", "host", "is_up", "message"),
     [
-        ("nothing", None, True, "no host that is up has a daemon 'nothing' .*clusterdns.*kubeproxy"),
+        ("nothing", None, True, "no running host has a daemon 'nothing' .*clusterdns.*kubeproxy"),
         ("scheduler", "worker-0", True, r"no unit 'scheduler' \(there are .*kubelet"),
         ("clusterdns", "worker-0", True, "no unit 'clusterdns'"),
         ("kubelet", None, False, "the cluster is not up"),
@@ -202,7 +202,9 @@ def test_a_watch_restarts_after_each_save_and_survives_a_failure(
 @pytest.mark.parametrize("is_old", [True, False])
 def test_a_watch_refuses_a_unit_whose_code_is_unknown(plan: MemoryPlan, is_old: bool) -> None:
     plan.hosts["worker-0"].is_old, plan.hosts["worker-0"].code["packages"] = is_old, {}
-    with pytest.raises(ValueError, match="--watch: kubeproxy on worker-0 does not run the Python sources"):
+    with pytest.raises(
+        ValueError, match="--watch: kubeproxy on worker-0 is not running from this version's Python sources"
+    ):
         Restart(plan, "kubeproxy").watch()
 
 
@@ -252,5 +254,5 @@ def test_a_debugged_static_pod_has_its_manifest_and_the_variables_of_the_termina
     expected = {"HOME": "/", "OWN": "c", "TERM": "xterm", "PYTHONPATH": str(tmp_path)}
     assert debug._environment(plan, instance, unit, tmp_path) == expected
     manifest.unlink()
-    with pytest.raises(ValueError, match="nothing runs"):
+    with pytest.raises(ValueError, match="no running instance"):
         Restart(plan, "scheduler", instance.host).run()

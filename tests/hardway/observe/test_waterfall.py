@@ -119,8 +119,8 @@ def test_steps_say_what_failed_and_what_is_left_out() -> None:
         "   1000  longer  FAILED (OSError) s1",
         "`--spans` shows the 2 spans behind these steps, each with its source.",
     ]
-    assert "\nLater steps are left out.\n" in waterfall.render_steps(many)
-    assert waterfall.render(many).endswith("\n1 later spans are left out.")
+    assert "\nLater steps are omitted.\n" in waterfall.render_steps(many)
+    assert waterfall.render(many).endswith("\n1 later spans are omitted.")
 
 
 @pytest.mark.parametrize("key", ["url.path", "http.request.method"])
