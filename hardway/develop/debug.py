@@ -24,7 +24,7 @@ from hardway.develop.editorport import EditorPort
 from hardway.develop.takeover import Takeover, extra_flags
 
 MAINTENANCE_INTERVAL = 3.0
-OF_THE_TERMINAL = ("TERM", "LANG", "LC_ALL", "NO_COLOR", "PYTHONBREAKPOINT")
+TERMINAL_VARIABLES = ("TERM", "LANG", "LC_ALL", "NO_COLOR", "PYTHONBREAKPOINT")
 
 
 def run(plan: Plan, name: str, host: Host | None, port: int) -> int:
@@ -92,9 +92,9 @@ def _environment(plan: Plan, instance: Instance, unit: Unit, root: Path) -> dict
     """Return the debugged daemon's environment: that of its unit, plus the user's terminal settings."""
     starter = "kubelet" if instance.is_static_pod else instance.name
     inherited = plan.control(instance.host).call("describe", unit=starter)["environment"]
-    environment = {name: value for name, value in inherited.items() if name not in OF_THE_TERMINAL}
+    environment = {name: value for name, value in inherited.items() if name not in TERMINAL_VARIABLES}
     environment.update(unit.environment)
-    environment.update({name: os.environ[name] for name in OF_THE_TERMINAL if name in os.environ})
+    environment.update({name: os.environ[name] for name in TERMINAL_VARIABLES if name in os.environ})
     environment.pop(ACCOUNTS_VARIABLE, None)  # it refers to a file descriptor that only the supervisor has
     environment["PYTHONPATH"] = str(root)
     return environment

@@ -78,7 +78,7 @@ def unverified_context() -> ssl.SSLContext:
     return context
 
 
-def check_lacking(plan: Plan, instance: Instance, argv: Sequence[str]) -> str | None:
+def health_problem(plan: Plan, instance: Instance, argv: Sequence[str]) -> str | None:
     """Query a daemon's health endpoint, and return the problem, or None if it is healthy.
 
     Raises HostDown if its host is not running.
@@ -103,7 +103,7 @@ def wait_for_unit(plan: Plan, instance: Instance, argv: Sequence[str]) -> None:
     """
     log = plan.state.log(instance.host.name, instance.name)
 
-    def lacking() -> str | None:
+    def problem() -> str | None:
         unit = plan.control(instance.host).units()[instance.name]
         seconds = unit.seconds or 0.0
         if unit.failures or unit.failed:  # do not wait for new code to be restarted
@@ -111,7 +111,7 @@ def wait_for_unit(plan: Plan, instance: Instance, argv: Sequence[str]) -> None:
         if stall := tracebacks.lasting_stall(log, time.time() - seconds):
             raise NotWorking("\n    ".join([f"{instance} hangs:", *stall.lines()]))
         if instance.name in CHECKS:
-            return check_lacking(plan, instance, argv)
+            return health_problem(plan, instance, argv)
         return None if seconds >= WITHOUT_CHECK else f"it is {unit.state}"
 
-    wait_for(str(instance), lacking, log)
+    wait_for(str(instance), problem, log)

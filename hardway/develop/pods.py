@@ -97,7 +97,7 @@ class PodRestart:
         """Switch a static pod's manifest on one host to the new image, and wait for the pod to be ready."""
         staticpods.restart(self._plan.root(instance.host), [self._name], self._mark, self._image)
         try:
-            health.wait_for(str(instance), lambda: self._pods_lacking(1, instance.host.name))
+            health.wait_for(str(instance), lambda: self._pods_problem(1, instance.host.name))
         except health.NotWorking as error:
             if log := staticpods.log_of(self._plan.state, instance.host, self._name):
                 error.add_note(last_lines(log))
@@ -117,7 +117,7 @@ class PodRestart:
         self._api.request("PATCH", self._path(daemon.kind), self._patch_for(owner), STRATEGIC)
         deployment = self._get("Deployment")  # the ingress proxy has one only while there are Ingresses
         replicas = int(deployment["spec"]["replicas"]) if deployment else 0
-        health.wait_for(self._name, lambda: self._pods_lacking(replicas))
+        health.wait_for(self._name, lambda: self._pods_problem(replicas))
         return replicas
 
     def _path(self, kind: str) -> str:
@@ -140,7 +140,7 @@ class PodRestart:
         patch = {"template": {"metadata": metadata, "spec": {"containers": containers}}}
         return {"spec": patch} if is_deployment else patch
 
-    def _pods_lacking(self, wanted: int, node: str = "") -> str | None:
+    def _pods_problem(self, wanted: int, node: str = "") -> str | None:
         """Return None if the daemon has exactly `wanted` pods, all new and ready, and otherwise the problem.
 
         Raises NotWorking if a new pod is crash-looping.

@@ -208,9 +208,9 @@ class Takeover:
         """Wait until every instance stopped for debugging is healthy again. Raises NotWorking or HostDown."""
         for instance in self._replaced:
             if not instance.is_stopped:
-                health.wait_for(str(instance), functools.partial(self._restore_lacking, instance))
+                health.wait_for(str(instance), functools.partial(self._restore_problem, instance))
 
-    def _restore_lacking(self, instance: Instance) -> str | None:
+    def _restore_problem(self, instance: Instance) -> str | None:
         if instance.is_static_pod:
             if not self._pod_runs(instance):
                 return "its pod is not running yet"
@@ -220,4 +220,4 @@ class Takeover:
                 return f"it is {unit.state} ({unit.last_exit})"
         if instance.name not in health.CHECKS:
             return None
-        return health.check_lacking(self._plan, instance, daemons.describe(self._plan, instance).argv)
+        return health.health_problem(self._plan, instance, daemons.describe(self._plan, instance).argv)

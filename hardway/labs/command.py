@@ -217,6 +217,6 @@ def run(topology: Topology, state: State, topology_file: Path, given: argparse.N
         if chosen.name in BUILDING:
             ownstate.refuse_foreign(state.root)
         with interrupts.on_stop_signals():
-            lines = check.sentences(Plan(topology, state), chosen, topology_file, given.patience)
+            lines = check.check_lab(Plan(topology, state), chosen, topology_file, given.patience)
             return check.report(chosen, lines)
     return prepare(topology, state, chosen, topology_file)

@@ -199,9 +199,10 @@ class Check:
     patience: float = 1.0
 
     def verdict(self) -> Verdict | None:
-        items: list[DaemonStart | Mark] = [*daemon_starts(self.lab), *marks.of(self.lab)]
+        items: list[DaemonStart | Mark] = [*daemon_starts(self.lab), *marks.from_lab(self.lab)]
         for item in sorted(items, key=lambda item: item.line):
-            if verdict := self._of_start(item) if isinstance(item, DaemonStart) else self._of_mark(item):
+            verdict = self._check_start(item) if isinstance(item, DaemonStart) else self._check_mark(item)
+            if verdict:
                 return verdict
         return None
 
@@ -228,7 +229,7 @@ class Check:
         ]
         return Verdict(marks.step_at(self.lab, dead[0].line), problems)
 
-    def _of_start(self, start: DaemonStart) -> Verdict | None:
+    def _check_start(self, start: DaemonStart) -> Verdict | None:
         step, running, starts = marks.step_at(self.lab, start.line), self.running(), daemon_starts(self.lab)
         if start.daemon not in running:
             never = [Problem(f"{start.daemon} has never been started")]
@@ -236,12 +237,12 @@ class Check:
         pid, arguments = running[start.daemon]
         first = next(each for each in starts if each.daemon == start.daemon)
         # The second start command can be recognized by the flag that it adds.
-        if lacking := _flag_names(start.flags) - _flag_names([*first.flags, *arguments]):
-            problem = Problem(f"{start.daemon} is still running without {min(lacking)}", _restart(start, pid))
+        if missing := _flag_names(start.flags) - _flag_names([*first.flags, *arguments]):
+            problem = Problem(f"{start.daemon} is still running without {min(missing)}", _restart(start, pid))
             return Verdict(step, [problem], is_next="kube-scheduler" not in running)
         return None
 
-    def _of_mark(self, mark: Mark) -> Verdict | None:
+    def _check_mark(self, mark: Mark) -> Verdict | None:
         if mark.kind == marks.DONE:
             return next_step(mark) if any(self.examine(mark)) else None
 

@@ -27,12 +27,12 @@ def report(lab: Lab, lines: list[str]) -> int:
     return 1 if lines else 0
 
 
-def sentences(plan: Plan, lab: Lab, topology_file: Path, patience: float = 1.0) -> list[str]:
+def check_lab(plan: Plan, lab: Lab, topology_file: Path, patience: float = 1.0) -> list[str]:
     """Check a lab and return the lines to print, or an empty list if the lab is complete."""
     if lab.name == "01":
         examined = doctor.examine(plan.topology, plan.state.root, cluster_up=True)
-        if lacking := [f"{one.topic}: {one}" for one in examined if not one.ok and one.fatal]:
-            return lacking
+        if problems := [f"{one.topic}: {one}" for one in examined if not one.ok and one.fatal]:
+            return problems
     elif lab.part == course.BUILD and (down := _hosts_that_are_down(plan)):
         return [f"Lab {lab.name} cannot be checked: host {down[0]} is not up. {START_HOSTS}"]
     terminal, work = executor.Terminal(topology_file, plan.topology, plan.state), Work(plan)
@@ -42,10 +42,10 @@ def sentences(plan: Plan, lab: Lab, topology_file: Path, patience: float = 1.0) 
 
     with contextlib.closing(terminal), contextlib.closing(work):
         commands.enter(terminal, plan.state)
-        walk = Walk(marks.of(lab), examine, partial(results.differences, work), patience)
+        walk = Walk(marks.from_lab(lab), examine, partial(results.differences, work), patience)
         if lab.part != course.BUILD:
-            return _of_a_later_lab(work, lab, walk)
-        verdict = _of_the_build(lab, walk)
+            return _check_later_lab(work, lab, walk)
+        verdict = _check_build_lab(lab, walk)
         return verdict.lines() if verdict else []
 
 
@@ -55,15 +55,15 @@ def _hosts_that_are_down(plan: Plan) -> list[str]:
     return [host.name for host in made if not plan.control(host).is_up()]
 
 
-def _of_the_build(lab: Lab, walk: Walk) -> Verdict | None:
-    earlier = [mark for each in text.load()[1 : lab.number] for mark in marks.of(each)]
+def _check_build_lab(lab: Lab, walk: Walk) -> Verdict | None:
+    earlier = [mark for each in text.load()[1 : lab.number] for mark in marks.from_lab(each)]
     verdict = walk.by_results(earlier)
     if verdict is None and lab.number > STEPS[-1].lab:  # the last lab adds nothing to the cluster
         return walk.by_progress()
     return verdict
 
 
-def _of_a_later_lab(work: Work, lab: Lab, walk: Walk) -> list[str]:
+def _check_later_lab(work: Work, lab: Lab, walk: Walk) -> list[str]:
     if not lab.needs_hosts:
         verdict = walk.by_progress()
         return verdict.lines() if verdict else []
@@ -94,9 +94,9 @@ def after_run(plan: Plan, lab: Lab, topology_file: Path) -> list[str]:
     """
     # A page that runs the check itself may clean up afterwards.
     checks_itself = any(f"hardway lab check {lab.name}" in block.text for block in lab.commands)
-    lines = [] if checks_itself or lab.changes_code else sentences(plan, lab, topology_file)
+    lines = [] if checks_itself or lab.changes_code else check_lab(plan, lab, topology_file)
     with contextlib.closing(Work(plan)) as work:
-        for mark in marks.of(lab):
+        for mark in marks.from_lab(lab):
             if mark.kind == RESULT:
                 lines += results.differences(work, mark)
     return lines

@@ -36,9 +36,9 @@ def members(work: Work, *names: str) -> Observations:
     for host in (host for host in hosts if host.name in names):
         if problem := daemons.not_running(work, host, "etcdlite"):
             yield problem
-        elif lacking := probes.etcd_problem(work.access(host)):
+        elif reason := probes.etcd_problem(work.access(host)):
             fix = BEGIN_ANEW if is_unused else last_words(state, host.name, "etcdlite")
-            text = f"{host.name}: the etcd member is not healthy: {lacking}"
+            text = f"{host.name}: the etcd member is not healthy: {reason}"
             yield Problem(text, fix, may_pass=True, unit="etcdlite")
         else:
             yield _etcd_service(work, host)
@@ -53,8 +53,8 @@ def _etcd_service(work: Work, host: Host) -> Problem | None:
     client, stranger = (ssl.create_default_context(cafile=pki("etcd-ca.pem")) for _ in range(2))
     client.load_cert_chain(pki("apiserver-etcd-client.pem"), pki("apiserver-etcd-client-key.pem"))
     for address in (host.address, "127.0.0.1"):
-        if lacking := probes.http_problem(access, address, ETCD_PORT, "/health", client):
-            return Problem(f"{name} does not serve clients: {lacking}", may_pass=True, unit="etcdlite")
+        if reason := probes.http_problem(access, address, ETCD_PORT, "/health", client):
+            return Problem(f"{name} does not serve clients: {reason}", may_pass=True, unit="etcdlite")
     if probes.http_problem(access, host.address, ETCD_PORT, "/health", stranger) is None:
         return Problem(f"{name} serves a client that has no certificate", unit="etcdlite")
     if not work.file(host, "/var/lib/etcd/member").is_dir():
@@ -116,10 +116,8 @@ def balancer(work: Work) -> Observations:
     """Check that both the workstation and the hosts can reach an API server through the load balancer."""
     work.api.get("/readyz")
     address = work.plan.topology.by_role("balancer")[0].address
-    lacking = probes.http_problem(
-        work.plan.state.router_netns, address, API_PORT, "/readyz", work.api.context
-    )
-    yield Problem(f"the hosts cannot reach the API server: {lacking}", may_pass=True) if lacking else None
+    reason = probes.http_problem(work.plan.state.router_netns, address, API_PORT, "/readyz", work.api.context)
+    yield Problem(f"the hosts cannot reach the API server: {reason}", may_pass=True) if reason else None
 
 
 def leader(work: Work, unit: str, lease: str) -> Observations:
@@ -174,17 +172,17 @@ def differences(work: Work, addon: str) -> Iterator[str]:
     """Yield a message for each object in an add-on's manifest that differs from the object in the cluster."""
     for wanted in work.plan.addon(addon):
         found = _stored(work, wanted)
-        if found and (difference := lacks(wanted, found)):
+        if found and (difference := field_difference(wanted, found)):
             yield f"{wanted['kind']} {wanted['metadata']['name']} of {addon}.yaml: {difference[:200]}"
 
 
-def lacks(wanted: object, found: object, path: str = "") -> str | None:
+def field_difference(wanted: object, found: object, path: str = "") -> str | None:
     """Describe the first field of an applied object that differs in the stored object, or return None."""
     if isinstance(wanted, Mapping) and isinstance(found, Mapping):
-        whys = (lacks(value, found.get(key), f"{path}.{key}") for key, value in wanted.items())
+        whys = (field_difference(value, found.get(key), f"{path}.{key}") for key, value in wanted.items())
         return next((why for why in whys if why), None)
     if isinstance(wanted, list) and isinstance(found, list) and len(wanted) == len(found):
-        whys = (lacks(a, b, f"{path}[]") for a, b in zip(wanted, found, strict=True))
+        whys = (field_difference(a, b, f"{path}[]") for a, b in zip(wanted, found, strict=True))
         return next((why for why in whys if why), None)
     if wanted == [] and found is None:  # the API omits an empty list
         return None

@@ -58,8 +58,8 @@ def made(work: Work, *patterns: str) -> Observations:
         path = inventory.path(name)
         if not path.is_file():
             yield Problem(f"{path} is absent", "Paste its block again", is_absent=True)
-        elif flaw := _flaw(inventory, name, path):
-            yield Problem(f"{path}: {flaw}", _how_to_remake(name))
+        elif problem := _file_problem(inventory, name, path):
+            yield Problem(f"{path}: {problem}", _how_to_remake(name))
         else:
             yield None
 
@@ -83,11 +83,12 @@ def sent(work: Work, pattern: str) -> Observations:
             name, copy = str(source.relative_to(inventory.directory)), work.file(host, path)
             if not fnmatchcase(name, pattern):
                 continue
+            root = work.file(host, "/")
             if not copy.is_file():
                 yield Problem(f"{host.name}: {path} is absent", "Send it", is_absent=True)
-            elif flaw := _flaw(inventory, name, copy, work.file(host, "/")) or _mode_flaw(name, copy):
+            elif problem := _file_problem(inventory, name, copy, root) or _mode_problem(name, copy):
                 warning = ". First back up any keys that Secrets need" if name == ENCRYPTION else ""
-                yield Problem(f"{host.name}: {path}: {flaw}", fix + warning)
+                yield Problem(f"{host.name}: {path}: {problem}", fix + warning)
             else:
                 yield None
 
@@ -110,24 +111,24 @@ def same_key(work: Work) -> Observations:
             yield None if is_read else Problem(text, fix)
 
 
-def _mode_flaw(name: str, file: Path) -> str | None:
+def _mode_problem(name: str, file: Path) -> str | None:
     mode = stat.S_IMODE(file.stat().st_mode)
     if name.endswith(("-key.pem", ".kubeconfig", ENCRYPTION)) and mode & 0o077:
         return f"has mode {mode:o}, so other users can access its key. Change the mode to 600"
     return None
 
 
-def _flaw(inventory: Inventory, name: str, file: Path, root: Path = Path("/")) -> str | None:
+def _file_problem(inventory: Inventory, name: str, file: Path, root: Path = Path("/")) -> str | None:
     """Return the reason why `file` is not valid as the PKI file `name`, or None if it is valid.
 
     `root` is the root directory of the host that has the file.
     """
     judges: dict[str, Callable[[Inventory, str, Path], str | None]] = {
-        ENCRYPTION: _encryption_flaw,
-        PUBLIC_KEY: _public_key_flaw,
-        ".kubeconfig": partial(_kubeconfig_flaw, root),
-        "-key.pem": _key_flaw,
-        ".pem": _certificate_flaw,
+        ENCRYPTION: _encryption_problem,
+        PUBLIC_KEY: _public_key_problem,
+        ".kubeconfig": partial(_kubeconfig_problem, root),
+        "-key.pem": _key_problem,
+        ".pem": _certificate_problem,
     }
     judge = next(judge for ending, judge in judges.items() if name.endswith(ending))
     try:
@@ -138,12 +139,12 @@ def _flaw(inventory: Inventory, name: str, file: Path, root: Path = Path("/")) -
         return f"{error.filename}: {error.strerror}"
 
 
-def _key_flaw(inventory: Inventory, name: str, file: Path) -> str | None:
+def _key_problem(inventory: Inventory, name: str, file: Path) -> str | None:
     is_same = load_key(file).public_key() == load_key(inventory.path(name)).public_key()
     return None if is_same else f"is not the key {name}"
 
 
-def _public_key_flaw(inventory: Inventory, name: str, file: Path) -> str | None:
+def _public_key_problem(inventory: Inventory, name: str, file: Path) -> str | None:
     private = load_key(inventory.path("service-account-key.pem"))
     try:
         public = serialization.load_pem_public_key(file.read_bytes())
@@ -152,13 +153,13 @@ def _public_key_flaw(inventory: Inventory, name: str, file: Path) -> str | None:
     return None if public == private.public_key() else "does not belong to service-account-key.pem"
 
 
-def _certificate_flaw(inventory: Inventory, name: str, file: Path) -> str | None:
+def _certificate_problem(inventory: Inventory, name: str, file: Path) -> str | None:
     stem = name.removesuffix(".pem")
-    judge = _authority_flaw if stem in layout.AUTHORITIES else _leaf_flaw
+    judge = _authority_problem if stem in layout.AUTHORITIES else _leaf_problem
     return judge(inventory, stem, load_certificate(file))
 
 
-def _authority_flaw(inventory: Inventory, stem: str, certificate: x509.Certificate) -> str | None:
+def _authority_problem(inventory: Inventory, stem: str, certificate: x509.Certificate) -> str | None:
     if certificate.public_key() != load_key(inventory.path(f"{stem}-key.pem")).public_key():
         return f"does not belong to {stem}-key.pem"
     extensions = [extension.value for extension in certificate.extensions]
@@ -169,15 +170,15 @@ def _authority_flaw(inventory: Inventory, stem: str, certificate: x509.Certifica
     return certs.time_flaw(certificate, utc_now())
 
 
-def _leaf_flaw(inventory: Inventory, stem: str, certificate: x509.Certificate) -> str | None:
+def _leaf_problem(inventory: Inventory, stem: str, certificate: x509.Certificate) -> str | None:
     leaf = next(leaf for leaf in layout.leaves(inventory.names) if leaf.stem == stem)
     key = load_key(inventory.path(f"{stem}-key.pem")).public_key()
     issuer = load_certificate(inventory.path(f"{leaf.authority}.pem"))
-    flaw = certs.flaw(certificate, key, leaf.profile, issuer, now=utc_now(), any_subject=True)
-    return flaw or _subject_flaw(leaf, certificate.subject)
+    problem = certs.flaw(certificate, key, leaf.profile, issuer, now=utc_now(), any_subject=True)
+    return problem or _subject_problem(leaf, certificate.subject)
 
 
-def _subject_flaw(leaf: Leaf, subject: x509.Name) -> str | None:
+def _subject_problem(leaf: Leaf, subject: x509.Name) -> str | None:
     """Return a message if the subject has the wrong user name or privileged groups, and otherwise None."""
     profile = leaf.profile
     if leaf.authority == layout.ETCD_CA or Usage.CLIENT not in profile.usages:
@@ -202,7 +203,7 @@ def _load_kubeconfig(root: Path, file: Path) -> kubeconfig.Kubeconfig:
     return kubeconfig.parse(document, file.parent)
 
 
-def _kubeconfig_flaw(root: Path, inventory: Inventory, name: str, file: Path) -> str | None:
+def _kubeconfig_problem(root: Path, inventory: Inventory, name: str, file: Path) -> str | None:
     _, stem, _, server = next(row for row in layout.kubeconfigs(inventory.names) if row[0] == name)
     found = _load_kubeconfig(root, file)
     is_exported = name == layout.EXPORTED_KUBECONFIG
@@ -215,8 +216,8 @@ def _kubeconfig_flaw(root: Path, inventory: Inventory, name: str, file: Path) ->
         return "its certificate authority is not ca.pem"
     if not (chain := _certificates(found.cert_pem)):
         return f"has no client certificate, must have {stem}.pem"
-    if flaw := _leaf_flaw(inventory, stem, chain[0]):
-        return f"its client certificate is not {stem}.pem ({flaw})"
+    if problem := _leaf_problem(inventory, stem, chain[0]):
+        return f"its client certificate is not {stem}.pem ({problem})"
     try:
         key = serialization.load_pem_private_key(found.key_pem or b"", password=None)
     except (ValueError, TypeError):
@@ -237,7 +238,7 @@ def _encryption_of_secrets(file: Path) -> Transformer:
     return encryptionconfig.load(str(file)).of("secrets")
 
 
-def _encryption_flaw(inventory: Inventory, name: str, file: Path) -> str | None:
+def _encryption_problem(inventory: Inventory, name: str, file: Path) -> str | None:
     of_secrets = _encryption_of_secrets(file)
     if of_secrets.writer is None:
         return (

@@ -87,13 +87,13 @@ def file(work: Work, name: str, only: str = "") -> Observations:
         found = work.file(host, path)
         if not found.is_file():
             yield Problem(f"{host.name}: {path} is absent", "Paste its block again", is_absent=True)
-        elif name.endswith(".service") and (flaw := _service_flaw(work, host, path)):
-            yield Problem(f"{host.name}: {flaw}")
+        elif name.endswith(".service") and (problem := _service_problem(work, host, path)):
+            yield Problem(f"{host.name}: {problem}")
         else:
             yield None
 
 
-def _service_flaw(work: Work, host: Host, path: str) -> str | None:
+def _service_problem(work: Work, host: Host, path: str) -> str | None:
     def read(other: str) -> str:
         return work.file(host, other).read_text(encoding="utf-8-sig", errors="replace")
 

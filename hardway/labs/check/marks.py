@@ -69,7 +69,7 @@ def step_at(lab: Lab, line: int) -> Step:
     return [step for step in steps(lab) if step.line <= line][-1]
 
 
-def of(lab: Lab) -> list[Mark]:
+def from_lab(lab: Lab) -> list[Mark]:
     """Return the markers of a lab page, in page order. Raises LabError if a marker is malformed."""
     found = [
         Mark(step_at(lab, block.line), block.line, CHECK, block.text, block.check, block)

@@ -104,8 +104,8 @@ def pod_ranges(work: Work) -> Observations:
 def ready(work: Work) -> Observations:
     """Check that each node is Ready."""
     for host in work.plan.topology.nodes:
-        if lacking := readiness.node_problem(work.api, host.name, since=""):
-            yield Problem(f"{host.name} is not Ready: {lacking}", may_pass=True)
+        if reason := readiness.node_problem(work.api, host.name, since=""):
+            yield Problem(f"{host.name} is not Ready: {reason}", may_pass=True)
 
 
 def confirmed(work: Work) -> Observations:
@@ -162,8 +162,8 @@ def routes(work: Work) -> Observations:
         yield _inspected(work, host, network.forwarding)
     for index, host in enumerate(hosts):
         caller, address = hosts[index - 1], _own_pod(work, host)["status"].get("podIP", "")
-        if lacking := probes.http_problem(work.access(caller), address, PORT, "/hostname"):
-            text = f"{caller.name} cannot reach a pod on {host.name}: {lacking}"
+        if reason := probes.http_problem(work.access(caller), address, PORT, "/hostname"):
+            text = f"{caller.name} cannot reach a pod on {host.name}: {reason}"
             yield Problem(text, "`on router ip route` shows the routes", may_pass=True)
 
 
@@ -172,8 +172,8 @@ def services(work: Work) -> Observations:
     address = str(work.plan.topology.network.services[1])
     for host in work.plan.topology.nodes:
         yield _inspected(work, host, network.bridge_filter)
-        if lacking := probes.http_problem(work.access(host), address, 443, "/livez", work.api.context):
-            text = f"{host.name}: kubeproxy does not route to the kubernetes Service: {lacking}"
+        if reason := probes.http_problem(work.access(host), address, 443, "/livez", work.api.context):
+            text = f"{host.name}: kubeproxy does not route to the kubernetes Service: {reason}"
             yield Problem(text, last_words(work.plan.state, host.name, "kubeproxy"), may_pass=True)
 
 
@@ -182,9 +182,9 @@ def dns(work: Work) -> Observations:
     settings = work.plan.topology.network
     name = f"kubernetes.default.svc.{settings.cluster_domain}"
     for host in work.plan.topology.nodes:
-        if lacking := probes.dns_problem(work.network(host), settings.cluster_dns, name):
+        if reason := probes.dns_problem(work.network(host), settings.cluster_dns, name):
             fix = "`kubectl get pods --namespace=kube-system` shows the server's pods"
-            yield Problem(f"{host.name}: cluster DNS does not respond: {lacking}", fix, may_pass=True)
+            yield Problem(f"{host.name}: cluster DNS does not respond: {reason}", fix, may_pass=True)
 
 
 def pods(work: Work, *selectors: str) -> Observations:

@@ -39,7 +39,7 @@ def problems_of(observed: Iterable[Problem | None]) -> list[Problem]:
 def next_step(mark: Mark, problems: Sequence[Problem] = (), hints: Sequence[str] = ()) -> Verdict:
     """Return a verdict that directs the reader to this marker's step, which they have not done yet."""
     lab = mark.step.lab
-    is_first = mark == marks.of(lab)[0] and mark.step == marks.step_at(lab, lab.commands[0].line)
+    is_first = mark == marks.from_lab(lab)[0] and mark.step == marks.step_at(lab, lab.commands[0].line)
     if mark.sentence:
         problems = [Problem(mark.sentence)]
     return Verdict(mark.step, problems, hints, is_next=True, is_begun=not is_first)

@@ -245,7 +245,7 @@ def test_a_debugged_static_pod_has_its_manifest_and_the_variables_of_the_termina
         "HOME": "/",
         ACCOUNTS_VARIABLE: "3",
     }
-    for name in debug.OF_THE_TERMINAL:
+    for name in debug.TERMINAL_VARIABLES:
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("TERM", "xterm")
     [instance] = daemons.find(plan, "kube-scheduler")

@@ -26,7 +26,7 @@ from deploy.topology import TOPOLOGIES, Host, load
 from hardway.labs import commandlines, text
 from hardway.labs.check import marks, results
 from hardway.labs.check import work as checked
-from hardway.labs.check.controlplane import lacks
+from hardway.labs.check.controlplane import field_difference
 from hardway.labs.check.files import text_difference
 from hardway.labs.check.walk import Walk
 from hardway.labs.commandlines import difference
@@ -97,7 +97,7 @@ class Work:
     def said(self, number: int) -> str:
         """What the check prints. Probes that need a live daemon are left out."""
         access = checked.Work(Plan(TOPOLOGY, self.state), lambda topology, state, host: self.access(host))
-        pages = [[mark for mark in marks.of(lab) if mark.text.split()[0] in ON_FOLDERS] for lab in LABS]
+        pages = [[mark for mark in marks.from_lab(lab) if mark.text.split()[0] in ON_FOLDERS] for lab in LABS]
         earlier = [mark for page in pages[:number] for mark in page]
         walk = Walk(pages[number], partial(results.examine, access), partial(results.differences, access))
         verdict = walk.by_results(earlier)
@@ -301,11 +301,15 @@ def test_differences_of_command_lines() -> None:
 def test_an_object_may_have_more_than_was_applied_but_not_less() -> None:
     wanted = {"spec": {"replicas": 2, "ports": [{"port": 53}]}}
     assert (
-        lacks(wanted, {"spec": {"replicas": 2, "ports": [{"port": 53, "name": "x"}]}, "status": {}}) is None
+        field_difference(
+            wanted, {"spec": {"replicas": 2, "ports": [{"port": 53, "name": "x"}]}, "status": {}}
+        )
+        is None
     )
     assert (
-        lacks(wanted, {"spec": {"replicas": 1, "ports": [{"port": 53}]}}) == "spec.replicas is 1, must be 2"
+        field_difference(wanted, {"spec": {"replicas": 1, "ports": [{"port": 53}]}})
+        == "spec.replicas is 1, must be 2"
     )
-    assert lacks(wanted, {"spec": {"replicas": 2, "ports": []}}) is not None
-    assert lacks(wanted, {"spec": {"replicas": 2}}) is not None
-    assert lacks({"ports": []}, {}) is None  # the API omits an empty list
+    assert field_difference(wanted, {"spec": {"replicas": 2, "ports": []}}) is not None
+    assert field_difference(wanted, {"spec": {"replicas": 2}}) is not None
+    assert field_difference({"ports": []}, {}) is None  # the API omits an empty list

@@ -48,7 +48,7 @@ def test_each_linked_task_is_judged_by_the_check_of_its_lab() -> None:
     links = {link for _, _, tasks, _, _ in ROWS for link in LAB_LINK.findall(tasks)}
     assert {anchor for _, _, anchor in links} == {"#your-task"}
     for name, page, _ in links:
-        assert any(mark.step.title == "Your task" for mark in marks.of(LABS[page])), name
+        assert any(mark.step.title == "Your task" for mark in marks.from_lab(LABS[page])), name
 
 
 def test_each_named_drill_exists() -> None:

@@ -51,7 +51,7 @@ def walk(folder: Path, page: str, holding: str, file: str = "use-it.md") -> Walk
         problem = Problem(mark.sentence or mark.text, "Cure", is_absent=True, away=mark.text)
         yield None if mark.text in holding else problem
 
-    return Walk(marks.of(text.parse(path, START + page)), examine, lambda mark: [])
+    return Walk(marks.from_lab(text.parse(path, START + page)), examine, lambda mark: [])
 
 
 @pytest.mark.parametrize(
@@ -96,7 +96,7 @@ def test_a_malformed_mark_is_refused(tmp_path: Path, mark: str) -> None:
 
 def test_each_part_of_the_bring_up_is_a_result_of_its_lab() -> None:
     named = set()
-    for mark in (mark for lab in LABS for mark in marks.of(lab) if mark.kind == marks.RESULT):
+    for mark in (mark for lab in LABS for mark in marks.from_lab(lab) if mark.kind == marks.RESULT):
         probe, *arguments = mark.text.split()
         inspect.signature(results.PROBES[probe]).bind("work", *arguments)
         if mark.step.lab.part == course.BUILD:
@@ -115,7 +115,7 @@ def test_each_part_of_the_bring_up_is_a_result_of_its_lab() -> None:
 
 @pytest.mark.parametrize("lab", [lab for lab in LABS[12:] if not lab.changes_code], ids=lambda lab: lab.name)
 def test_a_lab_that_builds_nothing_can_tell_that_it_is_not_begun(lab: text.Lab) -> None:
-    assert marks.DONE in [mark.kind for mark in marks.of(lab)]
+    assert marks.DONE in [mark.kind for mark in marks.from_lab(lab)]
 
 
 def test_only_problems_that_time_can_fix_are_awaited(tmp_path: Path) -> None:

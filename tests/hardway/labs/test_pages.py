@@ -52,14 +52,14 @@ def test_a_later_lab_is_checked_by_its_marks_unless_the_api_fails(tmp_path: Path
     plan.hosts["worker-0"].is_down = True
     lab = page(tmp_path, "use-it.md", "true", f'<!-- done: test -e {tmp_path}/done -a -e "$KUBECONFIG" -->')
     with memoryapi.serving() as server:
-        lines = check.sentences(plan, lab, clusters.DEFAULT)
+        lines = check.check_lab(plan, lab, clusters.DEFAULT)
         assert "is not begun" in lines[0] and lines[1].startswith("Hint: ")
         server.fail("GET", 500, times=9)
-        assert check.sentences(plan, lab, clusters.DEFAULT)[0].startswith(
+        assert check.check_lab(plan, lab, clusters.DEFAULT)[0].startswith(
             "Lab it cannot be checked: the API fails"
         )
         (tmp_path / "done").touch()
-        assert check.sentences(plan, lab, clusters.DEFAULT) == []
+        assert check.check_lab(plan, lab, clusters.DEFAULT) == []
 
 
 def test_a_simulated_lab_is_checked_while_no_host_is_up(tmp_path: Path) -> None:
@@ -67,5 +67,5 @@ def test_a_simulated_lab_is_checked_while_no_host_is_up(tmp_path: Path) -> None:
     for host in plan.hosts.values():
         host.is_down = True
     lab = page(tmp_path, "operate-requests.md", "true", "<!-- done: false  # it has not passed -->")
-    first, last = check.sentences(plan, lab, clusters.DEFAULT)
+    first, last = check.check_lab(plan, lab, clusters.DEFAULT)
     assert first.endswith("it has not passed") and last.startswith("The step is at")

@@ -36,7 +36,7 @@ def test_a_hidden_check_has_the_kubeconfig_and_quotes_its_last_line(
         hidden = replace(mark, text=script, sentence="It fails")
         return [each and each.text for each in commands.examine(terminal, hidden)]
 
-    every = (each for page in text.load() for each in marks.of(page))
+    every = (each for page in text.load() for each in marks.from_lab(page))
     mark, state = (
         next(each for each in every if each.kind == marks.DONE and not each.block),
         State("lab", tmp_path),
