@@ -95,9 +95,8 @@ def check_commit(
     compacted: int = 0,
 ) -> None:
     """Member 1 is the leader in `term`, and calls `maybe_commit`. `log` lists the term of each entry.
-    `match` lists the match indexes of voters 1, 2, ... A new leader starts with 0 for the other members.
-    A learner has the whole log, and a read is waiting. Indexes that are not shown are 0.
-    The first `compacted` entries have been removed from the log.
+    `match` is for voters 1, 2, ... and starts at 0 for a new leader's peers. Indexes not shown are 0.
+    A learner has the whole log, and a read is waiting. The first `compacted` entries have been removed.
     """
     raft = make_member(
         log, term=term, voters=len(match), committed=committed, applied=applied, compacted=compacted

@@ -99,8 +99,7 @@ def check_plan(
 ) -> None:
     """The time is 1000, and any exited container exited at 995. All containers have the given `attempt`.
     `init` is an init container, `sidecar` is a sidecar, and `debug` is an ephemeral container.
-    Sandboxes are listed oldest first, and the containers are in the oldest one.
-    A `dead` sandbox is not ready, but has not been `stopped` yet.
+    Sandboxes are listed oldest first. The first has the containers. A `dead` one is not ready or `stopped`.
     A container's own restartPolicy is Never if it `failed for good`, and Always if it `failed for now`.
     """
     boxes = [
