@@ -66,7 +66,7 @@ class Connection:
         outcome, where = self.outcome(seen), host_port(self.target.address, self.port)
         if self.target.host:
             where = str(self.target) if self.port == CLOSED_PORT else f"{where} of {self.target}"
-        text = f"a connection from {self.source} to {where} has failed ({outcome})"
+        text = f"a connection from {self.source} to {where} failed ({outcome})"
         if finding := self.service_problem(seen):
             return finding
         if outcome == REFUSED:  # a refusal proves that packets get through
@@ -195,7 +195,7 @@ def _dns_cause(seen: Observation, query: Connection) -> Finding:
     if pod and (finding := _name_cause(seen, pod, query, symptom, is_answered=is_answered)):
         return finding
     if not query.target.address and reply.server not in ("", server):
-        text = f"{who} asks the DNS server {reply.server} ({reply.outcome}), not {server}"
+        text = f"{who} queries the DNS server {reply.server} ({reply.outcome}), not {server}"
         fix = "Correct `clusterDNS` in the kubelet's configuration, restart it, and delete the pod."
         return Finding(Topic.DNS, source.host, text, fix)
     if is_answered:
@@ -219,7 +219,7 @@ def _name_cause(
     is_inside = names.cluster_labels(seen.objects, network.cluster_domain, o.namespace(pod), query.name)
     own = names.own_resolver(pod)
     if own and server != network.cluster_dns:
-        text = f"{symptom}: with {own[0]} it asks {server}, and not the cluster's DNS server"
+        text = f"{symptom}: with {own[0]} it queries {server} instead of the cluster's DNS server"
         return Finding(Topic.DNS, "", text, own[1] if is_inside else "")
     if not is_answered or server != network.cluster_dns:
         return None

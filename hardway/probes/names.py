@@ -21,7 +21,10 @@ def own_resolver(pod: Pod) -> tuple[str, str] | None:
         return None
     fix = f"Set `dnsPolicy: {wanted}`"
     if policy == "None":
-        return "`dnsPolicy: None`", f"{fix}, or give `dnsConfig` the cluster's server and search domains."
+        return (
+            "`dnsPolicy: None`",
+            f"{fix}, or put the cluster's DNS server and search domains in `dnsConfig`.",
+        )
     return "`dnsPolicy: Default`" if policy == "Default" else "`hostNetwork: true`", f"{fix}."
 
 
@@ -133,7 +136,7 @@ def _not_created(pods: list[Pod], host: str) -> Finding:
         if own.isdecimal() and int(own) < int(ordinal) and o.condition_status(pod, "Ready") != "True":
             fix = (
                 f"By default, StatefulSet {stem} creates a pod only when the earlier ones are ready. If they "
-                "need each other, create it again with `podManagementPolicy: Parallel`, and set "
+                "need each other, recreate it with `podManagementPolicy: Parallel`, and set "
                 "`publishNotReadyAddresses` in its Service. Also check its `replicas`."
             )
             return _finding(f"pod {host} does not exist, and the earlier pod {o.name(pod)} is not ready", fix)

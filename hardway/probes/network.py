@@ -34,7 +34,7 @@ def forwarding(facts: HostFacts, family: IPFamily = IPV4) -> Finding | None:
     names = ["net.ipv6.conf.all.forwarding"]
     if family is IPV4:
         names = ["net.ipv4.ip_forward", *(f"net.ipv4.conf.{link}.forwarding" for link in OUR_LINKS)]
-    found = (_switched_off(facts, name, "it does not forward the packets of pods") for name in names)
+    found = (_switched_off(facts, name, "it does not forward pod traffic") for name in names)
     return next(filter(None, found), None)
 
 
@@ -43,7 +43,7 @@ def bridge_filter(facts: HostFacts, family: IPFamily = IPV4) -> Finding | None:
     config = bridge_config(facts.cni_text)
     if config is None or config.is_routed:
         return None
-    effect = "packets between its own pods bypass the rules of Services and NetworkPolicies"
+    effect = "packets between its own pods bypass the Service and NetworkPolicy rules"
     return _switched_off(facts, f"net.bridge.bridge-nf-call-{family.iptables}", effect)
 
 
@@ -100,7 +100,7 @@ def pod_range(facts: HostFacts, cidr: str) -> Finding | None:
     for subnet in config.subnets:
         if subnet.version == wanted.version and not (subnet[0] in wanted and subnet[-1] in wanted):
             text = f"{facts.cni_file} gives pods the range {subnet}, but the node's podCIDR is {wanted}"
-            fix = "Correct the file, and delete the pods that have such an address."
+            fix = "Correct the file, and delete the pods that have an address in that range."
             return Finding(Topic.POD_RANGE, facts.host, text, fix)
     addresses = (
         each for link in facts.links if link["ifname"] == config.bridge for each in link["addr_info"]

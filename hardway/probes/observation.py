@@ -157,9 +157,11 @@ class Observation:
         if real is None or real == wanted:
             return
         what = f"Service {port.namespace}/{port.name} ({host_port(port.cluster_ip, port.port)})"
-        text = f"the kernel has no rule of kube-proxy for {what}"
+        text = f"the kernel has no kube-proxy rule for {what}"
         if real:
-            text = f"kube-proxy's rules lead {what} to {_listed(real)}, but it has {_listed(wanted)}"
+            text = (
+                f"kube-proxy's rules forward {what} to {_listed(real)}, but the Service has {_listed(wanted)}"
+            )
         fix = (
             f"Restart kube-proxy to rewrite its rules: `hardway exec {node} -- systemctl restart kube-proxy`."
         )
@@ -276,7 +278,7 @@ class Observation:
         elif sockets:
             fix = "Use a port on which the program listens. For a Service, that is its `targetPort`."
         elif target.pod:
-            fix = "No program in the pod has opened a port. It may still be starting, or may run no server."
+            fix = "No program in the pod has opened a port. It may still be starting, or may not be a server."
         text += f" in pod {target.pod}, which listens on {listed}" if target.pod else ""
         yield Finding(Topic.LISTENER, target.host, text, fix)
 

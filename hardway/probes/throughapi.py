@@ -42,7 +42,9 @@ def kubelets(api: Api, nodes: Iterable[AnyObject]) -> Iterator[Finding]:
     responses = _get_all(api, [f"/api/v1/nodes/{name}/proxy/healthz" for name in names])
     for name, response in zip(names, responses, strict=True):
         if isinstance(response, Exception):
-            text = f"the API server cannot call its kubelet, so `logs` and `exec` fail: {str(response)[:300]}"
+            text = (
+                f"the API server cannot reach its kubelet, so `logs` and `exec` fail: {str(response)[:300]}"
+            )
             fix = f"Read `hardway logs {name} kubelet`."
             yield Finding(Topic.CONNECTION, name, " ".join(text.split()), fix, "kubelet")
 

@@ -102,7 +102,7 @@ def secret_sealed(context: Context) -> str:
     stored = _from_store(context, f"/registry/secrets/{context.namespace}/hush")
     encoded = base64.b64encode(PLAINTEXT.encode())
     if not stored.startswith(b"k8s:enc:") or PLAINTEXT.encode() in stored or encoded in stored:
-        raise Failed(f"etcd holds {stored[:60]!r}")
+        raise Failed(f"the Secret is not encrypted in etcd: {stored[:60]!r}")
     back = context.client.get(f"{context.base}/secrets/hush")["data"]["mykey"]
     if base64.b64decode(back).decode() != PLAINTEXT:
         raise Failed("the API server returned a different value for the Secret")
@@ -209,7 +209,7 @@ def node_port(context: Context) -> str:
 def dns(context: Context) -> str:
     _reliably(context, "client", _resolving(context, "web"))
     _reliably(context, "client", _fetching("web"))
-    return f"web.{context.namespace}.svc.{context.domain}, {ROUNDS} times of {ROUNDS}"
+    return f"web.{context.namespace}.svc.{context.domain}, {ROUNDS} of {ROUNDS} times"
 
 
 def _neighbours(context: Context) -> str:
@@ -238,9 +238,9 @@ def within_a_node(context: Context) -> str:
     ip = context.client.get(f"{context.base}/services/near")["spec"]["clusterIP"]
     _reliably(context, "neighbour", _fetching(ip))
     if DNS in context.absent:
-        return f"on {node}, {ROUNDS} times of {ROUNDS}, without DNS"
+        return f"on {node}, {ROUNDS} of {ROUNDS} times, without DNS"
     _reliably(context, "neighbour", _resolving(context, "near"))
-    return f"on {node}, {ROUNDS} times of {ROUNDS}"
+    return f"on {node}, {ROUNDS} of {ROUNDS} times"
 
 
 def policy(context: Context) -> str:
@@ -255,11 +255,11 @@ def policy(context: Context) -> str:
     knock = _fetching(server).replace("timeout 5", "timeout 2")
     client.create(path, manifests.closed(context.namespace, "near"))
     context.until(
-        "the policy keeps the neighbour out", lambda: not _successes(context, "neighbour", knock), 30
+        "the NetworkPolicy blocks the client pod", lambda: not _successes(context, "neighbour", knock), 30
     )
     client.delete(f"{path}/near")
     _reliably(context, "neighbour", _fetching(server))
-    return f"{server} closed, and open again"
+    return f"{server} blocked by a policy, and reachable again after its removal"
 
 
 def both_families(context: Context) -> str:

@@ -40,4 +40,4 @@ def refused(host: str, daemon: str, error: str) -> Finding:
         "`hardway chaos undo` ends injected faults. `hardway up` renews certificates that you have not "
         "edited, and `hardway pki status` lists them."
     )
-    return Finding(Topic.CERTIFICATES, host, f"TLS with {daemon} fails: {error}", fix)
+    return Finding(Topic.CERTIFICATES, host, f"TLS with {daemon} failed: {error}", fix)

@@ -80,7 +80,7 @@ def problem_of(access: ClusterHost, check: health.Check) -> str | None:
     # may reject anonymous requests.
     if reply.code < http.HTTPStatus.INTERNAL_SERVER_ERROR:
         return None
-    return one_line(f"{check.path} responds {reply.code}: {reply.failed_checks}")
+    return one_line(f"{check.path} returned {reply.code}: {reply.failed_checks}")
 
 
 def self_check(seen: HostUnits) -> Mapping[str, str] | Exception:

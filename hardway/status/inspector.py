@@ -267,7 +267,7 @@ class Inspector:
         failed = {each.host.name for each in report.hosts if each.error and each.host.name != ROUTER}
         for host, cause in seen.missed.items():
             if host not in failed:
-                detail = f"{host}: its routes and rules could not be looked at: {cause}"
+                detail = f"{host}: its routes and rules could not be inspected: {cause}"
                 report.problems.append(Finding("not inspected", "", detail, fatal=False))
 
     def _add_objects(self, report: Report, api: Api, found: Survey) -> None:
@@ -330,7 +330,7 @@ def _server_problems(members: Sequence[Member], servers: Sequence[ApiServer]) ->
 def _server_problem(topic: Topic, host: str, unit: str, cause: str) -> Finding:
     if certificates.is_cause(cause):
         return certificates.refused(host, real_name(unit), cause)
-    return Finding(topic, host, f"{real_name(unit)} does not work: {cause}", f"hardway logs {host} {unit}")
+    return Finding(topic, host, f"{real_name(unit)} is not working: {cause}", f"hardway logs {host} {unit}")
 
 
 def _node_problem(node: NodeStatus) -> Finding:

@@ -58,4 +58,4 @@ def objects(admin: Path, target: Path) -> Iterator[str]:
             (target / f"{name}.json").write_text(json.dumps(found, indent=1))
         api.close()
     except (Unreachable, APIError, FileNotFoundError) as error:
-        yield f"without {' and '.join(OBJECTS)}: the API does not respond ({error})"
+        yield f"{' and '.join(OBJECTS)} were not exported: the API did not respond ({error})"

@@ -137,7 +137,7 @@ def _first(chain: Path) -> str:
 
 
 def _client(record: Record) -> str:
-    return record["userAgent"].partition(" ")[0] or "a client without a name"
+    return record["userAgent"].partition(" ")[0] or "an unnamed client"
 
 
 def _line(request: tuple[Any, ...], often: int) -> str:

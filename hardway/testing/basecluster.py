@@ -92,7 +92,7 @@ class BaseCluster:
             except TimeoutError:
                 if not exists and (held := release(self.fixture_api, name)):
                     warnings.warn(f"in namespace {name}: {'; '.join(held)}", LeftOver, stacklevel=2)
-        raise TimeoutError(f"namespace {name} is still there: {_held_by(self.fixture_api.get(path))}")
+        raise TimeoutError(f"namespace {name} still exists: {_held_by(self.fixture_api.get(path))}")
 
     def install(self, source: Any) -> None:
         """Apply manifests, and wait until the API server serves any CRDs among them."""
@@ -106,9 +106,9 @@ class BaseCluster:
         Events, etcd leases, tokens and certificates still expire in real time.
         """
         if self.level == EXISTING:
-            raise ValueError("the clock of an existing cluster cannot be moved")
+            raise ValueError("the clock of an existing cluster cannot be advanced")
         if not 0 <= seconds < math.inf:
-            raise ValueError(f"the clock only moves forward, and not by {seconds} seconds")
+            raise ValueError(f"cannot advance the clock by {seconds} seconds: it only moves forward")
         # A list request blocks until the API server's cache is up to date, so its watchers then have the
         # changes too.
         RunDirectory(self.folder).put_forward(seconds, lambda: self.fixture_api.get(NODE_LEASES))

@@ -21,7 +21,7 @@ ERROR_LOG_VARIABLE = "HARDWAY_ENVTEST_ERRORS"
 SETUP_ENVTEST = """\
 case " $* " in
 *" use "*) ;;
-*) echo "Hardway's setup-envtest has only the command 'use'" >&2; exit 2 ;;
+*) echo "Hardway's setup-envtest supports only the command 'use'" >&2; exit 2 ;;
 esac
 case " $* " in
 *[\\ =]"env "*) printf '%s\\n' {export} ;;

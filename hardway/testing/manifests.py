@@ -39,7 +39,7 @@ def read(source: Any) -> Iterator[Object]:
         for each in source:
             yield from read(each)
     else:
-        raise ValueError(f"a manifest is an object, YAML text or a path, not {type(source).__name__}")
+        raise ValueError(f"a manifest must be an object, YAML text or a path, not {type(source).__name__}")
 
 
 def names_a_path(text: str) -> bool:
@@ -70,7 +70,7 @@ def _checked(found: Iterable[nodes.Node]) -> Iterator[Object]:
     for node in found:
         obj = node.plain()
         if obj.get("kind") in (None, "", "List"):
-            raise nodes.Invalid("", f"this is no Kubernetes object: {str(obj)[:60]!r}", node.line)
+            raise nodes.Invalid("", f"this is not a Kubernetes object: {str(obj)[:60]!r}", node.line)
         yield obj
 
 

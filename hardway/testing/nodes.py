@@ -39,7 +39,7 @@ def _parse_taint(taint: str | Object) -> Object:
         return taint
     pair, colon, effect = taint.rpartition(":")
     if not colon:
-        raise ValueError(f"the taint {taint!r} is not key=value:Effect or key:Effect")
+        raise ValueError(f"the taint {taint!r} must have the form key=value:Effect or key:Effect")
     key, _, value = pair.partition("=")
     return {"key": key, "value": value, "effect": effect}
 

@@ -22,7 +22,7 @@ READ_AT_IMPORT = "KUBE_CONFIG_DEFAULT_LOCATION"  # a global in the kubernetes an
 NEEDS = "hardway_needs"
 LEVELS = ("api", "controllers", "nodes")
 LEVEL_HELP = (
-    "which components run for the tests: api (the default), controllers (Deployments make pods, garbage is "
+    "which components run for the tests: api (the default), controllers (Deployments create pods, garbage is "
     "collected), or nodes (pods are scheduled and run on simulated nodes)"
 )
 VERSION_HELP = "the Kubernetes version to emulate: 1.34, 1.35 or 1.36 (the default)"
@@ -46,7 +46,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
     parser.addini("hardway_level", LEVEL_HELP, default="api")
     parser.addini("hardway_kubernetes_version", VERSION_HELP)
-    parser.addini("hardway_nodes", "the number of nodes that level nodes starts with")
+    parser.addini("hardway_nodes", "the initial number of simulated nodes at the level `nodes`")
     parser.addini("hardway_install", "manifests that are applied before the first test", type="paths")
 
 

@@ -33,7 +33,7 @@ def text(namespace: Namespace) -> str:
     except Died as error:
         return str(error)
     except (ApiError, OSError) as error:
-        return f"the API does not respond: {error}"
+        return f"the API did not respond: {error}"
     return "\n".join(line for title, lines in parts.items() if lines for line in _part(title, lines))
 
 

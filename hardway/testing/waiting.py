@@ -76,7 +76,7 @@ def eventually(look: Callable[[], Found], seconds: float = SECONDS) -> Found:
         if time.monotonic() > deadline:
             last = f"error was {missing!r}" if missing else f"value was {shown(found)}"
             read = f"\nThe last object read: {shown(_seen.object)}" if _seen.object else ""
-            raise TimeoutError(f"not within {seconds:g} s: the last {last}{read}") from missing
+            raise TimeoutError(f"timed out after {seconds:g} s: the last {last}{read}") from missing
         time.sleep(POLL_INTERVAL)
 
 

@@ -154,7 +154,9 @@ class _Follower:
             return pod if inner.arrived else None
         forward = ingress.forward(self.forwards, balancer, frontend, asked.server)
         if forward is None:
-            self.trace.add("machine", "stop", f"port {frontend.port} of Service {key} is not open here")
+            self.trace.add(
+                "machine", "stop", f"port {frontend.port} of Service {key} is not open on this machine"
+            )
             return None
         _, address, port = forward["socket"]
         self.trace.entrance = address, port
@@ -181,7 +183,7 @@ class _Follower:
             )
         if isinstance(to, Redirect):
             target = matching.location(request, to, backend.filters.path)
-            self.trace.add(PROXY, "response", f"{to.status}: go to {target}")
+            self.trace.add(PROXY, "response", f"{to.status}: redirect to {target}")
             self.trace.arrived = True
             return
         if changes := _changes(backend.filters, matching.target(request, backend.filters.path)):
@@ -300,8 +302,7 @@ def trace(
 
     def connection(source: str, target: str) -> Trace:
         model = packets.follow(objects, topology, source, target, modes, lookup=lambda pod, name: answer)
-        # Skip the DNS test, because the client reaches the proxy through the URL and not through the proxy's
-        # Service name.
+        # Skip the DNS test, because the client does not use the Service name of the proxy.
         return observed.check(topology, state, objects, model, resolves=False)
 
     if asked.source:
@@ -317,7 +318,7 @@ def trace(
     found, route = follow(cache, objects, connection, forwards, asked)
     if answer and answer.problem:
         found.evidence.insert(
-            0, f"assumed: the pod sends it to the proxy, though it cannot resolve {asked.server}"
+            0, f"assumed: the pod sends the request to the proxy, although it cannot resolve {asked.server}"
         )
     observed.check_entrance(found)
     _add_result(found, requests.send(unseen, [route], extend)[1][0] if route else None)

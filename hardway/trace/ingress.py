@@ -208,7 +208,9 @@ def find(api: Api, state: State, text: str) -> Way | None:
                 raise NotReachable(_refusal(wanted, problem))
             if (rows := host_port_rows(cache)) and not place.balancer.on_nodes:
                 command = f"hardway open {NAMESPACE}/{place.balancer.service}"
-                raise NotReachable(f"{place.balancer.serves} has only node ports here: `{command}` opens one")
+                raise NotReachable(
+                    f"{place.balancer.serves} is exposed only on node ports: `{command}` opens one"
+                )
             problem, way = _pending_reason(cache, plan, place), way_to(place, rows or urls.reachable(state))
             if way is not None and not problem:
                 return way

@@ -74,7 +74,7 @@ def check_entrance(trace: Trace) -> None:
         socket.create_connection(trace.entrance, CONNECT_TIMEOUT).close()
     except OSError as error:
         trace.arrived, trace.differs_at = False, 1
-        trace.cause, trace.fix = f"{what} has failed ({error})", "See `hardway status`."
+        trace.cause, trace.fix = f"{what} failed ({error})", "See `hardway status`."
     else:
         trace.evidence.insert(0, f"observed: {what}: {OK}")
 
@@ -113,7 +113,7 @@ def _evidence(
     if model.alternatives:
         yield "computed: the choice of the endpoint, which the kernel makes again for each connection"
     for host, cause in seen.missed.items():
-        yield f"computed: the hops on {host}, which could not be looked at ({cause})"
+        yield f"computed: the hops on {host}, which could not be inspected ({cause})"
     if (outcome := connection.outcome(seen)) != NOT_TRIED:
         target = host_port(connection.target.address, connection.port)
         yield f"observed: a TCP connection from {connection.source.address} to {target}: {outcome}"
@@ -156,7 +156,7 @@ class _Way:
         if self.model.arrived:
             return self.model
         last = self.model.hops[-1]
-        unknown = Finding(Topic.CONNECTION, last.where, f"this does not happen: {last.detail}")
+        unknown = Finding(Topic.CONNECTION, last.where, f"the computed result did not occur: {last.detail}")
         stale = (*self.connection.wrong_rules(self.seen), *self.seen.idle_agents(last.where))
         finding, *_ = (*self._unenforced(), *stale, unknown)
         return replace(self._differing(finding, arrived=True), differs_at=len(self.model.hops))

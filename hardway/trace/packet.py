@@ -74,7 +74,7 @@ def parse_end(text: str) -> _End:
     kind = KINDS.get(parts[0], "") if len(parts) > 1 else ""
     rest = parts[1:] if kind else parts
     if not 1 <= len(rest) <= 2 or not all(rest):
-        raise TraceError(f"{text!r} is not [pod/|svc/|host/][namespace/]name[:port]")
+        raise TraceError(f"{text!r} does not have the form [pod/|svc/|host/][namespace/]name[:port]")
     return _End(kind, rest[0] if len(rest) == 2 else "default", rest[-1], port, len(parts) == 1)
 
 
@@ -104,7 +104,7 @@ class _Follower:
             for endpoint in each.get("endpoints") or []:
                 if pod := self.objects.pod_at(endpoint["addresses"][0]):
                     return self._placed(pod)
-        raise TraceError(f"no pod {end.namespace}/{end.name}, and no service with a pod behind it")
+        raise TraceError(f"there is no pod {end.namespace}/{end.name}, and no Service of that name has a pod")
 
     def _placed(self, pod: Pod) -> Pod:
         if not (pod.get("status") or {}).get("podIP") or not pod["spec"].get("nodeName"):
@@ -204,7 +204,7 @@ class _Follower:
             "no such name" if resolved.status is Status.NO_SUCH_NAME else "no address"
         )
         if elsewhere:
-            said = f"another name, {elsewhere}, for the upstream servers to resolve"
+            said = f"an alias for {elsewhere}, which the upstream servers resolve"
         self.trace.add("source pod", "DNS", f"{name} at {self.topology.network.cluster_dns}: {said}")
         if not found:
             raise TraceError(f"{name}: {said}")
@@ -298,7 +298,7 @@ class _Follower:
         node, ip = source["spec"]["nodeName"], self.address_of(source)
         in_host = bool(source["spec"].get("hostNetwork"))
         packet = Packet(ip, target[0], target[1], target[2], from_host=in_host)
-        way = "is in the network of its node" if in_host else f"default route to {node}"
+        way = "uses its node's network" if in_host else f"default route to {node}"
         self.trace.add(f"pod {o.key(source)}", "send", f"{ip} -> {_destination(packet)}; {way}")
         self.trace.sent = Sent(source, *target, self.name)
         for _ in range(MAX_HOPS):
@@ -402,7 +402,7 @@ class _Follower:
         for each in self.objects.nodes:
             name, pods = each["metadata"]["name"], self.range_of(each)
             if ip == self.address(name):
-                self.trace.add(node, "route", f"{ip} is {name}, on the same wire")
+                self.trace.add(node, "route", f"{ip} is {name}, on the same network")
                 return name, onward
             if pods and ipaddress.ip_address(ip) in pods:
                 return self._to_pods(node, name, str(pods), onward)
@@ -438,11 +438,11 @@ class _Follower:
         network = self.topology.network
         if self._is_pod_address(ip):
             self.trace.add(node, "route", f"default via the router {router}")
-            self.trace.add("router", "route", f"no node has a range with {ip}")
+            self.trace.add("router", "route", f"no node's pod CIDR contains {ip}")
             return
         host = next((name for name, address in self.hosts.items() if address == ip), None)
         if host is not None:
-            self.trace.add(node, "route", f"{ip} is {host}, on the same wire")
+            self.trace.add(node, "route", f"{ip} is {host}, on the same network")
             self.trace.add(host, "arrive", ip)
             self.trace.arrived = True
             return
@@ -451,7 +451,7 @@ class _Follower:
             self.trace.add("router", "leave", f"to {ip}; what follows is not part of the cluster")
             self.trace.arrived = True
         elif self.family is IPV6:
-            self.trace.add("router", "route", "the cluster's network ends here: egress has only IPv4")
+            self.trace.add("router", "route", "the cluster's network ends here: egress supports only IPv4")
         elif not network.is_open:
             self.trace.add("router", "route", "the cluster's network ends here (network.outside: none)")
         elif ipaddress.IPv4Address(ip) in LINK_LOCAL and "linkLocal" not in network.outside_allow:
@@ -566,7 +566,7 @@ def _port_of(service: Service, end: _End) -> tuple[int, str]:
 
 def _number(text: str, default: int) -> int:
     if text and not text.isdigit():
-        raise TraceError(f"{text!r} is not a port number, or the name of one of the target's ports")
+        raise TraceError(f"{text!r} is neither a port number nor the name of one of the target's ports")
     return int(text) if text else default
 
 

@@ -195,7 +195,7 @@ class _Test:
 
     def _without_error(self, front: Response) -> Finding | None:
         if self._is_refused(front):
-            return _finding("its access control has refused the request, so only TCP was tried", fatal=False)
+            return _finding("its access control rejected the request, so only TCP was tried", fatal=False)
         if front.location and front.location in (self.route.url, self.route.path) and self.route.upstream:
             text = f"the pod redirects {self.route.url} to itself in an endless loop"
             if self.route.frontend.fallback and not self.route.upstream.tls:
@@ -216,11 +216,11 @@ class _Test:
             text = f"the proxy sends HTTP/1.1 to {where}, which speaks only HTTP/2"
             return _finding(text, self._advice("GRPCS" if direct.tls else "GRPC"))
         if direct.has_timed_out:
-            return _finding(f"{where} accepts the connection, but gives {direct}")
+            return _finding(f"{where} accepts the connection, but returns {direct}")
         if not direct.status:
             fix = "The proxy forwards only HTTP. For another protocol, use a Service of type LoadBalancer."
             return _finding(
-                f"{where} does not speak HTTP: it gives {direct}", fix if direct.reply.text else ""
+                f"{where} does not speak HTTP: it returns {direct}", fix if direct.reply.text else ""
             )
         return None
 
@@ -252,7 +252,7 @@ class _Test:
         rewrite = (
             f"`{NGINX}rewrite-target`" if self.route.rule.origin.kind == "Ingress" else "a URLRewrite filter"
         )
-        fix = f"The pod gets the whole path. Serve it in the program, or remove the prefix with {rewrite}."
+        fix = f"The pod gets the full path. Serve it in the application, or remove the prefix with {rewrite}."
         if self.route.backend.filters.path:
             fix = (
                 f"The rule rewrites {self.route.path} to {self.forwarded_path}. Correct or remove {rewrite}."

@@ -15,7 +15,7 @@ def binding(cluster: ClusterState, obj: Object) -> Chain:
     """Diagnose a RoleBinding or ClusterRoleBinding whose role or ServiceAccount does not exist."""
     kind, name = obj["roleRef"]["kind"], obj["roleRef"]["name"]
     if cluster.lacks(ROLES if kind == "Role" else CLUSTERROLES, o.namespace(obj), name):
-        advice = "Create the role, or create the binding again; its `roleRef` cannot be changed."
+        advice = "Create the role, or recreate the binding, since its `roleRef` cannot be changed."
         return [Step(obj, f"Its {kind} {name} does not exist", by.RBAC, advice=advice)]
     if o.labels(obj).get("kubernetes.io/bootstrapping") == "rbac-defaults":
         return []  # the API server also creates these for optional components

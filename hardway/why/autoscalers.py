@@ -21,10 +21,10 @@ NO_METRICS_YET = re.compile("no metrics returned|did not receive metrics|no pods
 # fmt: off
 FAILURES = (
     Known(r"missing request for (\S+) in container (\S+)", r"Container \2 has no request for \1",
-          r"Utilization is a share of the request. Set `resources.requests.\1` in every container of the "
-          "pod, or use a metric of the type `ContainerResource`."),
+          r"Utilization is a percentage of the request. Set `resources.requests.\1` in every container of "
+          "the pod, or use a metric of the type `ContainerResource`."),
     Known("controlled by multiple HPAs", "Another autoscaler selects the same pods",
-          "Keep one autoscaler for each workload, and give each workload a selector of its own."),
+          "Keep one autoscaler for each workload, and give each workload a unique selector."),
 )
 # fmt: on
 
@@ -116,5 +116,5 @@ def note_autoscaler(cluster: ClusterState, workload: Object) -> None:
             cause := cluster.why(each)
         ):
             cluster.note(
-                f"Its autoscaler {o.name(each)} does not work: {cause[-1].title}. {cause[-1].advice}".strip()
+                f"Its autoscaler {o.name(each)} is not working: {cause[-1].title}. {cause[-1].advice}".strip()
             )

@@ -39,7 +39,7 @@ def budget(cluster: ClusterState, obj: Object) -> Chain:
     status, condition = o.status(obj), o.condition(obj, "DisruptionAllowed") or {}
     if condition.get("reason") == "SyncFailed":
         advice = "For pods without a scalable controller, only an integer `minAvailable` works."
-        title = "It cannot count its pods, so it allows no eviction"
+        title = "It cannot count its pods, so it blocks all evictions"
         return [Step(obj, title, by.DISRUPTION, condition.get("message", ""), advice)]
     found = cluster.find(r.PODS, o.namespace(obj))
     pods = [pod for pod in found or () if _is_active(pod) and _selects(obj, dict(o.labels(pod)))]
@@ -48,7 +48,7 @@ def budget(cluster: ClusterState, obj: Object) -> Chain:
     if status.get("disruptionsAllowed"):
         cluster.note(f"Budget {o.name(obj)} allows {count(status['disruptionsAllowed'], 'eviction')}.")
         return []
-    step = Step(obj, "It allows no eviction", by.DISRUPTION, _numbers(obj))
+    step = Step(obj, "It does not allow any evictions", by.DISRUPTION, _numbers(obj))
     if status.get("expectedPods", 0) > status.get("desiredHealthy", 0):
         unready = [pod for pod in pods if o.condition_status(pod, "Ready") != "True"]
         return [step, *cluster.worst(unready[:MAX_PODS])]
@@ -72,8 +72,10 @@ def _without_pods(cluster: ClusterState, obj: Object) -> Chain:
                 )
                 return []
     words = f"Its selector is {selectors.format_label_selector(o.spec(obj).get('selector') or {})}."
-    advice = "Compare the selector with the labels of the pods. A budget selects only in its own namespace."
-    return [Step(obj, "It selects no pod, so it protects nothing", by.DISRUPTION, words, advice)]
+    advice = (
+        "Compare the selector with the labels of the pods. A budget selects pods only in its own namespace."
+    )
+    return [Step(obj, "It does not select any pods, so it protects nothing", by.DISRUPTION, words, advice)]
 
 
 def blocking(cluster: ClusterState, pod: Object) -> Chain:
@@ -109,7 +111,10 @@ def drain(cluster: ClusterState, node: Object) -> Chain:
     for pod in pods:
         cause = cluster.why(pod) if o.is_terminating(pod) else blocking(cluster, pod)
         if cause and (not cause[-1].passing or not o.is_terminating(pod)):
-            return [Step(node, f"It is cordoned, and a drain waits for pod {o.key(pod)}", by.CORDON), *cause]
+            return [
+                Step(node, f"It is cordoned, and a drain is blocked by pod {o.key(pod)}", by.CORDON),
+                *cause,
+            ]
     active = list(filter(_is_active, pods))
     if bare := [o.key(pod) for pod in active if not o.controller_of(pod)]:
         cluster.note(f"A drain needs `--force` for pods that no controller replaces: {listed(bare)}.")

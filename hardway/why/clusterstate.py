@@ -121,7 +121,7 @@ class ClusterState:
     def read(self, path: str) -> Object | None:
         code, body = self.reply(path)
         if code not in (0, 200, 404):
-            self.note(f"The explanation may be incomplete, since {path.partition('?')[0]} gave: {body}")
+            self.note(f"The explanation may be incomplete, because {path.partition('?')[0]} returned: {body}")
         return body if code == 200 and isinstance(body, dict) else None
 
     def get(self, kind: GVR, namespace: str, name: str) -> Object | None:

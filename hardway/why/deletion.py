@@ -45,7 +45,7 @@ def deleted(cluster: ClusterState, obj: Object) -> Chain:
             "The controller that added the finalizer must remove it, so check that it is running. "
             "If it was uninstalled, remove the finalizer with `kubectl edit`, which skips its cleanup."
         )
-        return [Step(obj, f"It is deleted, but held by the finalizer {foreign}", by.STORING, advice=advice)]
+        return [Step(obj, f"Its deletion is blocked by the finalizer {foreign}", by.STORING, advice=advice)]
     if first or not o.finalizers(obj):
         return first or [Step(obj, "It is being deleted", by.STORING, passing=True)]
     return _held(cluster, obj, o.finalizers(obj)[0])
@@ -55,13 +55,13 @@ def _definition(cluster: ClusterState, obj: Object) -> Chain:
     kind = kinds.named(cluster, o.name(obj))
     left = cluster.all(kind)[:MAX_LEFT] if kind else []
     step = Step(
-        obj, "It is deleted, and waits until all objects of its kind are gone", by.STORING, passing=True
+        obj, "Its deletion is waiting for all objects of its kind to be removed", by.STORING, passing=True
     )
     return [step, *cluster.worst(filter(o.is_terminating, left))]
 
 
 def _held(cluster: ClusterState, obj: Object, finalizer: str) -> Chain:
-    title, decider = f"It is deleted, but held by the finalizer {finalizer}", OURS[finalizer]
+    title, decider = f"Its deletion is blocked by the finalizer {finalizer}", OURS[finalizer]
     users: list[Object] = []
     if finalizer == CLAIM_FINALIZER:
         users = [pod for pod in volumes.users(cluster, obj) if o.spec(pod).get("nodeName")]
@@ -75,7 +75,7 @@ def _held(cluster: ClusterState, obj: Object, finalizer: str) -> Chain:
         return daemons.awaited(cluster, obj, title, decider)
     staying = [each for each in users if not o.is_terminating(each)]
     words = f"It is waiting for {Ref.to((staying or users)[0])} to be deleted."
-    advice = f"It is removed when that {staying[0]['kind']} is deleted." if staying else ""
+    advice = f"It will be removed when that {staying[0]['kind']} is deleted." if staying else ""
     return [Step(obj, title, decider, words, advice), *([] if staying else cluster.worst(users[:MAX_LEFT]))]
 
 
@@ -90,7 +90,7 @@ def _namespace(cluster: ClusterState, obj: Object) -> Chain:
         broken = [
             each for each in cluster.all(APISERVICES) if o.condition_status(each, "Available") != "True"
         ]
-        title = "It cannot be emptied, because a part of the API does not respond"
+        title = "It cannot be emptied, because part of the API is not responding"
         return [Step(obj, title, by.NAMESPACE, words), *cluster.worst(broken)]
     if words := bad.get("NamespaceContentRemaining"):
         named = (
@@ -98,10 +98,13 @@ def _namespace(cluster: ClusterState, obj: Object) -> Chain:
         )
         left = [each for kind in named if kind for each in cluster.all(kind, o.name(obj))[:MAX_LEFT]]
         cause = cluster.worst(filter(o.is_terminating, left))
-        return [Step(obj, "It is deleted, but not yet empty", by.NAMESPACE, words, passing=True), *cause]
+        return [
+            Step(obj, "It is being deleted, but is not empty yet", by.NAMESPACE, words, passing=True),
+            *cause,
+        ]
     if bad:
         return [Step(obj, "Its content cannot be deleted", by.NAMESPACE, " ".join(bad.values()))]
     if foreign := ", ".join(name for name in o.spec(obj).get("finalizers", ()) if name != "kubernetes"):
         advice = "The controller that added the finalizer must remove it through the `finalize` subresource."
-        return [Step(obj, f"It is deleted, but held by the finalizer {foreign}", by.STORING, advice=advice)]
+        return [Step(obj, f"Its deletion is blocked by the finalizer {foreign}", by.STORING, advice=advice)]
     return waiting

@@ -69,7 +69,9 @@ def claim(cluster: ClusterState, obj: Object) -> Chain:
     if cause := _missing_class(cluster, obj):
         return cause
     pods = [pod for pod in cluster.all(PODS, o.namespace(obj)) if o.name(obj) in _claim_names(pod)]
-    step = Step(obj, "It gets devices when a pod that uses it is scheduled", by.DEVICES, passing=True)
+    step = Step(
+        obj, "Its devices will be allocated when a pod that uses it is scheduled", by.DEVICES, passing=True
+    )
     return [step, *cluster.worst(pods[:MAX_NAMED])]
 
 
@@ -95,7 +97,7 @@ def _missing_class(cluster: ClusterState, obj: Object) -> Chain:
             name = option["deviceClassName"]
             if cluster.lacks(DEVICECLASSES, "", name):
                 classes = ", ".join(map(o.name, cluster.all(DEVICECLASSES))) or "none"
-                advice = f"Install its driver, or create the claim again with a class that exists: {classes}."
+                advice = f"Install its driver, or recreate the claim with a class that exists: {classes}."
                 return [Step(obj, f"Its DeviceClass {name} does not exist", by.DEVICES, advice=advice)]
     return []
 
@@ -103,7 +105,9 @@ def _missing_class(cluster: ClusterState, obj: Object) -> Chain:
 def _tied(obj: Object) -> Chain:
     pools = ", ".join(sorted({device["pool"] for device in _devices(obj)}))
     advice = "All pods that share it must run where its devices are. A template gives each pod its own claim."
-    return [Step(obj, f"It already has devices, in the pool {pools}", by.DEVICES, advice=advice)]
+    return [
+        Step(obj, f"It has already been allocated devices from the pool {pools}", by.DEVICES, advice=advice)
+    ]
 
 
 def _shortage(cluster: ClusterState, obj: Object) -> Chain:
@@ -117,14 +121,14 @@ def _shortage(cluster: ClusterState, obj: Object) -> Chain:
         return []
     published = sum(len(o.spec(each).get("devices") or ()) for each in slices)
     if not published:
-        advice = "Check that the driver runs on the nodes, and that it writes ResourceSlices."
+        advice = "Check that the driver is running on the nodes, and that it publishes ResourceSlices."
         return [Step(obj, "No driver publishes devices", by.DEVICES, advice=advice)]
     holders = [o.key(each) for each in claims for device in _devices(each) if not device.get("adminAccess")]
-    words = f"Drivers publish {count(published, 'device')}, and claims hold {len(holders)}."
+    words = f"Drivers publish {count(published, 'device')}, and claims have allocated {len(holders)}."
     if holders:
         words += f" See {', '.join(sorted(set(holders))[:MAX_NAMED])}."
     advice = (
         "Compare counts, selectors and constraints with `kubectl get resourceslices -o yaml`. "
-        "No pod is preempted for its devices."
+        "Pods are never preempted to free their devices."
     )
-    return [Step(obj, "No node has enough free devices that match", by.DEVICES, words, advice)]
+    return [Step(obj, "No node has enough free devices that match the request", by.DEVICES, words, advice)]

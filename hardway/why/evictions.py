@@ -22,7 +22,7 @@ ADVICE = (
      "Raise the `ephemeral-storage` limit, or write less. Logs, emptyDirs and a container's own "
      "files count."),
     (r"low on resource: (memory|ephemeral-storage)",
-     r"Pods that use more \1 than they request are evicted first. Raise the request, or free some."),
+     r"Pods that use more \1 than they request are evicted first. Raise the request, or free up \1."),
     ("Node didn't have enough resource|Predicate \\w+ failed",
      "The pod does not fit on this node. If it sets `nodeName`, use a `nodeSelector` instead."),
     ("forbidden sysctl", "Remove the sysctl, or add it to the kubelet's `allowedUnsafeSysctls`."),

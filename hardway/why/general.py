@@ -65,7 +65,9 @@ def anything(cluster: ClusterState, obj: Object) -> Chain:
             )
         ]
     if not is_built_in(obj) and not obj.get("status"):
-        cluster.note(f"{Ref.to(obj)} has no status. If it has an operator, check that the operator runs.")
+        cluster.note(
+            f"{Ref.to(obj)} has no status. If it has an operator, check that the operator is running."
+        )
     return []
 
 

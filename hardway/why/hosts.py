@@ -314,7 +314,9 @@ def _summary(
         outcome.checked.append(f"DNS from {count(len(resolving), 'pod')}")
     for pod in own[:1]:
         selecting = [each for each in seen.objects.services if pod in seen.objects.pods_behind(each)]
-        outcome.unchecked += [f"Service {o.name(each)}" for each in selecting[:3]] + ["what its program does"]
+        outcome.unchecked += [f"Service {o.name(each)}" for each in selecting[:3]] + [
+            "the application's behaviour"
+        ]
         for each in ports.unreachable(seen, pod, selecting):
             outcome.note(each)
     return outcome

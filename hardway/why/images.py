@@ -25,9 +25,10 @@ DENIED = re.compile(r"(?i)unauthorized|access denied|authorization failed|no bas
 ADVICE = (
     ("no match for platform|no matching manifest", "The image is not built for the node's architecture."),
     ("toomanyrequests|429 Too Many",
-     "The registry limits pulls. Log in with a pull secret, or use a mirror."),
-    ("x509: ", "The node does not accept the registry's certificate. Give the nodes the registry's CA."),
-    ("HTTP response to HTTPS client", "The registry serves plain HTTP. Configure it as such on the nodes."),
+     "The registry is rate-limiting pulls. Log in with a pull secret, or use a mirror."),
+    ("x509: ", "The node does not trust the registry's certificate. Install its CA on the nodes."),
+    ("HTTP response to HTTPS client",
+     "The registry serves plain HTTP. Configure the nodes to use HTTP for it."),
     ("no space left", "The node's disk is full."),
     ("not found|manifest unknown|NotFound", "The registry has no such image. Check the name and the tag."),
 )  # fmt: skip
@@ -75,8 +76,8 @@ def _advice(
         return _denied(cluster, container.pod, wanted)
     if str(wanted) in present and container.spec.get("imagePullPolicy") == "Always":
         return (
-            "The node has this image, but `imagePullPolicy: Always` makes it ask the registry. That is the "
-            "default for the tag `latest`. Set `imagePullPolicy: IfNotPresent`."
+            "The node has this image, but `imagePullPolicy: Always` makes it contact the registry. That is "
+            "the default for the tag `latest`. Set `imagePullPolicy: IfNotPresent`."
         )
     if UNREACHABLE.search(words):
         return _unreachable(cluster, wanted, present, words)
@@ -128,10 +129,10 @@ def _denied(cluster: ClusterState, pod: Object, wanted: reference.Reference) -> 
             return f"Its pull secret {name} has the type {secret.get('type')}, but needs {LOGIN_TYPES[0]}."
     if names:
         return (
-            f"The registry refuses the pull. Check that {listed(names)} has a valid login for the server "
+            f"The registry denied the pull. Check that {listed(names)} has valid credentials for the server "
             f"{wanted.registry}, and check the image's name."
         )
     account = cluster.get(SERVICEACCOUNTS, namespace, o.spec(pod).get("serviceAccountName", "")) or {}
     if account.get("imagePullSecrets"):
-        return "Its ServiceAccount got a pull secret after the pod was created. Create the pod again."
+        return "Its ServiceAccount got a pull secret after the pod was created. Recreate the pod."
     return "The image is private, or its name is wrong. For a private image, set `imagePullSecrets`."

@@ -34,9 +34,9 @@ WARNINGS = {
         "Its access control cannot be enforced, so it is not served",
         "Correct the annotation, or the object that it refers to. Removing it allows access for everyone.",
     ),
-    "UnsupportedValue": ("A part of it is not served", ""),
+    "UnsupportedValue": ("Part of it is not served", ""),
     "Overridden": (
-        "An Ingress with access control has one of its paths",
+        "An Ingress with access control already serves one of its paths",
         "Remove the path from one of them.",
     ),
     "NoMainIngress": (
@@ -45,7 +45,7 @@ WARNINGS = {
     ),
     "InvalidAnnotation": ("An annotation has an invalid value", ""),
     "InvalidCertificateRef": ("Its certificate cannot be used", ""),
-    "Conflict": ("Another canary has one of its paths", "Remove one of the two."),
+    "Conflict": ("Another canary already uses one of its paths", "Remove one of the two."),
 }
 _HAS_CERTIFICATE = re.compile(r"Ingress (\S+)/(\S+) has a certificate for ")
 # Condition types, each with the status that indicates a fault. Other controllers may add their own.
@@ -56,7 +56,7 @@ ADVICE = {
     "NotAllowedByListeners": "Change `allowedRoutes` of the Gateway's listener, or move the route.",
     "NoMatchingListenerHostname": "One of the route's `hostnames` must match the `hostname` of a listener.",
     "NoMatchingParent": "Correct `sectionName` or `port` in the route's `parentRefs`.",
-    "HostnameConflict": "Give each listener of a port, and each kind of route, hostnames of its own.",
+    "HostnameConflict": "Use distinct hostnames for listeners on one port, and for each kind of route.",
     "BackendNotFound": "Specify a Service that exists, and one of its ports (not a targetPort).",
 }
 
@@ -92,7 +92,9 @@ def ingress(cluster: ClusterState, obj: Object) -> Chain:
         )
     title = "It has no address"
     if not ours:
-        return [Step(obj, title, by.INGRESS_CLASSES, advice="Check that the controller of its class runs.")]
+        return [
+            Step(obj, title, by.INGRESS_CLASSES, advice="Check that the controller for its class is running.")
+        ]
     return [Step(obj, title, by.INGRESS_STATUS, passing=True), *_proxy(cluster, obj, "Ingresses")]
 
 
@@ -160,7 +162,7 @@ def _ingress_class(cluster: ClusterState, obj: Object) -> tuple[bool, Chain]:
 def _backend(cluster: ClusterState, obj: Object, backend: Object, ours: bool) -> Chain:
     name, port = backend["name"], backend["port"].get("name") or backend["port"].get("number")
     if cluster.lacks(SERVICES, o.namespace(obj), name):
-        advice = "Create it, or correct the name. An Ingress uses only Services of its own namespace."
+        advice = "Create it, or correct the name. An Ingress can only use Services in its own namespace."
         title, words = (
             f"Its backend, Service {name}, does not exist",
             _lookalike_hint(cluster, obj, SERVICES, name),
@@ -203,7 +205,8 @@ def _note_surprises(cluster: ClusterState, obj: Object) -> None:
             )
         elif any(int(group) > text.count("(") for group in re.findall(r"\$([1-9])", target)):
             cluster.note(
-                f"`rewrite-target` {target} uses a group that the path {text} lacks, so that is empty."
+                f"`rewrite-target` {target} refers to a capture group that the path {text} does not "
+                "have, so the reference expands to nothing."
             )
         elif path.get("pathType") == "Exact" and len(list(_paths(obj))) == 1:
             cluster.note(f"With `pathType: Exact`, {host}{text} matches, and every path below it gets 404.")
@@ -228,7 +231,13 @@ def _repeated(obj: Object) -> Chain:
         if (requests := _requests(host, path)) in seen:
             words = f"Only the first entry for {host}{path.get('path') or '/'} gets requests."
             return [
-                Step(obj, "It has one path twice", by.INGRESS_RULES, words, "Remove or change one entry.")
+                Step(
+                    obj,
+                    "It lists the same path twice",
+                    by.INGRESS_RULES,
+                    words,
+                    "Remove or change one entry.",
+                )
             ]
         seen.add(requests)
     return []
@@ -253,7 +262,7 @@ def _conflict(cluster: ClusterState, obj: Object) -> Chain:
     for host, path in _paths(obj):
         first = taken.get(_requests(host, path))
         if first and not any(f" {o.key(obj)} " in each for each in _warnings(cluster, first, "Overridden")):
-            title = f"The older Ingress {o.key(first)} has one of its paths"
+            title = f"The older Ingress {o.key(first)} already serves one of its paths"
             words = f"It gets the requests for {host}{path.get('path') or '/'}."
             return [Step(obj, title, by.INGRESS_RULES, words, "Change the host or the path in one of them.")]
     return []
@@ -287,7 +296,7 @@ def _two_certificates(cluster: ClusterState, obj: Object) -> Chain:
         first = cluster.get(INGRESSES, named[1], named[2]) if named else None
         if first and all(seen_at(event) >= _tls_changed_at(cluster, each) for each in (obj, first)):
             advice = "Give both the same certificate, or remove the host from `tls` in one of them."
-            return [Step(obj, "Clients get another certificate", by.INGRESS_RULES, words, advice)]
+            return [Step(obj, "Clients receive a different certificate", by.INGRESS_RULES, words, advice)]
     return []
 
 
@@ -326,10 +335,10 @@ def _backend_cause(cluster: ClusterState, obj: Object, names: Iterable[tuple[str
     """Return the cause if a backend Service or the ingress proxy of an accepted object does not work."""
     found = (cluster.get(SERVICES, *each) for each in dict.fromkeys(names))
     if cause := cluster.worst(filter(None, found)):
-        return [Step(obj, "A Service behind it does not respond", by.INGRESS_RULES), *cause]
+        return [Step(obj, "A Service behind it is not responding", by.INGRESS_RULES), *cause]
     deployment = cluster.get(DEPLOYMENTS, SYSTEM, PROXY) if ours else None
     cause = cluster.why(deployment) if deployment else []
-    return [Step(obj, "Its proxy does not work", by.INGRESS_START), *cause] if cause else []
+    return [Step(obj, "Its proxy is not working", by.INGRESS_START), *cause] if cause else []
 
 
 def _proxy(cluster: ClusterState, obj: Object, serves: str) -> Chain:
@@ -388,7 +397,7 @@ def _gateway(cluster: ClusterState, obj: Object, listeners: Iterable[Object]) ->
             Step(obj, "It has no address", by.INGRESS_STATUS, passing=True),
             *_proxy(cluster, obj, f"Gateway {o.key(obj)}"),
         ]
-    advice = "Check that the controller of its class runs."
+    advice = "Check that the controller for its class is running."
     return _failed_condition(obj, o.status(obj), "It has", by.GATEWAYS) or [
         Step(obj, "It has no status", by.GATEWAYS, advice=advice)
     ]
@@ -428,7 +437,7 @@ def _malformed(obj: Object, field: str) -> Step:
 def _parent(cluster: ClusterState, obj: Object, parent: Object) -> Chain:
     namespace, name = parent.get("namespace") or o.namespace(obj), parent["name"]
     if cluster.lacks(GATEWAYS, namespace, name):
-        advice = "Correct `spec.parentRefs`. A Gateway of another namespace needs `namespace` there."
+        advice = "Correct `spec.parentRefs`. For a Gateway in another namespace, also set `namespace`."
         return [Step(obj, f"Its Gateway {namespace}/{name} does not exist", by.GATEWAYS, advice=advice)]
     found = cluster.get(GATEWAYS, namespace, name) or {}
     its_class = cluster.get(GATEWAY_CLASSES, "", o.spec(found).get("gatewayClassName", ""))

@@ -15,9 +15,9 @@ SKIPS = ("UnparseableSchedule", "InvalidSchedule", "UnknownTimeZone", "MissSched
 # fmt: off
 SKIP_ADVICE = (
     ("JobAlreadyActive",
-     "With `concurrencyPolicy: Forbid`, a Job that still runs blocks the next ones. If it hangs, delete it, "
+     "With `concurrencyPolicy: Forbid`, a running Job blocks the next ones. If it hangs, delete it, "
      "and give the Jobs `activeDeadlineSeconds`."),
-    ("MissSchedule", "The Job could not start within `startingDeadlineSeconds`. Raise or remove that."),
+    ("MissSchedule", "The Job could not start within `startingDeadlineSeconds`. Raise or remove it."),
     ("UnknownTimeZone", "Correct `timeZone`."),
     ("Schedule", "Correct `schedule`. Its fields are minute, hour, day of the month, month and weekday."),
 )
@@ -56,7 +56,7 @@ def job(cluster: ClusterState, obj: Object) -> Chain:
 def _failed(cluster: ClusterState, obj: Object, end: Object, pods: list[Object]) -> Chain:
     reason, advice = (
         end.get("reason"),
-        "A failed Job does not run again. Fix the cause, and create the Job again.",
+        "A failed Job does not run again. Fix the cause, and recreate the Job.",
     )
     words = end.get("message", "")
     if reason == "DeadlineExceeded":
@@ -131,8 +131,8 @@ def _piled_up(cluster: ClusterState, obj: Object, jobs: list[Object]) -> Chain:
         return []
     oldest = active[-1]
     words = (
-        f"The oldest, {o.name(oldest)}, began {cluster.now - o.created_at(oldest):.0f} s ago. "
-        "With `concurrencyPolicy: Allow`, each run starts whether or not the last has ended."
+        f"The oldest, {o.name(oldest)}, started {cluster.now - o.created_at(oldest):.0f} s ago. "
+        "With `concurrencyPolicy: Allow`, each run starts whether or not the previous one has finished."
     )
     advice = "Set `concurrencyPolicy` to Forbid or Replace, or give the Jobs `activeDeadlineSeconds`."
     step = Step(obj, f"{len(active)} of its Jobs have piled up", by.CRON_JOB, words, advice)

@@ -30,7 +30,7 @@ CODES = {
     127: "A shell returns this code for a command that it cannot find.",
     132: "The program may be built for a newer processor than the node's.",
     137: "No event shows who killed it. One possible cause is that a child process reached the memory limit.",
-    139: "The program has accessed invalid memory. That is a bug in it, or in a library of the image.",
+    139: "The program accessed invalid memory. This is a bug in the program or in one of its libraries.",
 }
 # The runtime of a rootless cluster uses this message to explain why a program lacks permissions.
 SINGLE_USER = "users are not told apart"
@@ -93,7 +93,7 @@ def _terminated(cluster: ClusterState, container: Container, run: Object, *, pre
             # The hook also fails if the main program exits before the hook finishes.
             return [hook] if code in STOPPED else [hook, *_exited(cluster, container, run, log)]
         if match := re.search("failed (liveness|startup) probe", said([kill])):
-            title = f"Container {container.name} is restarted because its {match[1]} probe fails"
+            title = f"Container {container.name} is being restarted because its {match[1]} probe fails"
             return _probe_failure(cluster, container, match[1], title, log)
     return _exited(cluster, container, run, log)
 
@@ -124,7 +124,7 @@ def _out_of_memory(container: Container, log: Log) -> Step:
 def _failed_hook(container: Container, words: str, log: Log) -> Step:
     command = o.dig(container.spec, "lifecycle", "postStart", "exec", "command")
     words += f"; the hook runs `{' '.join(command)}`." if command else ""
-    title = f"Container {container.name} is killed because its postStart hook fails"
+    title = f"Container {container.name} was killed because its postStart hook failed"
     advice = "Fix or remove the hook. It starts at the same time as the program, which may not be ready yet."
     return Step(
         container.pod, title, by.STARTING, words, advice, f"{container.field}.lifecycle.postStart", log
@@ -135,7 +135,7 @@ def _exited(cluster: ClusterState, container: Container, run: Object, log: Log) 
     code, message = run["exitCode"], run.get("message", "")
     title = f"Container {container.name} {SIGNALS.get(code, f'exited with code {code}')}"
     if run.get("reason") in ("Unknown", "ContainerStatusUnknown"):
-        title = f"Container {container.name} was lost by its runtime, as after a restart of the node"
+        title = f"Container {container.name} was lost by its runtime, for example because the node restarted"
         return [Step(container.pod, title, by.RESTARTS, message)]
     advice = CODES.get(code, "Check the container's last log lines.")
     step = Step(container.pod, title, by.RESTARTS, message, advice, f"{container.field}.command", log)
@@ -183,7 +183,7 @@ def unready(cluster: ClusterState, container: Container) -> Chain:
     probe = (
         "startup" if "startupProbe" in container.spec and not container.status.get("started") else "readiness"
     )
-    title = f"Container {container.name} runs, but is not ready"
+    title = f"Container {container.name} is running, but is not ready"
     if probing.failure(cluster, container, probe):
         return _probe_failure(cluster, container, probe, title, log)
     delay = o.dig(container.spec, f"{probe}Probe", "initialDelaySeconds") or 0
@@ -221,7 +221,7 @@ def _awaited_service(cluster: ClusterState, container: Container, log: Log) -> C
             and cluster.lacks(SERVICES, namespace, name)
             and "hostAliases" not in o.spec(container.pod)
         ):
-            title = f"Init container {container.name} waits for the Service {name}, which does not exist"
+            title = f"Init container {container.name} is waiting for the Service {name}, which does not exist"
             advice = (
                 f"Create it, or correct the name. {references.lookalike(cluster, SERVICES, namespace, name)}"
             )
@@ -242,7 +242,7 @@ def finished(cluster: ClusterState, pod: Object) -> Chain:
         return []
     title, log = f"Container {container.name} has exited, so the pod is not ready", Log(container.name, False)
     if not all(each.may_exit for each in main) and not container.spec.get("restartPolicyRules"):
-        advice = "A pod is ready only while all its containers run. Make it an init container."
+        advice = "A pod is ready only while all its containers are running. Make it an init container."
         return [Step(pod, title, by.RESTARTS, "", advice, container.field, log)]
     running, ended = (
         [each for each in main if each.is_running],
@@ -256,7 +256,9 @@ def finished(cluster: ClusterState, pod: Object) -> Chain:
     ):
         return [Step(pod, title, by.RESTARTS, "", "", container.field, log, passing=True)]
     names = listed(each.name for each in running)
-    title = f"Container {container.name} finished {cluster.since(ended):.0f} s ago, but {names} still runs"
+    title = (
+        f"Container {container.name} finished {cluster.since(ended):.0f} s ago, but {names} is still running"
+    )
     advice = (
         f"A pod completes only when all its containers have exited. If {names} is a sidecar that never "
         "exits, move it to `initContainers` and give it `restartPolicy: Always`."

@@ -29,7 +29,8 @@ PATH = re.compile(r"""(?:^|[\s"'`(=])(/[\w@+.-][\w@+./-]*)""")
 # fmt: off
 ADVICE = (
     ("(?i)exec format error",
-     "The program is built for another architecture than the node's, or it is a script without a `#!` line."),
+     "The program was built for a different architecture than the node's, or it is a script "
+     "without a `#!` line."),
     (r"\r: |\$'\\r'|\^M: ", "The script has Windows line endings. Convert them to LF."),
     (r"^(standard_init\S+ )?exec .*no such file",
      "The file exists, but its interpreter does not. Check a script's `#!` line and its line endings. A "
@@ -45,7 +46,7 @@ ADVICE = (
     (r"(\w+): (parameter (null or )?not set|unbound variable)",
      r"Set the variable \1 in the container's `env`."),
     ("password authentication failed|Access denied for user",
-     "The server refuses the login. A database keeps the password of its first start in its volume, even if "
+     "The server rejected the login. A database stores its initial password in its volume, even if "
      "the Secret changes later."),
 )
 # fmt: on
@@ -84,7 +85,7 @@ def _by_spec(container: Container, line: str) -> str:
         )
     if re.search(r"(invalid|pars|convert|number|integer|literal).*tcp://\d", text):
         return (
-            "Kubernetes sets a variable NAME_PORT=tcp://... for each Service of the namespace. Set the "
+            "Kubernetes sets a variable NAME_PORT=tcp://... for each Service in the namespace. Set the "
             "variable yourself, or set `enableServiceLinks: false`."
         )
     if "kubernetes.io/serviceaccount" in text and not container.mount_at(
@@ -141,9 +142,9 @@ def _file(cluster: ClusterState, container: Container, line: str) -> str:
             for e in mounted
             for k in references.keys_of(cluster.get(e.kind, o.namespace(container.pod), e.name))
         ]
-        advice = f"The path lies in {mount}, which hides the image's files there."
+        advice = f"The path is in {mount}, which hides the image's files there."
         if mount.kind == "hostPath":
-            advice += f" Its files are those of the node {o.spec(container.pod).get('nodeName')}."
+            advice += f" Its files come from the node {o.spec(container.pod).get('nodeName')}."
         return f"{advice} Its source has the keys {listed(keys)}." if keys else advice
     return f"There is no space left in {mount}." if mount and "no space left" in text else ""
 
@@ -151,9 +152,9 @@ def _file(cluster: ClusterState, container: Container, line: str) -> str:
 def _read_only(container: Container, path: str) -> str:
     mount = container.mount_at(path) if path else None
     if mount and mount.kind in GENERATED:
-        return f"The path lies in {mount}, which is always read-only. Copy its files to an emptyDir first."
+        return f"The path is in {mount}, which is always read-only. Copy its files to an emptyDir first."
     if mount:
-        return f"The path lies in {mount}, which has `readOnly: true`." if mount.spec.get("readOnly") else ""
+        return f"The path is in {mount}, which has `readOnly: true`." if mount.spec.get("readOnly") else ""
     if container.security("readOnlyRootFilesystem"):
         return (
             "The container has `readOnlyRootFilesystem`. Mount an emptyDir where it "

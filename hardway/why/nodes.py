@@ -33,7 +33,7 @@ def down(cluster: ClusterState, obj: Object) -> Chain:
         return []
     words, name = ready.get("message", ""), o.name(obj)
     if "runtime is down" in words or "PLEG" in words:
-        title, advice = "Its container runtime does not respond", _inspection_advice(name, "containerd")
+        title, advice = "Its container runtime is not responding", _inspection_advice(name, "containerd")
         advice += " Also check the runtime's endpoint in the kubelet's configuration."
         return [Step(obj, title, by.NODE_STATUS, words, advice, silent="containerd")]
     if "network" in words.lower():
@@ -42,7 +42,7 @@ def down(cluster: ClusterState, obj: Object) -> Chain:
     return [
         Step(
             obj,
-            "Its kubelet says that it is not ready",
+            "Its kubelet reports that it is not ready",
             by.NODE_STATUS,
             words,
             _inspection_advice(name, "kubelet"),
@@ -73,7 +73,7 @@ def _pressure(obj: Object) -> Chain:
         if o.condition_status(obj, kind) == "True":
             advice = "Free up this resource, or check `evictionHard` in the kubelet's configuration."
             words = f"{kind}: {(o.condition(obj, kind) or {}).get('message', '')}"
-            return [Step(obj, f"It is short of {resource}, and evicts pods", by.EVICTION, words, advice)]
+            return [Step(obj, f"It is low on {resource}, and is evicting pods", by.EVICTION, words, advice)]
     if o.condition_status(obj, "NetworkUnavailable") == "True":
         words = (o.condition(obj, "NetworkUnavailable") or {}).get("message", "")
         return [Step(obj, "There is no route to its pods", by.ROUTES, words)]
@@ -86,4 +86,4 @@ def _cordoned(cluster: ClusterState, obj: Object) -> Chain:
     if cluster.is_subject(obj) and (blocked := budgets.drain(cluster, obj)):
         return blocked
     advice = f"When maintenance is finished, run `kubectl uncordon {o.name(obj)}` to allow new pods again."
-    return [Step(obj, "It is cordoned, so it takes no new pods", by.CORDON, advice=advice)]
+    return [Step(obj, "It is cordoned, so it does not accept new pods", by.CORDON, advice=advice)]

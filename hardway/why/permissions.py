@@ -135,7 +135,7 @@ def _near_misses(cluster: ClusterState, request: Request) -> Iterator[str]:
         elif is_own:
             yield f"{Ref.to(binding)} allows this only in the namespace {o.namespace(binding)}."
         else:
-            yield f"{Ref.to(binding)} allows this to the ServiceAccount {'/'.join(similar[0])} instead."
+            yield f"{Ref.to(binding)} grants this to the ServiceAccount {'/'.join(similar[0])} instead."
 
 
 def describe_roles(cluster: ClusterState, namespace: str, account: str) -> str:
@@ -148,7 +148,8 @@ def describe_roles(cluster: ClusterState, namespace: str, account: str) -> str:
     if roles:
         return f"The ServiceAccount {account} has {listed(roles)}."
     return (
-        f"No binding names the ServiceAccount {namespace}/{account}, so the API refuses most requests (403)."
+        f"No binding refers to the ServiceAccount {namespace}/{account}, so the API denies most "
+        "requests (403)."
     )
 
 

@@ -55,8 +55,8 @@ def _command_notes(container: Container) -> Iterator[str]:
             )
     elif not any(map(SHELL.fullmatch, words)) and (syntax := next(filter(SHELL_SYNTAX.fullmatch, words), "")):
         yield (
-            f"Container {container.name} runs no shell, so its program gets `{syntax}` as plain text. "
-            "Use `[sh, -c, ...]`, or `$(NAME)` for a variable."
+            f"Container {container.name} does not use a shell, so its program receives `{syntax}` as plain "
+            "text. Use `[sh, -c, ...]`, or `$(NAME)` for a variable."
         )
 
 
@@ -103,7 +103,7 @@ def _reference_notes(cluster: ClusterState, container: Container, reference: Ref
             if re.match(r"#![^\n]*\r\n", value) and key in " ".join(container.command or [key]):
                 yield f"The script {key} in {reference} has Windows line endings, so it cannot be executed."
         elif reference.mount is None and reference.key in ("", key) and _is_one_line_with_newline(value):
-            yield f"The value of {key} in {reference} ends with a newline, as from `echo` without `-n`."
+            yield f"The value of {key} in {reference} ends with a newline, which `echo` adds without `-n`."
 
 
 def _is_one_line_with_newline(encoded: str | None) -> bool:
@@ -147,7 +147,7 @@ def configuration(cluster: ClusterState, obj: Object) -> Chain:
     ]
     pods = listed(dict.fromkeys(o.name(container.pod) for container, _ in uses))
     cluster.note(
-        f"These pods use it: {pods}." if uses else "No pod has it in a volume or in its environment."
+        f"These pods use it: {pods}." if uses else "No pod uses it in a volume or in its environment."
     )
     for text in [text for container, each in uses for text in _reference_notes(cluster, container, each)][
         :MAX_NOTES

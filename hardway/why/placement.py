@@ -32,36 +32,36 @@ class Refusal(NamedTuple):
 # because the nodes that got that far were the best candidates.
 REFUSALS = (
     Refusal("(?i)allocate all claims|resource ?claim|device class|resource pools|DynamicResources|[(]DRA",
-            by.DEVICES, devices.FIELD, "No node can give it the devices that it asks for."),
+            by.DEVICES, devices.FIELD, "No node can provide the devices that it requests."),
     Refusal("pod anti-affinity|pods anti-affinity", by.POD_AFFINITY, "affinity",
             "An anti-affinity rule keeps it away from pods on those nodes. Make the rule a preference, "
             "run fewer replicas, or add a node."),
     Refusal("pod affinity", by.POD_AFFINITY, "affinity",
-            "It must be near a pod that its affinity selects. Check that such a pod runs in the rule's "
+            "It must be near a pod that its affinity selects. Check that such a pod is running in the rule's "
             "namespace, and that the nodes have the label in `topologyKey`."),
     Refusal("missing required label", by.SPREAD, "topologySpreadConstraints",
             "Nodes lack the label in the constraint's `topologyKey`. Label them, or change the key."),
     Refusal(r"topology spread constraints(?! \(missing)", by.SPREAD, "topologySpreadConstraints",
-            "No node keeps the pods spread as asked. Raise `maxSkew`, or use `ScheduleAnyway`. Tainted nodes "
-            "count as empty domains, unless `nodeTaintsPolicy` is Honor."),
+            "No node satisfies the spread constraints. Raise `maxSkew`, or use `ScheduleAnyway`. Tainted "
+            "nodes count as empty domains, unless `nodeTaintsPolicy` is Honor."),
     Refusal("ReadWriteOncePod", by.DISKS, "volumes",
             "Another pod uses its claim, and ReadWriteOncePod allows only one."),
     Refusal("(?i)volume(?!Claim with ReadWriteOncePod)", by.VOLUME_BINDING, "volumes",
-            "No node can have its volumes. See its claims, and the node affinity of their volumes."),
+            "No node can use its volumes. Check its claims, and the node affinity of their volumes."),
     Refusal("no available disk", by.DISKS, "volumes",
             "Another pod there uses its iSCSI target. Pods on one node can share a target only read-only."),
     Refusal(r"Insufficient ([\w./-]*\w)", by.FIT, "containers[0].resources.requests",
             r"No node has enough free \1. Request less, or add a node."),
-    Refusal("Too many pods", by.FIT, "", "The nodes have as many pods as their `maxPods` allows."),
+    Refusal("Too many pods", by.FIT, "", "The nodes have reached their `maxPods` limit."),
     Refusal("free ports", by.PORTS, "containers[0].ports",
-            "Only one pod of a node can have a `hostPort`, or a port with `hostNetwork`. Use a "
+            "Only one pod per node can use a given `hostPort` or `hostNetwork` port. Use a "
             "Service instead."),
     Refusal("node affinity/selector", by.NODE_AFFINITY, "nodeSelector",
-            "Nodes lack the labels that the pod asks for. Change its selector or affinity, or label a node."),
+            "Nodes lack the labels that the pod requires. Change its selector or affinity, or label a node."),
     Refusal("untolerated taint", by.TAINTS, "tolerations",
             "A taint keeps the pod away. Tolerate it in the pod, or remove it from a node."),
     Refusal("were unschedulable", by.CORDON, "", "Nodes are cordoned. Run `kubectl uncordon` to allow pods."),
-    Refusal("0/0 nodes|no nodes available", by.SCHEDULING, "", "The cluster has no node."),
+    Refusal("0/0 nodes|no nodes available", by.SCHEDULING, "", "The cluster has no nodes."),
 )  # fmt: skip
 NODE_PROBLEMS = re.compile(r"were unschedulable|taint\(s\)|taint \{node\.kubernetes\.io/")
 
@@ -100,7 +100,7 @@ def unplaced(cluster: ClusterState, pod: Object) -> Chain:
 
 def _preemption(cluster: ClusterState, pod: Object) -> Chain:
     if node := o.status(pod).get("nominatedNodeName"):
-        title = f"It waits until the pods that it has preempted on {node} have terminated"
+        title = f"It is waiting for the pods that it preempted on {node} to terminate"
         return [Step(pod, title, by.SCHEDULING, passing=True)]
     events = preemption.events_of(cluster, pod)
     if not events:
@@ -123,7 +123,7 @@ def _refused(cluster: ClusterState, pod: Object, words: str) -> Chain:
     advice = " ".join(filter(None, [advice, *(_details(cluster, pod, each, match) for each, match in found)]))
     if _pinned(pod):  # adding a node would not help
         advice = advice.replace("or add a node", f"or make room on {listed(sorted(_pinned(pod)))}")
-    step = Step(pod, "No node can take it", first.by, words, advice, first.field)
+    step = Step(pod, "No node can run it", first.by, words, advice, first.field)
     if first.by == by.DEVICES:
         return [step, *devices.refused(cluster, pod, summary)]
     if first.by == by.VOLUME_BINDING:
@@ -139,7 +139,7 @@ def _refused(cluster: ClusterState, pod: Object, words: str) -> Chain:
 def _details(cluster: ClusterState, pod: Object, refusal: Refusal, match: re.Match[str]) -> str:
     """Return details that the scheduler's message omits, such as required labels or untolerated taints."""
     if refusal.by == by.NODE_AFFINITY and (wanted := _wanted_labels(o.spec(pod))):
-        return f"It asks for {wanted}."
+        return f"It requires {wanted}."
     if refusal.by == by.TAINTS and (taints := _untolerated(cluster.all(NODES), o.spec(pod))):
         return f"It does not tolerate {taints}."
     if refusal.by == by.VOLUME_BINDING:
@@ -179,7 +179,7 @@ def excluded_nodes(cluster: ClusterState, spec: Object) -> str:
     tainted = [node for node in matching if not _is_closed(node) and _untolerated([node], spec)]
     sentences = []
     if others := [o.name(node) for node in nodes if node not in matching]:
-        sentences.append(f"It asks for {_wanted_labels(spec)}, which excludes {listed(others)}.")
+        sentences.append(f"It requires {_wanted_labels(spec)}, which excludes {listed(others)}.")
     if tainted:
         sentences.append(
             f"It does not tolerate {_untolerated(tainted, spec)} on {listed(map(o.name, tainted))}."

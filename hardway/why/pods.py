@@ -80,7 +80,7 @@ def _node_down(cluster: ClusterState, obj: Object) -> Chain:
         return [Step(obj, f"Its node {name} does not exist", by.POD_WORKER, "", advice, "nodeName")]
     node = cluster.get(NODES, "", name)
     cause = nodes.down(cluster, node) if node else []
-    return [Step(obj, f"Its node {name} does not work", by.NODE_HEALTH), *cause] if cause else []
+    return [Step(obj, f"Its node {name} is not working", by.NODE_HEALTH), *cause] if cause else []
 
 
 def _gated(obj: Object) -> Chain:
@@ -112,7 +112,11 @@ def _starting(cluster: ClusterState, obj: Object) -> Chain:
     if silence > START_TIMEOUT and o.status(obj).get("phase") == "Pending":
         return [
             Step(
-                obj, f"Its start has made no progress for {silence:.0f} s", by.STARTING, said(events), advice
+                obj,
+                f"Its startup has made no progress for {silence:.0f} s",
+                by.STARTING,
+                said(events),
+                advice,
             )
         ]
     return [Step(obj, "It is starting", by.STARTING, said(events), passing=True)]
@@ -127,12 +131,12 @@ def terminating(cluster: ClusterState, obj: Object) -> Chain:
             replace(lost[0], advice="The controller manager will soon remove this pod.", field="")
         ]
         return [
-            Step(obj, "It is deleted, and its kubelet must confirm its termination", by.POD_WORKER),
+            Step(obj, "It is being deleted, and its kubelet must confirm its termination", by.POD_WORKER),
             *cause,
         ]
     left = -cluster.since(o.meta(obj)["deletionTimestamp"])
     if left > -WAIT_TIMEOUT:
-        title = f"It is deleted, and its containers have {max(left, 0):.0f} s left to terminate"
+        title = f"It is being deleted, and its containers have {max(left, 0):.0f} s left to terminate"
         advice = "A container that ignores SIGTERM uses all of `terminationGracePeriodSeconds`."
         if hooked := [
             container.name

@@ -35,7 +35,7 @@ def note_isolation(cluster: ClusterState, pod: Object) -> None:
             f"NetworkPolicy {_names(found)} limits who may connect; `hardway trace FROM TO` tests a client."
         )
     if (found := isolating(cluster, pod, "Egress")) and not _admits_all(found, "egress", "to"):
-        dns = "" if _opens(found, "egress", DNS) else ", and allows no DNS (port 53/UDP)"
+        dns = "" if _opens(found, "egress", DNS) else ", and does not allow DNS (port 53/UDP)"
         cluster.note(f"NetworkPolicy {_names(found)} limits outgoing connections{dns}.")
 
 

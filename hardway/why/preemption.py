@@ -44,4 +44,4 @@ def describe(cluster: ClusterState, event: Object) -> str:
     if preemptor and o.uid(preemptor) == related.get("uid"):
         who += f" (priority {o.spec(preemptor).get('priority', 0)})"
     _, on_node, node = event.get("message", "").partition(" on node ")
-    return f"{who} has preempted {victim}{on_node}{node}"
+    return f"{who} preempted {victim}{on_node}{node}"

@@ -15,7 +15,7 @@ from hardway.why.containers import Container
 ADVICE = (
     ("statuscode: 404", "The program does not serve the probe's `path`."),
     ("statuscode: 40[13]",
-     "The program refuses the probe. Use a `path` that needs no login, or `httpHeaders`."),
+     "The program denies the probe. Use a `path` without authentication, or `httpHeaders`."),
     ("statuscode: 400", "The program rejects the request. It may expect HTTPS, or another `Host` header."),
     (r"statuscode: 5\d\d", "The program itself reports a failure. Check its log for the cause."),
     ("HTTP response to HTTPS|tls: WRONG_VERSION", "The program serves plain HTTP. Remove `scheme: HTTPS`."),
@@ -76,4 +76,4 @@ def _slow_start(container: Container, probe: str) -> str:
         return ""
     fix = "add a `startupProbe`" if probe == "liveness" else "raise `failureThreshold`"
     seconds = allowance(container, probe)
-    return f"The probe allows about {seconds} s for the start. If the program needs longer, {fix}."
+    return f"The probe allows about {seconds} s for startup. If the program needs longer, {fix}."

@@ -78,7 +78,7 @@ def advice_for(cluster: ClusterState, pod: Object, message: str) -> str:
     if match := NOT_FOUND.search(message):
         kind, name = KINDS[match[1]], match[2]
         if cluster.get(kind, namespace, name):
-            return f"The {kind.kind} exists now. The kubelet tries again within two minutes."
+            return f"The {kind.kind} exists now. The kubelet will retry within two minutes."
         advice = f"Create the {kind.kind} {name} in the pod's namespace, or correct the reference."
         return f"{advice} {lookalike(cluster, kind, namespace, name)}".rstrip()
     if match := NO_KEY_IN_ENV.search(message) or NO_KEY_IN_VOLUME.search(message):

@@ -18,7 +18,7 @@ from kubeclient.resources import LIMITRANGES
 REFUSALS = (
     (r"exceeded quota: ([^,]+)", by.QUOTA, r"ResourceQuota \1 does not allow them",
      "Raise the quota, lower the requests, or delete objects that are not needed."),
-    (r"failed quota: ([^:]+): must specify", by.QUOTA, r"ResourceQuota \1 asks for requests or limits",
+    (r"failed quota: ([^:]+): must specify", by.QUOTA, r"ResourceQuota \1 requires requests or limits",
      "Set them for every container, init containers too, or give the namespace a LimitRange with defaults."),
     (r'serviceaccount "([^"]+)" not found', by.ACCOUNT, r"Their ServiceAccount \1 does not exist",
      "Create it, or correct `serviceAccountName`."),
@@ -43,7 +43,7 @@ ABOVE_LIMIT = re.compile(r"must be less than or equal to (\S+) limit")
 
 def refused(cluster: ClusterState, obj: Object, words: str, children: str = "pods") -> Chain:
     """Return the chain of causes for the message of a FailedCreate event."""
-    first = Step(obj, f"The API refuses its {children}", by.KINDS[obj["kind"]])
+    first = Step(obj, f"The API server rejects its {children}", by.KINDS[obj["kind"]])
     if (match := ABOVE_LIMIT.search(words)) and (ranges := cluster.all(LIMITRANGES, o.namespace(obj))):
         title = f"Their {match[1]} request is above the default limit of LimitRange {o.name(ranges[0])}"
         advice = "Set a limit in the template, or request less."

@@ -41,7 +41,7 @@ def blocked_by_old_pods(obj: Object, sets: list[Object], cause: Chain) -> Chain:
         )
     else:
         return cause
-    return [*cause[:-1], replace(last, title=f"{last.title} while the old pods run", advice=advice)]
+    return [*cause[:-1], replace(last, title=f"{last.title} while the old pods are running", advice=advice)]
 
 
 def _needs_no_more(new: Object, old: Object) -> bool:

@@ -101,7 +101,7 @@ def _in_logs(cluster: ClusterState, obj: Object) -> Chain:
             return (
                 cause
                 if is_own
-                else [Step(obj, "One of its pods does not work", by.KINDS[obj["kind"]]), *cause]
+                else [Step(obj, "One of its pods is not working", by.KINDS[obj["kind"]]), *cause]
             )
     return []
 
@@ -120,7 +120,7 @@ def _add_notes(cluster: ClusterState, obj: Object, chain: Chain) -> None:
     if not chain and Ref.to(obj)[:2] == ("v1", "Service"):
         services.note_ping(cluster, obj)
     if owners := kinds.owners(cluster, obj):
-        line = ", of ".join(f"{each['kind']} {o.name(each)}" for each in owners)
+        line = ", which belongs to ".join(f"{each['kind']} {o.name(each)}" for each in owners)
         cluster.note(f"It belongs to {line}.")
     others = {Ref.to(each): each for each in (*in_chain, *examined) if Ref.to(each) != Ref.to(obj)}
     history.note_warnings(cluster, [obj, *others.values()], chain)

@@ -44,14 +44,16 @@ def _alias(cluster: ClusterState, obj: Object) -> Chain:
     parts = IN_CLUSTER.fullmatch(target if "." in target else f"{target}.{o.namespace(obj)}")
     other = cluster.get(SERVICES, parts[2], parts[1]) if parts else None
     if parts and other and not parts[4]:
-        advice = f"Write {parts[1]}.{parts[2]}.svc and the cluster's domain, which is usually cluster.local."
-        return [Step(obj, f"Its externalName {target} is not a full name", by.DNS, advice=advice)]
+        advice = (
+            f"Use {parts[1]}.{parts[2]}.svc followed by the cluster domain, which is usually cluster.local."
+        )
+        return [Step(obj, f"Its externalName {target} is not a fully qualified name", by.DNS, advice=advice)]
     if parts and parts[4] == ".cluster.local" and cluster.lacks(SERVICES, parts[2], parts[1]):
         return [Step(obj, f"It is an alias for Service {parts[2]}/{parts[1]}, which does not exist", by.DNS)]
     if other and (cause := cluster.why(other)):
         return [Step(obj, f"It is an alias for Service {o.key(other)}", by.DNS), *cause]
     cluster.note(
-        f"Service {o.name(obj)} is only another name for {target}. It maps no ports, and clients still send"
+        f"Service {o.name(obj)} is only a DNS alias for {target}. It maps no ports, and clients still send"
         " their own name in the Host header and for TLS."
     )
     cluster.cannot_check(target)
@@ -124,7 +126,7 @@ def _selected(cluster: ClusterState, obj: Object) -> Chain:
     if chain := _ports(cluster, obj, ready[: workloads.MAX_PODS]):
         return chain
     if cause := workloads.worst_pod(cluster, ready):
-        return [Step(obj, "One of its pods does not work", by.SLICES), *cause]
+        return [Step(obj, "One of its pods is not working", by.SLICES), *cause]
     if not _has_endpoints(cluster, obj):
         return daemons.awaited(cluster, obj, "Its ready pods are not yet its endpoints", by.SLICES, ready)
     return []
@@ -138,21 +140,21 @@ def _without_pods(cluster: ClusterState, obj: Object) -> Chain:
             if selectors.from_set(wanted).matches(o.dig(each, "spec", "template", "metadata", "labels")):
                 cause = cluster.why(each)
                 if kind is DAEMONSETS and _is_optional(cluster, obj, cause):
-                    words = f"DaemonSet {o.name(each)} is meant for no node. {cause[-1].words}"
+                    words = f"DaemonSet {o.name(each)} targets no node. {cause[-1].words}"
                     cluster.note(f"Service {o.name(obj)} has no endpoints, because {words}".rstrip())
                     return []
                 return [Step(obj, title, by.SLICES), *cause]
-    advice = "Correct the selector or the labels. A Service selects only pods of its own namespace."
+    advice = "Correct the selector or the labels. A Service selects only pods in its own namespace."
     matching = cluster.all(PODS, labels=str(selectors.from_set(wanted)))
     if ended := [pod for pod in matching if o.namespace(pod) == namespace]:
-        title = f"It has no endpoints: its pod {o.name(ended[0])} has ended"
+        title = f"It has no endpoints: its pod {o.name(ended[0])} has terminated"
         return [Step(obj, title, by.SLICES), *cluster.why(ended[0])]
     offered = {
         pairs({k: v for k, v in o.labels(pod).items() if k in wanted} or dict(o.labels(pod))): o.name(pod)
         for pod in cluster.all(PODS, namespace)[:MAX_COMPARED]
     }
     nearest = difflib.get_close_matches(pairs(wanted), filter(None, offered), 1, 0)
-    words = f"The nearest is pod {offered[nearest[0]]} with {nearest[0]}." if nearest else ""
+    words = f"The closest match is pod {offered[nearest[0]]} with {nearest[0]}." if nearest else ""
     words += f" Pod {o.key(matching[0])} matches, but is in another namespace." if matching else ""
     return [Step(obj, title, by.SLICES, words.strip(), advice)]
 

@@ -33,21 +33,23 @@ SETUP_ADVICE = (
     ("Multi-Attach",
      "Only one node at a time can use a ReadWriteOnce volume. Give each pod its own claim, or keep the pods "
      "on one node."),
-    (r"driver name (\S+) not found", r"Check that the node plugin of the CSI driver \1 runs on this node."),
+    (r"driver name (\S+) not found",
+     r"Check that the node plugin of the CSI driver \1 is running on this node."),
     ("FQDN .* too long", "Shorten the pod's name, or remove `setHostnameAsFQDN`."),
     (r'no runtime for "?([\w-]+)', r"The node's runtime has no handler \1. Check the pod's RuntimeClass."),
     ("memory limit too low|OOM-killed|cgroup.*cannot allocate memory",
      "Raise the memory limit. `128Mi` is 128 MiB, but `128m` is 0.128 bytes."),
-    ("sysctl|/proc/sys/", "The node refuses one of the pod's `securityContext.sysctls`."),
+    ("sysctl|/proc/sys/", "The node rejects one of the pod's `securityContext.sysctls`."),
     ("no IP addresses available", "The node's range of pod addresses is used up."),
     ("(?i)cni|set ?up network", "See the runtime and /etc/cni/net.d on its node."),
     ("(?i)prepare dynamic resources|DRA driver",
-     "Check that their driver runs on its node. Only the scheduler allocates, so do not set `nodeName`."),
+     "Check that the driver is running on the node. Only the scheduler allocates devices, so do not "
+     "set `nodeName`."),
 )
 # The container's name is substituted into each title.
 START_ERRORS = (
     Known(r"runAsNonRoot and image has non-numeric user \(([\w.-]+)\)",
-          "The user of container {} is not a number",
+          "The user of container {} is not a numeric ID",
           r"The kubelet cannot tell whether \1 is root. Set `runAsUser` to that user's ID.",
           "securityContext"),
     Known("runAsNonRoot|breaks non-root policy", NON_ROOT,
@@ -57,11 +59,11 @@ START_ERRORS = (
           "A directory is mounted on a file, or a file on a directory. To mount one key of a ConfigMap or "
           "Secret as a file, set `subPath` to exactly that key.", "volumeMounts"),
     Known("(?s)mount.*read-only file system", MOUNT,
-          "Its mount point lies in another volume that is read-only, as each ConfigMap and Secret is. Mount "
+          "Its mount point is inside a read-only volume, such as a ConfigMap or Secret volume. Mount "
           "it elsewhere, or combine the two in a `projected` volume.", "volumeMounts"),
     Known("(?i)error mounting|subPath", MOUNT, "", "volumeMounts"),
     Known(r'exec: "[^"]* [^"]*": (executable file not found|stat .*no such file)', COMMAND,
-          "The first item of `command` is taken as the name of one file. Give each word its own item, or "
+          "The first item of `command` is treated as a single file name. Give each word its own item, or "
           "use `[sh, -c, ...]`.", "command"),
     Known(r'exec: "(-[^"]*)": executable file not found', COMMAND,
           r"\1 is an option, not a program. Put options into `args`, and the program into `command`.",
@@ -123,7 +125,7 @@ def _program_in_volume(container: Container, words: str) -> str:
     if match is None or mount is None:
         return ""
     if match[2] == "no such file":
-        return f"The path lies in {mount}, which has no such file and hides the image's files there."
+        return f"The path is in {mount}, which has no such file and hides the image's files there."
     return not_executable(str(mount)) if mount.kind in GENERATED else ""
 
 

@@ -66,7 +66,7 @@ def tell(cluster: ClusterState, obj: Object) -> list[Moment]:
     seen: set[str] = set()
     moments = _family_moments(cluster, obj, _request(obj), seen)
     if len(seen) >= MAX_OBJECTS:
-        cluster.note(f"The story has only the first {MAX_OBJECTS} objects.")
+        cluster.note(f"The story includes only the first {MAX_OBJECTS} objects.")
     # All pods of a workload find the same preemption events, so remove the duplicates.
     preemptions = {(each.time, each.text): each for each in moments if each.reason == "Preempted"}
     others = [each for each in moments if each.reason != "Preempted"]
@@ -97,7 +97,7 @@ def _request(obj: Object) -> Moment:
     writers.sort(key=lambda each: each.get("time", ""))
     client = writers[0].get("manager", "") if writers else "a client"
     return Moment(
-        o.created_at(obj), obj, by.STORING, f"admitted and stored the request of {client}", "Created"
+        o.created_at(obj), obj, by.STORING, f"admitted and stored the request from {client}", "Created"
     )
 
 

@@ -92,9 +92,9 @@ class Reader:
         """
         parts = "/".join(words).split("/")
         if len(parts) > 3 or len(words) > 2 or not all(parts) or {".", ".."} & {*parts}:
-            raise ValueError(f"{' '.join(words)!r} is not KIND/NAME")
+            raise ValueError(f"{' '.join(words)!r} does not have the form KIND/NAME")
         if namespace and dns1123_label(namespace):
-            raise ValueError(f"{namespace!r} is not the name of a namespace")
+            raise ValueError(f"{namespace!r} is not a valid namespace name")
         if len(parts) == 1:
             return self._get(PODS, namespace or "default", parts[0]), True
         first, name = parts[0], parts[-1]
@@ -106,7 +106,7 @@ class Reader:
         if may_be_pod and self.ask(lambda cluster: cluster.get(NAMESPACES, "", first)):
             return self._get(PODS, first, name), True
         if (core := self.ask(lambda cluster: cluster.reply("/api/v1"))).code != 200:
-            raise ValueError(f"the API does not list its kinds: {core.body}")
+            raise ValueError(f"API discovery failed: {core.body}")
         what = "kind or namespace" if may_be_pod else "kind"
         raise ValueError(f"no {what} is called {first!r}{suggestion(first, self.ask(kinds.spellings))}")
 

@@ -132,11 +132,11 @@ def _consumer(cluster: ClusterState, obj: Object) -> Chain:
             and o.status(pod).get("phase") == "Pending"
             and cluster.now - o.created_at(pod) > WAIT_TIMEOUT
         ):
-            title = f"It waits for the scheduler, which pod {o.name(pod)} bypasses with `nodeName`"
+            title = f"It is waiting for the scheduler, which pod {o.name(pod)} bypasses with `nodeName`"
             advice = "Choose the node with a `nodeSelector` for `kubernetes.io/hostname` instead."
-            return [Step(obj, title, by.BINDER, "Its StorageClass says WaitForFirstConsumer.", advice)]
-    title = "It gets a volume when a pod that uses it is scheduled"
-    step = Step(obj, title, by.BINDER, "Its StorageClass says WaitForFirstConsumer.", passing=True)
+            return [Step(obj, title, by.BINDER, "Its StorageClass uses WaitForFirstConsumer.", advice)]
+    title = "It will get a volume when a pod that uses it is scheduled"
+    step = Step(obj, title, by.BINDER, "Its StorageClass uses WaitForFirstConsumer.", passing=True)
     return [step, *cluster.worst(users(cluster, obj))]
 
 
@@ -155,14 +155,13 @@ def _static(cluster: ClusterState, obj: Object, name: str, storage_class: Object
     same_class = any(o.spec(each).get("storageClassName", "") == name for each in volumes)
     if name and not same_class and cluster.lacks(STORAGECLASSES, "", name):
         classes = ", ".join(map(o.name, cluster.all(STORAGECLASSES))) or "none"
-        advice = f"Create the class, or create the claim again with one that exists: {classes}."
+        advice = f"Create the class, or recreate the claim with one that exists: {classes}."
         return [Step(obj, f"Its StorageClass {name} does not exist", by.BINDER, words, advice)]
     if not name and not same_class:
         advice = "Set `storageClassName` in the claim, mark a class as the default, or create a volume."
         return [Step(obj, "It has no StorageClass, and no volume fits it", by.BINDER, words, advice)]
     advice = (
-        "Create a volume that fits, or create the claim again with another request. A volume serves "
-        "one claim."
+        "Create a volume that fits, or recreate the claim with another request. A volume serves one claim."
     )
     return [Step(obj, "No free volume fits it", by.BINDER, words, advice)]
 
@@ -178,7 +177,7 @@ def _mismatch(obj: Object, volume: Object) -> str:
     if has.get("storageClassName", "") != (wants.get("storageClassName") or ""):
         return f"has the class {has.get('storageClassName', '')!r}"
     if quantity.parse(size) < quantity.parse(wanted):
-        return f"has {size}, and the claim asks for {wanted}"
+        return f"has {size}, but the claim requests {wanted}"
     if missing := set(wants["accessModes"]) - set(has["accessModes"]):
         return f"lacks the access mode {', '.join(sorted(missing))}"
     if has.get("volumeMode") != wants.get("volumeMode"):
@@ -192,7 +191,7 @@ def _provisioned(cluster: ClusterState, obj: Object, provisioner: str) -> Chain:
         advice = ""
         if re.search("(?i)access ?mode|ReadWriteOnce|ReadWriteMany", said(failed)):
             modes = listed(o.spec(obj)["accessModes"])
-            advice = f"The claim asks for {modes}. Create it again with a mode or a class that supports it."
+            advice = f"The claim requests {modes}. Recreate it with a mode or a class that supports it."
         return [
             Step(obj, f"Its provisioner {provisioner} has failed", author(failed[0]), said(failed), advice)
         ]
@@ -210,7 +209,7 @@ def _provisioned(cluster: ClusterState, obj: Object, provisioner: str) -> Chain:
 def volume(cluster: ClusterState, obj: Object) -> Chain:
     status = o.status(obj)
     if status.get("phase") == "Released":
-        advice = "Delete the volume, or remove its `spec.claimRef` to offer it again with its data."
+        advice = "Delete the volume, or remove its `spec.claimRef` to make it available again with its data."
         title = "It is Released: its claim was deleted, and the volume is retained"
         return [Step(obj, title, by.BINDER, said(cluster.warnings(obj)), advice)]
     if status.get("phase") == "Failed":

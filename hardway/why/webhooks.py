@@ -19,7 +19,7 @@ RECENT = 1200.0  # seconds; a controller retries a rejected request within 1000 
 ADVICE = (
     ("unknown authority", "Set its `caBundle` to the CA that signed the webhook's certificate."),
     ("x509: .*(valid for|match|IP SANs|Common Name)",
-     "The webhook's certificate needs the name that is called, SERVICE.NAMESPACE.svc, among its SANs."),
+     "The webhook's certificate must list the name SERVICE.NAMESPACE.svc among its SANs."),
     ("expired or is not yet valid", "Renew the webhook's certificate, and restart the webhook."),
     ("HTTP response to HTTPS|WRONG_VERSION_NUMBER", "The webhook serves plain HTTP, but must serve HTTPS."),
     ("could not find the requested resource", "The webhook does not serve the `path` of its `clientConfig`."),

@@ -68,7 +68,7 @@ def deployment(cluster: ClusterState, obj: Object) -> Chain:
     if not cause and ready == updated == status.get("replicas") == wanted:
         return []
     title = f"{ready} of {count(wanted, 'pod')} ready"
-    title += f", {updated} of the newest template" if updated < status.get("replicas", 0) else ""
+    title += f", {updated} with the latest template" if updated < status.get("replicas", 0) else ""
     progress = o.condition(obj, "Progressing") or {}
     if cause:
         words = (
@@ -125,7 +125,7 @@ def stateful_set(cluster: ClusterState, obj: Object) -> Chain:
 
 def _note_held_update(cluster: ClusterState, obj: Object, outdated: int) -> None:
     strategy = o.spec(obj).get("updateStrategy") or {}
-    text = f"{obj['kind']} {o.name(obj)} keeps an old template in {count(outdated, 'pod')}"
+    text = f"{obj['kind']} {o.name(obj)} still has {count(outdated, 'pod')} with an old template"
     if outdated > 0 and strategy.get("type") == "OnDelete":
         cluster.note(f"{text}. With the update strategy OnDelete, only a pod that you delete is updated.")
     elif outdated > 0 and (partition := o.dig(strategy, "rollingUpdate", "partition")):
@@ -146,7 +146,7 @@ def _pod_names(cluster: ClusterState, obj: Object) -> Chain:
     headless = [o.name(each) for each in selecting if o.spec(each).get("clusterIP") == "None"]
     selector = o.spec(cluster.get(SERVICES, namespace, name) or {}).get("selector")
     if cluster.lacks(SERVICES, namespace, name):
-        title = f"Its serviceName {name} names no Service, so its pods have no DNS names"
+        title = f"Its serviceName {name} does not match any Service, so its pods have no DNS names"
         hint = (
             f"The headless Service {listed(headless)} selects its pods, but has another name."
             if headless
@@ -182,10 +182,10 @@ def daemon_set(cluster: ClusterState, obj: Object) -> Chain:
     if wanted < len(cluster.all(NODES)):
         words = placement.excluded_nodes(cluster, o.dig(obj, "spec", "template", "spec") or {})
     if not wanted and not cluster.is_subject(obj):
-        return [Step(obj, "No node is meant to run its pod", by.DAEMON_SET, words, may_be_meant=True)]
+        return [Step(obj, "No node is eligible to run its pod", by.DAEMON_SET, words, may_be_meant=True)]
     if (words or not wanted) and cluster.is_subject(obj):
         nodes = f"only {count(wanted, 'node')}" if wanted else "no node"
-        cluster.note(f"DaemonSet {o.name(obj)} is meant for {nodes}. {words}".rstrip())
+        cluster.note(f"DaemonSet {o.name(obj)} targets {nodes}. {words}".rstrip())
     return _pods(cluster, obj, wanted) if wanted else []
 
 

@@ -91,7 +91,7 @@ NO_LATE_POD = ("kubectl", "delete pod/late service/late --now")
 OUR_PROXY = f"cp /tmp/before {PROXY_UNIT}; {RESTART_PROXY}"
 FIREWALL = "add table inet mine; add chain inet mine f { type filter hook forward priority 5; policy drop; }"
 NOT_ENFORCED = "NetworkPolicy .*closed is not enforced"
-NO_RULE = "no rule of kube-proxy"
+NO_RULE = "no kube-proxy rule"
 
 SLIPS = {
     "bridge-filter-off": sysctl("$A", BRIDGE_FILTER, "web-$A"),
@@ -195,7 +195,7 @@ DRILLS = {
     "locked-down-client": drill("NetworkPolicy.*resolve", named_by=("trace",), client="client"),
     "names-fail-on-one-node": drill("10.32.0.253", "deployment/client", Broken.named_by, "client"),
     "services-fail-on-one-node": drill("proxy.kubeconfig", named_by=Broken.named_by, client="client"),
-    "logs-are-refused": Broken("cannot call its kubelet", named_by=("status",), is_drill=True),
+    "logs-are-refused": Broken("cannot reach its kubelet", named_by=("status",), is_drill=True),
     "node-without-network": drill("network", "node/worker-1", ("status", "why")),
     "nothing-can-be-changed": Broken("NOSPACE", named_by=("status",), is_drill=True),
     "pending-without-events": drill("scheduler (has exited|is not running)", named_by=("status", "why")),

@@ -117,7 +117,7 @@ ROWS = {
     "a probe of loopback": Row("pod/probe-local", [probed("probe-local", serve("127.0.0.1:8080"))],
         "listens on 127.0.0.1:8080", r"listen on 0\.0\.0\.0"),
     "a probe of the wrong port": Row("pod/probe-port", [probed("probe-port", serve("3000"))],
-        r"listens on \S+:3000", "Give the probe a port"),
+        r"listens on \S+:3000", "Point the probe at a port"),
     "a probe of the wrong path": Row("pod/probe-path", [probed("probe-path", serve(), path="/healthz")],
         "404 for /healthz", "does not serve the probe"),
     "a probe with HTTPS": Row("pod/probe-tls", [probed("probe-tls", serve(), scheme="HTTPS")],

@@ -47,7 +47,7 @@ def test_manifests_of_every_form_are_applied(cluster: Cluster, tmp_path: Path) -
     ("manifest", "text"),
     [
         ("kind: [", "the manifest:1: not YAML"),
-        ("just text", "no Kubernetes object"),
+        ("just text", "not a Kubernetes object"),
         ("{apiVersion: v1, kind: Gadget}", "no kind Gadget in v1"),
         ("{apiVersion: none/v1, kind: Gadget}", "no kind Gadget in none/v1"),
         (7, "not int"),

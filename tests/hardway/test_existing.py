@@ -46,7 +46,7 @@ def test_a_server_that_does_not_respond(tmp_path: Path) -> None:
 
     address = f"https://127.0.0.1:{free_port()}"
     certificates.make(tmp_path / "pki", address)
-    with pytest.raises(NotAvailable, match=f"{address} does not respond"):
+    with pytest.raises(NotAvailable, match=f"{address} did not respond"):
         Existing(tmp_path / "pki" / "admin.kubeconfig")
 
 

@@ -126,7 +126,7 @@ def test_a_slow_start_is_no_difference(tmp_path: Path) -> None:
         ("}]", "kubectl create cm a --from-literal=k=$$", 0, "without faults:\n  ConfigMap a: data.k"),
         ("}]", "mkdir ~/once || exit 1", 2, "differ after the start:\n  the operator has exited"),
         ("}]", "echo no database; exit 3", 2, "status 3. The end of its log:\n"),
-        ("}]", "true", 2, "made no write"),
+        ("}]", "true", 2, "did not make any write"),
         (", faults: {do: lose}}]", "true", 2, "a fault never matched: step 1"),
         (
             "}, {delete: {apiVersion: v1, kind: Secret, metadata: {name: a}}}]",

@@ -53,7 +53,7 @@ def test_each_run_gets_a_line():
     ],
 )
 def test_a_failure_says_how_certain_it_is(outcome, first_lines):
-    rest = ["Time line, in seconds:", "Repeat it:", f"  {outcome.trial}"]
+    rest = ["Timeline, in seconds:", "To reproduce:", f"  {outcome.trial}"]
     assert reports.failure(outcome, str).splitlines() == first_lines + rest
 
 
@@ -153,8 +153,8 @@ def test_patience_and_timeout_grow_with_the_quiet_time(settings, patience, timeo
 @pytest.mark.parametrize(
     ("settings", "problem"),
     [
-        ({"quiet": 0}, "above 0"),
-        ({"timeout": 3601}, "up to 3600"),
+        ({"quiet": 0}, "greater than 0"),
+        ({"timeout": 3601}, "at most 3600"),
         ({"level": "api", "without": "job"}, "no controllers run"),
         ({"account": ["a"]}, "is not a string"),
         ({"steps": {"status": [MAP | {"status": {}}, MAP]}}, "an object has no status"),

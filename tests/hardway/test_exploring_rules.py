@@ -103,7 +103,7 @@ WRITE, DOWN, GIVEN = plan.AtWrite("lose", 1, "create", "pods", 1), plan.AtStep("
         ([(WRITE, False), (DOWN, True)], 5, "a fault never matched"),
         ([(WRITE, True), (GIVEN, False)], 5, "a fault never matched"),
         ([(DOWN, True)], 5, ""),
-        ([], 5, "the operator made no write to which these faults apply"),
+        ([], 5, "the operator did not make any write to which these faults apply"),
         ([], 0, ""),
     ],
 )

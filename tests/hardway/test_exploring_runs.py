@@ -209,7 +209,7 @@ def test_a_step_that_fails_is_a_finding_unless_the_operator_is_down_for_it():
     assert (kinds(outcome), outcome.trial, outcome.timed_out) == (["failed step"], ERROR, False)
     outcome = play(operator(), AtStep("down", 1), expected, scenario)
     assert (outcome.findings, outcome.reached) == ([], False)
-    with pytest.raises(ValueError, match=r"step 1 \(call\) fails"):
+    with pytest.raises(ValueError, match=r"step 1 \(call\) failed"):
         play(operator(), ERROR, None, scenario)
 
 

@@ -17,8 +17,8 @@ from hardway.testing.operators.rbac import Need
         ("answer", {"status": 400}, {"status": 399}, "400 to 599"),
         ("answer", {"status": 599}, {"status": 600}, "400 to 599"),
         ("answer", {"status": 500}, {"status": 500.0}, "400 to 599"),
-        ("lose", {}, {"status": 500}, "takes no status"),
-        ("lose", {}, {"seconds": 1}, "takes no seconds"),
+        ("lose", {}, {"status": 500}, "does not accept a status"),
+        ("lose", {}, {"seconds": 1}, "does not accept seconds"),
         ("lose", {"resource": "pods"}, {"resource": 1}, "must be strings"),
         ("lose", {"name": "A"}, {"name": 1}, "must be strings"),
         ("lose", {"resource": "pods"}, {"resource": "Pods"}, "lower case"),
@@ -189,7 +189,7 @@ def test_a_binding_follows_only_the_cluster_roles_that_are_renamed(
 
 def test_one_of_several_accounts_must_be_chosen_and_gets_all_roles() -> None:
     given = [named("ServiceAccount", "a"), named("ServiceAccount", "b"), named("Role", "r")]
-    with pytest.raises(ValueError, match=r"select one with the argument account: a, b$"):
+    with pytest.raises(ValueError, match=r"select one with the account argument: a, b$"):
         rbac.adapted(given, "", "test")
     [binding] = rbac.adapted(given, "b", "test")[1][3:]
     assert binding["subjects"] == [{"kind": "ServiceAccount", "name": "b", "namespace": "test"}]

@@ -54,7 +54,7 @@ def opened(client: Session, resource: str = "pods", version: str = "") -> Watch:
         ({"do": "delay", "seconds": 0}, ""),
         ({"do": "restart", "seconds": 3600.0}, ""),
         ({"do": "restart", "seconds": 3601}, "from 0 to 3600"),
-        ({"do": "lose", "seconds": 1}, "lose takes no seconds"),
+        ({"do": "lose", "seconds": 1}, "lose does not accept seconds"),
         ({"do": "lose", "times": True}, "times"),
         ({"do": "lose", "name": 1}, "must be strings"),
         ({"do": "lose", "skip": 1, "name": "a"}, ""),
@@ -164,7 +164,7 @@ async def test_the_oldest_fault_takes_a_request_until_it_is_used_up_or_lifted() 
     assert await client.before(request()) is None and sent[0].fault == "answer"
     while len(client.faults) < session.MAX_FAULTS:
         client.add(faults[0])
-    with pytest.raises(ValueError, match="1000 faults at most"):
+    with pytest.raises(ValueError, match="at most 1000 faults"):
         client.add(faults[0])
 
 

@@ -327,7 +327,7 @@ def test_the_children_of_an_operator_exit_with_it(hardway: Namespace) -> None:
         ({"do": "lose", "count": 1}, "unknown field 'count'"),
         ({"do": "lose", "times": 0}, "times"),
         ({"do": "lose", "skip": "1"}, "skip"),
-        ({"do": "lose", "status": 500}, "takes no status"),
+        ({"do": "lose", "status": 500}, "does not accept a status"),
         ({"do": "answer", "status": 200}, "400 to 599"),
         ({"do": "delay"}, "seconds"),
         ({"do": "delay", "seconds": float("nan")}, "seconds"),

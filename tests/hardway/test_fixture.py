@@ -146,7 +146,7 @@ def test_a_deleted_namespace_takes_its_files_clients_and_webhooks_along(hardway:
     client.faults.lose()
     with pytest.raises(Unmatched):
         other.verify()
-    with pytest.raises(TimeoutError, match="no webhook listens"):
+    with pytest.raises(TimeoutError, match="no webhook is listening"):
         webhook.wait(0.001)
     other.delete()
     assert not any(map(Path.exists, [*files, Path(f"/proc/{process}")])) and len(waiting.guards) <= guards + 1
@@ -199,7 +199,7 @@ def test_what_cannot_work_is_refused_by_name(hardway: Namespace) -> None:
         (lambda: hardway.operator(""), "is empty"),
         (lambda: hardway.create([]), "takes one object, not 0"),
         (lambda: hardway.create([config_map("a"), config_map("b")]), "takes one object, not 2"),
-        (lambda: hardway.client(rbac=config_map("a")), "rbac has none of"),
+        (lambda: hardway.client(rbac=config_map("a")), "rbac manifests contain none of"),
         (hardway.add_nodes, "no simulated nodes at level api"),
         (lambda: hardway.cluster.put_forward(-0.5), "only moves forward"),
         (lambda: hardway.cluster.put_forward(float("inf")), "only moves forward"),

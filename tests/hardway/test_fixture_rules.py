@@ -188,7 +188,7 @@ def test_a_test_owns_only_what_it_has_stored_outside_its_namespace(
         ([{"objectRef": None, "responseStatus": {"code": 399}}], []),
         ([{"objectRef": None, "responseStatus": {"code": 400, "message": "m"}}], ["400 create /u by me: m"]),
         ([{"responseStatus": {"code": 399, "message": "m"}}], ["399 create /u by me"]),
-        ([{"userAgent": "", "responseStatus": None}], [" create /u by a client without a name"]),
+        ([{"userAgent": "", "responseStatus": None}], [" create /u by an unnamed client"]),
     ],
 )
 def test_the_latest_requests_leave_out_discovery_and_other_namespaces(

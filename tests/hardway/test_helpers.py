@@ -163,7 +163,7 @@ def test_the_latest_requests_are_counted_and_leave_out_discovery(tmp_path: Path)
         event("get", 400),
     )
     assert trace.latest() == [
-        "400 post /a by a client without a name: why",
+        "400 post /a by an unnamed client: why",
         "399 list /a by me/1",
         "400 get /a by me/1 (2 times): why",
     ]
@@ -192,7 +192,7 @@ def test_roles_without_bindings_are_bound_to_a_new_account() -> None:
         ("ClusterRoleBinding", {"name": "b-n"}, "b-n"),
         ("ServiceAccount", {"name": "operator"}, None),
     ]
-    with pytest.raises(ValueError, match="a Role of rbac has no name"):
+    with pytest.raises(ValueError, match="a Role in the rbac manifests has no name"):
         rbac.adapted([{"kind": "Role"}], "", "n")
 
 
@@ -262,7 +262,7 @@ def test_a_simulated_node_takes_taints_as_kubectl_does_and_starts_without_the_fi
     assert not nodes.has_started(node | ready)
     node["spec"]["taints"].pop()
     assert nodes.has_started(node | ready) and not nodes.has_started(node)
-    with pytest.raises(ValueError, match="is not key=value:Effect"):
+    with pytest.raises(ValueError, match="must have the form key=value:Effect"):
         nodes.build_node("a-", {}, ["k=v"], {})
 
 

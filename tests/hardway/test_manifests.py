@@ -118,5 +118,5 @@ def test_tests_and_chaos_find_the_same_objects(
 
 @pytest.mark.parametrize("source", [{}, {"kind": "List"}, {"metadata": {}}, "a: b", "a\nb", {"kind": ""}])
 def test_a_value_that_is_no_object_is_refused(source: object) -> None:
-    with pytest.raises(ValueError, match="no Kubernetes object"):
+    with pytest.raises(ValueError, match="not a Kubernetes object"):
         list(manifests.read(source))

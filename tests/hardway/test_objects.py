@@ -95,7 +95,7 @@ def test_a_wait_goes_on_only_while_something_is_missing(error: Exception, waits:
 
 
 def test_a_failed_wait_shows_the_last_value() -> None:
-    with pytest.raises(TimeoutError, match=r"not within 0 s: the last value was \[\]"):
+    with pytest.raises(TimeoutError, match=r"timed out after 0 s: the last value was \[\]"):
         eventually(list, 0)
 
 

@@ -69,7 +69,7 @@ def test_refusals_name_the_rules_and_the_least_role_is_enough(hardway: Namespace
 
 def test_one_of_several_accounts_must_be_chosen() -> None:
     accounts = [{"kind": "ServiceAccount", "metadata": {"name": name}} for name in "ab"]
-    with pytest.raises(ValueError, match="select one with the argument account: a, b"):
+    with pytest.raises(ValueError, match="select one with the account argument: a, b"):
         rbac.adapted(accounts, "", "n")
     assert rbac.adapted(accounts, "b", "n") == ("b", accounts)
 
@@ -142,5 +142,5 @@ def test_a_webhook_converts_during_its_test(hardway: Namespace) -> None:
 
 
 def test_manifests_without_a_webhook_are_refused(hardway: Namespace) -> None:
-    with pytest.raises(ValueError, match="have no MutatingWebhookConfiguration"):
+    with pytest.raises(ValueError, match="contain no MutatingWebhookConfiguration"):
         hardway.webhook(config_map("a"))

@@ -140,7 +140,7 @@ def test_keys_are_private_and_each_process_gets_its_own_certificate(tmp_path: Pa
 
 
 @pytest.mark.parametrize(
-    ("log", "words"), [("", "no word"), ("a\nb\n", "b"), ("1 ERROR a\n2 ERROR b\n3 INFO c\n", "b")]
+    ("log", "words"), [("", "its log is empty"), ("a\nb\n", "b"), ("1 ERROR a\n2 ERROR b\n3 INFO c\n", "b")]
 )
 def test_a_failed_start_quotes_the_last_error(tmp_path: Path, log: str, words: str) -> None:
     (tmp_path / "log").write_text(log)

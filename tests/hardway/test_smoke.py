@@ -184,7 +184,7 @@ def test_a_healthy_cluster_passes_and_loses_the_namespace(smoke: Smoke) -> None:
     assert smoke.failures() == [] and smoke.lines[-1] == "13 passed, 0 failed"
     assert BASE not in smoke.cluster.objects
     assert [smoke.cluster.node_of(pod) for pod in ("client", "near", "neighbour")] == ["c", "c", "c"]
-    for text in ("2 members", "key1:...", "on a, b", "by another node", "8 times of 8", "3 attempts refused"):
+    for text in ("2 members", "key1:...", "on a, b", "by another node", "8 of 8 times", "3 attempts refused"):
         assert smoke.said(text)
 
 

@@ -82,7 +82,7 @@ def test_a_request_from_the_machine_to_a_pod() -> None:
         ("http://127.240.1.2/b", "Host: shop.localhost", False, "404: no route of this listener matches"),
         ("http://api.example/new", "", True, "25% Service default/b:80, 75% Service default/a:80"),
         ("http://api.example/new/1", "Beta: 1", True, "the path becomes /v2/1"),
-        ("http://api.example/old?q", "", True, "302: go to https://api.example/old?q"),
+        ("http://api.example/old?q", "", True, "302: redirect to https://api.example/old?q"),
         ("http://old/api/x?q", "", True, "expression /api/(.*)"),
         ("http://old/api/x?q", "", True, "the path becomes /x?q"),
         ("http://old/api/x?q", "", True, "the client needs an address in 10.0.0.0/8"),
@@ -225,7 +225,7 @@ SECURE_RIVAL = rival(path="/other", tls=[{"secretName": "own"}])
         ([annotated(one(), canary="true")], "It is a canary without a main Ingress"),
         ([GUARDED, OPEN], ""),
         ([OPEN, GUARDED], "Ingress default/one restricts access"),
-        ([TWICE], "It has one path twice"),
+        ([TWICE], "It lists the same path twice"),
         ([*SECURE, SECURE_RIVAL, make.secret("other/own")], "Ingress other/rival has a certificate for x"),
         ([*SECURE, SECURE_RIVAL, make.secret("other/own", *make.pair("tls"))], ""),
         ([one(), rival(born=2)], ""),
@@ -365,8 +365,12 @@ def rejected(generation: int) -> Object:
 @pytest.mark.parametrize(
     ("objects", "state", "words"),
     [
-        ([one(), THEIRS], "unhealthy", "controller of its class runs"),
-        ([one(ingressClassName="edge"), OURS, NOT_DEFAULT], "unhealthy", "controller of its class runs"),
+        ([one(), THEIRS], "unhealthy", "controller for its class is running"),
+        (
+            [one(ingressClassName="edge"), OURS, NOT_DEFAULT],
+            "unhealthy",
+            "controller for its class is running",
+        ),
         ([one(), NOT_DEFAULT], "unhealthy", "there is no default: Set `spec.ingressClassName`"),
         ([one(), make.ingress_class(default=None)], "unhealthy", "there is no default"),
         ([one()], "unhealthy", "Install an ingress controller"),
@@ -391,7 +395,7 @@ def test_why_without_a_status_from_our_controller(objects: list[Object], state: 
     assert words in "".join(f"{step.title}: {step.advice}" for step in result.chain[-1:])
 
 
-@pytest.mark.parametrize(("its_class", "titles"), [(OURS, ["Its proxy does not work"]), (THEIRS, [])])
+@pytest.mark.parametrize(("its_class", "titles"), [(OURS, ["Its proxy is not working"]), (THEIRS, [])])
 def test_why_blames_our_proxy_only_for_our_ingresses(its_class: Object, titles: list[str]) -> None:
     proxy = changed(cluster.workload(r.DEPLOYMENTS, paused=True), metadata=TEMPLATE["metadata"])
     result = explained([ingress("one") | ADDRESS, its_class, proxy])

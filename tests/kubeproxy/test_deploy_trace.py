@@ -199,7 +199,7 @@ def test_a_pod_behind_a_service_can_be_the_source() -> None:
         ("nobody", "near", "default/nobody"),
         ("client", "pod/nobody", "no pod default/nobody"),
         ("client", "nowhere", "nowhere"),
-        ("client", "svc/a/b/c", "is not"),
+        ("client", "svc/a/b/c", "does not have the form"),
         ("client", "host/worker-1:http", "'http'"),
     ],
 )

@@ -76,7 +76,7 @@ def destination(trace: Trace) -> str:
 
 @pytest.mark.parametrize("text", ["", "a/b/c", "pod/a/b/c", "pod/", "a//"])
 def test_an_end_has_one_or_two_names(text: str) -> None:
-    with pytest.raises(TraceError, match="is not"):
+    with pytest.raises(TraceError, match="does not have the form"):
         parse_end(text)
 
 

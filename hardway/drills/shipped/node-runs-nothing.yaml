@@ -38,7 +38,7 @@ cause: >
   containers keep running under their shims.
 code: kubelet/node/status.py
 object: node/$WORKER
-why: [runtime does not respond, config.toml]
+why: [runtime is not responding, config.toml]
 proof:
   half:
     worker: systemctl disable --now containerd

@@ -54,7 +54,7 @@ def _last_error(log: Path) -> str:
     """Return the last error in a daemon's log, or the last line if there is no error."""
     lines = log.read_text(errors="replace").strip().splitlines()
     errors = [line.partition(" ERROR ")[2] for line in lines if " ERROR " in line]
-    return (errors or lines or ["no word"])[-1]
+    return (errors or lines or ["its log is empty"])[-1]
 
 
 @dataclass

@@ -55,7 +55,7 @@ class Existing:
             api.get("/version")
         except (ApiError, OSError) as error:
             self.close()
-            raise NotAvailable(f"{self.running.server} does not respond: {error}") from error
+            raise NotAvailable(f"{self.running.server} did not respond: {error}") from error
         finally:
             api.close()
 

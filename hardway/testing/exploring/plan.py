@@ -12,13 +12,13 @@ from hardway.testing.faults.rules import REVIEW_GROUPS, WRITES, Fault, Request
 AT_WRITES = {
     "kill": "the operator is killed just after",
     "lose": "the response is lost for",
-    "conflict": "a conflict is the response to",
+    "conflict": "a conflict is returned for",
     "stale": "the watch is held back at",
-    "error": "the error 500 is the response to",
+    "error": "a 500 error is returned for",
 }
 AT_STEPS = {
     "down": "the operator is down during",
-    "restart": "the operator is killed and started again after",
+    "restart": "the operator is killed and restarted after",
 }
 KINDS = (*AT_WRITES, *AT_STEPS)
 DEFAULT_KINDS = ("kill", "lose", "conflict", "stale", "down", "restart")

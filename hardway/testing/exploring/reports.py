@@ -49,7 +49,7 @@ def failure(outcome: Outcome, repeat: Repeat) -> str:
         *(f"  {finding}" for finding in outcome.findings),
         *_confirmation(outcome),
         *_story(outcome),
-        f"Repeat it:\n  {repeat(outcome.trial)}",
+        f"To reproduce:\n  {repeat(outcome.trial)}",
     ]
     return "\n".join(parts)
 
@@ -70,7 +70,7 @@ def _story(outcome: Outcome) -> list[str]:
         ["Missing rules:", *(f"  {each}" for each in outcome.missing_rules)] if outcome.missing_rules else []
     )
     log = ["The end of the operator's log:", outcome.log] if outcome.log else []
-    return ["Time line, in seconds:", *lines, *rules, *log]
+    return ["Timeline, in seconds:", *lines, *rules, *log]
 
 
 def text(found: Exploration, repeat: Repeat) -> str:

@@ -193,7 +193,7 @@ class _Run:
             step.act(self._environment.namespace)
         except (ApiError, TimeoutError, AssertionError) as error:
             if self._expected is None:
-                raise ValueError(f"step {number} ({step.title}) fails: {error}") from error
+                raise ValueError(f"step {number} ({step.title}) failed: {error}") from error
             self._monitor.look()
             # In step 0, a timeout means that a webhook did not start listening in time.
             self._outcome.timed_out = number == 0 and isinstance(error, TimeoutError)

@@ -75,7 +75,9 @@ def _document(content: bytes) -> Any:
         raise ValueError(error.message) from None
     documents = [each for each in documents if each is not None]
     if duplicates or len(documents) != 1:
-        raise ValueError(duplicates[0] if duplicates else f"it has {len(documents)} documents, not one")
+        raise ValueError(
+            duplicates[0] if duplicates else f"expected one YAML document, but found {len(documents)}"
+        )
     return documents[0]
 
 
@@ -114,7 +116,7 @@ def _setting(name: str, value: Any, base: Path) -> Any:
         return _objects(value, base)
     if name in ("quiet", "patience", "confirm", "timeout"):
         if type(value) not in (int, float) or not 0 < value <= MAX_SECONDS:
-            raise ValueError(f"{value!r} is not a number of seconds, above 0 and up to {MAX_SECONDS}")
+            raise ValueError(f"{value!r} is not a number of seconds greater than 0 and at most {MAX_SECONDS}")
         return value
     if name == "nodes":
         return node_count(value)

@@ -206,7 +206,7 @@ def _unmatched(trials: list[Outcome], budget: int) -> str:
         missed = [each for each in missed if isinstance(each, Given)]
     if missed:
         return f"a fault never matched: {missed[0].title}"
-    return "" if trials or not budget else "the operator made no write to which these faults apply"
+    return "" if trials or not budget else "the operator did not make any write to which these faults apply"
 
 
 def _try(

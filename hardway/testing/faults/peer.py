@@ -60,7 +60,7 @@ class Peer:
         while piece := await self.piece():
             whole += piece
             if len(whole) > LARGEST_BODY:
-                raise h11.RemoteProtocolError(f"a body has more than {LARGEST_BODY >> 20} MiB", 413)
+                raise h11.RemoteProtocolError(f"the body exceeds {LARGEST_BODY >> 20} MiB", 413)
         return bytes(whole)
 
     async def send(self, *events: h11.Event) -> None:

@@ -92,8 +92,8 @@ class Fault:
             (not _within(self.skip, 0, math.inf, int), "skip must be a whole number, 0 or more"),
             (self.times is not None and not _within(self.times, 1, math.inf, int), "times must be 1 or more"),
             (self.do == "answer" and not _within(self.status, 400, 599, int), "status must be 400 to 599"),
-            (self.do != "answer" and self.status is not None, f"{self.do} takes no status"),
-            (not timed and self.seconds is not None, f"{self.do} takes no seconds"),
+            (self.do != "answer" and self.status is not None, f"{self.do} does not accept a status"),
+            (not timed and self.seconds is not None, f"{self.do} does not accept seconds"),
             (
                 (self.do == "delay" or self.seconds is not None)
                 and not _within(self.seconds, 0, MAX_SECONDS, float),

@@ -91,7 +91,7 @@ class Proxy:
             case _, ["clients", name, *rest] if name in self._clients and not self._clients[name][0].closed:
                 if found := await _route_session(self._clients[name][0], method, rest, url.query, body):
                     return found
-        return 404, {"message": f"the fault proxy has no {method} /{'/'.join(path)}"}
+        return 404, {"message": f"the fault proxy does not serve {method} /{'/'.join(path)}"}
 
     async def _add(self, body: bytes) -> dict[str, Any]:
         """Add a proxied client with the permissions and default namespace of the kubeconfig in `body`."""

@@ -74,7 +74,7 @@ class Session:
     def add(self, fault: Fault) -> int:
         """Activate a fault and return its number. Raises ValueError if the client has too many faults."""
         if len(self.faults) >= MAX_FAULTS:
-            raise ValueError(f"a client can have {MAX_FAULTS} faults at most")
+            raise ValueError(f"a client can have at most {MAX_FAULTS} faults")
         self.faults.append(armed := Armed(fault))
         if fault.at_once and fault.do == "hold":
             self._holds.append(self._pause(armed, math.inf))

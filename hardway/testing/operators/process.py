@@ -42,7 +42,7 @@ class Operator(Client):
     ) -> None:
         words = shlex.split(command) if isinstance(command, str) else [*map(str, command)]
         if not words:
-            raise ValueError("the command of the operator is empty")
+            raise ValueError("the operator's command is empty")
         super().__init__(namespace, account, rbac)
         self.title = f"the operator `{shlex.join(words)}`"
         self.starts = 0

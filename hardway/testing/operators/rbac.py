@@ -39,7 +39,7 @@ def install(namespace: BaseNamespace, account: str, rbac: Any) -> str:
     """Apply the ServiceAccounts, roles and bindings in `rbac` for one test, and return the account's name."""
     found = [each for each in manifests.read(rbac or []) if each["kind"] in KINDS]
     if rbac and not found:
-        raise ValueError(f"rbac has none of {', '.join(KINDS)}")
+        raise ValueError(f"the rbac manifests contain none of these kinds: {', '.join(KINDS)}")
     account, objects = adapted(found, account, namespace.name)
     for obj in objects:
         namespace.apply_for_test(obj)
@@ -60,7 +60,8 @@ def adapted(objects: list[Object], account: str, namespace: str) -> tuple[str, l
     names = declared or {each.get("name", "") for each in subjects} or {"operator"}
     if not account and len(names) > 1:
         raise ValueError(
-            f"rbac has several accounts; select one with the argument account: {', '.join(sorted(names))}"
+            "the rbac manifests define several accounts; select one with the account argument: "
+            f"{', '.join(sorted(names))}"
         )
     account = account or names.pop()
     if not any(each["kind"].endswith("Binding") for each in objects):
@@ -82,7 +83,7 @@ def adapted(objects: list[Object], account: str, namespace: str) -> tuple[str, l
 
 def _name(obj: Object) -> str:
     if not (name := obj.setdefault("metadata", {}).get("name")):
-        raise ValueError(f"a {obj['kind']} of rbac has no name")
+        raise ValueError(f"a {obj['kind']} in the rbac manifests has no name")
     return str(name)
 
 

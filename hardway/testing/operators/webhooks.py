@@ -48,7 +48,7 @@ class Webhook:
         bundle = base64.b64encode(self.ca_file.read_bytes()).decode()
         found = [pointed(each, self.url, bundle, self._namespace.name) for each in manifests.read(source)]
         if not any(found):
-            raise ValueError(f"the manifests have no {', no '.join(KINDS)} and no conversion by a webhook")
+            raise ValueError(f"the manifests contain no {', '.join(KINDS)} or CRD conversion webhook")
         for obj in filter(None, found):
             self._namespace.apply_for_test(obj)
 
@@ -66,7 +66,7 @@ class Webhook:
         try:
             waiting.eventually(listens, seconds)
         except TimeoutError:
-            raise TimeoutError(f"no webhook listens on {self.url} after {seconds:g} s") from None
+            raise TimeoutError(f"no webhook is listening on {self.url} after {seconds:g} s") from None
 
     def close(self) -> None:
         self._reserved.close()

@@ -107,7 +107,7 @@ class _Probe:
             return _Verdict(title, f"The kubelet connects to the pod's address. {finding.fix}")
         # The open ports may belong to another container, or the program may not have opened this port yet.
         if inside.listeners and len(self.pod["spec"]["containers"]) == 1 and end.pod:
-            advice = "Give the probe a port on which the program listens, or change the program's port."
+            advice = "Point the probe at a port on which the program listens, or change the program's port."
             return _Verdict(title, advice, is_open=True)
         advice = "The program has not opened this port. Its log may show what it is waiting for."
         return _Verdict(title, advice if self.kind == "readiness" else f"{advice} {SLOW_START}", is_open=True)
@@ -115,7 +115,7 @@ class _Probe:
     def _explain_response(self, seen: Observation, tcp: Connection, extend: survey.Extend) -> _Verdict | None:
         response, limit = Response.to(self._request(tcp), seen), self.spec.get("timeoutSeconds", 1)
         if response.has_timed_out:
-            title = f"The program accepts the connection of the {self.name}, but gives {response}"
+            title = f"The program accepts the connection of the {self.name}, but returns {response}"
             return _Verdict(title, is_open=True)
         if response.status in (0, 400):
             other = self._request(tcp, other_scheme=True)
@@ -127,7 +127,9 @@ class _Probe:
             advice = f"Use a `{'grpc' if response.is_http2 else 'tcpSocket'}` probe." * bool(
                 response.reply.text
             )
-            return _Verdict(f"Port {self.port} gives the {self.name} {response}", advice, is_open=not advice)
+            return _Verdict(
+                f"The {self.name} gets {response} from port {self.port}", advice, is_open=not advice
+            )
         if response.status >= 400:
             return self._with_status(response)
         if response.reply.seconds > limit:

@@ -73,7 +73,8 @@ def _out_of_memory(container: Container, metrics: str) -> Step | None:
     if not limit or not kills:
         return None
     title = (
-        f"A process of container {container.name} was killed for lack of memory, and the container still runs"
+        f"A process of container {container.name} was killed for lack of memory, but the container is "
+        "still running"
     )
     words = f"The memory limit is {limit}. Processes killed so far: {kills}."
     advice = "Raise the container's memory limit, or reduce its memory use."
@@ -86,8 +87,8 @@ def _throttled(container: Container, metrics: str, now: float) -> Step | None:
     seconds = _counter(metrics, "cpu_cfs_throttled_periods_total", container) * PERIOD
     if not limit or age < MIN_AGE or seconds < age * THROTTLED_SHARE:
         return None
-    title = f"Container {container.name} is slowed down by its CPU limit of {limit}"
-    words = f"It was throttled during {min(seconds, age):.0f} s of the {age:.0f} s since its start."
+    title = f"Container {container.name} is being throttled by its CPU limit of {limit}"
+    words = f"It was throttled for {min(seconds, age):.0f} s of the {age:.0f} s since it started."
     return Step(
         container.pod,
         title,

@@ -177,7 +177,7 @@ def test_trace_follows_a_packet_between_machines(
         assert machines.hardway("trace", "web", "pod/late") == 0
         way = capsys.readouterr().out
         assert "10.200.7.0/24 via 10.0.0.29 (late-0)" in way and "router" not in way
-        assert "worker-0, which could not be looked at (it does not have the address" in way
+        assert "worker-0, which could not be inspected (it does not have the address" in way
         assert "computed: the result;" in way and "observed" not in way
         assert machines.hardway("trace", "late", "host/worker-0:22") == 0
         assert "10.200.7.3 becomes 10.0.0.29 (podnetwork)" in capsys.readouterr().out

@@ -47,7 +47,7 @@ def test_a_member_with_a_leader_shows_that_there_is_a_quorum() -> None:
 def test_a_refused_certificate_is_no_lost_quorum() -> None:
     members = [Member(host, error="certificate has expired") for host in ("c0", "c1", "c2")]
     text = view.lost_quorum(members, [])
-    assert "c0: TLS with etcd fails: certificate has expired" in text
+    assert "c0: TLS with etcd failed: certificate has expired" in text
     assert "quorum" not in text
 
 

@@ -188,7 +188,7 @@ def test_a_service_explains_a_failure(spec: Any, source: End, port: int, words: 
     ("name", "reply", "objects", "words"),
     [
         ("far", Reply("response code 2", DNS), WITH_DNS, "the DNS server responds, but pod default/client"),
-        ("far", Reply(TIMED_OUT, "10.0.0.1"), WITH_DNS, "asks the DNS server 10.0.0.1"),
+        ("far", Reply(TIMED_OUT, "10.0.0.1"), WITH_DNS, "queries the DNS server 10.0.0.1"),
         ("far", Reply(TIMED_OUT, DNS), WITH_DNS, "See `hardway why service/kube-dns"),
         ("far", Reply(TIMED_OUT, DNS), replace(WITH_DNS, endpoint_slices=[]), "has no ready pod"),
         ("far", Reply(TIMED_OUT, DNS), replace(WITH_DNS, policies=[deny("far")]), ", so pod default/client"),

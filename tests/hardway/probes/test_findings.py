@@ -55,8 +55,13 @@ from tests.hardway.probes.observations import (
     ("seen", "service", "cause", "hop"),
     [
         (observation(sysctls=NO_FILTER), "near", "worker-0: net.bridge.bridge-nf-call-iptables is 0", 4),
-        (observation(iptables=""), "far", "worker-0: the kernel has no rule of kube-proxy", 3),
-        (observation(iptables=NAT.replace("1.4", "1.9")), "far", "to 10.200.1.9:8080, but it has", 3),
+        (observation(iptables=""), "far", "worker-0: the kernel has no kube-proxy rule", 3),
+        (
+            observation(iptables=NAT.replace("1.4", "1.9")),
+            "far",
+            "to 10.200.1.9:8080, but the Service has",
+            3,
+        ),
         (observation(routes=[]), "far", "and no default route", 4),
         (observation("router", routes=[]), "far", "router: there is no route to", 5),
         (observation(NODE_1, sysctls=NO_FORWARDING), "far", "worker-1: net.ipv4.ip_forward is 0", 6),
@@ -152,7 +157,7 @@ def test_a_policy_in_force_is_no_difference() -> None:
         ),
         ({"iptables": "*filter\n:FORWARD DROP [0:0]\n"}, TIMED_OUT, "iptables drops packets"),
         ({"nftables": ISOLATING}, TIMED_OUT, "are out of date"),
-        ({}, TIMED_OUT, "has failed (timed out)"),
+        ({}, TIMED_OUT, " failed (timed out)"),
     ],
 )
 def test_the_cause_of_a_failed_connection(changes: dict[str, Any], outcome: str, cause: str) -> None:

@@ -64,7 +64,7 @@ def test_the_evidence_says_what_was_only_computed() -> None:
     seen = replace(observation(), missed={"worker-2": "it is off"})
     assert concluded(seen, "svc/far", NOT_TRIED, NOT_TRIED).evidence == [
         "computed: the address of the name; no query was sent from the pod",
-        "computed: the hops on worker-2, which could not be looked at (it is off)",
+        "computed: the hops on worker-2, which could not be inspected (it is off)",
         "computed: the result from the rules and routes of router, worker-0, worker-1; no packet was sent, "
         "since the pod's network could not be entered",
     ]
@@ -104,7 +104,7 @@ def test_a_trace_without_an_address_inspects_no_host() -> None:
             "nothing listens",
         ),
         (observation(), "svc/empty", REFUSED, False, "has no ready endpoint"),
-        (observation(), "svc/empty", OK, True, "this does not happen"),
+        (observation(), "svc/empty", OK, True, "the computed result did not occur"),
     ],
 )
 def test_the_verdict(seen: Observation, target: str, outcome: str, arrived: bool, cause: str) -> None:

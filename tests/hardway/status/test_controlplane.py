@@ -50,10 +50,10 @@ def test_single_servers_that_do_not_work(three: World) -> None:
     del three.members[C1]["leader"], three.hosts[C2].ports[ETCD_PORT]
     three.listen(C1, API_PORT, lambda path: (500, "[+]ping ok\n[-]etcd failed"), "apiserver.pem")
     assert three.status()["fixes"] == {
-        f"{C0}: etcd does not work: 4 KiB; memberID:1 alarm:NOSPACE": f"hardway logs {C0} etcdlite",
-        f"{C1}: etcd does not work: no leader": f"hardway logs {C1} etcdlite",
-        f"{C2}: etcd does not work: [Errno 111] Connection refused": f"hardway logs {C2} etcdlite",
-        f"{C1}: kube-apiserver does not work: 500 [-]etcd failed": f"hardway logs {C1} apiserver",
+        f"{C0}: etcd is not working: 4 KiB; memberID:1 alarm:NOSPACE": f"hardway logs {C0} etcdlite",
+        f"{C1}: etcd is not working: no leader": f"hardway logs {C1} etcdlite",
+        f"{C2}: etcd is not working: [Errno 111] Connection refused": f"hardway logs {C2} etcdlite",
+        f"{C1}: kube-apiserver is not working: 500 [-]etcd failed": f"hardway logs {C1} apiserver",
     }
 
 
@@ -61,7 +61,7 @@ def test_a_port_that_another_program_serves(world: World) -> None:
     world.listen(C0, ETCD_PORT, lambda path: (200, "hello"), f"{C0}/etcd-server.pem")
     assert world.status()["cause"].endswith("its response is not the status of an etcd member")
     (world.pki / "etcd-client.pem").unlink()
-    assert "etcd does not work: cannot load" in world.status()["cause"]
+    assert "etcd is not working: cannot load" in world.status()["cause"]
 
 
 def test_a_lost_quorum_is_named_with_a_fix_for_each_member(three: World) -> None:
@@ -101,7 +101,7 @@ def test_hosts_that_were_not_reached_may_have_a_quorum(
 def test_a_ready_api_server_proves_a_quorum(world: World) -> None:
     del world.hosts[C0].ports[ETCD_PORT]
     found = world.status()
-    assert list(found["fixes"]) == [f"{C0}: etcd does not work: [Errno 111] Connection refused"]
+    assert list(found["fixes"]) == [f"{C0}: etcd is not working: [Errno 111] Connection refused"]
     assert "nodes" in found
 
 
@@ -109,7 +109,7 @@ def test_a_refused_certificate_is_no_lost_quorum(world: World) -> None:
     world.listen(C0, ETCD_PORT, lambda path: (200, "{}"), "apiserver.pem")
     world.api.failure = 500, "no"
     text = world.text()
-    assert f"{C0}: TLS with etcd fails: " in text.splitlines()[0]
+    assert f"{C0}: TLS with etcd failed: " in text.splitlines()[0]
     assert "quorum" not in text and "restore" not in text
 
 

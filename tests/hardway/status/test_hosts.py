@@ -165,7 +165,7 @@ def test_a_host_that_does_not_respond_is_not_called_down(world: World) -> None:
 def test_a_failed_inspection_is_a_warning(world: World) -> None:
     world.hosts[WORKER].inspection = "too old"
     found = world.status()
-    warning = "worker-0: its routes and rules could not be looked at: too old"
+    warning = "worker-0: its routes and rules could not be inspected: too old"
     assert (found["code"], found["warnings"]) == (0, [warning])
 
 
@@ -195,7 +195,7 @@ def test_the_process_of_a_unit(
 
 
 @pytest.mark.parametrize(
-    ("code", "problem"), [(200, ""), (401, ""), (500, "/healthz responds 500: [-]sync failed")]
+    ("code", "problem"), [(200, ""), (401, ""), (500, "/healthz returned 500: [-]sync failed")]
 )
 def test_the_health_endpoint_of_a_running_unit(world: World, code: int, problem: str) -> None:
     response = code, "[+]ping ok\n[-]sync failed"
@@ -211,7 +211,7 @@ def test_the_health_endpoint_of_a_static_pod(world: World) -> None:
     del world.hosts["controller-0"].statuses["scheduler"]
     assert world.status()["fixes"] == {}
     world.topology = replace(world.topology, control_plane="pods")
-    assert list(world.status()["fixes"]) == ["scheduler on controller-0: /healthz responds 500: no"]
+    assert list(world.status()["fixes"]) == ["scheduler on controller-0: /healthz returned 500: no"]
 
 
 @pytest.mark.parametrize(

@@ -43,7 +43,7 @@ def test_a_silent_node_gets_its_cause_and_the_log_of_its_kubelet(world: World) -
 def test_an_alarm_of_etcd_silences_a_node(world: World) -> None:
     silence_kubelet(world)
     world.members["controller-0"]["errors"] = ["alarm:NOSPACE"]
-    assert titles(world.why(f"node/{WORKER}"))[1].endswith("etcd does not work: 4 KiB; alarm:NOSPACE")
+    assert titles(world.why(f"node/{WORKER}"))[1].endswith("etcd is not working: 4 KiB; alarm:NOSPACE")
     world.hosts[WORKER].inspection = "too old"
     found = world.why(f"node/{WORKER}")
     assert (len(titles(found)), found["notes"]) == (1, ["worker-0 could not be looked at: too old."])

@@ -192,7 +192,7 @@ SAMPLED = [
          "invalid address", "`enableServiceLinks: false`"),
     Case("All pods of a chart stay Pending (liwenhe1993/charts#1)",
          [unplaced("2 node(s) didn't match Pod's node affinity/selector", nodeSelector={"db": "true"})],
-         "selector", "It asks for db=true"),
+         "selector", "It requires db=true"),
     Case("A manifest names an image that was never pushed (cloudflare/origin-ca-issuer#8)",
          deployed(waiting("ErrImagePull", "issuer:latest: not found")), "not found", "no such image"),
     Case("A Deployment gets no pods in a restricted namespace (redhat-developer/odo#6847)",

@@ -192,7 +192,7 @@ CASES = [
     Case(
         "named user",
         [app(waiting("CreateContainerConfigError", "has runAsNonRoot and image has non-numeric user (app)"))],
-        "is not a number",
+        "is not a numeric ID",
         "that user's ID",
     ),
     Case(
@@ -289,7 +289,7 @@ CASES = [
             pod_event("Unhealthy", "Liveness probe failed: connection refused"),
         ],
         "liveness probe fails",
-        "about 6 s for the start",
+        "about 6 s for startup",
     ),
     # Notes
     Case(
@@ -382,7 +382,7 @@ CASES = [
         "code 1",
         "runs only `sleep`",
     ),
-    Case("shell syntax", [app(READY, command=["a", "&&", "b"])], "", "gets `&&` as plain text"),
+    Case("shell syntax", [app(READY, command=["a", "&&", "b"])], "", "receives `&&` as plain text"),
     Case(
         "order of variables",
         [app(READY, env=[{"name": "URL", "value": "$(HOST)"}, {"name": "HOST"}])],

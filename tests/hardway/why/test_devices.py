@@ -54,7 +54,7 @@ def test_a_shortage_is_blamed_on_a_claim_only_if_there_is_no_other(names: str, b
     api = reader([*claims, admin, CLASS, made(r.RESOURCESLICES, spec={"devices": [{"name": "d"}]})])
     (step,) = api.ask(lambda cluster: devices.refused(cluster, waiting, SHORTAGE))
     assert step.obj["kind"] == blamed
-    assert step.words.endswith("claims hold 0.")
+    assert step.words.endswith("claims have allocated 0.")
 
 
 def test_the_consumers_are_the_pods_of_the_reservation() -> None:

@@ -132,7 +132,7 @@ def test_a_readiness_probe_has_no_deadline_for_the_start() -> None:
 
 
 @pytest.mark.parametrize(
-    ("spec", "advice"), [({}, "Give the probe a port"), ({"hostNetwork": True}, "has not opened")]
+    ("spec", "advice"), [({}, "Point the probe at a port"), ({"hostNetwork": True}, "has not opened")]
 )
 def test_other_open_ports_count_only_if_they_are_the_programs(spec: Any, advice: str) -> None:
     (cause,) = probe(TCP, by_scheme(Reply(REFUSED)), REFUSAL, listeners=OTHER_PORT, spec=spec)[0].causes

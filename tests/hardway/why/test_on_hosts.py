@@ -123,7 +123,10 @@ def test_which_pods_are_tried(monkeypatch: pytest.MonkeyPatch, obj: Any, far: An
         ("default/far", 53),
     ] * is_tried
     assert list(explanation.checked) == ["DNS from 1 pod"] * is_tried
-    assert list(explanation.unchecked) == ["Service far", "Service names", "what its program does"] * is_tried
+    assert (
+        list(explanation.unchecked)
+        == ["Service far", "Service names", "the application's behaviour"] * is_tried
+    )
 
 
 @pytest.mark.parametrize(

@@ -63,7 +63,7 @@ REPORTS = [
             pod(READY, DATABASE),
             made(r.SERVICES, "members", spec={"clusterIP": "None", "selector": APP}),
         ],
-        "serviceName db names no Service",
+        "serviceName db does not match any Service",
         "headless Service members selects its pods",
     ),
     Case(
@@ -93,7 +93,7 @@ REPORTS = [
     Case(
         "nginx restarts, and its log shows no error (influxdata/helm-charts#336)",
         [app(crashed(0)), pod_event("FailedPostStartHook", "PostStartHook failed")],
-        "postStart hook fails",
+        "postStart hook failed",
         never="use a Job",
     ),
     Case(
@@ -116,7 +116,7 @@ REPORTS = [
             JOB,
             pod(WORK_IS_DONE, JOB, containers=[{"name": "work"}, {"name": "proxy"}], restartPolicy="Never"),
         ],
-        "proxy still runs",
+        "proxy is still running",
         "`initContainers`",
     ),
     Case(
@@ -134,7 +134,7 @@ REPORTS = [
     Case(
         "A rollout hangs in a namespace whose quota is full",
         rollout(refusal="exceeded quota: team, requested: pods=1"),
-        "while the old pods run",
+        "while the old pods are running",
         "maxUnavailable",
     ),
     Case(
@@ -162,7 +162,7 @@ REPORTS = [
         "A DaemonSet for GPU nodes is installed in a cluster without any",
         [workload(r.DAEMONSETS, template=GPU_ONLY)],
         "",
-        "It asks for gpu=true, which excludes n",
+        "It requires gpu=true, which excludes n",
     ),
     Case(
         "The Deployment of an autoscaler is scaled to zero",

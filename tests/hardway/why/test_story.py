@@ -13,7 +13,7 @@ from kubeclient import resources as r
 from tests.hardway.why.applications import DEPLOYMENT, REPLICA_SET, aged, deleted, in_state, named, with_meta
 from tests.hardway.why.cluster import NOW, ago, container, event, made, pod, reader
 
-CREATED = "admitted and stored the request of a client"
+CREATED = "admitted and stored the request from a client"
 PLACED = in_state("PodScheduled", "True", lastTransitionTime=ago(90))
 RAN = container(state={"terminated": {"exitCode": 1, "startedAt": ago(80), "finishedAt": ago(70)}})
 CHILD = aged(named(REPLICA_SET, "web-1"), 50)
@@ -59,7 +59,7 @@ def test_the_first_writer_of_the_object_is_its_creator() -> None:
         {"manager": "helm", "time": ago(1)},
         {"manager": "kubectl", "time": ago(5)},
     ]
-    assert moments(with_meta(pod({}), managedFields=writers))[0].text.endswith("the request of kubectl")
+    assert moments(with_meta(pod({}), managedFields=writers))[0].text.endswith("the request from kubectl")
 
 
 def test_a_service_and_a_pod_bring_their_own_objects() -> None:

@@ -194,7 +194,7 @@ BROKEN: list[tuple[list[Object], Component, str]] = [
      by.NODE_HEALTH, "kubelet is not running"),
     ([pod(READY, meta=DELETED | {"finalizers": ["a/b"]})], by.STORING, "finalizer a/b"),
     ([NODE | {"status": conditions("container runtime is down", Ready="False")}],
-     by.NODE_STATUS, "runtime does"),
+     by.NODE_STATUS, "runtime is not responding"),
     ([NODE | {"status": conditions("network not ready", Ready="False")}], by.NODE_STATUS, "/etc/cni"),
     ([NODE | {"status": conditions(Ready="True", DiskPressure="True")}], by.EVICTION, "disk space"),
     ([service(selector={"app": "wbe"}), *SERVING], by.SLICES, "pod web with app=web"),
@@ -202,7 +202,7 @@ BROKEN: list[tuple[list[Object], Component, str]] = [
     ([service(selector=None), SLICE | {"ports": [{"name": "db"}]}], by.SLICES, "the endpoints have 'db'"),
     ([service(), pod(READY, meta={"namespace": "shop"})], by.SLICES, "Pod shop/web matches"),
     ([service(type="ExternalName", externalName="10.0.0.1")], by.DNS, "is an address"),
-    ([service(type="ExternalName", externalName="web.default")], by.DNS, "not a full name"),
+    ([service(type="ExternalName", externalName="web.default")], by.DNS, "not a fully qualified name"),
     ([service(type="ExternalName", externalName="a.b.svc.cluster.local")], by.DNS, "b/a, which does not"),
     ([service("htp"), *SERVING], by.SLICES, "targetPort htp"),
     ([service(), pod(CRASH)], by.RESTARTS, "with code 3"),
@@ -227,7 +227,7 @@ BROKEN: list[tuple[list[Object], Component, str]] = [
     ([CRON, FAILED_JOB, pod(CRASH | {"phase": "Failed"}, FAILED_JOB)], by.RESTARTS, "with code 3"),
     ([CRON | {"spec": {"suspend": True}}], by.CRON_JOB, "suspended"),
     ([CRON, MANAGER_DOWN], Component(by.MANAGER, by.ELECTION), "not running"),
-    ([CLAIM, volume("1Gi")], by.BINDER, "has 1Gi, and the claim asks for 2Gi"),
+    ([CLAIM, volume("1Gi")], by.BINDER, "has 1Gi, but the claim requests 2Gi"),
     ([CLAIM, volume(phase="Released", claimRef={"name": "old"})], by.BINDER, "is Released"),
     ([CLAIM, made(r.STORAGECLASSES, "fast", provisioner="a/b")], by.BINDER, "provisioner a/b"),
     ([made(r.PERSISTENTVOLUMECLAIMS, meta=DELETED | {"finalizers": ["kubernetes.io/pvc-protection"]}),
@@ -242,11 +242,12 @@ BROKEN: list[tuple[list[Object], Component, str]] = [
     ([BOARD, event(BOARD, "Logging", "handler failed", by="kopf")], Component("kopf"), "handler failed"),
 ]
 FINE: list[tuple[list[Object], str, str]] = [  # the objects, the state, a part of the text
-    ([pod(READY, SET), SET, DEPLOYMENT], "healthy", "belongs to ReplicaSet web, of Deployment web"),
+    ([pod(READY, SET), SET, DEPLOYMENT], "healthy",
+     "belongs to ReplicaSet web, which belongs to Deployment web"),
     ([pod({"phase": "Succeeded"})], "healthy", ""),
     ([pod(READY | container(state={"running": {"startedAt": ago(20)}}, lastState=SHORT_RUN, ready=True))],
      "healthy", ""),
-    ([pod(READY), policy(policyTypes=["Egress"])], "healthy", "allows no DNS"),
+    ([pod(READY), policy(policyTypes=["Egress"])], "healthy", "does not allow DNS"),
     ([pod(READY), NODE | {"spec": {"unschedulable": True}}], "healthy", ""),
     ([NODE, lease("n", 12, "kube-node-lease")], "healthy", ""),
     ([service(), *SERVING], "healthy", ""),
@@ -299,12 +300,12 @@ BROKEN += [
             made(r.RESOURCECLAIMS, "other", status=HAS_GPU),
         ],
         by.DEVICES,
-        "1 device, and claims hold 1. See default/other",
+        "1 device, and claims have allocated 1. See default/other",
     ),
     (
         [without_gpu("1 resourceclaim not available on the node"), {**GPU_CLAIM, "status": HAS_GPU}],
         by.DEVICES,
-        "in the pool n",
+        "from the pool n",
     ),
     (
         [pod(CREATING), event(pod({}), "FailedPrepareDynamicResources", "driver is away")],
@@ -343,7 +344,7 @@ def test_a_verdict_without_a_fault_says_what_was_checked(missed: list[str], doub
 def test_an_unreadable_object_is_not_called_missing() -> None:
     explanation = explained([pod(READY)], forbidden="/nodes")
     assert explanation.state == "healthy"
-    assert "may be incomplete, since /api/v1/nodes/n gave: 403" in explanation.notes[0]
+    assert "may be incomplete, because /api/v1/nodes/n returned: 403" in explanation.notes[0]
 
 
 def test_each_named_source_file_exists() -> None:
@@ -436,9 +437,9 @@ def test_a_usual_kind_is_found_without_asking_extensions_of_the_api() -> None:
         ("svc/weeb", None, "there is no Service weeb in the namespace default; did you mean web?"),
         ("svc/web", "shop", "there is no Service web in the namespace shop; did you mean -n default?"),
         ("default/other", None, "there is no Pod other"),
-        ("svc/", None, "is not KIND/NAME"),
-        ("svc/..", None, "is not KIND/NAME"),
-        ("svc/web", "a/b", "is not the name of a namespace"),
+        ("svc/", None, "does not have the form KIND/NAME"),
+        ("svc/..", None, "does not have the form KIND/NAME"),
+        ("svc/web", "a/b", "is not a valid namespace name"),
     ],
 )
 def test_a_wrong_name_gets_a_hint(line: str, namespace: str | None, message: str) -> None:
@@ -486,7 +487,7 @@ def test_the_preemptor_of_a_predecessor_is_named(victim: str, is_named: bool) ->
     preempted = event(urgent, "Preempted", "Preempted by pod 1 on node n", related=urgent["metadata"])
     preempted["involvedObject"] = {"name": victim, "uid": "gone"}
     api = reader([waiting, urgent, preempted])
-    sentence = f"Pod default/urgent (priority 1000) has preempted {victim} on node n"
+    sentence = f"Pod default/urgent (priority 1000) preempted {victim} on node n"
     assert (sentence in api.ask(lambda cluster: rules.explain(cluster, waiting)).chain[-1].words) == is_named
     assert (sentence in render_story(api.ask(lambda cluster: story.tell(cluster, waiting)), [])) == is_named
 

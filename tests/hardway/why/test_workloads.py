@@ -157,7 +157,7 @@ CASES = [
     Case(
         "a volume that only one pod can have",
         rollout(unplaced="PersistentVolumeClaim with ReadWriteOncePod access"),
-        "while the old pods run",
+        "while the old pods are running",
         "`Recreate`",
     ),
     Case(
@@ -169,7 +169,7 @@ CASES = [
         "code 1",
         never="kubectl delete",
     ),
-    Case("a single member needs no name", [STATEFUL, pod(READY, STATEFUL)], "", "names no Service"),
+    Case("a single member needs no name", [STATEFUL, pod(READY, STATEFUL)], "", "does not match any Service"),
     Case(
         "one eviction",
         [REPLICA_SET, pod(READY, REPLICA_SET), named(pod(LOW_MEMORY, REPLICA_SET), "a")],
@@ -229,7 +229,7 @@ CASES = [
     ),
     # Autoscalers and budgets
     Case("no request", [NO_REQUEST, DEPLOYMENT], "Container c has no request for cpu"),
-    Case("a Deployment notes its autoscaler", [DEPLOYMENT, NO_REQUEST], "", "autoscaler web does not work"),
+    Case("a Deployment notes its autoscaler", [DEPLOYMENT, NO_REQUEST], "", "autoscaler web is not working"),
     Case(
         "misspelt target",
         [autoscaler("AbleToScale", "FailedGetScale", target="wweb"), DEPLOYMENT],
@@ -248,8 +248,13 @@ CASES = [
         "TooManyReplicas",
     ),
     Case("strict budget without a drain", [budget(1, 1, 1), pod(READY)], "", "will block a drain"),
-    Case("budget with a broken pod", [budget(1, 2, 1), pod(crashed())], "code 1", "allows no eviction"),
-    Case("budget without pods", [budget(0, 0, 1, {"app": "wbe"}), pod(READY)], "selects no pod"),
+    Case(
+        "budget with a broken pod",
+        [budget(1, 2, 1), pod(crashed())],
+        "code 1",
+        "does not allow any evictions",
+    ),
+    Case("budget without pods", [budget(0, 0, 1, {"app": "wbe"}), pod(READY)], "does not select any pods"),
     Case(
         "two budgets", [CORDONED, pod(READY), budget(2, 2, 1), named(budget(2, 2, 1), "b")], "several budgets"
     ),

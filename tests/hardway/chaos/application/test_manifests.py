@@ -53,7 +53,7 @@ def test_the_output_of_helm_and_kubectl(tmp_path: Path, newline: str, encoding: 
     ("text", "message"),
     [
         ("# nothing", "no objects were found"),
-        (MAP + "---\nhello", "app.yaml:5: this is no Kubernetes object"),
+        (MAP + "---\nhello", "app.yaml:5: this is not a Kubernetes object"),
         (MAP + "data:\n\ta: b", "app.yaml:5: not YAML"),
         (MAP.replace("kind", "Kind"), "app.yaml:1: kind: is required"),
         (MAP.replace("v1", "../v1"), "app.yaml:1: apiVersion: must be a version"),
