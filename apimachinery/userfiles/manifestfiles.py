@@ -31,7 +31,7 @@ def objects(documents: Iterable[Node]) -> Iterator[Node]:
         if isinstance(node.value, list):
             yield from objects(node.value)
         elif not isinstance(node.value, dict):
-            raise Invalid("", "this is no Kubernetes object", node.line)
+            raise Invalid("", "this is not a Kubernetes object", node.line)
         elif _is_list(node):
             yield from _items(node)
         elif node.value:
