@@ -1,4 +1,4 @@
-// The page draws the data of the server. Its only own state is the choice of colours, of a fault and of a trace.
+// Renders the data from the server. The only local state is the selected colour scheme, fault and trace.
 
 const LANES = ["faults", "leader", "etcd", "api", "hosts", "nodes"];
 const picture = {};
@@ -139,7 +139,7 @@ function drawFaults() {
   options(at("target"), kind?.targets ?? []);
   const lasts = kind?.lasting ?? true;
   at("seconds").disabled = !lasts && !kind.mayLast;
-  if (at("seconds").required !== lasts) at("seconds").value = lasts ? at("seconds").defaultValue : "";  // without one, it happens once
+  if (at("seconds").required !== lasts) at("seconds").value = lasts ? at("seconds").defaultValue : "";  // without a duration, the fault happens once
   at("seconds").required = lasts;
   at("about").textContent = kind?.about ?? "";
   redraw(at("settings"), kind?.settings ?? [], (knob) => `${kind.name} ${knob.name}`, drawSetting);
@@ -243,7 +243,7 @@ function drawTraceRow(row, total) {
   return drawn;
 }
 
-// The row of a step, and below it those of its spans, which its button unfolds.
+// Renders a step's row, followed by the rows of its spans, which the step's button expands.
 function drawStep(waterfall, step, index) {
   const spans = waterfall.rows.filter((row) => row.step === index)
     .map((row) => drawTraceRow({ ...row, depth: row.depth + 1 }, waterfall.seconds));
@@ -276,14 +276,14 @@ function showNoTrace(reason) {
 
 async function showChosenTrace() {
   const waterfall = await readTraces(`traces/${encodeURIComponent(at("trace").value)}`);
-  if (waterfall.trace !== at("trace").value) return; // the user has chosen another meanwhile
+  if (waterfall.trace !== at("trace").value) return; // the user has selected another trace in the meantime
   const rest = waterfall.left_out ? ` ${waterfall.left_out} later spans are omitted.` : "";
   at("trace-summary").textContent = `Trace ${waterfall.trace} took ${milliseconds(waterfall.seconds)} ms.${rest}`;
   at("spans").replaceChildren(...waterfall.steps.flatMap((step, index) => drawStep(waterfall, step, index)));
   at("waterfall").hidden = false;
 }
 
-// Traces are read on request and not streamed: a waterfall must stand still while it is read.
+// Traces are fetched on request rather than streamed, so that a waterfall does not change while the user reads it.
 async function showLatestTrace() {
   const { collected, traces } = await readTraces("traces");
   at("traces").hidden = !collected;

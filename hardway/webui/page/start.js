@@ -1,4 +1,4 @@
-// Starts the page: the menu of kinds, the choice of a namespace, and the view that the address names.
+// Starts the page: the menu of kinds, the namespace selector, and the view that the URL selects.
 
 import { read, Refused } from "./core/api.js";
 import { at, element, pause, say } from "./core/dom.js";
@@ -16,7 +16,7 @@ const BUILT_IN = /^$|\.k8s\.io$|^(apps|batch|autoscaling|policy)$/;
 const WIDE = matchMedia("(min-width: 50rem)");
 const REDISCOVER = 30_000;
 const REFRESH = 60_000;
-const TIMEOUT = 5000;  // for a response of the API
+const TIMEOUT = 5000;  // for an API response
 
 let navigation = new AbortController();
 
@@ -37,7 +37,7 @@ function menuPart(title, found) {
 function drawMenu() {
   const listed = kinds.listed().sort((one, other) => one.kind.localeCompare(other.kind));
   const content = [at("namespace").value, ...listed.map((kind) => kind.id)].join(" ");
-  if (at("groups").dataset.content === content) return;  // a new menu would lose the focus
+  if (at("groups").dataset.content === content) return;  // rebuilding the menu would lose the focus
   at("groups").dataset.content = content;
   const first = FIRST.map(kinds.byId).filter(Boolean);
   const custom = listed.filter((kind) => !BUILT_IN.test(kind.group));
@@ -66,7 +66,7 @@ async function refreshNamespaces() {
 
 // ---- views -------------------------------------------------------------------------------------
 
-// A kind that the menu does not know may be new.
+// A kind that is missing from the menu may have been added recently.
 async function learned(route) {
   if (["list", "object"].includes(route.view) && !kinds.byId(route.parts[0])) {
     await kinds.discover();
@@ -108,7 +108,7 @@ function jump(event) {
   return undefined;
 }
 
-// "/" goes to the filter and "g" to the choice of a kind, except where text is typed.
+// "/" focuses the filter and "g" focuses the kind selector, unless the user is typing in a field.
 function shortcut(event) {
   if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest("input, textarea, select, [data-keys]")) return;
   const target = { "/": at("filter"), g: at("go") }[event.key];
@@ -117,7 +117,7 @@ function shortcut(event) {
   target.focus();
 }
 
-// A watch of an API that hangs looks like one without changes. So the page asks now and then.
+// A watch on a hung API server looks the same as a watch without changes, so the page also polls periodically.
 async function listenToTheApi() {
   for (;;) {
     await pause(TIMEOUT);
@@ -140,7 +140,7 @@ function changeColours() {
 
 colours(localStorage.getItem("theme") ?? (matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light"));
 at("menu").open = WIDE.matches;
-at("console").hidden = !location.pathname.startsWith("/ui/");  // only the relay knows the way
+at("console").hidden = !location.pathname.startsWith("/ui/");  // only the relay knows the console's address
 at("skip").addEventListener("click", (event) => { event.preventDefault(); at("view").focus(); });  // "#view" would be a route
 at("theme").addEventListener("click", changeColours);
 at("namespace").addEventListener("change", chooseNamespace);

@@ -2,13 +2,13 @@
 
 import { pause } from "./dom.js";
 
-// Behind the API's service proxy, the API is where the path of the proxy begins. On the relay, it is the origin itself.
+// Behind the API server's service proxy, the API root is the part of the URL before the proxy path. On the relay, it is the origin.
 const PROXY = /\/api\/v1\/namespaces\/[^/]+\/services\/[^/]+\/proxy\/.*$/;
 const ROOT = PROXY.test(location.pathname) ? location.pathname.replace(PROXY, "") : "";
 const SOCKETS = location.origin.replace(/^http/, "ws") + ROOT;
 const RETRY = 2000;
 
-// An error of the API, with its own words. `causes` name the fields.
+// An API error, with the server's message. `causes` name the invalid fields.
 export class Refused extends Error {
   constructor(status, code) {
     super(status.message ?? `the API responded with ${code}`);
@@ -38,11 +38,11 @@ export const read = async (path, options) => (await send(path, options)).json();
 export const merge = async (path, change) =>
   (await send(path, { method: "PATCH", body: JSON.stringify(change), type: "application/merge-patch+json" })).json();
 
-// The texts of the API's Warning headers (RFC 9111: 299 - "text").
+// Returns the messages in a response's Warning headers (RFC 9111: 299 - "text").
 export const warnings = (response) => [...(response.headers.get("Warning") ?? "").matchAll(/\d{3} \S+ "((?:[^"\\]|\\.)*)"/g)]
   .map((found) => found[1].replace(/\\(.)/g, "$1"));
 
-// A WebSocket that ends with the signal. Unlike requests, browsers do not limit them to six.
+// Opens a WebSocket that closes when the signal aborts. Browsers limit concurrent requests to six, but not WebSockets.
 export function socket(path, protocols, signal) {
   const made = new WebSocket(SOCKETS + path, protocols);
   signal.addEventListener("abort", () => made.close(), { once: true });
@@ -51,8 +51,8 @@ export function socket(path, protocols, signal) {
 
 const withQuery = (path, query) => `${path}${path.includes("?") ? "&" : "?"}${query}`;
 
-// Calls `show` with all objects of a list, and again after each change, until the signal. After a failure, `failed` gets the
-// error, and the list is read again.
+// Calls `show` with all objects of a list, and again after each change, until the signal aborts. After a failure, it calls `failed`
+// with the error, and reads the list again.
 export async function observe(path, signal, show, failed = () => {}) {
   while (!signal.aborted) {
     try {
@@ -72,7 +72,7 @@ export async function observe(path, signal, show, failed = () => {}) {
   }
 }
 
-// The events of one watch. Several that arrive together cause one drawing.
+// Handles the events of one watch. Events that arrive together cause a single render.
 function changes(path, signal, apply) {
   return new Promise((resolve) => {
     const open = socket(path, [], signal);

@@ -1,4 +1,4 @@
-// Elements of the page. Texts become text nodes, never markup, so an object's content cannot act as a part of the page.
+// Helpers that create DOM elements. Strings become text nodes, never markup, so an object's content cannot inject anything into the page.
 
 const SVG = "http://www.w3.org/2000/svg";
 
@@ -11,7 +11,7 @@ function filled(made, attributes, children) {
   return made;
 }
 
-// element("button", {onclick: act}, "text", child): an attribute that is undefined or false is left out.
+// element("button", {onclick: act}, "text", child): attributes that are undefined or false are omitted.
 export const element = (tag, attributes = {}, ...children) => filled(document.createElement(tag), attributes, children);
 export const drawing = (tag, attributes = {}, ...children) => filled(document.createElementNS(SVG, tag), attributes, children);
 
@@ -23,7 +23,7 @@ export function section(title, ...children) {
   return element("section", {}, element("h2", {}, title), ...children);
 }
 
-// A table that scrolls alone when the page is narrow. `rows` are lists of texts or elements.
+// Creates a table that scrolls by itself when the page is narrow. `rows` are lists of strings or elements.
 export function table(names, rows, attributes = {}) {
   const head = element("tr", {}, names.map((name) => element("th", { scope: "col" }, name)));
   const cells = (row) => element("tr", {}, row.map((cell) => element("td", {}, cell ?? "")));
@@ -31,20 +31,20 @@ export function table(names, rows, attributes = {}) {
     element("table", {}, element("thead", {}, head), element("tbody", {}, rows.map(cells))));
 }
 
-// Shows the children in a box. If they look as before, the old ones stay, and with them the focus and the selection.
+// Replaces a box's children, unless the new ones look the same. Keeping the old ones preserves the focus and the selection.
 export function refill(box, ...children) {
   const made = element("div", {}, children);
   if (!made.isEqualNode(box.firstChild)) box.replaceChildren(made);
 }
 
-// Says something to screen readers and shows it for a while.
+// Announces a message to screen readers, and displays it briefly.
 export function say(text, tone = "") {
   at("said").replaceChildren(element("p", { class: tone }, text));
 }
 
 const UNITS = [["d", 86400], ["h", 3600], ["m", 60], ["s", 1]];
 
-// The time since an RFC 3339 timestamp, in the form of kubectl.
+// Formats the time since an RFC 3339 timestamp, as kubectl does.
 export function age(time, now = Date.now()) {
   const seconds = Math.max(0, Math.floor((now - Date.parse(time)) / 1000));
   if (Number.isNaN(seconds)) return "";

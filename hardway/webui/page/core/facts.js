@@ -1,4 +1,4 @@
-// The few facts about an object that people look up most. Pure.
+// Extracts the most frequently needed facts about an object. Does no I/O.
 
 const pairs = (map) => Object.entries(map ?? {}).map(([key, value]) => `${key}=${value}`).join(", ");
 const each = (list, say) => (list ?? []).map(say).filter(Boolean).join(", ");
@@ -27,7 +27,7 @@ const FACTS = {
   "cronjobs.batch": (spec, status) => ({ Schedule: spec.schedule, Suspended: spec.suspend && "yes", "Last run": status.lastScheduleTime }),
 };
 
-// How many pods a workload wants, and how many are ready.
+// Returns a workload's desired and ready pod counts.
 const counts = (spec, status) => [status.desiredNumberScheduled ?? spec.replicas, status.numberReady ?? status.readyReplicas ?? 0];
 
 function ofWorkload(spec, status) {
@@ -36,7 +36,7 @@ function ofWorkload(spec, status) {
   return containers ? { Ready: wanted !== undefined && `${ready} of ${wanted}`, Images: each(containers, (one) => one.image) } : {};
 }
 
-// Pairs of a name and a text.
+// Returns pairs of a label and a value.
 export const factsOf = (id, { spec, status }) =>
   Object.entries((FACTS[id] ?? ofWorkload)(spec ?? {}, status ?? {})).filter(([, value]) => value);
 
@@ -47,9 +47,9 @@ export const servedServices = (slices) => new Set(slices
   .filter(({ endpoints, ports }) => ports?.length && endpoints?.some((one) => one.conditions?.ready !== false))
   .map(({ metadata }) => `${metadata.namespace}/${metadata.labels?.["kubernetes.io/service-name"]}`));
 
-// True if an object is worth the question why. `served` is the result of servedServices, once that is known.
+// Returns true if an object may have a problem that is worth diagnosing. `served` is the result of servedServices, once it is known.
 export function isSuspect(id, { metadata, spec = {}, status = {} }, served) {
-  if (id === "ingresses.networking.k8s.io") return true;  // its status tells nothing of its backends
+  if (id === "ingresses.networking.k8s.io") return true;  // its status says nothing about its backends
   if (id === "services") return served?.has(`${metadata.namespace}/${metadata.name}`) === false || (spec.type === "LoadBalancer" && !outside(status));
   if (id === "nodes") return !condition(status, "Ready", "True") || Boolean(spec.taints?.length);
   if (id === "persistentvolumeclaims") return status.phase !== "Bound";
@@ -58,10 +58,10 @@ export function isSuspect(id, { metadata, spec = {}, status = {} }, served) {
   return ready < wanted || Boolean(condition(status, "ReplicaFailure", "True") ?? condition(status, "Progressing", "False"));
 }
 
-// The fields of an object that the page lists. Those with the content of a Secret or a ConfigMap have their own part.
+// Returns the fields that the page lists for an object. The content of Secrets and ConfigMaps is shown separately.
 export function fieldsOf(id, { apiVersion, kind, metadata, status, ...others }) {
   const { managedFields, name, namespace, annotations, ...about } = metadata;
-  // kubectl's copy of the object repeats everything, also the content of a Secret.
+  // kubectl's last-applied annotation repeats the whole object, including a Secret's content.
   const { "kubectl.kubernetes.io/last-applied-configuration": copy, ...notes } = annotations ?? {};
   if (id === "secrets" || id === "configmaps") delete others.data;
   return { ...(status && { status }), ...others, metadata: { ...about, ...(Object.keys(notes).length && { annotations: notes }) } };

@@ -19,7 +19,7 @@ function kindOf(group, version, resource) {
   };
 }
 
-// The preferred version of a group comes first. Others are used only for resources that it lacks.
+// A group's preferred version comes first. Other versions are used only for resources that the preferred one lacks.
 function ofGroup(group) {
   const found = new Map();
   for (const version of group.versions) {
@@ -43,7 +43,7 @@ export const byId = (id) => known.get(id);
 export const groupOf = (apiVersion) => (apiVersion.includes("/") ? apiVersion.split("/")[0] : "");
 export const byKind = (apiVersion, kind) => all().find((each) => each.kind === kind && each.group === groupOf(apiVersion));
 
-// The kinds whose name, short name or kind begins with a text. Exact names come first.
+// Returns the kinds whose name, short name or kind starts with the given text, with exact matches first.
 export function matching(text) {
   const wanted = text.trim().toLowerCase();
   const exact = (kind) => kind.names.includes(wanted) || kind.id === wanted;
@@ -52,7 +52,7 @@ export function matching(text) {
     .sort((one, other) => exact(other) - exact(one));
 }
 
-// The path of a kind's objects, of one object, or of a part of it (log, scale).
+// Returns the API path of a collection, an object, or a subresource (log, scale).
 export function pathOf(kind, namespace = "", name = "", part = "") {
   const version = kind.version ?? "";
   const start = kind.group ? `/apis/${kind.group}/${version}` : `/api/${version}`;

@@ -1,6 +1,6 @@
-// Differences between texts, line by line, and merging two changes of one text. Pure.
+// Line-based diff and three-way merge of texts. Does no I/O.
 
-// Pairs of equal lines: the longest common subsequence, after equal ends are cut off.
+// Returns the pairs of matching lines: the longest common subsequence, computed after trimming the common prefix and suffix.
 function common(one, other) {
   let start = 0;
   while (start < one.length && start < other.length && one[start] === other[start]) start += 1;

@@ -1,4 +1,4 @@
-// The state of a pod in a word. Pure.
+// Summarizes a pod's state in one word. Does no I/O.
 
 const BEGINNING = new Set(["ContainerCreating", "PodInitializing"]);
 

@@ -1,4 +1,4 @@
-// The address after "#" says what the page shows, so that every view can be linked: #/view/part/part?name=value.
+// The URL fragment selects what the page shows, so that every view has its own link: #/view/part/part?name=value.
 
 export function current(hash = location.hash) {
   const [path, query = ""] = hash.replace(/^#\/?/, "").split("?");
@@ -12,7 +12,7 @@ export function link(view, parts = [], query = {}) {
   return `#/${path}${chosen.length ? `?${new URLSearchParams(chosen)}` : ""}`;
 }
 
-// Changes one value of the query without a new entry in the browser's history, and without drawing the view again.
+// Changes one query parameter, without adding a browser history entry or rendering the view again.
 export function remember(name, value) {
   const { view, parts, query } = current();
   if (value) query.set(name, value);

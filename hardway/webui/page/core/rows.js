@@ -1,6 +1,6 @@
-// Lists whose unchanged items keep their elements, so that the focus and a half-done click survive an update.
+// Lists that reuse the elements of unchanged items, so that an update does not lose the focus or interrupt a click.
 
-// `draw(item)` makes the element of an item. It is called again only when `contentOf(item)` has changed.
+// `draw(item)` creates an item's element. It is called again only when `contentOf(item)` has changed.
 export function redraw(parent, items, keyOf, draw, contentOf = JSON.stringify) {
   const old = new Map([...parent.children].map((child) => [child.dataset.key, child]));
   const focused = parent.contains(document.activeElement) ? document.activeElement.closest("[data-key]")?.dataset.key : undefined;

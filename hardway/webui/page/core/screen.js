@@ -1,5 +1,5 @@
-// The screen of a terminal: text with control sequences goes in, lines of styled characters come out. Pure.
-// It knows what shells, editors and pagers use of ECMA-48 and of xterm's sequences. Others are skipped.
+// A terminal emulator's screen, which turns text with control sequences into lines of styled characters. Does no I/O.
+// It supports the ECMA-48 and xterm sequences that shells, editors and pagers use, and ignores the rest.
 
 const PLAIN = "";
 const SCROLLBACK = 2000;
@@ -19,7 +19,7 @@ function colourOf(number) {
 }
 
 export class Screen {
-  // `reply` gets the responses to questions of the program, such as the position of the cursor.
+  // `reply` is called with the answers to the program's queries, such as the cursor position.
   constructor(columns, rows, reply = () => {}) {
     Object.assign(this, { columns, rows, reply, past: [], modes: new Set(["?7", "?25"]), rest: "", style: PLAIN, saved: { x: 0, y: 0, style: PLAIN } });
     this.lines = Array.from({ length: rows }, () => line(columns));
@@ -163,7 +163,7 @@ export class Screen {
     else this.modes.delete(name);
   }
 
-  // Editors draw on a second screen. The first one comes back when they exit.
+  // Editors draw on the alternate screen. The main screen is restored when they exit.
   other(on) {
     if (on && !this.main) {
       this.main = { lines: this.lines, x: this.x, y: this.y, style: this.style };

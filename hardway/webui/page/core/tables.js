@@ -22,7 +22,7 @@ async function listed(path, signal, shown) {
   return { columns, rows, version };
 }
 
-// The lines of a response that has no end.
+// Yields the lines of a streaming response.
 async function* lines(response) {
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
@@ -48,7 +48,7 @@ async function follow(path, { columns, rows, version }, signal, shown) {
   }
 }
 
-// A signal that also ends when the page is hidden: browsers allow six open requests for all tabs together.
+// Returns a signal that also aborts when the page is hidden, because browsers allow only six open requests across all tabs.
 function whileSeen(signal) {
   const seen = new AbortController();
   const hide = () => document.hidden && seen.abort();
@@ -63,7 +63,7 @@ const visible = (signal) => new Promise((resolve) => {
   signal.addEventListener("abort", resolve, { once: true });
 });
 
-// Calls `shown` with the columns and the rows by uid, at first and after every change, until the signal.
+// Calls `shown` with the columns and the rows by uid, initially and after every change, until the signal aborts.
 export async function observeTable(path, signal, shown, failed) {
   while (!signal.aborted) {
     await visible(signal);

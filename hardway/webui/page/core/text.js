@@ -1,7 +1,7 @@
-// YAML as the API writes it: finding fields by their paths, and hiding those that nobody edits. Pure.
+// Finds fields by path in the YAML that the API server writes, and hides the fields that users do not edit. Does no I/O.
 // The API itself parses what is sent. This file needs only lines, keys and indentation.
 
-// Indentation, dashes of list items, and then a key with its value, or a text.
+// Matches the indentation, any list item dashes, and then either a key with its value or plain text.
 const LINE = /^(\s*)((?:- )*)(?:("[^"]*"|'[^']*'|[^\s"'#&*!|>{[-](?:[^:]|:(?=\S))*?|-[^\s:]+):(?:\s+(.*))?|(.*))$/;
 const BLOCK = /^[|>][-+\d]*\s*$/;
 const plain = (text = "") => text.trim().replace(/^(["'])(.*)\1$/, "$2");
@@ -9,8 +9,8 @@ const plain = (text = "") => text.trim().replace(/^(["'])(.*)\1$/, "$2");
 // Every field of a document: its path (spec.containers[0].image), its line, and its value on that line.
 export function fields(text) {
   const found = [];
-  const open = [];  // the fields and items around the current line: {indent, path, next}
-  let block = -1;  // the indentation of a field with a text of several lines
+  const open = [];  // the fields and items that enclose the current line: {indent, path, next}
+  let block = -1;  // the indentation of the current multi-line string's field
   text.split("\n").forEach((line, number) => {
     const [, space, dashes, key, value = "", words = ""] = LINE.exec(line);
     if (!line.trim() || line.trim().startsWith("#") || (block >= 0 && space.length > block)) return;
@@ -35,14 +35,14 @@ export function fields(text) {
   return found;
 }
 
-// The line of a field, or of the nearest field around it; -1 if there is none.
+// Returns the line of a field, or of its nearest enclosing field, or -1 if there is none.
 export function lineOf(text, path) {
   const known = new Map(fields(text).map((field) => [field.path, field.line]));
   for (let rest = path; rest; rest = rest.replace(/(^|[.[])[^.[]*$/, "")) if (known.has(rest)) return known.get(rest);
   return -1;
 }
 
-// The fields that the API names in a message about a wrong type or an unknown field. The former have no indexes of lists.
+// Returns the fields named in an API error about a wrong type or an unknown field. Type errors omit list indexes.
 export function fieldsIn(message, text) {
   const unknown = [...message.matchAll(/(?:unknown|duplicate) field "([^"]+)"/g)].map((found) => found[1]);
   const [, mistyped] = /Go struct field \w*\.(\S+) of type/.exec(message) ?? [];
@@ -65,7 +65,7 @@ export function without(text, paths) {
   return left.endsWith("\n") || !left ? left : `${left}\n`;
 }
 
-// Puts the version that an update is based on into an object's metadata.
+// Adds the resourceVersion that an update is based on to an object's metadata.
 export const withVersion = (text, version) => text.replace(/^metadata:[ \t]*$/m, `metadata:\n  resourceVersion: "${version}"`);
 
 function identified(text) {
@@ -79,7 +79,7 @@ function identified(text) {
   return { apiVersion: values.get("apiVersion") ?? "", kind: values.get("kind") ?? "", namespace, name };
 }
 
-// The documents of a manifest, each with the line on which it begins and the names that its address needs.
+// Splits a manifest into documents, each with its first line number and the names needed to build its API path.
 export function documents(text) {
   const found = [];
   let line = 0;

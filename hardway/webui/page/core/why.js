@@ -1,5 +1,5 @@
-// Why objects are as they are. The rules are those of `hardway why` (hardway/why), and the page's server applies them.
-// That server has no credentials, so the page reads the paths that it names, and sends it the responses.
+// Diagnoses objects with the rules of `hardway why` (hardway/why), which run on the page's server.
+// That server has no credentials, so the page fetches the API paths that the server asks for, and sends it the responses.
 
 import { Refused, send } from "./api.js";
 import { pause } from "./dom.js";
@@ -11,7 +11,7 @@ const APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
 
 // The rules need neither the content of Secrets and ConfigMaps nor the lists of fields, so these stay in the browser.
 function lean(key, value) {
-  const isContent = ["data", "binaryData"].includes(key) && this.metadata?.uid;  // a label may have such a name too
+  const isContent = ["data", "binaryData"].includes(key) && this.metadata?.uid;  // a label may have the same name
   return isContent || key === "fieldsV1" || key === APPLIED ? undefined : value;
 }
 
@@ -41,11 +41,11 @@ export async function explain(objects, signal) {
   throw new Error(`no response after ${MOST_ROUNDS} rounds of requests`);
 }
 
-// The items of a list lack their kind.
+// The items in a list response do not include their kind.
 export const typed = (kind, object) => ({ ...object, kind: kind.kind, apiVersion: kind.group ? `${kind.group}/${kind.version}` : kind.version });
 
-// Keeps the explanations of some objects current, until the signal. Returns the function that takes the objects.
-// A cause may be in any other object, so it also asks again from time to time while the page is visible.
+// Keeps the explanations of a set of objects up to date until the signal aborts. Returns a function that sets the objects.
+// The cause may lie in any other object, so the diagnosis is also repeated periodically while the page is visible.
 export function inquire(signal, show, failed) {
   let [objects, asked] = [undefined, 0];
   (async () => {

@@ -1,4 +1,4 @@
-// Changes to objects: scale, restart, roll back, run, cordon, drain, delete. Each asks first, and shows the API's own refusal.
+// Actions on objects: scale, restart, roll back, run, cordon, drain, delete. Each asks for confirmation, and shows any API error verbatim.
 
 import { merge, read, send } from "../core/api.js";
 import { button, element, say } from "../core/dom.js";
@@ -8,7 +8,7 @@ const RESTARTED = "kubectl.kubernetes.io/restartedAt";
 const REVISION = "deployment.kubernetes.io/revision";
 const RESTARTABLE = new Set(["deployments.apps", "statefulsets.apps", "daemonsets.apps"]);
 
-// Asks in a dialogue. `act` gets its form when the user agrees, and the dialogue stays open while that fails.
+// Opens a confirmation dialog. When the user confirms, `act` is called with its form. The dialog stays open if `act` fails.
 export function ask(title, content, word, act, tone = "") {
   return new Promise((resolve) => {
     const problem = element("p", { class: "problem", role: "alert" });
@@ -40,7 +40,7 @@ async function remove(kind, object) {
   try {
     await send(place(kind, object), { method: "DELETE", body });
   } catch (error) {
-    if (error.code !== 404) throw error;  // it has gone meanwhile
+    if (error.code !== 404) throw error;  // 404 means that it is already gone
   }
 }
 
@@ -96,14 +96,14 @@ function cordon(kind, object) {
     () => merge(place(kind, object), { spec: { unschedulable: object.spec.unschedulable ? null : true } }));
 }
 
-// The pods that a drain evicts. Those of DaemonSets and static pods belong to their node.
+// Returns the pods that a drain evicts. DaemonSet pods and static pods stay on their node.
 async function evictable(node) {
   const { items } = await read(`${pathOf(byId("pods"))}?${new URLSearchParams({ fieldSelector: `spec.nodeName=${node.metadata.name}` })}`);
   return items.filter(({ metadata }) => !metadata.deletionTimestamp && !metadata.annotations?.["kubernetes.io/config.mirror"]
     && !metadata.ownerReferences?.some((owner) => owner.kind === "DaemonSet"));
 }
 
-// Returns the API's refusal, or "".
+// Returns the API's error message, or "" on success.
 function evict({ metadata: { name, namespace } }) {
   const body = JSON.stringify({ apiVersion: "policy/v1", kind: "Eviction", metadata: { name, namespace } });
   return send(pathOf(byId("pods"), namespace, name, "eviction"), { method: "POST", body })
@@ -122,7 +122,7 @@ async function drain(kind, object) {
   }, "danger");
 }
 
-// The buttons for what this kind allows. `latest` gives the object as it is now.
+// Creates the buttons for the actions that this kind supports. `latest` returns the current object.
 export function actionsFor(kind, latest) {
   const guarded = (act) => async () => {
     try {

@@ -1,4 +1,4 @@
-// The explanation as `hardway why` prints it: the first cause, and then the chain that leads to it.
+// Renders an explanation as `hardway why` prints it: the root cause, and then the chain that leads to it.
 
 import { read } from "../core/api.js";
 import { element, refill } from "../core/dom.js";
@@ -20,7 +20,7 @@ function linkTo({ apiVersion, kind, namespace, name }) {
 
 const decider = ({ daemon, source }) => element("small", {}, daemon, source && [" (", element("code", {}, source), ")"]);
 
-// The first cause in one cell of a table.
+// Renders the root cause as a table cell.
 export function inShort({ object, cause }) {
   if (!cause) return "";
   return element("span", {}, !same(object, cause.object) && `${cause.object.kind} ${cause.object.name}: `, element("strong", {}, cause.title),
@@ -32,7 +32,7 @@ function chainOf(chain) {
   return element("ol", { "aria-label": "From the symptom to the cause" }, chain.map(item));
 }
 
-// A link to the field that causes a pod's problem, in the object that the pod is made from.
+// Links to the field that causes a pod's problem, in the object that the pod was created from.
 async function remedy({ object: { namespace, name }, field }, signal) {
   const pod = await read(pathOf(byId("pods"), namespace, name), { signal });
   const { kind, object, prefix } = sourceOf(pod, await ownersOf(pod, signal));
@@ -48,7 +48,7 @@ async function logOf({ object: metadata, log: { container, previous } }, signal)
   return [element("h3", {}, `Last lines of ${container}`), element("pre", { class: "log short" }, text || "It has written nothing.")];
 }
 
-// The page cannot try a connection, so it never calls an object healthy.
+// The page cannot test connections, so it never reports an object as healthy.
 function withoutFault({ kind, namespace, name }, checked, notChecked) {
   const command = `hardway why ${kind.toLowerCase()}/${name}${namespace && ` -n ${namespace}`}`;
   const lists = `Checked: ${checked.join(", ")}. ${notChecked.length ? `Not checked: ${notChecked.join(", ")}. ` : ""}`;

@@ -1,4 +1,4 @@
-// CPU and memory from metrics.k8s.io. The API knows only the present, so the curves begin when the page first looks.
+// CPU and memory charts from metrics.k8s.io. That API has no history, so the charts start when the page first reads it.
 
 import { read } from "../core/api.js";
 import { drawing, element, pause } from "../core/dom.js";
@@ -6,7 +6,7 @@ import { drawing, element, pause } from "../core/dom.js";
 const EVERY = 10_000;
 const KEPT = 180;
 const SIZES = { n: 1e-9, u: 1e-6, m: 1e-3, "": 1, k: 1e3, M: 1e6, G: 1e9, T: 1e12, Ki: 2 ** 10, Mi: 2 ** 20, Gi: 2 ** 30, Ti: 2 ** 40 };
-const histories = new Map();  // by path, so that a curve goes on when its object is shown again
+const histories = new Map();  // keyed by path, so that a chart continues when its object is shown again
 
 export function quantity(text = "0") {
   const [, number, unit] = /^([\d.eE+-]+?)([A-Za-z]*)$/.exec(text) ?? [];
@@ -18,7 +18,7 @@ const memory = (value) => (value < 2 ** 30 ? `${Math.round(value / 2 ** 20)} MiB
 
 const usages = (item) => (item.containers ? item.containers.map((each) => each.usage) : [item.usage]);
 
-// The sum for a list or for one object.
+// Returns the total usage of a list or of a single object.
 export function total(response) {
   const all = (response.items ?? [response]).flatMap(usages);
   const sum = (name) => all.reduce((before, usage) => before + quantity(usage[name]), 0);
@@ -38,7 +38,7 @@ function curve(name, samples, show, limit) {
       limit > 0 && drawing("line", { class: "limit", x1: 0, x2: width, y1: y(limit), y2: y(limit) }), drawing("polyline", { points })));
 }
 
-// `path` is a path of metrics.k8s.io; `limits` has the upper ends, as numbers.
+// `path` is a metrics.k8s.io API path, and `limits` holds the numeric resource limits.
 export async function charts(box, path, limits, signal) {
   const samples = histories.get(path) ?? [];
   histories.set(path, samples);

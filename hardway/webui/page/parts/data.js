@@ -1,4 +1,4 @@
-// The content of ConfigMaps and Secrets. Secrets are decoded, and hidden until they are asked for.
+// Shows the content of ConfigMaps and Secrets. Secrets are decoded, but hidden until the user reveals them.
 
 import { button, element, section } from "../core/dom.js";
 

@@ -1,9 +1,9 @@
-// All fields of any object, as `kubectl describe` has them.
+// Shows all fields of any object, like `kubectl describe`.
 
 import { element } from "../core/dom.js";
 import { factsOf, fieldsOf } from "../core/facts.js";
 
-const LARGE = 6000;  // characters of JSON, above which a field is drawn only when it is opened
+const LARGE = 6000;  // a field with more characters of JSON than this is rendered only when it is expanded
 
 const definitions = (rows, attributes) => element("dl", attributes, rows.map(([name, value]) => [element("dt", {}, name), element("dd", {}, value)]));
 const isPlain = (value) => value === null || typeof value !== "object";
@@ -25,7 +25,7 @@ function field(value, path, opened) {
   return box;
 }
 
-// An element that is drawn again only if its content has changed, so that a selection survives.
+// Creates an element that is rendered again only if its content has changed, so that a text selection is preserved.
 function following(contentOf, drawn) {
   const box = element("div");
   let shown = "";

@@ -1,9 +1,9 @@
-// Edits that are not saved. They wait while the user looks at other views, and the browser asks before it drops them.
+// Keeps unsaved edits while the user visits other views. The browser asks for confirmation before discarding them.
 
 const waiting = new Map();
-let unsaved = () => undefined;  // of the editor that is shown
+let unsaved = () => undefined;  // returns the visible editor's draft
 
-// Returns the draft that waited under `key`. `now` gives the editor's draft, or nothing if it has no changes.
+// Returns the draft stored under `key`. `now` returns the editor's current draft, or nothing if it has no changes.
 export function draftOf(key, signal, now) {
   const found = waiting.get(key);
   if (signal.aborted) return undefined;

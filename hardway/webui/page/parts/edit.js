@@ -1,4 +1,4 @@
-// Editing one object as YAML. A change that somebody else makes meanwhile is merged, or shown if it is about the same lines.
+// Edits one object as YAML. A concurrent change by someone else is merged, or shown to the user if it touches the same lines.
 
 import { send, warnings } from "../core/api.js";
 import { button, element, say } from "../core/dom.js";
@@ -11,7 +11,7 @@ import { Editor } from "./editor.js";
 const YAML = "application/yaml";
 const CONFLICT = 409;
 const TRIES = 5;
-// Nobody edits these. Without them, an update of the status by the cluster is no conflict.
+// Users do not edit these fields. Hiding them keeps the cluster's status updates from causing conflicts.
 const HIDDEN = ["metadata.managedFields", "metadata.resourceVersion", "metadata.generation", "metadata.creationTimestamp", "metadata.uid"];
 
 export function differences(one, other) {
@@ -27,7 +27,7 @@ class Edit {
   constructor(kind, metadata) {
     this.kind = kind;
     this.path = pathOf(kind, metadata.namespace, metadata.name);
-    // The status of kinds with a part `status` is the cluster's, and the API ignores it in an update.
+    // For kinds with a `status` subresource, the cluster owns the status, and the API server ignores it in an update.
     this.hidden = kind.parts.has("status") ? [...HIDDEN, "status"] : HIDDEN;
     this.editor = new Editor("", "Save", (text) => this.save(text));
     this.beside = element("div");
@@ -45,7 +45,7 @@ class Edit {
     this.beside.replaceChildren();
   }
 
-  // Sends the text with the newest version. `over` means that the user has seen the others' change.
+  // Saves the text against the latest resourceVersion. `over` means that the user has already seen the conflicting change.
   async save(text, over = false) {
     this.beside.replaceChildren();
     for (let tries = TRIES; ; tries -= 1) {
@@ -78,7 +78,7 @@ class Edit {
   }
 }
 
-// `at` is the path of the field where the cursor begins.
+// `at` is the path of the field in which the cursor starts.
 export async function edit(box, kind, metadata, signal, at = "") {
   const made = new Edit(kind, metadata);
   await made.load();

@@ -1,10 +1,10 @@
-// A text field for manifests: numbers of lines, and the API's errors with the lines that they are about.
+// A text editor for manifests, with line numbers, that links API errors to the lines they refer to.
 
 import { button, element } from "../core/dom.js";
 import { fieldsIn, lineOf } from "../core/text.js";
 
 export class Editor {
-  // `save` gets the text. What it throws is shown.
+  // `save` is called with the text. Any error that it throws is displayed.
   constructor(text, word, save) {
     this.numbers = element("pre", { class: "numbers", "aria-hidden": "true" });
     this.area = element("textarea", { spellcheck: "false", autocapitalize: "off", wrap: "off", "aria-label": "YAML",
@@ -70,7 +70,7 @@ export class Editor {
     return this.refusing(() => this.save(this.text));
   }
 
-  // Does something that the API may refuse, once at a time.
+  // Runs an action that the API server may reject, allowing only one action at a time.
   async refusing(act) {
     if (this.saving.disabled) return;
     this.saving.disabled = true;
@@ -89,7 +89,7 @@ export class Editor {
     this.number();
   }
 
-  // `start` is the line on which the refused document begins.
+  // `start` is the first line of the rejected document.
   refused(error, start = 0, text = this.text) {
     const named = error.causes?.length ? error.causes : fieldsIn(error.message, text).map((field) => ({ field }));
     const causes = named.map((cause) => ({ ...cause, line: cause.field ? lineOf(text, cause.field) : -1 }));

@@ -1,4 +1,4 @@
-// The graph of an object's owners and dependents. Owners are in the object's references; dependents are found in all kinds.
+// The graph of an object's owners and dependents. Owners come from its ownerReferences; dependents are found by listing all kinds.
 
 import { read } from "../core/api.js";
 import { chip, element } from "../core/dom.js";
@@ -34,7 +34,7 @@ export async function ownersOf(object, signal) {
   return found;
 }
 
-// Everything in the object's namespace (or without one) by the uid of its owner.
+// Returns all objects in the object's namespace (or all cluster-scoped objects), grouped by their owner's uid.
 async function children(namespace, signal) {
   const owned = new Map();
   const kinds = listed().filter((kind) => kind.namespaced === Boolean(namespace) && !SKIPPED.has(kind.id));
@@ -66,7 +66,7 @@ export async function family(box, kind, object, signal) {
   if (!signal.aborted) box.replaceChildren(element("ul", { class: "tree" }, tree));
 }
 
-// Where a pod's fields are edited: at the topmost owner with a template, or at the pod itself.
+// Returns the object in which to edit a pod's fields: its topmost owner with a template, or the pod itself.
 export function sourceOf(pod, owners) {
   const top = [...owners].reverse().find(({ object }) => object.spec?.template?.spec || object.spec?.jobTemplate);
   if (!top) return { kind: byId("pods"), object: pod, prefix: "spec" };

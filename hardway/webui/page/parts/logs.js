@@ -5,22 +5,22 @@ import { button, element, pause } from "../core/dom.js";
 import { byId, pathOf } from "../core/kinds.js";
 
 const TAIL = 500;
-const MOST = 5000;  // lines that are kept
+const MOST = 5000;  // the maximum number of lines to keep
 const COLOURS = 6;
 const RETRY = 3000;
 
 const query = (options) => new URLSearchParams(Object.entries(options).filter(([, value]) => value));
 
-// A text without the codes for a terminal, such as its colours.
+// Removes terminal escape sequences, such as colours, from a text.
 export const plain = (text) => text.replace(/\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\))/g, "");
 
-// The last lines of a container, as text.
+// Returns the last lines of a container's log, as text.
 export async function lastLines(pod, container, previous, signal, count = 20) {
   const path = pathOf(byId("pods"), pod.metadata.namespace, pod.metadata.name, "log");
   return plain(await (await send(`${path}?${query({ container, previous, tailLines: count })}`, { accept: "*/*", signal })).text());
 }
 
-// The containers of a pod with their states. A key changes when a container starts again.
+// Returns a pod's containers with their states. A container's key changes when it restarts.
 function containersOf(pod) {
   const { initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
   return [...initContainerStatuses, ...containerStatuses].map(({ name, state = {}, restartCount }) => ({
@@ -42,7 +42,7 @@ class Logs {
       button("Save as file", () => this.save()), button("Clear", () => this.lines.replaceChildren()));
   }
 
-  // Opens the logs of new containers, and closes those of pods that have gone.
+  // Opens the logs of new containers, and closes the logs of pods that no longer exist.
   follow(pods) {
     this.problem.textContent = "";
     this.all = pods.flatMap(containersOf);
@@ -53,7 +53,7 @@ class Logs {
     const wanted = chosen.filter((each) => (this.previous.checked ? each.restartCount > 0 : each.started));
     const silent = chosen.filter((each) => !wanted.includes(each)).map((each) => `${each.pod.metadata.name} ${each.name}: ${this.previous.checked ? "no restart" : each.waits}`);
     this.silent.textContent = silent.length ? `Without a log: ${silent.join("; ")}` : "";
-    this.lines.classList.toggle("several", chosen.length > 1);  // only then do lines show where they are from
+    this.lines.classList.toggle("several", chosen.length > 1);  // lines show their source only if there are several
     const gone = [...this.sources.keys()].filter((key) => !pods.some((pod) => key.startsWith(pod.metadata.uid)));
     for (const key of gone) { this.sources.get(key).abort(); this.sources.delete(key); }
     for (const each of wanted.filter(({ key }) => !this.sources.has(key))) {
@@ -70,7 +70,7 @@ class Logs {
     this.follow([...new Set(this.all.map((each) => each.pod))]);
   }
 
-  // Connects again if the connection closes before the container. What was shown before is not repeated.
+  // Reconnects if the connection closes while the container is still running, without repeating lines that were already shown.
   async run({ pod, name, key }, signal, colour) {
     const path = pathOf(byId("pods"), pod.metadata.namespace, pod.metadata.name, "log");
     const previous = this.previous.checked;
@@ -82,7 +82,7 @@ class Logs {
     } while (!signal.aborted && !previous && this.all.some((each) => each.key === key && each.runs));
   }
 
-  // Reads one connection to its end. Returns the time of its last line.
+  // Reads from one connection until it closes. Returns the timestamp of its last line.
   read(path, signal, since, add) {
     return new Promise((resolve) => {
       const decoder = new TextDecoder();
@@ -132,7 +132,7 @@ class Logs {
   }
 }
 
-// `pods` is a path that lists the pods.
+// `pods` is the API path that lists the pods.
 export function logs(box, pods, signal) {
   const made = new Logs(signal);
   box.append(made.bar, made.problem, made.silent, made.lines);

@@ -19,7 +19,7 @@ function endpoints(slices) {
   return tableOr("None: connections to it are refused.", ["Address", "Ports", "", "Pod", "Node"], rows);
 }
 
-// The requests and limits of each pod. The page's server adds them up, and gets only the fields that count.
+// Returns each pod's requests and limits. The page's server computes the totals, and receives only the relevant fields.
 async function totalsOf(pods, signal) {
   const counted = ["containers", "initContainers", "restartPolicy", "resources", "requests", "limits", "overhead", "cpu", "memory"];
   const body = JSON.stringify(pods.map((pod) => pod.spec), counted);
@@ -55,7 +55,7 @@ const ranges = (all) => tableOr("None.", ["Range", "Type", "Bounds"], all.flatMa
   linkTo("limitranges", range), type,
   Object.entries(bounds).flatMap(([bound, values]) => Object.entries(values).map(([name, value]) => `${bound} ${name} ${value}`)).join(", ")])));
 
-// By kind: the title of each part, the list that it follows, and the function that draws it.
+// For each kind: the title of each section, the list that it watches, and the function that renders it.
 const PARTS = {
   services: ({ namespace, name }) =>
     [["Endpoints", listOf("endpointslices.discovery.k8s.io", namespace, { labelSelector: `kubernetes.io/service-name=${name}` }), endpoints]],
@@ -69,7 +69,7 @@ export const related = (kind, object, signal) => (PARTS[kind.id]?.(object.metada
   const failed = (error) => box.replaceChildren(error.message);
   let newest;
   let drawing = Promise.resolve();
-  // A drawing may wait for the server. Of the lists that arrive meanwhile, only the last is drawn.
+  // Rendering may have to wait for the server. If several lists arrive in the meantime, only the last is rendered.
   observe(path, signal, (found) => {
     newest = found;
     drawing = drawing.then(async () => {

@@ -11,7 +11,7 @@ const SHELL = "sh";
 const ARROWS = { ArrowUp: "A", ArrowDown: "B", ArrowRight: "C", ArrowLeft: "D", Home: "H", End: "F" };
 const KEYS = { Enter: "\r", Backspace: "\x7f", Tab: "\t", Escape: "\x1b", Delete: "\x1b[3~", PageUp: "\x1b[5~", PageDown: "\x1b[6~", Insert: "\x1b[2~" };
 
-// What a key sends, or undefined if it types a text or belongs to the browser.
+// Returns the sequence that a key sends, or undefined if the key types text or is handled by the browser.
 export function sent(event, arrowsAsKeypad) {
   if (event.metaKey || (event.ctrlKey && event.shiftKey)) return undefined;
   if (ARROWS[event.key]) return `\x1b${arrowsAsKeypad ? "O" : "["}${ARROWS[event.key]}`;
@@ -26,7 +26,7 @@ class Terminal {
   constructor(pod, signal) {
     Object.assign(this, { pod, signal, columns: 80, rows: 24 });
     this.paper = element("pre", { class: "terminal", onclick: () => document.getSelection().isCollapsed && this.keys.focus() });
-    // Phones show their keyboard only for a field.
+    // Phones show their keyboard only for an input field.
     this.keys = element("textarea", { class: "unseen", "data-keys": true, "aria-label": "Terminal. F6 leaves it", autocapitalize: "off", autocomplete: "off", spellcheck: "false",
       onkeydown: (event) => this.key(event), oninput: () => this.typed(), onpaste: (event) => this.paste(event) });
     const names = [...pod.spec.containers, ...(pod.spec.ephemeralContainers ?? [])].map((each) => each.name);
@@ -63,7 +63,7 @@ class Terminal {
     this.draw();
   }
 
-  // A browser does not tell why a WebSocket was refused, so the pod's present status must.
+  // Browsers do not report why a WebSocket was refused, so infer the reason from the pod's current status.
   async whyClosed(container) {
     try {
       const { status = {} } = await read(pathOf(byId("pods"), this.pod.metadata.namespace, this.pod.metadata.name), { signal: this.signal });
@@ -106,7 +106,7 @@ class Terminal {
     this.send(INPUT, this.screen.modes.has("?2004") ? `\x1b[200~${text}\x1b[201~` : text);
   }
 
-  // The size of the screen in characters, told to the container when it changes.
+  // Computes the screen size in characters, and sends it to the container when it changes.
   measure(always = false) {
     const probe = element("span", {}, "0".repeat(10));
     this.paper.append(probe);

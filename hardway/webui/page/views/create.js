@@ -35,7 +35,7 @@ function template(kind) {
 }
 
 async function make(document, namespace) {
-  if (!byKind(document.apiVersion, document.kind)) await discover();  // it may be new
+  if (!byKind(document.apiVersion, document.kind)) await discover();  // the kind may have been added recently
   const kind = byKind(document.apiVersion, document.kind);
   if (!kind) throw new Error(`The API has no kind ${document.kind || "(none given)"} in ${document.apiVersion || "(no apiVersion)"}.`);
   const version = document.apiVersion.split("/").at(-1);
@@ -47,9 +47,9 @@ async function make(document, namespace) {
 export async function create(box, route, signal) {
   document.title = "Create · Hardway";
   const made = element("ul", { class: "plain", "aria-live": "polite" });
-  const done = new Set();  // what was created before another document was refused
+  const done = new Set();  // the documents that were created before another one was rejected
   const wanted = route.query.get("kind");
-  let settled = template(byId(wanted));  // a text whose loss does no harm
+  let settled = template(byId(wanted));  // a text that can be discarded without asking
   const editor = new Editor(settled, "Create", async (text) => {
     for (const next of documents(text).filter((each) => !done.has(each.text))) {
       try {

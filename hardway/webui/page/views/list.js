@@ -1,4 +1,4 @@
-// All objects of one kind: the API's own columns, a filter, an order, and the choice of several objects to delete.
+// Lists all objects of one kind with the API server's columns, and supports filtering, sorting and deleting several objects.
 
 import { age, button, chip, element, say } from "../core/dom.js";
 import { byId, pathOf } from "../core/kinds.js";
@@ -7,7 +7,7 @@ import { redraw } from "../core/rows.js";
 import { observeTable } from "../core/tables.js";
 import { removeAll } from "../parts/actions.js";
 
-const MOST = 300;  // rows on the page; the filter finds the others
+const MOST = 300;  // the maximum number of rows to show; use the filter to find the others
 const GOOD = /^(Running|Completed|Succeeded|Bound|Ready|Active|Complete|Available)$/;
 const BAD = /Err|BackOff|Failed|Evicted|OOMKilled|NotReady|Lost|Unknown|Invalid/;
 
@@ -46,7 +46,7 @@ function cell(column, row) {
   return chip(value, BAD.test(value) ? "bad" : GOOD.test(value) ? "good" : "busy");
 }
 
-// The arrow keys go from row to row.
+// The arrow keys move between rows.
 function step(event) {
   const next = event.target.closest("tr")[{ ArrowDown: "nextElementSibling", ArrowUp: "previousElementSibling" }[event.key]];
   if (!next) return;

@@ -1,4 +1,4 @@
-// One object: its state and what belongs to it, its YAML, its logs, a terminal.
+// The view of one object: its state and related objects, its YAML, its logs, and a terminal.
 
 import { observe, Refused } from "../core/api.js";
 import { age, chip, element, pause, refill, section, table } from "../core/dom.js";
@@ -70,7 +70,7 @@ function podList(pods, selector, causes) {
   return rows.length ? table(["Pod", "State", "Cause"], rows, { label: "Pods" }) : element("p", { class: "legend" }, `It has no pods: none in its namespace has the labels ${selector}.`);
 }
 
-// The pods of a workload or a Service. Those that are not well come first, each with its first cause.
+// Shows the pods of a workload or a Service. Unhealthy pods come first, each with its root cause.
 function podsPart(kind, first, signal) {
   const box = element("div");
   let [pods, causes] = [undefined, new Map()];
@@ -109,7 +109,7 @@ function overviewTab(box, kind, first, signal) {
   box.append(why.element, short.element, parts.element, metrics ? section("CPU and memory", curves) : "", section("Details", long.element),
     section("Owners and dependents", tree));
   if (metrics) charts(curves, metrics, limits, signal);
-  // It asks for every kind, and browsers send six requests at a time. So it comes last.
+  // This lists every kind, and browsers send only six requests at a time, so it runs last.
   pause(LAST, signal).then(() => family(tree, kind, first, signal)).catch((error) => tree.replaceChildren(error.message));
   return (object) => [why, short, long, parts].forEach((part) => part.update(object));
 }

@@ -1,4 +1,4 @@
-// The first page: the pods, workloads, Services, Ingresses, claims and nodes that need attention with the cause of each, and the last warnings.
+// The start page: the pods, workloads, Services, Ingresses, claims and nodes that need attention, each with its cause, and recent warnings.
 
 import { observe } from "../core/api.js";
 import { chip, element, refill, section, table } from "../core/dom.js";
@@ -58,7 +58,7 @@ function watchOthers(box, namespace, signal) {
   });
 }
 
-// A pod often fails its first probes while it starts. That is over once it is ready, or gone. Its own page keeps those events.
+// Pods often fail their first probes during startup, so hide those events once the pod is ready or gone. Its own page still shows them.
 function withoutPassedProbes(events, pods) {
   if (!pods) return events;
   const unwell = new Set(pods.filter((pod) => !isWell(pod)).map((pod) => pod.metadata.uid));
