@@ -57,8 +57,8 @@ def options(lab: argparse.ArgumentParser) -> None:
         type=_patience,
         default=1.0,
         help="for check and run: multiply the time allowed for retries by this factor (default: 1). With 0, "
-        "check skips the retries, but may still wait to confirm that a state lasts. For run, the factor also "
-        "scales each command's timeout, so use more than 0",
+        "nothing is retried, but check may still wait to confirm that a state lasts. For run, a factor "
+        "above 1 also extends each command's timeout",
     )
     lab.add_argument(
         "--functions",

@@ -66,7 +66,7 @@ class Record:
 class Terminal:
     """Simulates the reader's terminal, with one shell per host that is opened on first use.
 
-    Every timeout is multiplied by `patience`.
+    `patience` multiplies the time allowed for retries, and extends the commands' timeout if it is above 1.
     """
 
     def __init__(
@@ -109,7 +109,7 @@ class Terminal:
         if host == WORKSTATION:
             text = text.replace(EXPORTED_KUBECONFIG, OWN_KUBECONFIG).replace(ownstate.ENTER, OWN_ENTER)
         try:
-            return session.run(self.localized(host, text), timeout=TIMEOUT * self.patience)
+            return session.run(self.localized(host, text), timeout=TIMEOUT * max(1.0, self.patience))
         except (SessionLost, KeyboardInterrupt):  # Ctrl-C does not reach the shell's own session
             del self._sessions[host]
             session.abandon()

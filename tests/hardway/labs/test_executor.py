@@ -85,6 +85,11 @@ def test_a_lab_that_is_right(terminal: Terminal) -> None:
     assert reasons(terminal, markdown) == []
 
 
+def test_a_patience_of_zero_still_lets_a_command_finish(terminal: Terminal) -> None:
+    terminal.patience = 0
+    assert reasons(terminal, "```sh workstation verify\necho 1\n```\n```text expected\n1\n```\n") == []
+
+
 def test_output_that_differs_is_a_fault(terminal: Terminal) -> None:
     markdown = "```sh workstation verify\necho 2\n```\n```text expected\n1\n```\n"
     assert reasons(terminal, markdown) == ["expected '1', found '2'"]
