@@ -89,7 +89,7 @@ def _admission() -> Iterator[str]:
     names = [plugin.__name__ for plugin in plugins.ORDER]
     yield ", ".join(f"({name})" if name in plugins.DEFAULT_OFF else name for name in names) + "."
     yield from ("", "Plugins in parentheses are off unless `--enable-admission-plugins` lists them.")
-    yield f"These do nothing, because their feature gates are off: {', '.join(plugins.GATED_OFF)}."
+    yield f"These plugins do nothing, because their feature gates are off: {', '.join(plugins.GATED_OFF)}."
     yield ""
 
 
@@ -111,9 +111,9 @@ def _gates() -> Iterator[str]:
     )
     for part, names in gates.WORKING.items():
         yield f"- {part}: {listed(names)}"
-    yield from ("", f"Without effect, and accepted with both values: {listed(gates.INNER)}")
-    yield from ("", f"These accept `false` too, but stay on, and the log says so: {listed(gates.ONCE_OFF)}")
-    yield from ("", "On by default in Kubernetes, but missing here. If one is set, the log says so:", "")
+    yield from ("", f"These gates accept both values, and have no effect: {listed(gates.INNER)}")
+    yield from ("", f"These gates stay on even if set to `false`, which is logged: {listed(gates.ONCE_OFF)}")
+    yield from ("", "These gates are on in Kubernetes, but not implemented. Setting one is logged:", "")
     for names, effect in gates.ABSENT.items():
         yield f"- {listed(names)}: {effect}"
     fixed = set(gates.turned_on_after(MINORS[0])) - set(gates.SWITCHABLE)

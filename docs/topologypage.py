@@ -14,8 +14,8 @@ HEAD = """\
 
 <!-- `python -m deploy.topologydoc` writes this page from deploy/topology/fields.py. -->
 
-A topology describes one cluster. `hardway --topology FILE` or `$HARDWAY_TOPOLOGY` names it. Without one,
-a new cluster has [`lab.yaml`](../deploy/topologies/lab.yaml), which is a good file to copy. A short one:
+A topology describes one cluster. Specify it with `--topology FILE` or `$HARDWAY_TOPOLOGY`. By default, a new
+cluster uses [`lab.yaml`](../deploy/topologies/lab.yaml), which is a good file to copy. Here is a small one:
 
 ```yaml
 name: small
@@ -38,8 +38,8 @@ mapping may be empty.
 CHANGES = """
 ## Changing a running cluster
 
-`hardway up` applies a change, or refuses it before it does anything. It then names each field and the
-commands that it needs. `down` keeps the cluster's objects and volumes, and `clean` deletes them. On
+`hardway up` either applies a change, or refuses it without changing anything, and lists the commands that
+each changed field requires. `down` keeps the cluster's objects and volumes, and `clean` deletes them. On
 [machines](machines.md), `up` installs a change on one host after another.
 To [remove a worker](configure.md#add-and-remove-a-worker), you need `hardway down` and `hardway up`.
 

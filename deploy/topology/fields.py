@@ -142,7 +142,7 @@ HOST = Record(
           meaning="The name of the host and of its node. At most 15 characters in a local cluster."),
     Field("role", Choice(tuple(UNITS)),
           meaning="What the host runs. A cluster has one balancer, and at least one controller."),
-    Field("address", ADDRESS, None, usually="that in `machine`",
+    Field("address", ADDRESS, None, usually="the address in `machine`",
           meaning="The host's address, within the subnet of `network.router`."),
     Field("machine", Parsed("ssh://USER@ADDRESS:PORT", _machine), "", optional=True,
           meaning="The ssh login of a [machine of your own](machines.md). Set it on all hosts or on none. "
@@ -234,7 +234,7 @@ HOST_PORT = Record(
           meaning="The host to forward to. Required for UDP."),
     Field("listenAddress", Parsed("an address in 127.0.0.0/8", _loopback), "127.0.0.1",
           meaning="The address on this machine."),
-    Field("listenPort", Whole(1, 65535), None, optional=True, usually="that in `port`",
+    Field("listenPort", Whole(1, 65535), None, optional=True, usually="the same as `port`",
           meaning="The port on this machine."),
 )
 HANDLER = Record(

@@ -166,7 +166,7 @@ def _checks(run: Run, evaluation: Evaluation) -> str:
     parts = [_check_table(shown)]
     for checks, summary in (
         (held, f"Other Kubernetes guarantees that held: {len(held)}"),
-        (idle, f"Rules that judged nothing: {len(idle)}"),
+        (idle, f"Rules with no cases to check: {len(idle)}"),
     ):
         if checks:
             parts.append(f"<details><summary>{escape(summary)}</summary>{_check_table(checks)}</details>")

@@ -99,7 +99,7 @@ def test_a_damaged_database_is_refused_or_the_truth(tmp_path: Path) -> None:
     done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=110, check=False)
     outcomes = dict(line.rsplit(": ", 1) for line in done.stdout.splitlines())
     assert int(outcomes["refused by name"]) > 50, done.stdout + done.stderr
-    # At a few pages that it takes for whole, LMDB itself stops the process: see "known flaws" in DESIGN.md.
+    # LMDB itself aborts on a few damaged pages that look intact: see "known limitations" in DESIGN.md.
     stopped = {"signal 6", "signal 7", "signal 11"}
     assert set(outcomes) <= {"refused by name", "the truth"} | stopped, done.stdout + done.stderr
     assert sum(int(outcomes.get(one, 0)) for one in stopped) < 15

@@ -15,7 +15,7 @@ Read the files in this order:
     attribution.py  the causes of the changes that no response explains
     watches.py      the watch guarantees: ordered, unique, atomic, reliable, resumable, bookmarks
     leases.py       the lease guarantees: no lease expires early, and its keys are deleted with it
-    checks.py       all checks of one history, and a short summary of the violations
+    checks.py       runs all checks on one history
 
 This corresponds to the packages `model` and `validate` in etcd's tests/robustness.
 """
