@@ -76,11 +76,11 @@ def _is_log_or_device(path: str) -> bool:
 
 
 def _save_named_files(host: Host, inventory: Inventory, machine: ClusterHost, writer: Writer) -> list[str]:
-    """Back up the files on a machine that its flags refer to, and any customized signing keys.
+    """Back up the files that a machine's daemon flags refer to, and any customized signing keys.
 
-    A signing key is saved if it differs from the copy in the state folder. On a machine, the cluster's other
-    files cannot be told apart from the machine's own. Returns a message if the files that flags refer to
-    cannot be read. Raises OSError.
+    A signing key is saved if it differs from the copy in the state folder. Other files are skipped, because
+    they cannot be distinguished from the machine's own files. Returns a message if the files that flags refer
+    to cannot be read. Raises OSError.
     """
     signing = SIGNING if host.role == "controller" else ()
     usual = {f"{PKI}/{name}": (inventory.state.root / "pki" / name).read_bytes() for name in signing}

@@ -44,7 +44,7 @@ def place(
     for key, volume in ours.items():
         host = host_of(volume)
         if host not in placement.hosts:
-            placement.gone.append(f"{title_of(volume)}: its volume, since the cluster has no worker")
+            placement.gone.append(f"{title_of(volume)}: the cluster has no worker to store its data")
             continue
         if placement.hosts[host] != host:
             placement.changed[key] = volumes.moved(volume, placement.hosts[host])

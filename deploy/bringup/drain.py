@@ -26,7 +26,7 @@ NODES = "/api/v1/nodes"
 
 
 class DrainError(ExpectedError):
-    """A worker cannot be removed; the message names the pod that prevents it."""
+    """A worker cannot be drained, because of a pod or a failed request that the message names."""
 
 
 class Drain:

@@ -66,7 +66,7 @@ def provisioned(state: State, host: str) -> Path:
 def find(topology: Topology, state: State, host: str, given: str) -> Place:
     """Return where a host path is stored on the machine, even if the host is down or the path is missing."""
     if topology.on_machines:
-        return Place(reason="which is a folder of the machine")
+        return Place(reason="which is one of the machine's own folders")
     path = _resolved(state.host(host), PurePosixPath("/", given))
     for share in topology.shares:
         if path.is_relative_to(share.at) and (host in share.hosts or not share.hosts):

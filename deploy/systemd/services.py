@@ -1,7 +1,7 @@
 """Loads the service files and drop-ins that determine how a simulated host's units run.
 
-`up` writes a file for each planned unit. As long as the file runs the planned package, the unit is still
-forked from PID 1, with the flags from the file.
+`up` writes a service file for each unit. Unless the user changes the program in `ExecStart`, PID 1 starts the
+daemon by forking, with the flags from that file.
 """
 
 from __future__ import annotations

@@ -33,7 +33,7 @@ class LocalHosts:
     async def members(self, show: Show) -> None:
         """Query all etcd members in parallel, and pass their status to `show`. Raises OSError.
 
-        The queries are parallel so that an unresponsive member does not delay the others.
+        The queries are parallel so that the timeouts of unresponsive members do not add up.
         """
         context = await asyncio.to_thread(etcdmember.client_context, self.state.root / "pki")
         async with asyncio.TaskGroup() as group:

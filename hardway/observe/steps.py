@@ -1,4 +1,4 @@
-"""Summarizes a trace as steps: the writes that changed an object, and the container runtime calls. No I/O.
+"""Summarizes a trace as steps: its first span, API writes, container runtime calls and errors. No I/O.
 
 All other spans (watch events, syncs, admission, Raft) show how a step came about, and each of them is
 assigned to one step.

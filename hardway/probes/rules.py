@@ -129,7 +129,10 @@ class Rules:
         return "chain to-unknown" in table and not is_known
 
     def firewalls(self) -> Iterator[Finding]:
-        """Yield a finding for each firewall table or rule that drops packets and is not the cluster's own."""
+        """Yield a finding for each foreign nftables table that drops packets.
+
+        For iptables, only the first such rule is reported.
+        """
         host, saved = self.facts.host, self.facts.iptables or ""
         for name, table in self.tables.items():
             rule = re.search(r"^\t\t(.*\b(?:drop|reject)\b.*)", table, re.MULTILINE)

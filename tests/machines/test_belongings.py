@@ -95,7 +95,7 @@ def test_a_refused_up_and_the_clean_after_it_change_nothing(site: Site) -> None:
     before = site.look()
     assert any("RUNNING" in line for line in before)
     said = site.hardway("up", code=1)
-    for words in ("data of another etcd", "data of another kubelet", "other containers (namespace moby)"):
+    for words in ("data from another etcd", "data from another kubelet", "other containers (namespace moby)"):
         assert words in said
     for command in ("down", "clean"):
         site.hardway(command)

@@ -61,8 +61,8 @@ def obstacles() -> dict[str, str]:
     others = ", ".join(sorted(set(shims().values())))
     found = {
         "": (KEPT / "pki").exists() and f"{KEPT} is the state folder of a cluster",
-        "etcdlite": (ETCD_DATA / "member").exists() and f"{ETCD_DATA} has the data of another etcd",
-        "kubelet": entries(KUBELET) and f"{KUBELET} has the data of another kubelet",
+        "etcdlite": (ETCD_DATA / "member").exists() and f"{ETCD_DATA} contains data from another etcd",
+        "kubelet": entries(KUBELET) and f"{KUBELET} contains data from another kubelet",
         "containerd": others and f"its containerd is running other containers (namespace {others})",
         "haproxy": "haproxy" in listeners().values() and "its haproxy is already in use for something else",
     }

@@ -57,7 +57,7 @@ def _rule(reason: str) -> Object:
         help_ = f"The message gives the observation, its cause and the recommended fix. {ACCEPT}"
     else:
         full = f"{short} The run therefore cannot tell whether the application survives the scenario."
-        help_ = "The message says what was not judged, and why."
+        help_ = "The message explains what could not be checked, and why."
         help_ += (
             f" {ACCEPT}" if reason in reasons.NOT_JUDGED else " It cannot be accepted in the `--config` file."
         )

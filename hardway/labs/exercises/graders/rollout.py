@@ -58,7 +58,7 @@ def _make_sets(counts: list[Counts]) -> list[ReplicaSet]:
 
 
 def check_bounds(replicas: int, surge: int | str, unavailable: int | str) -> None:
-    """A Deployment has these replicas, maxSurge and maxUnavailable."""
+    """`bounds` gets a Deployment with these values for replicas, maxSurge and maxUnavailable."""
 
     def pods(limit: int | str) -> Fraction:
         return Fraction(limit) if isinstance(limit, int) else Fraction(int(limit[:-1]) * replicas, 100)

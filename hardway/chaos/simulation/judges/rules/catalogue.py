@@ -126,7 +126,9 @@ SAFETY = (
         admission.namespace_is_emptied, "a namespace is removed only after its contents", ("Namespace",)
     ),
     SafetyRule(cronjobs.unfinished_jobs_stay, "only finished Jobs are cleaned up", ("Job",)),
-    SafetyRule(nodes.pods_of_existing_nodes_stay, "a pod is garbage collected only if its Node is gone", POD),
+    SafetyRule(
+        nodes.pods_of_existing_nodes_stay, "an active pod is garbage collected only if its Node is gone", POD
+    ),
     SafetyRule(
         admission.deleted_namespace_admits_nothing,
         "nothing is created in a deleted namespace",
