@@ -353,7 +353,7 @@ def test_the_facts_name_what_is_in_the_way(
     assert facts["ports"] == {"443": "haproxy", "22": "another program"} and facts["store"]
     assert list(facts["obstacles"]) == ["", "etcdlite", "kubelet", "containerd", "haproxy"]
     with pytest.raises(
-        SystemExit, match=r"folder of a cluster; /var/lib/kubelet has the data of another kubelet$"
+        SystemExit, match=r"folder of a cluster; /var/lib/kubelet contains data from another kubelet$"
     ):
         installs(units=["kubelet"])
     assert not CONFIG.exists()

@@ -153,7 +153,7 @@ def test_a_cluster_without_workers_keeps_the_folders_of_the_old_ones(mine: Old, 
     new, said = restored(
         mine, replace(TOPOLOGY, hosts=tuple(each for each in TOPOLOGY.hosts if each.role != "worker"))
     )
-    assert "claim default/of-pvc-a: its volume, since the cluster has no worker" in said
+    assert "claim default/of-pvc-a: the cluster has no worker to store its data" in said
     assert (new.host("worker-2") / "root/mnt/rows/table").exists() and not any(new.root.rglob("successor"))
     assert new.host("worker-1").is_dir()
 
