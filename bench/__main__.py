@@ -69,6 +69,8 @@ WITH_ARGUMENTS = {
 
 def main(names: list[str]) -> int:
     # SIGTERM acts like SIGINT: the measurement is cancelled, and stops the processes that it has started.
+    # A shell starts background jobs with SIGINT ignored, so its handler must be restored.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
     # The caller's PATH comes first, so that it can choose another etcd.
     fetched = [str(folder) for need in REAL_PROGRAMS if (folder := pins.path_entry(need))]
