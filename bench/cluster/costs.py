@@ -26,7 +26,8 @@ from tests.programs import pins
 
 NAME = os.environ.get("BENCH_NAME", "costs")
 CYCLES = int(os.environ.get("BENCH_CYCLES", "3"))
-SETTLE, IDLE = 20.0, 60.0
+# etcdlite flushes the changes of the start within 30 s, and those writes are not a cost of the idle cluster.
+SETTLE, IDLE = 40.0, 60.0
 START, REST, MEMORY = "CPU to start, s", "idle CPU, % of a core", "memory (PSS), MiB"
 WRITES, COMMANDS = "idle disk writes, KiB/s", "commands"
 DIGITS = {START: 2, REST: 2, WRITES: 0, MEMORY: 0}
