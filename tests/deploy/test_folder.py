@@ -82,7 +82,7 @@ def test_a_loaded_base_and_a_command(tmp_path: Path) -> None:
         ((*PLAIN, "--command", "echo 'a"), "", "--command: No closing quotation"),
         (("absent", *PLAIN[1:]), "", "--base requires a folder"),
         ((".", *PLAIN[1:]), "", "contains the cluster's state"),
-        (PLAIN, "pipe", "site/pipe is neither a file"),
+        (PLAIN, "pipe", "site/pipe is not a regular file"),
         (PLAIN, ".wh.bin", "the prefix for deleted files"),
         (PLAIN, ".dockerignore", ".dockerignore is not supported"),
     ],

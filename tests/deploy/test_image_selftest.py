@@ -29,7 +29,7 @@ def test_a_program_can_open_dev_null(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("missing", "cause"), [("/libc.so", "libc.so"), ("/ld-", "/bin/sh")])
 def test_an_image_that_lacks_a_file_is_refused(tmp_path: Path, missing: str, cause: str) -> None:
     entries = [entry for entry in python.program_entries(["sh"]) if missing not in entry.path]
-    with pytest.raises(ImageError, match=f"image shell:1 does not run .*{cause}"):
+    with pytest.raises(ImageError, match=f"image shell:1 was built .* but does not run: .*{cause}"):
         selftest.write_tested([Image(references=("shell:1",), entries=entries)], tmp_path / "shell.tar")
     assert list(tmp_path.iterdir()) == []
 

@@ -66,7 +66,7 @@ def test_a_scenario_as_people_save_it(tmp_path: Path, encoding: str) -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("\n", "0 documents"),
+        ("\n", "but found 0"),
         ("steps: [\n", "line"),
         (STEP, "must be a mapping"),
         ("steps: []\n", "no steps"),

@@ -110,7 +110,7 @@ def test_without_a_mirror_a_package_comes_from_conda_forge(
 
 
 @pytest.mark.needs("x86-64")
-@pytest.mark.parametrize(("file", "cause"), [(FILE, "has the SHA-256"), ("gone-1-0.conda", "status 404")])
+@pytest.mark.parametrize(("file", "cause"), [(FILE, "has SHA-256"), ("gone-1-0.conda", "status 404")])
 def test_another_file_is_refused_and_leaves_nothing(pinned: Conda, file: str, cause: str) -> None:
     with pytest.raises(FetchError, match=cause):
         fetch(Conda(file, "0" * 64))

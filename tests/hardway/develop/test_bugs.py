@@ -49,7 +49,7 @@ def test_only_present_bugs_are_found(formatter: logging.Formatter, prefix: str) 
     [
         (200, None),
         (401, None),
-        (500, "/healthz responds 500: [-]b"),
+        (500, "/healthz returned 500: [-]b"),
         (None, "/healthz does not respond within 5 s"),
     ],
 )

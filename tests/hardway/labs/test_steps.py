@@ -37,7 +37,7 @@ def test_every_add_on_and_part_of_the_pki_belongs_to_one_step() -> None:
 
 
 def test_what_belongs_to_no_step_is_refused() -> None:
-    with pytest.raises(StepError, match=r"/etc/new\.conf belongs to 0 steps"):
+    with pytest.raises(StepError, match=r"/etc/new\.conf belongs to 0 bring-up steps"):
         steps.of_file("/etc/new.conf")
     with pytest.raises(StepError, match="unit newd"):
         steps.of_unit("newd")

@@ -253,7 +253,7 @@ CASES = [
     Case("run after a failure", [CRON, *runs({}, GIVEN_UP)], "Backoff"),
     Case("two runs at once", [CRON, *runs({}, {}, DONE)], ""),
     Case("three runs at once", [CRON, *runs({}, {}, {})], "3 of its Jobs have piled up",
-         "oldest, j2, began 52"),
+         "oldest, j2, started 52"),
     Case("three runs started by hand", [with_spec(CRON, concurrencyPolicy="Forbid"), *runs({}, {}, {})], ""),
     Case("skip after the last run", [CRON, *runs(DONE), event(CRON, "MissSchedule", "late", 49)], "skipped"),
     Case("skip before the last run", [CRON, *runs(DONE), event(CRON, "MissSchedule", "late", 50)], ""),

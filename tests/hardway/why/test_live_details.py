@@ -175,7 +175,7 @@ def test_a_limit_is_blamed_only_for_its_own_resource_and_container() -> None:
     cpu, memory = {"cpu": "10m"}, {"memory": "9Mi"}
     throttled, killed = "cpu_cfs_throttled_periods_total", "oom_events_total"
     assert limited(cpu, throttled, 50, age=10) and not limited(cpu, throttled, 49, age=10)
-    assert "during 100 s of the 100 s" in limited(cpu, throttled, 5000)[0].words
+    assert "for 100 s of the 100 s" in limited(cpu, throttled, 5000)[0].words
     assert limited(cpu, throttled, 900, field="containers[0].command")
     assert not limited(cpu, throttled, 900, field="containers[1].command")
     assert not limited(cpu, throttled, 900, state="terminated")

@@ -67,7 +67,7 @@ def test_patterns(text: str, matches: bool) -> None:
         ("version: 2", ":1: version: must be one of 1"),
         ("\nacept: []", ":2: acept: unknown field; did you mean accept?"),
         ("accept:\n- {finding: recreate, object: '*'}", ":2: accept[0].reason: required"),
-        ("accept:\n- reason: a\n  object: '*'\n  finding: recreat", ":4: accept[0].finding: no finding"),
+        ("accept:\n- reason: a\n  object: '*'\n  finding: recreat", ":4: accept[0].finding: unknown finding"),
         ("outages:\n- {object: Deployment web, upTo: 1s}", "with the kind Service"),
         ("outages:\n- {object: Service web, upTo: 30}", ":2: outages[0].upTo: '30' is not a duration"),
         ("outages:\n- {object: Service web, upTo: 1s, findings: [recreat]}", "did you mean recreate?"),

@@ -63,7 +63,7 @@ def test_a_good_one() -> None:
             "bored",
             r"faults\[1\].until: must be one of pods-moved, rolled-out, not 'bored'",
         ),
-        (("faults", 0, "until"), "pods-moved", r"faults\[0\].until: needs `for`"),
+        (("faults", 0, "until"), "pods-moved", r"faults\[0\].until: requires `for`"),
         (("expect",), ["luck"], r"expect\[0\]: 'luck' is not one of"),
         (("expect",), ["linearizable"], r"expect\[0\]: linearizable is checked in every scenario"),
         (("expect",), ["pods-stay", "pods-stay"], r"expect\[1\]: pods-stay appears twice"),

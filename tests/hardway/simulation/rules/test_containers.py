@@ -149,8 +149,8 @@ def test_only_a_forced_deletion_may_remove_a_pod_before_its_containers():
 
     hasty, forcing = spec(POD, terminationGracePeriodSeconds=0), {"body": b'{"gracePeriodSeconds": 0}'}
     for write in ((POD, None), (hasty, None, "kubelet"), Write(POD, None, "kubelet", request=forcing)):
-        assert "while its container main ran" in judge(*write)
-    assert "main ran" in judge(spec(POD, terminationGracePeriodSeconds=1), None)
+        assert "while its container main was running" in judge(*write)
+    assert "main was running" in judge(spec(POD, terminationGracePeriodSeconds=1), None)
     assert (
         judge(POD, None, "pod-garbage-collector")
         == judge(hasty, None)

@@ -182,7 +182,7 @@ def test_only_an_object_that_slipped_in_excuses_the_removal_of_its_namespace():
 def test_a_deleted_namespace_refuses_only_new_objects():
     judge = partial(verdict, admission.deleted_namespace_admits_nothing)
     assert judge((OWNER, OWNER), terminating(NAMESPACE)) == judge((None, VOLUME)) == IGNORED
-    assert "is deleted" in judge((None, meta(OWNER, namespace="missing")))
+    assert "in a deleted namespace" in judge((None, meta(OWNER, namespace="missing")))
 
 
 def test_a_quota_binds_only_if_it_counts_every_object_of_the_kind():
