@@ -20,7 +20,7 @@ from etcdlite.consensus import transport, wire
 from etcdlite.consensus.config import ConsensusConfig
 from etcdlite.consensus.engine import Engine
 from etcdlite.consensus.errors import BadChange, ConfigurationError
-from etcdlite.consensus.membership import Member, Membership, cluster_id, member_id
+from etcdlite.consensus.membership import Member, Membership, cluster_id, member_id, member_id_in_etcd
 from etcdlite.consensus.peerport import NOT_RUNNING, PeerPort
 from etcdlite.consensus.transport import Identity
 from etcdlite.pb import raft_pb2 as pb
@@ -164,7 +164,8 @@ async def _refuse_lost_data(config: ConsensusConfig, identity: Identity) -> None
     except ConfigurationError as reason:
         log.debug("no cluster yet: %s", reason)
         return
-    own = found.membership.members.get(identity.member_id)
+    own_id = _initial_id(config, identity, found.membership)
+    own = found.membership.members.get(own_id)
     if own is not None:
         _refuse_bootstrapped(own)
         return
@@ -175,13 +176,22 @@ async def _refuse_lost_data(config: ConsensusConfig, identity: Identity) -> None
             f"member {successor.id:x} was added to a running cluster:"
             " start it with --initial-cluster-state=existing"
         )
-    if identity.member_id in found.membership.removed:
+    if own_id in found.membership.removed:
         if successor is not None:
             _refuse_bootstrapped(successor)
         raise ConfigurationError(
-            f"member {identity.member_id:x} was removed from the cluster: add it anew (etcdctl member add),"
+            f"member {own_id:x} was removed from the cluster: add it anew (etcdctl member add),"
             " and start it with --initial-cluster-state=existing"
         )
+
+
+def _initial_id(config: ConsensusConfig, identity: Identity, known: Membership) -> int:
+    """Return the id that these flags gave to this member when the peers' cluster was created.
+
+    A cluster that `etcdutl` has restored, or that the real etcd has created, has the ids of the real etcd.
+    """
+    in_etcd = member_id_in_etcd(config.initial_cluster[config.name], config.initial_cluster_token)
+    return in_etcd if in_etcd in known.members or in_etcd in known.removed else identity.member_id
 
 
 def _refuse_bootstrapped(own: Member) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from etcdlite.consensus import bootstrap
+from etcdlite.consensus import bootstrap, membership
 from etcdlite.consensus.errors import BadChange, ConfigurationError, Stopped
 from etcdlite.consensus.membership import ChangeKind, Member, MemberChange, member_id
 from tests.etcdlite.consensus.harness import Harness, ListMachine, run, running
@@ -135,6 +135,42 @@ def test_a_member_that_lost_its_data_does_not_vote_again(tmp_path: Path, state: 
             cluster.start("m2")
             reason = await cluster.ended("m2")
             assert isinstance(reason, ConfigurationError) and "already been bootstrapped" in str(reason)
+
+    run(test)
+
+
+@pytest.mark.parametrize(
+    ("is_removed", "refusal"), [(False, "already been bootstrapped"), (True, "was removed from the cluster")]
+)
+def test_lost_data_is_noticed_in_a_cluster_with_the_ids_of_the_real_etcd(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_removed: bool, refusal: str
+) -> None:
+    """A cluster has these ids after `etcdutl snapshot restore`, or after a move from the real etcd."""
+    for module in (bootstrap, membership):
+        monkeypatch.setattr(module, "member_id", membership.member_id_in_etcd)
+
+    async def test() -> None:
+        async with running(tmp_path, 3) as cluster:
+            await cluster.put("m0", b"x")
+            await cluster.until(
+                lambda: all(
+                    member.client_urls
+                    for node in cluster.members.values()
+                    for member in node.status().members.values()
+                )
+            )
+            monkeypatch.undo()
+            leader = cluster.members[await cluster.leader()]
+            name = (await cluster.followers())[0]
+            lost = Member(cluster.members[name].member_id)
+            await cluster.stop(name)
+            shutil.rmtree(tmp_path / name)
+            if is_removed:
+                await leader.propose_conf_change(MemberChange(ChangeKind.REMOVE, lost))
+            cluster.machines[name] = ListMachine()
+            cluster.start(name)
+            reason = str(await cluster.ended(name))
+            assert f"member {lost.id:x} " in reason and refusal in reason
 
     run(test)
 
