@@ -105,6 +105,8 @@ class Kubelet(Parts):
             group.create_task(eviction, name="eviction")
             # Static pods cannot wait for the API, because the API server may be one of them.
             group.create_task(self._follow_manifests(), name="manifests")
+            mirroring = supervise("mirror pods", self.manifests.keep_mirrors, self.clock)
+            group.create_task(mirroring, name="mirror-pods")
             if url := self.manifests.url:
                 polling = forever("manifest URL", url.once, self.settings.config.http_check, clock=self.clock)
                 group.create_task(polling, name="manifest-url")

@@ -76,6 +76,7 @@ class Manifests:
         self._outdated_mirrors: dict[Name, str] = {}
         self._files: dict[Path, tuple[bytes | str, Pod | None]] = {}  # as last read
         self._refused: dict[str, int] = {}  # uid -> passes since the API first refused its mirror
+        self._mirrors_due = asyncio.Event()
         self.mirrors_known = False
         self.scanned = not directory and url is None
 
@@ -110,7 +111,7 @@ class Manifests:
             self._outdated_mirrors.pop(_name(mirror), None)
 
     async def once(self) -> None:
-        """Read the directory once and correct the mirror pods."""
+        """Read the directory once, start and stop its pods, and wake `keep_mirrors`."""
         found = {_name(pod): pod for pod in self.url.pods or ()} if self.url else {}
         has_url_responded = self.url is None or self.url.pods is not None
         if self._directory:
@@ -120,7 +121,18 @@ class Manifests:
         self._take(found)
         self._watch_removals()
         self.scanned = has_url_responded
-        if self.mirrors_known and self._node_object():
+        if self.mirrors_known and self._node_object() and (self._pods or self._mirrors):
+            self._mirrors_due.set()
+
+    async def keep_mirrors(self) -> None:
+        """Correct the mirror pods after each read of the directory. Runs until cancelled.
+
+        This is a separate task because requests hang while the API server is down,
+        and a changed manifest may be what brings the API server back.
+        """
+        while True:
+            await self._mirrors_due.wait()
+            self._mirrors_due.clear()
             await self._reconcile()
 
     def _watch_removals(self) -> None:
@@ -210,15 +222,18 @@ class Manifests:
             self._on_gone(pod)
 
     async def _reconcile(self) -> None:
-        on_node = {_name(pod): pod for pod in (*self._pods.values(), *self._stopping.values())}
-        for name, mirror in list(self._mirrors.items()):
-            # Until the URL has responded, a mirror without a manifest may be of one of its pods.
-            is_stale = self.address(on_node[name]) is None if name in on_node else self.scanned
-            if is_stale:
-                await self._delete(mirror)
-        for name, pod in self._pods.items():
+        """Delete stale mirrors and create missing ones. The manifests can change during each request."""
+        for name in list(self._mirrors):
+            if name in self._mirrors and self._has_stale_mirror(name):
+                await self._delete(self._mirrors[name])
+        for name, pod in list(self._pods.items()):
             if name not in self._mirrors and o.uid(pod) in self._started:
                 await self._create(pod)
+
+    def _has_stale_mirror(self, name: Name) -> bool:
+        on_node = {_name(pod): pod for pod in (*self._pods.values(), *self._stopping.values())}
+        # Until the URL has responded, a mirror without a manifest may be of one of its pods.
+        return self.address(on_node[name]) is None if name in on_node else self.scanned
 
     async def _delete(self, mirror: Pod) -> None:
         metadata = mirror["metadata"]

@@ -145,6 +145,32 @@ def test_static_pods_run_before_there_is_an_apiserver(play: Callable[..., None])
     play(scenario)
 
 
+def test_manifests_are_followed_while_a_request_for_a_mirror_hangs(
+    play: Callable[..., None], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The manifest that is being repaired may be that of the API server."""
+
+    async def scenario(world: World) -> None:
+        is_hanging = asyncio.Event()
+
+        async def hang(*arguments: Any, **options: Any) -> None:
+            is_hanging.set()
+            await asyncio.Event().wait()
+
+        write(world, MANIFEST)
+        await world.api.until(lambda: ready(world))
+        monkeypatch.setattr(RestClient, "delete", hang)
+        write(world, MANIFEST + "# broken")
+        await is_hanging.wait()
+        while not (broken := world.living()):  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+        write(world, MANIFEST)
+        while world.living() in ([], broken):  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+
+    play(scenario)
+
+
 def test_a_new_pod_waits_for_the_end_of_the_one_before(tmp_path: Path) -> None:
     """Both may need the same port or data. A file that comes back while its pod stops starts a pod again."""
     calls: list[str] = []
