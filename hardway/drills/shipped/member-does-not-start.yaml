@@ -8,9 +8,12 @@ symptom: >
   more member failed, etcd would lose its quorum.
 break:
   last-controller: |
-    systemctl stop etcd
-    rm -r /var/lib/etcd/member
-    systemctl start etcd
+    # If its peers do not respond within a second, an empty member assumes that the cluster is new, and starts.
+    lose_disk() {
+        systemctl stop etcd && rm -rf /var/lib/etcd/member && systemctl start etcd &&
+            within 20 prints 'already been bootstrapped' journalctl -u etcd -n 3
+    }
+    eventually lose_disk
 shows:
   - last-controller: eventually prints 'already been bootstrapped' journalctl -u etcd -n 3
   - eventually writes
