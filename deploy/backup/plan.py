@@ -126,7 +126,7 @@ def losses(about: About, stored: Mapping[str, Object], registry: str) -> Iterato
     if about.format == 1:
         used = _images(pods)
         yield "loaded and pushed images" + (f"; pods use {format_names(used)}" if used else "")
-        yield "add-ons from `hardway addons add`: their objects will be deleted unless you add them again"
+        yield "add-ons from `hardway addons add`: their objects will be removed unless you add them again"
     if about.loaded and IMAGES in about.without:
         yield f"loaded images: {format_names(about.loaded)}"
     if about.pushed and (IMAGES in about.without or not registry):

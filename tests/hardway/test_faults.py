@@ -242,8 +242,8 @@ def test_only_the_kubeconfig_has_its_permissions(caller: Caller) -> None:
     [
         ("POST", "{url}/clients", b"[]", "must be a kubeconfig"),
         ("POST", "{url}/clients", b"a: b", "current-context"),
-        ("POST", "{url}x/clients", b"", "has no POST /clients"),
-        ("POST", "{url}/clients/none/faults", b"", "has no POST"),
+        ("POST", "{url}x/clients", b"", "does not serve POST /clients"),
+        ("POST", "{url}/clients/none/faults", b"", "does not serve POST"),
     ],
 )
 def test_a_bad_direction_is_named(hardway: Namespace, method: str, path: str, body: bytes, said: str) -> None:

@@ -84,7 +84,7 @@ def with_image(image: str, namespace: str = "default") -> dict[str, Object]:
 
 CSI = {"metadata": {"name": "disk"}, "spec": {"csi": {"driver": "disks"}}}
 AGENT = {"metadata": {"namespace": "a"}, "spec": {"volumes": [{"hostPath": {"path": "/only-read"}}]}}
-ADD_ONS = "add-ons from `hardway addons add`: their objects will be deleted unless you add them again"
+ADD_ONS = "add-ons from `hardway addons add`: their objects will be removed unless you add them again"
 OF_THE_DRIVER = "volume disk: its data, unless the driver disks still has it"
 
 

@@ -95,7 +95,7 @@ def test_daemons_become_services_and_a_key_that_is_in_use_stays(
         hosts.state.log("controller-0", "apiserver").touch()
     hosts.change("controller-0", "etcdlite", pid=pid)  # that process has other arguments than the service
     assert list(Prepare(Plan(SMALL, hosts.state, steps.before(7)), report := Lines(), 10).run()) == []
-    assert (key.read_text() == "mine") == any("stays" in line for line in report.lines) == is_in_use
+    assert (key.read_text() == "mine") == any("kept your" in line for line in report.lines) == is_in_use
     verbs = ["reload", *(["stop etcdlite"] if pid else []), "start etcdlite"]
     assert hosts.journal("reload", "stop", "start") == [f"controller-0 {verb}" for verb in verbs]
     services = hosts.state.host("controller-0") / "systemd"
@@ -131,7 +131,7 @@ def test_a_check_says_why_it_cannot_look(hosts: StubHosts, capsys: pytest.Captur
     assert "Lab 03 cannot be checked: host worker-1 is not up" in capsys.readouterr().out
     hosts.state.kubeconfig.unlink()
     assert lab(hosts, clusters.DEFAULT, "check backup") == 1
-    assert "cannot be checked: no host is up: `hardway lab hosts` starts" in capsys.readouterr().out
+    assert "cannot be checked: no host is up: `hardway lab hosts` restarts" in capsys.readouterr().out
     hosts.start(SMALL, "worker-1")
     assert lab(hosts, clusters.DEFAULT, "check backup") == 1
     assert "cannot be checked: the cluster is not built" in capsys.readouterr().out
