@@ -52,6 +52,10 @@ log = logging.getLogger(__name__)
 FIRST_CRASH_BACKOFF = 10.0  # seconds
 # These failures of a start leave an exited container behind, so they count as crashes too.
 CRASHES_AT_START = ("RunContainerError", "PostStartHookError")
+# `kubectl run -it` attaches as soon as a container is reported as running, and misses its earlier output. It
+# prints the log only if the container has exited. Upstream notices a start at its next relist, when a short
+# command has exited, so the status of a container with `stdin` waits for as many seconds.
+STDIN_STATUS_DELAY = 1.0
 
 
 @dataclass(kw_only=True)
@@ -120,6 +124,8 @@ class ActionRunner:
             self.reporter.report_status(work, view)
         for start in plan.start:
             await self._try_start_container(work, view, start, volume_paths)
+        if any(find_container(work.pod["spec"], start.name).get("stdin") for start in plan.start):
+            await self.clock.sleep(STDIN_STATUS_DELAY)
 
     async def _kill_container(self, work: Work, view: PodView, kill: KillContainer, pod_ip: str) -> None:
         if kill.reason in (KillReason.LIVENESS_PROBE, KillReason.STARTUP_PROBE):

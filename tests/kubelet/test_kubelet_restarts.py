@@ -297,3 +297,22 @@ def test_a_sweep_of_cgroups_spares_a_pod_that_arrives_meanwhile(play: Play) -> N
         assert late["metadata"]["uid"] in earlier and "gone" not in earlier
 
     play(scenario)
+
+
+@pytest.mark.parametrize(
+    ("stdin", "seconds", "is_reported_running"), [(True, 0.3, False), (True, 5, True), (False, 0.3, True)]
+)
+def test_a_short_command_with_stdin_is_not_offered_for_attaching(
+    play: Play, stdin: bool, seconds: float, is_reported_running: bool
+) -> None:
+    """`kubectl run -it` attaches to a running container, and prints the log only of one that has exited."""
+
+    async def scenario(world: World) -> None:
+        await world.pod("p", restartPolicy="Never", containers=[container("c", stdin=stdin)])
+        await world.api.until(lambda: world.api.events("Started"))
+        await asyncio.sleep(seconds)
+        world.runtime.exit_container(world.running("c"), 0)
+        await world.api.until(lambda: world.status("p").get("phase") == "Succeeded")
+        assert any(each.get("phase") == "Running" for each in world.statuses("p")) == is_reported_running
+
+    play(scenario)
