@@ -1,4 +1,7 @@
-"""Defaults that flags, settings and tools share. They are etcd's. Times are seconds, sizes are bytes."""
+"""Defaults that flags, settings and tools share. Times are seconds, sizes are bytes.
+
+They are etcd's, unless a comment says otherwise.
+"""
 
 from componentbase.wellknown import ETCD_PEER_PORT, ETCD_PORT
 
@@ -9,7 +12,8 @@ CLUSTER_TOKEN = "etcd-cluster"  # noqa: S105 -- etcd's name for a namespace, not
 CLUSTER_STATE = "new"
 HEARTBEAT_INTERVAL = 0.1
 ELECTION_TIMEOUT = 1.0
-SNAPSHOT_COUNT = 10_000
+# Lower than in etcd. Entries use memory until the log is compacted, and a compaction writes only a marker.
+SNAPSHOT_COUNT = 1_000
 CATCH_UP_ENTRIES = 5_000
 SEGMENT_BYTES = 16 << 20
 MAX_REQUEST_BYTES = 1_572_864

@@ -304,6 +304,8 @@ class Backend:
                 raise
             self._abort_snapshots()  # they keep the pages that were freed since they began
             raise DatabaseFull from error
+        if batch.deletes:  # a compaction has touched the page of every revision that it deleted
+            mapped.release(self.path)
 
     def _commit(self, batch: Batch, meta: Meta) -> None:
         for table in {table for table, _ in batch.rows} - {*self._tables}:

@@ -1,7 +1,7 @@
 """Keeps a walk through the whole database from showing as memory of the process.
 
 LMDB maps its file, and each page that was read counts as resident until the kernel needs it. So a snapshot
-would seem to double a member's memory. Pages that are released here stay in the page cache.
+or a compaction would seem to double a member's memory. Pages that are released here stay in the page cache.
 """
 
 from __future__ import annotations

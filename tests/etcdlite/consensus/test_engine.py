@@ -133,3 +133,13 @@ def test_a_change_that_became_void_changes_nothing() -> None:
         engine.membership.removed == frozenset() and state_machine.applied_index == engine.node.raft.log.last
     )
     assert len(disk.list(WAL_FOLDER)) == 1
+
+
+def test_by_default_the_log_keeps_little_more_than_slow_followers_need() -> None:
+    engine = lead(Engine(config(), MemoryDisk(), ListMachine()))
+    log, lengths = engine.node.raft.log, []
+    for _ in range(160):
+        engine.node.propose([b"x"] * 100)
+        settle(engine)
+        lengths.append(log.last - log.base)
+    assert min(lengths[60:]) >= 5000 and max(lengths) <= 6000
