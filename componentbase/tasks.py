@@ -55,10 +55,24 @@ def run(main: Callable[[], Awaitable[None]], *, shutdown_grace: float = SHUTDOWN
     patherrors.correct()
     with asyncio.Runner(loop_factory=loop_factory) as runner:
         loop = runner.get_loop()
+        loop.set_exception_handler(_log_loop_error)
         with stacks.dump_on_sigquit(loop), stacks.Watchdog(loop):
             status = runner.run(_supervise(main, shutdown_grace))
     tracing.shut_down()
     return status
+
+
+def _log_loop_error(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    """Log an exception that the event loop has caught, except for one harmless race in uvloop.
+
+    If a connection attempt is cancelled just as its TLS handshake completes, uvloop closes the socket, and
+    then tries to write the end of the handshake to it.
+    """
+    is_from_tls = context["message"] == "Fatal error on SSL protocol"
+    if is_from_tls and str(context.get("exception")).endswith("the handler is closed"):
+        log.debug("a TLS connection was closed before its last write")
+    else:
+        loop.default_exception_handler(context)
 
 
 async def _supervise(main: Callable[[], Awaitable[None]], grace: float) -> int:
