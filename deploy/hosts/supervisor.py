@@ -59,7 +59,7 @@ def rotate(path: Path, limit: int = LOG_LIMIT) -> bool:
     The file is not renamed, because its writer holds it open. Lines written between the copy and the
     truncation are lost. If the copy fails, the log stays as it is and the partial copy is removed.
     """
-    old = path.with_name(path.name + ".1")
+    old = path.with_name(path.name + systemd.ROTATED_SUFFIX)
     try:
         if path.stat().st_size <= limit:
             return False

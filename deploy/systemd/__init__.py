@@ -13,6 +13,7 @@ HERE = Path(__file__).parent
 # The directory on a host, as in systemd.unit(5).
 DIRECTORY = "/etc/systemd/system"
 WANTS = f"{DIRECTORY}/multi-user.target.wants"
+ROTATED_SUFFIX = ".1"  # added to the name of a unit's log for its older part
 NAME = re.compile(r"[a-z][a-z0-9-]*")
 # The upstream daemons that ours replace. These are also the process names, and aliases for the units.
 REAL_NAMES = {

@@ -118,7 +118,7 @@ class Log:
 
     def old(self) -> Iterator[Entry]:
         """Yield all existing entries, from the rotated log and then the current one."""
-        starts, rotated = _starts(self.unit), LOGS / f"{self.unit}.log.1"
+        starts, rotated = _starts(self.unit), LOGS / f"{self.unit}.log{systemd.ROTATED_SUFFIX}"
         rotation = rotated.stat().st_mtime if rotated.is_file() else 0.0
         yield from self._entries(rotated, [start for start in starts if start.time < rotation])
         self.offset = 0
