@@ -51,6 +51,7 @@ def test_an_error_behind_the_proxy(way: requests.Route, respond: Respond, words:
     _, (result,) = requests.send(network.seen, [way], network.extend)
     assert result.finding and words in f"{result.finding.text} {result.finding.fix}"
     assert result.finding.fatal == is_fatal
+    assert bool(limits.SLOW.search(result.finding.text)) == (words == "waits only 1 s")
 
 
 @pytest.mark.parametrize(
@@ -74,23 +75,24 @@ def test_a_policy_that_keeps_the_proxy_out_is_named_with_what_it_allows() -> Non
 
 
 @pytest.mark.parametrize(
-    ("message", "reply", "listeners", "words"),
+    ("message", "reply", "listeners", "words", "is_slow"),
     [
-        (REFUSAL, Reply(REFUSED), [("127.0.0.1", 8080)], "Make it listen on 0.0.0.0"),
-        (REFUSAL, Reply(REFUSED), [("::", 80)], "which listens on [::]:80"),
-        (REFUSAL, Reply(REFUSED), [], "has not opened this port"),
-        (REFUSAL, Reply(OK), [], "opens too late"),
-        ("statuscode: 401", http(401), [], "returns 401 for /"),
-        ("deadline exceeded", http(200, seconds=2), [], "the response takes 2.0 s"),
+        (REFUSAL, Reply(REFUSED), [("127.0.0.1", 8080)], "Make it listen on 0.0.0.0", False),
+        (REFUSAL, Reply(REFUSED), [("::", 80)], "which listens on [::]:80", False),
+        (REFUSAL, Reply(REFUSED), [], "has not opened this port", True),
+        (REFUSAL, Reply(OK), [], "opens too late", True),
+        ("statuscode: 401", http(401), [], "returns 401 for /", False),
+        ("deadline exceeded", http(200, seconds=2), [], "the response takes 2.0 s", True),
     ],
 )
-def test_a_failed_probe(message: str, reply: Reply, listeners: Any, words: str) -> None:
+def test_a_failed_probe(message: str, reply: Reply, listeners: Any, words: str, is_slow: bool) -> None:
     pod = with_container(FAR, livenessProbe={"httpGet": {"port": "http"}})
     pod["status"] = FAR["status"] | {"containerStatuses": [{"name": "c", "state": {"running": {"a": 1}}}]}
     network = Network(lambda sent: reply, world(pods=(pod,)), listeners)
     cause = Step(pod, "", by.PROBES, message, field="containers[0].livenessProbe")
     (found,) = kubeletprobes.check(network.seen, cause, network.extend).causes
     assert words in f"{found.title} {found.advice}"
+    assert bool(limits.SLOW.search(found.title)) == is_slow  # `limits` recognises a symptom by its wording
 
 
 @pytest.mark.parametrize(
