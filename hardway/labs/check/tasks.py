@@ -109,4 +109,4 @@ def scenario_tests(work: Work, name: str, *expectations: str) -> Observations:
         if expectation not in (scenario.get("expect") or ()):
             yield Problem(f"your scenario does not expect {expectation}")
         elif f"NOT JUDGED  {expectation}:" in output:
-            yield Problem(f"{expectation} was not evaluated, so your fault does not test it")
+            yield Problem(f"{expectation} was not judged, so your fault does not test it")

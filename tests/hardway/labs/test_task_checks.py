@@ -22,7 +22,7 @@ PASSED = "0 violations in 1 scenario"
     [
         (BOTH, PASSED, 1, None),
         ("expect: [a]  # b", PASSED, 1, "your scenario does not expect b"),
-        (BOTH, f"  NOT JUDGED  a: no quorum was lost\n{PASSED}", 1, "a was not evaluated"),
+        (BOTH, f"  NOT JUDGED  a: no quorum was lost\n{PASSED}", 1, "a was not judged"),
         (BOTH, f"mine\nsimulated: 40 s\n{PASSED}", 1, "the last run did not produce a verdict"),
         (BOTH, PASSED, 3, "mine.yaml was changed after its last run"),
         ("expect: [", PASSED, 1, "the scenario or its result cannot be read"),

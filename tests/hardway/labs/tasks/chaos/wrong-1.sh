@@ -1,5 +1,5 @@
 # Wrong: freezes only one follower, so etcd keeps its quorum; the run has 0 violations, but no-quorum-no-write is not judged.
-# refused: no-quorum-no-write was not evaluated
+# refused: no-quorum-no-write was not judged
 cat > "$folder/mine.yaml" <<'EOF'
 name: mine
 title: A member freezes
