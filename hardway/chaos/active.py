@@ -369,6 +369,14 @@ def keep(cluster: Cluster) -> None:
     _start_watchdog(cluster, waits=True)
 
 
+def child_environment() -> dict[str, str]:
+    """Return an environment in which child processes can import the same packages as this process.
+
+    This function exists because programs from earlier releases call it.
+    """
+    return external.python_environment()
+
+
 def _start_watchdog(cluster: Cluster, *, waits: bool) -> None:
     cluster.folder.mkdir(parents=True, exist_ok=True)
     with _watchdog_lock(cluster).open("a+") as lock:
