@@ -32,7 +32,7 @@ def test_status_shows_the_cluster(cluster: Cluster) -> None:
     assert len(re.findall(r"^worker-\d +Ready", text, re.M)) == 3, text
     cluster.kubectl("wait", "pods", "--all", "-n", "kube-system", "--for=condition=Ready", "--timeout=120s")
     count = len(cluster.get("pods", "-n", "kube-system")["items"])
-    assert re.search(rf"^kube-system +Running +{count}$", cluster.hardway("status"), re.M)
+    assert re.search(rf"^kube-system +Running +{count} +Ready$", cluster.hardway("status"), re.M)
 
 
 def test_up_again_changes_nothing(cluster: Cluster) -> None:
