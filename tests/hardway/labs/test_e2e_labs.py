@@ -123,7 +123,7 @@ def test_a_key_that_the_reader_has_added_stays(cluster: Cluster) -> None:
         f"s|^\\( *\\)- name: key1|\\1- {{name: mine, secret: '{key}'}}\\n&|",
         file,
     )
-    assert f"your edited {file} is kept" in cluster.hardway("lab", "09", timeout=400)
+    assert f"kept your {file}, since" in cluster.hardway("lab", "09", timeout=400)
     assert key in cluster.on_host("controller-0", "cat", file)
 
 
