@@ -222,14 +222,14 @@ def _library_entries(binaries: Sequence[Path], packed: set[Path]) -> Iterator[En
 
 
 def _source_of(package: str, root: Path) -> Path:
-    """Return the source folder of a Hardway package. When installed, `root` is inside `hardway/`."""
+    """Return the path of a Hardway package or module. When installed, `root` is inside `hardway/`."""
     above = package.startswith("hardway/") and not statedir.is_checkout(root)
     return (root.parents[1] if above else root) / package
 
 
 def _own_packages(packages: Sequence[str], root: Path) -> Iterator[Entry]:
     for package in packages:
-        if not (source := _source_of(package, root)).is_dir():
+        if not (source := _source_of(package, root)).exists():
             raise PackingError(f"package {package} is not in {root}")
         yield from _tree(source, str(Path(SITE, package).parent), frozenset({"__pycache__"}))
 
@@ -367,7 +367,8 @@ def fingerprint(packages: Sequence[str], root: Path) -> str:
         digest.update("".join(sorted(path.name for path in site.glob("*.dist-info"))).encode())
     for package in packages:
         source = _source_of(package, root)
-        for path in sorted(path for path in source.rglob("*") if path.suffix in SUFFIXES and path.is_file()):
+        paths = [source, *source.rglob("*")]
+        for path in sorted(path for path in paths if path.suffix in SUFFIXES and path.is_file()):
             digest.update(f"{package}/{path.relative_to(source)}".encode())
             digest.update(path.read_bytes())
     for path in (

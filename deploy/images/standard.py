@@ -32,7 +32,9 @@ BUSYBOX_REFERENCES = ("docker.io/library/busybox:latest", "docker.io/library/bus
 # image, because a second one would cost every worker a second import.
 DNS_PACKAGES = (
     *("apimachinery", "clusterdns", "componentbase", "controllers", "kubeclient", "pki"),
-    *("webui", "hardway/webui", "hardway/why", "ociimage"),
+    *("webui", "hardway/webui", "hardway/why"),
+    # `why` only parses the names of images. The rest of the package would need a library for zstd.
+    *(f"ociimage/{name}.py" for name in ("__init__", "errors", "ownimages", "reference")),
 )
 DNS_MODULES = (
     "clusterdns.coredns",

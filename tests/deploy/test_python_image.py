@@ -71,7 +71,8 @@ def test_what_is_imported_late_is_packed_too() -> None:
 
 @pytest.mark.slow
 def test_the_image_of_static_pods_has_each_library_that_a_function_imports() -> None:
-    sources = (file for package in DAEMONS_PACKAGES for file in (ROOT / package).rglob("*.py"))
+    paths = [ROOT / package for package in DAEMONS_PACKAGES]
+    sources = (file for path in paths for file in ([path] if path.is_file() else path.rglob("*.py")))
     imported = {name for file in sources for name in IMPORT.findall(file.read_text())}
     sites = python.site_directories()
     libraries = {name for name in imported if any((site / name).is_dir() for site in sites)}
