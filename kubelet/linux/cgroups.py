@@ -103,7 +103,11 @@ def _or_max(figure: int) -> str:
 @functools.lru_cache(maxsize=2)
 def version(mount: Path = MOUNT) -> int:
     """Return the node's cgroup version. It is detected once, as in runc, because a node has many mounts."""
-    return cgroupversion.detect(cgroupversion.read_mounts(), mount)
+    try:
+        mounts = cgroupversion.read_mounts()
+    except FileNotFoundError:  # simulated nodes also run on systems without /proc, such as macOS
+        mounts = ""
+    return cgroupversion.detect(mounts, mount)
 
 
 def swap_version() -> int:
