@@ -13,4 +13,4 @@ spec:
       containers:
       - name: customers
         image: busybox:1.35
-        command: [sh, -c, 'while true; do wget -q -O - http://search; usleep 300000; done']
+        command: [sh, -c, 'while true; do wget -q -T 5 -O - http://search; usleep 300000; done']
