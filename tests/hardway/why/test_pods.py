@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from apimachinery.objects import Object
+from hardway.why.live import limits
 from kubeclient import resources as r
 from tests.hardway.why.applications import (
     CREATING,
@@ -32,6 +33,7 @@ from tests.hardway.why.cluster import (
     made,
     pod,
 )
+from tests.hardway.why.examples import explained
 
 DONE = {"terminated": {"exitCode": 0, "finishedAt": ago(30)}}
 LIMIT = {"limits": {"memory": "1Gi"}}
@@ -301,3 +303,7 @@ CASES = [
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
 def test_explanation(case: Case) -> None:
     check(case)
+
+
+def test_the_check_of_limits_recognises_a_hanging_init_container_by_its_wording() -> None:
+    assert limits.SLOW.search(explained([initializing("sleep 1000")]).chain[-1].title)
