@@ -176,9 +176,9 @@ async def _refuse_lost_data(config: ConsensusConfig, identity: Identity) -> None
             f"member {successor.id:x} was added to a running cluster:"
             " start it with --initial-cluster-state=existing"
         )
+    if successor is not None:  # after a replacement or a restore, its id does not follow from the flags
+        _refuse_bootstrapped(successor)
     if own_id in found.membership.removed:
-        if successor is not None:
-            _refuse_bootstrapped(successor)
         raise ConfigurationError(
             f"member {own_id:x} was removed from the cluster: add it anew (etcdctl member add),"
             " and start it with --initial-cluster-state=existing"

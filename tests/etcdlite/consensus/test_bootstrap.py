@@ -120,8 +120,17 @@ def test_joining_nobody_says_whom_it_asked(tmp_path: Path, monkeypatch: pytest.M
     run(test)
 
 
-@pytest.mark.parametrize("state", ["new", "existing"])
-def test_a_member_that_lost_its_data_does_not_vote_again(tmp_path: Path, state: str) -> None:
+@pytest.mark.parametrize(
+    "flags",
+    [
+        {"initial_cluster_state": "new"},
+        {"initial_cluster_state": "existing"},
+        # After a restore with a new token, or of one member alone, the ids no longer follow from the flags.
+        {"initial_cluster_token": "before-the-restore"},
+    ],
+    ids=str,
+)
+def test_a_member_that_lost_its_data_does_not_vote_again(tmp_path: Path, flags: dict[str, str]) -> None:
     async def test() -> None:
         async with running(tmp_path, 3) as cluster:
             await cluster.put("m0", b"x")
@@ -131,7 +140,7 @@ def test_a_member_that_lost_its_data_does_not_vote_again(tmp_path: Path, state: 
             await cluster.stop("m2")
             shutil.rmtree(tmp_path / "m2")
             cluster.machines["m2"] = ListMachine()
-            cluster.options["initial_cluster_state"] = state
+            cluster.options.update(flags)
             cluster.start("m2")
             reason = await cluster.ended("m2")
             assert isinstance(reason, ConfigurationError) and "already been bootstrapped" in str(reason)
