@@ -96,8 +96,9 @@ def machine() -> Iterator[Machine]:
         run(["git", "clone", "--quiet", str(ROOT), str(clone)])
         unset = [f"--unset={name}" for name in os.environ if name in ("MAKEFLAGS", "HARDWAY_STATE")]
         newcomer = ["env", f"--chdir={clone}", *unset, "PATH=/usr/local/bin:/usr/bin:/usr/sbin:/bin:/sbin"]
-        # These are the downloads of `make up`. The machine has no way out.
+        # These are the downloads of `make up` and of the lab "packages". The machine has no way out.
         print(run([*newcomer, "make", ".venv/.system-packages"], timeout=TIMEOUT))
+        run([*newcomer, ".venv/bin/python", "-m", "hardway.labs.programs", "helm"], timeout=TIMEOUT)
         made = Machine(clone, home)
         stack.callback(made.power_off)
         yield made
