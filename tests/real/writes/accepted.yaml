@@ -84,6 +84,11 @@
   real: 20[01]|none
   ours: (422 )?(\S+\.validRange\.(min|step) Invalid(, )?)+
   input: (min|step)\W+-\d
+- why: They must also fit into 64 bits. 1.34 reads 2^64 as zero, and divides by such a step.
+  where: ResourceSlice code
+  real: 201|599 no response
+  ours: 422 \S+\.validRange\.(min|max|step) Invalid
+  input: (min|max|step)\W+18446744073709551616
 
 # -- Accidents of Go. No client can want them.
 
