@@ -274,7 +274,7 @@ def below(top: Path, needed: Iterable[Path]) -> list[Path]:
             path = path.parent.resolve() / path.name
             if path.parent.is_relative_to(top) and os.access(path, os.R_OK):
                 parts.add(path if path.is_dir() or path.parent == top else path.parent)
-            if not path.is_symlink():
+            if not os.path.islink(path):  # noqa: PTH114 - pathlib raises an error below an unreadable folder
                 break
             path = path.parent / path.readlink()
     return sorted(each for each in parts if not any(other in each.parents for other in parts))

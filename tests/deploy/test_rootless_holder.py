@@ -81,6 +81,21 @@ def test_the_holder_stays_until_its_last_user_leaves(tmp_path: Path) -> None:
     assert handle.holder() == 0
 
 
+@pytest.mark.needs("root", "user-namespaces")
+@pytest.mark.usefixtures("no_wait_for_reaping")
+def test_the_holder_starts_below_a_home_that_it_cannot_read(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """This happens with `sudo make test`: in a user namespace, root has no rights to other users' files."""
+    (home := tmp_path / "home").mkdir(mode=0o700)
+    (home / "checkout").mkdir()
+    os.chown(home, 1000, 1000)
+    monkeypatch.chdir(home / "checkout")
+    handle = rootless.Handle(tmp_path / "state")
+    with handle.using() as holder:
+        assert handle.holder() == holder
+
+
 @pytest.mark.parametrize(
     ("uid", "is_inside", "wanted"), [(1000, False, True), (1000, True, False), (0, False, False)]
 )
