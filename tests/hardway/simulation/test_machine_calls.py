@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import datetime
 import errno
 import gc
@@ -210,7 +211,9 @@ def test_a_gauge_reads_the_function_of_its_own_process():
 
 def test_a_handshake_fails_with_a_peer_that_does_not_speak_tls():
     async def respond(reader, writer):
-        writer.write(b"plain")
+        with contextlib.closing(writer):
+            writer.write(b"plain")
+            await reader.read()
 
     async def main(machine):
         await asyncio.start_server(respond, port=80)
@@ -224,6 +227,7 @@ def test_a_handshake_fails_with_a_peer_that_does_not_speak_tls():
             reader, writer = await asyncio.open_connection("user", 443)
             writer.write(request)
             assert (await reader.read(), round(time.monotonic())) == (b"", seconds)
+            writer.close()
 
     run(main)
 
