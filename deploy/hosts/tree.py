@@ -34,6 +34,7 @@ from componentbase import linux, mountinfo
 from componentbase.mountinfo import Mount
 from deploy.hosts import layers, sysfs
 from deploy.hosts.layers import ROOT, Layer, Way
+from deploy.system import debs
 
 REPLACED = ("/var/lib", "/var/log", "/run", "/tmp", "/etc", "/proc", "/dev", "/sys")
 DEV = Path("/dev")
@@ -62,9 +63,13 @@ def python_paths() -> list[Path]:
     return sorted({path.resolve() for path in candidates if path.exists()})
 
 
-def interpreter_paths() -> list[Path]:
-    """Return the outermost Python paths that the host's own mounts, such as /tmp or /var/lib, would hide."""
-    found = set(hidden(python_paths())) - set(map(Path, REPLACED))
+def program_paths() -> list[Path]:
+    """Return the outermost paths of Python and unpacked packages that a host's own mounts would hide.
+
+    For example, a service account may have its home, and so its cache of packages, in /var/lib.
+    """
+    packages = [folder.resolve() for folder in debs.folders() if os.access(folder, os.X_OK)]
+    found = set(hidden([*python_paths(), *packages])) - set(map(Path, REPLACED))
     return sorted(path for path in found if found.isdisjoint(path.parents))
 
 
@@ -169,7 +174,7 @@ class Builder:
 
     def _plan(self, table: Sequence[Mount]) -> list[Layer]:
         """Plan one overlay per file system, or one per top-level folder if the kernel refuses that."""
-        tops, left_out = [ROOT, *interpreter_paths()], (*REPLACED, str(self.base.parent))
+        tops, left_out = [ROOT, *program_paths()], (*REPLACED, str(self.base.parent))
         probe = self.stage / "probe"
         for name in ("upper", "work"):
             (probe / name).mkdir(parents=True)

@@ -19,7 +19,7 @@ import yaml
 
 from deploy.images import oci, standard
 from deploy.plan import sizes
-from deploy.system import debs
+from deploy.system import debs, searchpath
 from deploy.topology import TOPOLOGIES
 from tests.e2e import applications
 from tests.e2e.cluster import eventually
@@ -39,6 +39,15 @@ def _as_on_debian() -> tuple[str, str]:
     return "/usr/local/bin:/usr/bin:/bin:/usr/local/games:/usr/games", str(python)
 
 
+def _share_packages(cache: Path) -> None:
+    """Link the packages that `make` has unpacked into a user's cache, where the system's Python looks."""
+    cache.mkdir(parents=True)
+    for package in debs.SHARED.iterdir():
+        (cache / package.name).symlink_to(package)
+    for tree, _ in filter(None, map(searchpath.origin, ("haproxy", "busybox"))):
+        searchpath.add_to_path(tree, cache)
+
+
 class Shell:
     """A user's shell on the machine. `hardway` runs from this checkout."""
 
@@ -53,9 +62,7 @@ class Shell:
         wrapper.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
         wrapper.chmod(0o755)
         os.chown(home, *owner)
-        # The packages that `make` has downloaded, where the system's own Python looks for them.
-        (home / ".cache/hardway").mkdir(parents=True)
-        (home / ".cache/hardway/debs").symlink_to(debs.SHARED)
+        _share_packages(home / ".cache/hardway/debs")
         search = f"{home / 'bin'}:{search}:{Path(sys.executable).parent}"  # with the unpacked programs
         state = f"HARDWAY_STATE={home / 'state'}"
         who = elsewhere.as_user(home) if user else ["env", f"HOME={home}"]
