@@ -39,6 +39,7 @@ table { border-collapse: collapse; margin: .8rem 0; width: 100%; } th { text-ali
   vertical-align: top; } td.n, th.n { text-align: right; font-variant-numeric: tabular-nums; }
 section { background: var(--card); border: 1px solid var(--rule); border-radius: 8px;
   margin: 1.4rem 0; padding: 1rem 1.2rem; }
+td .held { white-space: nowrap; }
 a { color: inherit; } pre { overflow-x: auto; white-space: pre-wrap; margin: .3rem 0; font-size: 12.5px; }
 svg { width: 100%; height: auto; margin: .6rem 0; }
 svg text { fill: var(--fg); font: 12px system-ui, sans-serif; } svg .name { fill: var(--dim); }
