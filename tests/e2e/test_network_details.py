@@ -55,20 +55,26 @@ for _ in range(int(sys.argv[2])):
     except OSError:
         print('-')
 """
-# Connections that begin one after the other until it is told to stop, and one that is open all the while.
+# Opens connections one after the other, and holds one connection open all the while. After each line of its
+# input, it opens 25 more connections and prints how many have failed so far.
 HAMMER = """
 import select, socket, sys, urllib.request
-held = socket.create_connection((sys.argv[2], 7000), 20)
-print('begun', flush=True)
-failures = tries = 0
-while not select.select([sys.stdin], [], [], 0.02)[0]:
-    tries += 1
+def fails():
     try:
         urllib.request.urlopen('http://' + sys.argv[1], timeout=10).read()
     except OSError:
-        failures += 1
-held.sendall(b'still')
-print(failures, tries > 20, held.recv(99).decode())
+        return True
+    return False
+held = socket.create_connection((sys.argv[2], 7000), 20)
+failures = 0
+while True:
+    while not select.select([sys.stdin], [], [], 0.005)[0]:
+        failures += fails()
+    if not sys.stdin.readline():
+        break
+    failures += sum(fails() for _ in range(25))
+    held.sendall(b'still')
+    print(failures, held.recv(99).decode(), flush=True)
 """
 # RFC 1035: rcode, truncated, answers, authorities.
 ASK = """
@@ -180,15 +186,28 @@ def test_a_proxy_restarts_without_a_gap_and_leaves_what_is_not_its_own(net: Net)
     cluster.on_host(NODE, "nft", "add", "table", "ip", "mine")
     argv = ["kubectl", "--kubeconfig", str(cluster.kubeconfig), "-n", net.name, "exec", "-i", "client", "--"]
     argv += ["python3", "-c", HAMMER, net.cluster_ip("web"), net.cluster_ip("both")]
+    ready = ["curl", "-sf", "-m", "5", "http://127.0.0.1:10249/readyz"]
+
+    def is_ready() -> bool:
+        return cluster.on_host(NODE, *ready, code=None).startswith("ok")
+
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as hammer:
-        assert hammer.stdout is not None and hammer.stdin is not None
-        assert hammer.stdout.readline() == "begun\n"
+
+        def check_connections() -> None:
+            print(file=hammer.stdin, flush=True)
+            assert hammer.stdout is not None and hammer.stdout.readline() == "0 stream still\n"
+
+        check_connections()
         cluster.hardway("kill", NODE, "kubeproxy")
-        ready = ["curl", "-sf", "-m", "5", "http://127.0.0.1:10249/readyz"]
-        eventually("it is back", lambda: cluster.on_host(NODE, *ready, code=None).startswith("ok"), 90)
-        hammer.stdin.write("stop\n")
-        hammer.stdin.flush()
-        assert hammer.stdout.readline() == "0 True stream still\n"
+        eventually("the proxy is back after a crash", is_ready, 90)
+        check_connections()
+        cluster.hardway("stop", NODE, "kubeproxy")
+        try:
+            check_connections()
+        finally:
+            cluster.hardway("start", NODE, "kubeproxy")
+        eventually("the proxy is back after a stop", is_ready, 90)
+        check_connections()
     assert "table ip mine" in cluster.on_host(NODE, "nft", "list", "tables")
     cluster.on_host(NODE, "nft", "delete", "table", "ip", "mine")
 
