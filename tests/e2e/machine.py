@@ -8,6 +8,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from componentbase import mountinfo
+from deploy.plan.state import RUN
 from tests.e2e.cluster import run
 
 INIT = "import signal; signal.signal(signal.SIGCHLD, signal.SIG_IGN); print(flush=True); signal.pause()"
@@ -32,9 +34,22 @@ def private() -> Iterator[tuple[str, ...]]:
             init = Path(f"/proc/{holder.pid}/task/{holder.pid}/children").read_text().strip()
             front = ("nsenter", f"--target={init}", "--net", "--mount", "--pid", "--wd")
             run([*front, "ip", "link", "set", "lo", "up"])
+            _unmount_other_clusters(front, Path(f"/proc/{init}/mountinfo"))
             yield front
         finally:
             holder.kill()
+
+
+def _unmount_other_clusters(front: Sequence[str], table: Path) -> None:
+    """Remove the new namespace's copies of other clusters' mounts, which vanish when those clusters stop."""
+
+    def copies() -> list[str]:
+        return [str(mount.place) for mount in mountinfo.read(table) if RUN in mount.place.parents]
+
+    for place in copies():
+        # This fails if the other cluster has just removed the mount point.
+        subprocess.run([*front, "umount", "--no-mtab", "--lazy", place], capture_output=True, check=False)
+    assert not copies()
 
 
 def traces(front: Sequence[str], cluster: str) -> dict[str, str]:

@@ -6,6 +6,7 @@ import os
 import signal
 import tempfile
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -28,6 +29,23 @@ def cluster() -> Iterator[Cluster]:
         made = Cluster(small_topology(Path(folder), NAME), Path(folder) / "state", front)
         yield made
         made.hardway("clean")
+
+
+@pytest.mark.needs("root", "nft")
+def test_a_private_machine_does_not_change_when_another_cluster_stops(tmp_path: Path) -> None:
+    other = State("other", tmp_path)
+    with ExitStack() as other_cluster:
+        other_cluster.enter_context(other.lock())
+        other_cluster.callback(other.forget)
+        other.run.mkdir()
+        other.router_netns.touch()
+        run(["unshare", f"--net={other.router_netns}", "true"])
+        other_cluster.callback(run, ["umount", str(other.router_netns)])
+        with machine.private() as front:
+            before = machine.traces(front, NAME)
+            assert str(other.router_netns) in Path("/proc/self/mounts").read_text()
+            other_cluster.close()
+            assert machine.traces(front, NAME) == before
 
 
 @pytest.mark.needs("containerd", "skopeo")
