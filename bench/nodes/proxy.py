@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import copy
 import os
 import subprocess
 import time
@@ -153,7 +154,8 @@ async def comparison(back_end: BackEnd, count: int) -> float:
     await kernel.program(None, rules)
     before = sum(os.times()[:4])
     for _ in range(COMPARISONS):
-        if differences := await kernel.differences(rules):
+        # The nftables back end would skip the listing for a rule set that it has already verified.
+        if differences := await kernel.differences(copy.copy(rules)):
             raise RuntimeError(f"unchanged rules differ: {differences[0]}")
     return (sum(os.times()[:4]) - before) / COMPARISONS
 
