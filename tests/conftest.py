@@ -39,6 +39,7 @@ for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT):
 # A forked child must not collect the garbage of earlier tests. That can be a channel of grpcio, whose
 # clean-up reads the stack of a thread that the child lacks. It crashes once a new thread has that memory.
 os.register_at_fork(after_in_child=gc.freeze)
+os.register_at_fork = forks.without_tracing_hooks(os.register_at_fork)
 
 PARTS = {
     "medium": "needs no cluster, but seconds of CPU time for its file; CI runs it after `make test`",

@@ -6,9 +6,14 @@ import gc
 import os
 import subprocess
 import sys
+import threading
 import weakref
 from pathlib import Path
 
+import pytest
+
+from componentbase.tracing.config import Config
+from componentbase.tracing.sdk import Recorder
 from tests.support.needs import ROOT
 
 FILES = {
@@ -89,3 +94,16 @@ def test_a_forked_child_does_not_collect_the_garbage_of_its_parent() -> None:
     finally:
         gc.enable()
     assert os.waitpid(pid, 0)[1] == 0
+
+
+def test_tracing_starts_no_thread_in_a_forked_child(monkeypatch: pytest.MonkeyPatch) -> None:
+    recorder = Recorder("test", Config(endpoint="127.0.0.1:1"), "")
+    started = []
+    start = threading.Thread.start
+    monkeypatch.setattr(threading.Thread, "start", lambda thread: (started.append(thread), start(thread)))
+    try:
+        if (pid := os.fork()) == 0:
+            os._exit(len(started))
+    finally:
+        recorder.close(10)
+    assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 0
