@@ -23,7 +23,18 @@ import componentbase.grpcfork  # noqa: F401
 from componentbase import patherrors
 from deploy import UMASK
 from deploy.system import invoker, packages
-from tests.support import blocking, durations, egress, forks, gittrust, needs, progress, sockets, tempfolders
+from tests.support import (
+    blocking,
+    durations,
+    egress,
+    forkhooks,
+    forks,
+    gittrust,
+    needs,
+    progress,
+    sockets,
+    tempfolders,
+)
 
 os.environ["HARDWAY_OUTSIDE"] = "none"
 os.umask(UMASK)  # containers and other users read the files that tests write
@@ -39,7 +50,8 @@ for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT):
 # A forked child must not collect the garbage of earlier tests. That can be a channel of grpcio, whose
 # clean-up reads the stack of a thread that the child lacks. It crashes once a new thread has that memory.
 os.register_at_fork(after_in_child=gc.freeze)
-os.register_at_fork = forks.without_tracing_hooks(os.register_at_fork)
+# A forked child must also have only one thread.
+os.register_at_fork = forkhooks.without_tracing_hooks(os.register_at_fork)
 
 PARTS = {
     "medium": "needs no cluster, but seconds of CPU time for its file; CI runs it after `make test`",

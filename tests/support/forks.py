@@ -14,7 +14,7 @@ import multiprocessing.connection
 import os
 import sys
 import warnings
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import NamedTuple
@@ -54,21 +54,6 @@ def worker_pid() -> int:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "fork_group(name): one fork runs all tests with this name")
-
-
-def without_tracing_hooks(register: Callable[..., None]) -> Callable[..., None]:
-    """Wrap `os.register_at_fork`, so that it ignores the hooks of the tracing SDK.
-
-    They start threads in each forked child, even for a recorder that an earlier test has closed. A process
-    with more than one thread cannot create a user namespace.
-    """
-
-    def register_others(**hooks: Callable[[], object]) -> None:
-        modules = [getattr(hook, "__module__", None) or "" for hook in hooks.values()]
-        if not any(module.startswith("opentelemetry.") for module in modules):
-            register(**hooks)
-
-    return register_others
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
