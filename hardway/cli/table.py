@@ -1,4 +1,7 @@
-"""The table of all `hardway` commands, grouped as in the help. docs/adding.md explains how to add one."""
+"""The table of all `hardway` commands, grouped as in the help.
+
+docs/contributing/adding.md explains how to add one.
+"""
 
 from __future__ import annotations
 

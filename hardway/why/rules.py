@@ -1,4 +1,7 @@
-"""Maps each kind to its diagnosis rule, and builds an explanation. docs/adding.md shows how to add a rule."""
+"""Maps each kind to its diagnosis rule, and builds an explanation.
+
+docs/contributing/adding.md shows how to add a rule.
+"""
 
 from __future__ import annotations
 

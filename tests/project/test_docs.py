@@ -11,10 +11,11 @@ from tests.conftest import PARTS
 from tests.support import pages
 
 ROOT = Path(__file__).resolve().parents[2]
+MANUAL = sorted([*ROOT.glob("docs/*.md"), *ROOT.glob("docs/contributing/*.md")])
 PAGES = [
     ROOT / "README.md",
     ROOT / "CONTRIBUTING.md",
-    *sorted((ROOT / "docs").glob("*.md")),
+    *MANUAL,
     *sorted((ROOT / "bench").rglob("*.md")),
     *sorted(ROOT.glob("*/DESIGN.md")),
     *sorted(ROOT.glob("controllers/*/DESIGN.md")),
@@ -53,7 +54,7 @@ def test_the_page_for_contributors_has_each_part_of_the_tests() -> None:
 
 def test_the_index_lists_every_page() -> None:
     linked = set(LINK.findall((ROOT / "docs/README.md").read_text()))
-    assert {page.name for page in ROOT.glob("docs/*.md")} - linked == {"README.md"}
+    assert {str(page.relative_to(ROOT / "docs")) for page in MANUAL} - linked == {"README.md"}
 
 
 def test_each_message_of_the_troubleshooting_page_is_in_the_code() -> None:

@@ -1,4 +1,4 @@
-"""The code that docs/how-it-works.md shows is the code that runs."""
+"""The code that docs/contributing/how-it-works.md shows is the code that runs."""
 
 from __future__ import annotations
 
@@ -158,8 +158,8 @@ def test_a_deployment_runs_the_trail_to_its_container(tmp_path: Path) -> None:
 
 def test_each_file_and_function_of_a_trail_is_a_link() -> None:
     """`make docs` checks that the linked file defines the function."""
-    page = (ROOT / "docs/how-it-works.md").read_text()
-    named = re.findall(r"`([\w/]+\.py|[A-Z]\w*\.\w+|\w+\(\))`(?:\]\(\.\./([^)]+)\))?", page)
+    page = (ROOT / "docs/contributing/how-it-works.md").read_text()
+    named = re.findall(r"`([\w/]+\.py|[A-Z]\w*\.\w+|\w+\(\))`(?:\]\(\.\./\.\./([^)]+)\))?", page)
     assert named
     assert [name for name, target in named if not target] == []
     assert [name for name, target in named if name.endswith(".py") and name != target] == []

@@ -1,4 +1,4 @@
-"""docs/upstream.md names files that exist, and leads to each controller, plugin and kind."""
+"""docs/contributing/upstream.md names files that exist, and leads to each controller, plugin and kind."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from controllers.registry import CONTROLLERS
 from scheduler.plugins import PLUGINS
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = (ROOT / "docs/upstream.md").read_text()
+PAGE = (ROOT / "docs/contributing/upstream.md").read_text()
 ENTRY = re.compile(r"([^;→\n]+) → `([^`]+)`")
 
 REGISTERED = {

@@ -1,4 +1,4 @@
-"""Records which of our functions run, and compares that with a trail of docs/how-it-works.md."""
+"""Records which of our functions run, and compares that with a trail of docs/contributing/how-it-works.md."""
 
 from __future__ import annotations
 
@@ -37,10 +37,10 @@ def recording() -> Iterator[Ran]:
 
 def steps(heading: str) -> list[str]:
     """The text of each numbered step below a heading."""
-    page = (ROOT / "docs" / "how-it-works.md").read_text()
+    page = (ROOT / "docs/contributing/how-it-works.md").read_text()
     section = page.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
     found = re.findall(r"^\d+\. (.*(?:\n {3,}\S.*)*)", section, re.MULTILINE)
-    assert found, f"docs/how-it-works.md has no steps below {heading!r}"
+    assert found, f"docs/contributing/how-it-works.md has no steps below {heading!r}"
     return found
 
 

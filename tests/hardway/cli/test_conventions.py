@@ -119,7 +119,7 @@ def test_bash_completes_with_the_script(tmp_path: Path) -> None:
 
 
 def test_the_recipe_for_a_command_works(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
-    recipe = (ROOT / "docs/adding.md").read_text().partition("## A command")[2]
+    recipe = (ROOT / "docs/contributing/adding.md").read_text().partition("## A command")[2]
     functions, row = re.findall(r"```python\n(.*?)```", recipe, re.S)[:2]
     names = {"argparse": argparse, "Context": Context}
     exec(functions, names)  # noqa: S102
