@@ -1,5 +1,1 @@
 """Controllers: one file each, one manager."""
-
-from componentbase import deprecated
-
-deprecated.install()

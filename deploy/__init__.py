@@ -2,10 +2,6 @@
 
 from pathlib import Path
 
-from componentbase import deprecated
-
-deprecated.install()
-
 ROOT = Path(__file__).resolve().parent.parent
 """The folder that contains all of Hardway's packages, in a checkout or in an installation."""
 UMASK = 0o022

@@ -28,14 +28,13 @@ from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Flag, auto
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
 import numpy as np
 from numpy.typing import NDArray
 
 from apimachinery.api import ResourceClaim
 from apimachinery.objects import AnyObject
-from componentbase import deprecated
 from scheduler.columns import Columns, Rows
 from scheduler.labelcolumn import Mask
 from scheduler.podinfo import PodInfo
@@ -471,7 +470,3 @@ def fit_error(total: int, counts: Mapping[str, int], refusal: str = "") -> str:
     # Sorted, so that the same refusal has the same text, and is not written to the pod again.
     counted_reasons = sorted(f"{count} {reason}" for reason, count in counts.items())
     return f"{headline} {', '.join(counted_reasons)}."
-
-
-if not TYPE_CHECKING:  # mypy would accept any name from a module with `__getattr__`
-    __getattr__ = deprecated.renamed_in(__name__)

@@ -34,7 +34,6 @@ def run_in_project(interpreter: str, project: Path, files: list[str], *arguments
         (["controllers/greeting.py"], "controllers.greeting"),
         (["controllers/__init__.py", "controllers/greeting.py"], "controllers.greeting"),
         (["controllers/pods.py"], "controllers.pods"),  # we have this module too
-        (["controllers/objects.py"], "controllers.objects"),  # an old name of ours
         (["controllers/job/plan.py"], "controllers.job.plan"),  # ours is a package
         (["controllers/pods/web.py"], "controllers.pods.web"),  # ours is a file
         (["scheduler.py"], "scheduler"),
@@ -66,12 +65,6 @@ def test_our_daemons_run_our_code(interpreter: str, tmp_path: Path, daemon: str)
     output = run_in_project(interpreter, tmp_path, files, "-m", daemon, "--help")
     assert "Usage:" in output
     assert "the user has" not in output
-
-
-@pytest.mark.slow
-def test_old_names_are_found(interpreter: str, tmp_path: Path) -> None:
-    program = "from deploy.chaos.lab import Lab; print(Lab.__name__)"
-    assert run_in_project(interpreter, tmp_path, [], "-c", program) == "Cluster\n"
 
 
 def test_a_later_copy_of_hardway_does_not_win(interpreter: str, tmp_path: Path) -> None:

@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from componentbase import deprecated
 from hardway.testing.exploring import plan, run
 from hardway.testing.exploring import scenario as scenarios
 from hardway.testing.exploring.baseline import FIELD_FINDINGS, Baseline
@@ -147,7 +146,6 @@ class _Runner:
             environment.close()
 
 
-@deprecated.with_old_arguments
 def explore(
     command: Command,
     scenario: str | Path | Mapping[str, Any] | Scenario,
